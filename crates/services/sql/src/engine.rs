@@ -43,6 +43,7 @@ mod times;
 mod topics;
 mod views;
 mod warnings;
+pub(crate) mod watermark;
 
 pub use command::{
     Command, CommandId, NewTopic, Progress, Status, TopicInfo, Topics, VERSION, Write,

@@ -45,6 +45,18 @@ impl Index {
         }
         write_bucket(group, &rows, state)
     }
+
+    /// Deletes all copies of a row, if it has any.
+    pub(crate) fn remove(&self, key: &[u8], state: &mut dyn State) -> Result<()> {
+        if !self.is_unique {
+            return state.delete(key);
+        }
+
+        let (group, _) = split_row(key)?;
+        let mut rows = read_bucket(group, state)?;
+        rows.retain(|(known, _)| known != key);
+        write_bucket(group, &rows, state)
+    }
 }
 
 pub(crate) fn read_bucket(group: &[u8], state: &mut dyn State) -> Result<Vec<Entry>> {

@@ -35,6 +35,8 @@ mod source_filter;
 mod table;
 mod task;
 mod ticks;
+mod timers;
+mod watermarks;
 
 pub use change::decode_row;
 pub use chunks::{ChunkCache, ChunkState, ChunkStore};
@@ -45,6 +47,7 @@ pub use query::algebra::{Source, encode_key, encode_row};
 pub use source_filter::SourceFilter;
 pub use task::Task;
 pub use ticks::{TickMessage, Ticks};
+pub use watermarks::{Arrival, SourceClock, TimeSpread, WatermarkRules, Watermarks};
 
 #[cfg(test)]
 mod tests;

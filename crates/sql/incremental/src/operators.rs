@@ -3,10 +3,14 @@
 //! One change can cause any number of others. So an operator pauses when its [`Context`] is full,
 //! and continues after the operators behind it have consumed that output.
 mod aggregate;
+mod as_of;
+mod close;
 mod exchange;
+mod expiring;
 mod failures;
 mod group;
 mod join;
+mod lookup;
 mod percentile;
 mod publish;
 mod share;
@@ -18,7 +22,7 @@ mod window;
 pub(crate) use exchange::{FAILURES, split_address};
 
 use crate::{
-    ViewPlan,
+    ViewPlan, Watermarks,
     change::{BUFFER_BYTES, Change, ENTRY_BYTES, Row},
     host::{Error, Progress, Result, Sink, State},
     plan::StepKind,
@@ -26,7 +30,7 @@ use crate::{
 use exchange::{Exchange, PartialAggregate};
 use query::{
     SqlState, Value,
-    algebra::{Operation, RowEvaluator, row_bytes},
+    algebra::{JoinTiming, Operation, RowEvaluator, row_bytes},
 };
 
 pub(crate) trait Operator: Send {
@@ -35,6 +39,19 @@ pub(crate) trait Operator: Send {
 
     /// Applies a change. After a pause it gets the same change again, with the cursor that it left.
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress>;
+
+    /// Takes the watermarks with which the epoch ends.
+    fn set_watermarks(&mut self, _: &Watermarks) {}
+
+    /// Returns the key under which it stores the row of a change, if its rows expire one by one.
+    fn stored_key(&self, _: &Change) -> Vec<u8> {
+        Vec::new()
+    }
+
+    /// Frees the state that the expiry of such a row makes needless. It emits nothing.
+    fn forget(&mut self, key: &[u8], state: &mut dyn State) -> Result<()> {
+        state.delete(key)
+    }
 
     /// Completes its output, after the last change of an epoch.
     fn end_epoch(&mut self, _time_micros: i64, _: &mut Context<'_>) -> Result<Progress> {
@@ -134,6 +151,26 @@ pub(crate) fn open(
     partition: u32,
     state: &mut dyn State,
 ) -> Result<Box<dyn Operator>> {
+    let operator = open_without_expiry(plan, number, partition, state)?;
+    let step = &plan.0.layout.steps[number];
+
+    // `Close` emits the rows that expire, and so has its own timers.
+    if step.expiries.is_empty() || matches!(step.kind, StepKind::Compute(Operation::Close(_))) {
+        return Ok(operator);
+    }
+    Ok(Box::new(expiring::Expiring::new(
+        operator,
+        number,
+        &step.expiries,
+    )))
+}
+
+fn open_without_expiry(
+    plan: &ViewPlan,
+    number: usize,
+    partition: u32,
+    state: &mut dyn State,
+) -> Result<Box<dyn Operator>> {
     let steps = &plan.0.layout.steps;
     let step = &steps[number];
     let operation = match &step.kind {
@@ -155,7 +192,12 @@ pub(crate) fn open(
         Operation::Filter(conditions) => Box::new(stateless::Filter(conditions)),
         Operation::Expand(calls) => Box::new(stateless::Expand::new(calls)),
         Operation::Repeat(column) => Box::new(stateless::Repeat(column)),
-        Operation::Join(join) => Box::new(join::JoinOperator::new(number, join)),
+        Operation::Join(join) => match join.timing {
+            JoinTiming::Regular => Box::new(join::JoinOperator::new(number, join)),
+            JoinTiming::AsOf => Box::new(as_of::AsOfJoin::open(number, join, state)?),
+            JoinTiming::Lookup => Box::new(lookup::Lookup::open(number, join, state)?),
+        },
+        Operation::Close(column) => Box::new(close::Close::new(number, column, &step.expiries)?),
         Operation::Aggregate(aggregation) => Box::new(aggregate::AggregateOperator::open(
             steps,
             number,

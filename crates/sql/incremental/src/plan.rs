@@ -4,6 +4,7 @@
 //! functions. A release that changes one of them must still run the plans of earlier versions as
 //! they ran before, because a retraction must match the row that was inserted.
 mod comparison;
+mod event_time;
 mod explain;
 mod placement;
 mod sharing;
@@ -16,13 +17,16 @@ use crate::{
 };
 use query::{
     Catalog, Column, Options, SqlState, Table, Type, Value, Zone,
-    algebra::{self, Graph, Operation, RowEvaluator, Rules, Source, has_one_form},
+    algebra::{self, Expiry, Graph, Operation, RowEvaluator, Rules, Source, has_one_form},
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, sync::Arc};
 use xxhash_rust::xxh3::xxh3_64;
 
 const VERSION: u32 = 1;
+
+/// Only plans with event time have it. An earlier release would ignore their new fields.
+const EVENT_TIME_VERSION: u32 = 2;
 
 /// What a plan depends on, besides its query.
 pub struct PlanOptions<'a> {
@@ -72,7 +76,7 @@ fn plan_of(graph: Graph, options: &Options, plan: &PlanOptions<'_>) -> query::Re
     let partitions = plan.partitions.max(1);
     let layout = placement::place(&graph, &key, partitions)?;
 
-    Ok(ViewPlan(Arc::new(Content {
+    let mut plan = ViewPlan(Arc::new(Content {
         version: VERSION,
         zone: options.zone.clone(),
         warnings: explain::warnings(&graph),
@@ -82,7 +86,12 @@ fn plan_of(graph: Graph, options: &Options, plan: &PlanOptions<'_>) -> query::Re
         key,
         partitions,
         layout,
-    })))
+    }));
+
+    if plan.uses_event_time() {
+        Arc::make_mut(&mut plan.0).version = EVENT_TIME_VERSION;
+    }
+    Ok(plan)
 }
 
 /// The plan of a materialized view. Clones share it.
@@ -139,6 +148,9 @@ pub(crate) struct Step {
     pub inputs: Vec<usize>,
     /// Whether its inputs never retract a row.
     pub is_append_only: bool,
+    /// When watermarks free its state.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub expiries: Vec<Expiry>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -206,9 +218,9 @@ impl ViewPlan {
 
         let unreadable = |error: serde_json::Error| Error::UnreadablePlan(error.to_string());
         let Header { version } = serde_json::from_str(text).map_err(unreadable)?;
-        if version != VERSION {
+        if !(VERSION..=EVENT_TIME_VERSION).contains(&version) {
             return Err(Error::UnreadablePlan(format!(
-                "it has version {version}, and this release runs version {VERSION}; upgrade this server"
+                "it has version {version}, and this release runs up to version {EVENT_TIME_VERSION}; upgrade this server"
             )));
         }
         Ok(Self(Arc::new(

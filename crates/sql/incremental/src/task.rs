@@ -6,7 +6,7 @@
 mod backlog;
 
 use crate::{
-    ViewPlan,
+    ViewPlan, Watermarks,
     change::{BUFFER_BYTES, Change, consolidate, decode_row},
     host::{Error, Progress, Result, Sink, State},
     operators::{self, Context, FAILURES, Operator, split_address},
@@ -162,6 +162,14 @@ impl Task {
             ..Change::new(decode_row(row)?, weight)
         });
         Ok(())
+    }
+
+    /// Sets the watermarks for the end of the epoch. They are not stored, so a task that is opened
+    /// again needs the same ones before it runs.
+    pub fn set_watermarks(&mut self, watermarks: &Watermarks) {
+        for node in &mut self.nodes {
+            node.operator.set_watermarks(watermarks);
+        }
     }
 
     /// Declares that all changes of the epoch are queued. `time_micros` is its value of `now()`.

@@ -2,6 +2,7 @@ mod batches;
 mod clock;
 pub(crate) mod cluster;
 pub(crate) mod database;
+mod event_time;
 mod join_order;
 mod percentile;
 mod source_filter;
@@ -341,7 +342,7 @@ fn a_plan_keeps_its_time_zone_and_a_newer_one_is_refused() {
             midnight(&options.zone)
         );
 
-        let newer = stored.replace("\"version\":1", "\"version\":2");
+        let newer = stored.replace("\"version\":1", "\"version\":3");
         assert!(matches!(
             ViewPlan::from_stored(&newer),
             Err(Error::UnreadablePlan(_))

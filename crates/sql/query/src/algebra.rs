@@ -12,8 +12,11 @@
 mod clock;
 mod clock_bound;
 mod decorrelation;
+mod event_time;
+mod expiry;
 mod expression;
 mod first_ranks;
+mod frontier;
 mod grouping;
 mod joins;
 mod operation;
@@ -36,10 +39,13 @@ pub use crate::{
     functions::{Moments, Series, Totals},
 };
 pub use clock_bound::ClockBound;
+pub use event_time::AsOf;
+pub use expiry::{Deadline, Expiry, ExpiryScope};
 pub use expression::Expression;
+pub use frontier::Frontier;
 pub use operation::{
-    Aggregate, Aggregation, Join, JoinKey, JoinType, Method, Operation, SortKey, Threshold, Top,
-    Window,
+    Aggregate, Aggregation, Join, JoinKey, JoinTiming, JoinType, Method, Operation, SortKey,
+    Threshold, Top, Window,
 };
 pub use percentile::Percentile;
 pub use properties::{Node, has_one_form, map_columns};
@@ -58,6 +64,8 @@ pub struct Graph {
     pub columns: Vec<Column>,
     /// The names of the users' functions whose definitions it has copied.
     pub user_functions: Vec<String>,
+    /// When a row of the result can no longer change.
+    pub result_expiry: Option<Expiry>,
 }
 
 /// A table that a query reads.
@@ -69,6 +77,9 @@ pub struct Source {
     pub columns: Vec<usize>,
     /// Whether its rows are never updated or deleted.
     pub is_append_only: bool,
+    /// The position among `columns` of the one that it has a watermark for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub event_time: Option<usize>,
 }
 
 /// The optimizations of a translation. Earlier ones stay, because a stored view is recognized by its
@@ -97,9 +108,10 @@ pub fn translate(
     let relation = planner.lower(&statement.plan, Vec::new(), None)?;
     let outputs = relation.positions(&statement.outputs);
 
-    let (nodes, sources) =
+    let (mut nodes, sources) =
         pruning::prune(&planner.nodes[..=relation.node], &planner.sources, &outputs);
     Ok(Graph {
+        result_expiry: expiry::plan(&mut nodes, &sources, &options.zone),
         nodes,
         sources,
         columns: description.columns,

@@ -7,6 +7,7 @@
 mod call;
 mod coercion;
 mod comparison;
+mod event_time;
 mod expression;
 mod from;
 mod grouping;

@@ -35,6 +35,12 @@ pub trait Catalog {
     /// Hears that a query calls a function of persistent queries, which follows ksqlDB's rules.
     fn note_streaming_call(&self, _name: &str) {}
 
+    /// Returns the index of the column that a table has a watermark for. Only the planner of
+    /// materialized views asks.
+    fn event_time(&self, _table: &Table) -> Option<usize> {
+        None
+    }
+
     /// Estimates the rows of a table without a key, to order joins.
     fn estimated_rows(&self, _table: &Table) -> Result<Option<u64>> {
         Ok(None)

@@ -135,7 +135,7 @@ impl Execution {
             Step::OneRow | Step::Values => Ok(pipeline::values(shared())),
             Step::Scan(table) => self.scan(plan, table, limit),
             Step::CommonTable(index) => self.common_table(shared(), *index),
-            Step::Filter => self.filter(shared()),
+            Step::Filter | Step::Timed(_) => self.filter(shared()),
             Step::Project => self.project(shared(), limit),
             Step::Expand => self.expand(shared()),
             Step::Join(kind @ (JoinKind::Right | JoinKind::Full)) => {

@@ -162,6 +162,20 @@ pub(crate) enum Step {
     },
     /// The rows of the last round, which the expression reads.
     WorkTable,
+    /// The rows of its input, which a materialized view computes in another way.
+    Timed(Timing),
+}
+
+/// What the input of a [`Step::Timed`] is.
+#[derive(Clone, Copy)]
+pub(crate) enum Timing {
+    /// A join whose second input is a limit above a sort above a filter. The filter's last condition
+    /// is the inequality, with the left side first.
+    AsOf,
+    /// An inner or left join.
+    Lookup,
+    /// A whole query.
+    EmitOnClose,
 }
 
 impl Plan {

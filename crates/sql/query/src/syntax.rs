@@ -5,6 +5,7 @@
 //! may recurse.
 mod call;
 pub mod definition;
+mod event_time;
 mod expression;
 mod from;
 mod group_by;
@@ -26,7 +27,7 @@ use parser::Parser;
 
 pub(crate) fn parse_query(text: &str) -> Result<tree::Query> {
     let mut parser = Parser::new(text)?;
-    let query = parser.query()?;
+    let query = parser.whole_query()?;
     while parser.eat(";") {}
     parser.expect_end()?;
     Ok(query)
@@ -39,7 +40,7 @@ pub(crate) fn parse_view(text: &str, at: usize, relations: &mut usize) -> Result
     parser.fixed_offset = Some(at);
     parser.relations = *relations;
 
-    let query = parser.query()?;
+    let query = parser.whole_query()?;
     parser.expect_end()?;
     *relations = parser.relations;
     Ok(query)

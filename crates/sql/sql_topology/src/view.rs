@@ -30,7 +30,9 @@ mod decoders;
 mod deletions;
 mod encoding;
 mod error;
+mod event_time;
 mod exchange;
+mod growth;
 mod job;
 mod marker;
 mod moments;
@@ -48,6 +50,8 @@ mod trunk_log;
 mod worker;
 
 pub use budget::{Allowance, Shortage};
+pub use event_time::{EventTimeJob, LateRecord, ListEnds, TimedSource};
+pub use growth::Growth;
 pub use job::{
     Decoded, Fault, Gate, Horizon, JobSource, LatestHorizon, ListEnd, MakeDecoder, RowDecoder,
     SharedTicks, SourceFormat, SourceRow, TableHorizon, TableSource, ViewJob,

@@ -1,5 +1,8 @@
 //! What a command stores about a relation of `CREATE SOURCE`.
-use super::objects::{Objects, View};
+use super::{
+    objects::{Objects, View},
+    watermark::SourceWatermark,
+};
 use query::{Column, Type};
 use serde::{Deserialize, Serialize};
 use table::Description;
@@ -27,6 +30,8 @@ pub(crate) struct TopicSource {
     pub format: RecordFormat,
     pub key_format: RecordFormat,
     pub envelope: Envelope,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watermark: Option<SourceWatermark>,
 }
 
 /// Who writes the topic of a source.

@@ -9,6 +9,7 @@ pub(crate) mod captured;
 mod commit;
 mod editor;
 pub(crate) mod inspection;
+mod late_rows;
 pub(crate) mod load;
 mod managed;
 pub(crate) mod routing;

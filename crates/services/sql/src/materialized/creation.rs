@@ -2,7 +2,7 @@
 use super::{
     context::{MAX_RECORD_BYTES, SUSPENSION_MS},
     copy::TOMBSTONE_RETENTION_MS,
-    detours::detour_warning,
+    detours::{detour_warning, disorder_warning},
     fencing::delete_topics,
     joining::{FamilyRequest, Relatives},
     losses,
@@ -69,6 +69,11 @@ impl MaterializedViews {
         let mut warnings = new.plan.warnings().to_vec();
         warnings.extend(rounding_warning(&new));
         if !new.is_frozen {
+            warnings.extend(new.plan.growth_warnings());
+            warnings.extend(disorder_warning(
+                &self.context.engine.current(),
+                &new.sources,
+            ));
             warnings.extend(detour_warning(&self.context.engine.current(), &new.sources));
         }
         let extents = Box::pin(self.extents(&new)).await?;

@@ -37,6 +37,23 @@ pub(crate) fn detour_warning(engine: &Engine, sources: &[ViewSource]) -> Option<
         .then(|| WARNING.to_owned())
 }
 
+/// Returns a warning if a persistent query writes a source with a watermark. A view knows the
+/// backlog of its own partitions, but not that of such a query's tasks.
+pub(crate) fn disorder_warning(engine: &Engine, sources: &[ViewSource]) -> Option<String> {
+    let is_derived = |topic: &str| {
+        engine
+            .queries()
+            .any(|(_, query)| sink_topic(&query.plan.physical_plan) == Some(topic))
+    };
+    let source = sources.iter().find(|source| matches!(source, ViewSource::Topic(it) if it.watermark.is_some() && is_derived(&it.topic)))?;
+
+    Some(format!(
+        "a persistent query writes the topic {}, and its backlog can make rows late for the \
+         watermark; declare the watermark on that query's input, and use a plain view in its place",
+        source.topic()
+    ))
+}
+
 fn running_view<'a>(engine: &'a Engine, topic: &str) -> Option<&'a Definition> {
     let view = engine.objects().by_topic(topic)?;
     view.definition.as_ref().filter(|it| !it.is_frozen)

@@ -1,6 +1,7 @@
 //! Starts the application of one generation on this server.
 use super::{
     context::{DecoderRequest, MAX_RECORD_BYTES, ViewContext, namespace},
+    event_time::{create_late_topics, event_time_job},
     table_source::table_source,
     topic_source::TopicDecoder,
 };
@@ -54,6 +55,7 @@ pub(super) async fn launch(
     wait: &Arc<RegistryWait>,
     latest_branch_start: &Arc<AtomicI64>,
 ) -> Result<Application> {
+    Box::pin(create_late_topics(context, view)).await?;
     let settings = settings(context, view)?;
     let mut job = job(
         context,
@@ -157,6 +159,7 @@ fn job(
         result_log: context.result_log(&view.id).into(),
         gate: Arc::clone(gate),
         horizon: Arc::clone(horizon),
+        event_time: event_time_job(context, view),
         latest_branch_start: Arc::default(),
         is_frozen: view.is_frozen,
         skips_errors: view.skips_errors,

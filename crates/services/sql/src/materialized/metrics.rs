@@ -5,7 +5,7 @@ use telemetry::{Encoder, Kind};
 
 type Figure = fn(&ViewStatus) -> f64;
 
-const GAUGES: [(&str, &str, Figure); 6] = [
+const GAUGES: [(&str, &str, Figure); 8] = [
     (
         "mainstem_sql_materialized_view_up",
         "0 if the view has failed on this server, waits for a service, or cannot be checked.",
@@ -35,6 +35,16 @@ const GAUGES: [(&str, &str, Figure); 6] = [
         "mainstem_sql_materialized_view_skipped_records",
         "Records that the view could not read, or only in part.",
         |status| status.skipped_records as f64,
+    ),
+    (
+        "mainstem_sql_materialized_view_late_rows",
+        "Rows that the view has left out, because they were behind a watermark.",
+        |status| status.outlook.late_rows as f64,
+    ),
+    (
+        "mainstem_sql_materialized_view_daily_growth_bytes",
+        "By how much the view's state and result have grown in a day, lately.",
+        |status| status.outlook.growth_bytes_per_day as f64,
     ),
 ];
 

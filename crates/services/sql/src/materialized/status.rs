@@ -1,6 +1,10 @@
 //! How a view is doing, for `EXPLAIN`, `GET /views`, the health view and metrics.
 use super::{
-    context::input_topics, generation::Generation, progress::Progress, views::MaterializedViews,
+    context::input_topics,
+    generation::Generation,
+    outlook::{Outlook, share_disk},
+    progress::Progress,
+    views::MaterializedViews,
 };
 use crate::{
     cluster::brokers::{Offsets, ends, lag},
@@ -37,6 +41,8 @@ pub(crate) struct ViewStatus {
     pub skipped_records: i64,
     /// The values that its topic has as NULL, because their type there cannot hold them.
     pub unfit_values: i64,
+    #[serde(flatten)]
+    pub outlook: Outlook,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub family: Option<FamilyStatus>,
 }
@@ -72,6 +78,7 @@ impl ViewStatus {
         ] {
             lines.extend((count > 0).then(|| format!("{name}: {count}")));
         }
+        lines.extend(self.outlook.lines());
         lines
     }
 
@@ -99,6 +106,10 @@ impl MaterializedViews {
             Ok(measured) => measured.unwrap_or_else(|error| ViewStatus::unknown(error.message())),
             Err(_) => ViewStatus::unknown("the brokers have not responded in time"),
         };
+
+        status
+            .outlook
+            .forecast(self.context.services.storage.free_bytes());
 
         let health = generation.health();
         let outage =
@@ -136,6 +147,7 @@ impl MaterializedViews {
         status.lag += shared.lag;
         status.delay_ms = status.delay_ms.max(shared.delay_ms);
         status.state_bytes += shared.state_bytes / views;
+        status.outlook.growth_bytes_per_day += shared.outlook.growth_bytes_per_day / views;
         status.skipped_records += shared.skipped_records;
         status.family = Some(FamilyStatus {
             group: self.context.application_id(&trunk.view),
@@ -169,6 +181,7 @@ impl MaterializedViews {
             },
             error: None,
             family: None,
+            outlook: Outlook::of(&generation.view, &progress, self.context.environment.now()),
             epoch: progress.published().cast_signed(),
             lag: lag(&progress.offsets, &present),
             delay_ms: unread_ms(generation, &progress, present).max(self.unpublished_ms(&progress)),
@@ -197,7 +210,14 @@ impl MaterializedViews {
                 (wanted, status)
             });
         }
-        join_all(lookups).await
+        let mut statuses = join_all(lookups).await;
+
+        let outlooks = statuses.iter_mut().map(|(_, status)| &mut status.outlook);
+        share_disk(
+            outlooks.collect(),
+            self.context.services.storage.free_bytes(),
+        );
+        statuses
     }
 
     /// Returns the response of `GET /views`. It has the views whose topic and sources the caller

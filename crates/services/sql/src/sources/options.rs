@@ -2,9 +2,13 @@
 use crate::engine::source::{
     DeclaredSource, Envelope, Proof, ProofMethod, RecordFormat, SourceWriter, TopicSource, Webhook,
 };
+use crate::engine::watermark::{
+    DEFAULT_IDLE_TIMEOUT_MICROS, DEFAULT_MAX_AHEAD_MICROS, SourceWatermark, UNLIMITED,
+};
+use incremental::WatermarkRules;
 use query::{
-    Error, Result, SqlState,
-    definition::{CreateSource, OptionValue, SourceSystem},
+    Error, Result, SqlState, Type, Value, Zone,
+    definition::{CreateSource, OptionValue, SourceSystem, WatermarkDefinition},
 };
 use std::{collections::BTreeMap, fmt::Display};
 use table::Description;
@@ -54,8 +58,10 @@ pub(crate) fn declare(
         envelope: options
             .one_of("envelope", &ENVELOPES)?
             .unwrap_or(usual_envelope),
+        watermark: options.watermark(create.table.watermark.as_ref())?,
     };
     check_columns(&rows)?;
+    check_watermark(&rows)?;
 
     let writer = match create.system {
         SourceSystem::Kafka => SourceWriter::Kafka,
@@ -106,13 +112,69 @@ fn check_columns(source: &TopicSource) -> Result<()> {
     Err(invalid(mistake))
 }
 
+fn check_watermark(source: &TopicSource) -> Result<()> {
+    let Some(SourceWatermark { column, .. }) = &source.watermark else {
+        return Ok(());
+    };
+
+    if source.is_keyed() {
+        return Err(invalid(
+            "a source with a PRIMARY KEY has no watermark, because its rows can change",
+        )
+        .with_hint("Without the key, it has a row for each record."));
+    }
+    if source.event_time().is_none() {
+        return Err(Error::new(
+            SqlState::UNDEFINED_COLUMN,
+            format!("column \"{column}\" of the watermark does not exist"),
+        ));
+    }
+
+    match source.time_type() {
+        Type::Timestamp | Type::TimestampTz => Ok(()),
+        kind => Err(Error::new(
+            SqlState::DATATYPE_MISMATCH,
+            format!("a watermark needs a timestamp, and \"{column}\" has the type {kind}"),
+        )
+        .with_hint("WATERMARK FOR rowtime takes the timestamps of the records.")),
+    }
+}
+
+/// Reads an interval as microseconds.
+fn duration(name: &str, text: &str) -> Result<i64> {
+    const MAX_MICROS: i64 = 100_000 * 86_400_000_000;
+
+    if let Ok(Value::Interval(interval)) = Value::parse(text, Type::Interval, &Zone::utc())
+        && let Some(micros @ 0..=MAX_MICROS) = interval.fixed_micros()
+    {
+        return Ok(micros);
+    }
+    Err(invalid(format!("invalid value for {name}: {text}"))
+        .with_hint("Give an interval from 0 to 100000 days, without months or years."))
+}
+
 struct Options<'a>(BTreeMap<&'a str, &'a OptionValue>);
 
 impl<'a> Options<'a> {
     fn new(create: &'a CreateSource) -> Result<Self> {
         let known: &[&str] = match create.system {
-            SourceSystem::Kafka => &["topic", "format", "key_format", "envelope"],
-            SourceSystem::Webhook => &["topic", "token", "hmac", "header", "max_body_bytes"],
+            SourceSystem::Kafka => &[
+                "topic",
+                "format",
+                "key_format",
+                "envelope",
+                "idle_timeout",
+                "max_ahead",
+            ],
+            SourceSystem::Webhook => &[
+                "topic",
+                "token",
+                "hmac",
+                "header",
+                "max_body_bytes",
+                "idle_timeout",
+                "max_ahead",
+            ],
         };
 
         let mut given = BTreeMap::new();
@@ -128,6 +190,34 @@ impl<'a> Options<'a> {
             }
         }
         Ok(Self(given))
+    }
+
+    fn watermark(
+        &self,
+        definition: Option<&WatermarkDefinition>,
+    ) -> Result<Option<SourceWatermark>> {
+        let limit = |name: &str, default: i64| match self.plain(name)? {
+            None => Ok(Some(default)),
+            Some(_) if definition.is_none() => Err(invalid(format!(
+                "{name} needs a WATERMARK FOR among the columns"
+            ))),
+            Some(text) if text.eq_ignore_ascii_case(UNLIMITED) => Ok(None),
+            Some(text) => duration(name, text).map(Some),
+        };
+        let idle_timeout_micros = limit("idle_timeout", DEFAULT_IDLE_TIMEOUT_MICROS)?;
+        let max_ahead_micros = limit("max_ahead", DEFAULT_MAX_AHEAD_MICROS)?;
+
+        let Some(WatermarkDefinition { column, lateness }) = definition else {
+            return Ok(None);
+        };
+        Ok(Some(SourceWatermark {
+            column: column.clone(),
+            rules: WatermarkRules {
+                lateness_micros: duration("the watermark", lateness)?,
+                idle_timeout_micros,
+                max_ahead_micros,
+            },
+        }))
     }
 
     fn proof(&self) -> Result<Option<Proof>> {

@@ -143,6 +143,16 @@ impl Operator for JoinOperator {
         }
     }
 
+    fn stored_key(&self, change: &Change) -> Vec<u8> {
+        with_row(self.group(change.port, change), &change.row)
+    }
+
+    fn forget(&mut self, key: &[u8], state: &mut dyn State) -> Result<()> {
+        self.probe = Probe::default();
+        let side = usize::from(!key.starts_with(self.rows[LEFT].table.prefix()));
+        self.rows[side].remove(key, state)
+    }
+
     fn save(&mut self, _: &mut dyn State) -> Result<()> {
         // An idle view should not keep these rows in memory.
         self.probe = Probe::default();
@@ -152,12 +162,7 @@ impl Operator for JoinOperator {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
         // A row with a NULL key never matches, and so need not be stored.
         let side = change.port;
-        if self
-            .join
-            .keys
-            .iter()
-            .any(|key| !key.matches_null && change.row[key.columns[side]].is_null())
-        {
+        if self.join.has_null_key(side, &change.row) {
             self.emit_alone(side, &change.row, 0, change.weight, context);
             return Ok(Progress::Done);
         }

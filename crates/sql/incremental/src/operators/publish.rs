@@ -2,7 +2,7 @@
 use super::{Context, Operator};
 use crate::{
     ViewPlan,
-    change::{Change, Row, decode_row},
+    change::{Change, Row, decode_row, encoded},
     host::{Error, Output, Progress, Result, State},
     pending::Pending,
     plan::ResultKey,
@@ -64,14 +64,15 @@ impl Publish {
         }
     }
 
+    fn copies_key(&self, hash: u128) -> Vec<u8> {
+        [self.copies.prefix(), &hash.to_be_bytes()].concat()
+    }
+
     /// Adds or removes the last copy of a row, and leaves the rest of its weight for later.
     fn by_hash(&mut self, entry: Vec<u8>, weight: i64, state: &mut dyn State) -> Result<Output> {
         let (_, bytes) = split_row(&entry)?;
         let (row, hash) = (Some(decode_row(bytes)?), xxh3_128(bytes));
-        let count = state.add(
-            &[self.copies.prefix(), &hash.to_be_bytes()].concat(),
-            weight.signum(),
-        )?;
+        let count = state.add(&self.copies_key(hash), weight.signum())?;
         if weight.abs() > 1 {
             self.changes.add(entry, weight - weight.signum(), state)?;
         }
@@ -118,6 +119,10 @@ impl Operator for Publish {
             }
         }
         Ok(Progress::Done)
+    }
+
+    fn stored_key(&self, change: &Change) -> Vec<u8> {
+        self.copies_key(xxh3_128(&encoded(&change.row)))
     }
 
     fn save(&mut self, state: &mut dyn State) -> Result<()> {

@@ -242,6 +242,28 @@ impl Operator for WindowOperator {
         Ok(Progress::Done)
     }
 
+    fn stored_key(&self, Change { row, .. }: &Change) -> Vec<u8> {
+        let partition = self.rows.group(row, &self.window.partition);
+        with_row(with_order(partition, &self.window.order, row), row)
+    }
+
+    fn forget(&mut self, key: &[u8], state: &mut dyn State) -> Result<()> {
+        let Some(reach) = self.window.reach else {
+            return state.delete(key);
+        };
+
+        // Later rows still need their neighbours, so each row that expires frees an earlier one.
+        let partition = self.rows.group(&row_of(key)?, &self.window.partition);
+        if let Some((beyond, _)) = state
+            .scan_backward(&partition, &after(key), reach + 1)?
+            .get(reach)
+        {
+            state.delete(beyond)?;
+            state.delete(&mirror(beyond, &partition, self.reversed))?;
+        }
+        Ok(())
+    }
+
     fn save(&mut self, state: &mut dyn State) -> Result<()> {
         self.changes.save(state)
     }

@@ -1,7 +1,7 @@
 //! Describes a plan for people: what each operator does, what it stores, and what is costly.
-use super::{Route, Step, StepKind, ViewPlan};
+use super::{Route, Step, StepKind, ViewPlan, event_time::lasting_inputs};
 use base::ColdSort;
-use query::algebra::{Aggregation, Graph, JoinType, Method, Node, Operation};
+use query::algebra::{Aggregation, Graph, JoinTiming, JoinType, Method, Node, Operation};
 
 impl ViewPlan {
     /// Returns its stages and their operators, one to a line.
@@ -61,7 +61,13 @@ impl ViewPlan {
             StepKind::Compute(operation) => {
                 let text = format!("{} {inputs}", title(operation));
                 match stored(operation, step.is_append_only) {
-                    Some(state) => format!("{text}: stores {state}"),
+                    Some(state) if step.expiries.is_empty() => format!("{text}: stores {state}"),
+                    Some(state) => match lasting_inputs(step).first() {
+                        None => format!("{text}: stores {state}, until the watermark frees them"),
+                        Some(input) => {
+                            format!("{text}: stores {state}, those of {} for ever", shown(input))
+                        }
+                    },
                     None => text.trim_end().to_owned(),
                 }
             }
@@ -88,6 +94,7 @@ fn title(operation: &Operation) -> String {
         Operation::Expand(_) => "Expand",
         Operation::Repeat(_) => "Repeat",
         Operation::Union => "Union",
+        Operation::Close(_) => "Emit on close",
         Operation::Aggregate(aggregation) if aggregation.aggregates.is_empty() => "Distinct",
         Operation::Aggregate(_) => "Aggregate",
         Operation::Window(_) => "Window",
@@ -107,27 +114,38 @@ fn title(operation: &Operation) -> String {
             } else {
                 "by key"
             };
-            return format!("{kind} {how}");
+            let when = match join.timing {
+                JoinTiming::Regular => "",
+                JoinTiming::AsOf => " as of each row",
+                JoinTiming::Lookup => " as of now",
+            };
+            return format!("{kind} {how}{when}");
         }
     };
     title.to_owned()
 }
 
+/// Whether an aggregation stores more than one entry for each group.
+pub(super) fn keeps_values(aggregation: &Aggregation, is_append_only: bool) -> bool {
+    aggregation
+        .aggregates
+        .iter()
+        .any(|aggregate| match aggregate.method {
+            Method::Totals(..) => aggregate.is_distinct,
+            Method::First => !is_append_only,
+            Method::AllRows(_) => true,
+        })
+}
+
 /// Says what the state of an operator grows with.
 fn stored(operation: &Operation, is_append_only: bool) -> Option<&'static str> {
-    let keeps_values = |aggregation: &Aggregation| {
-        aggregation
-            .aggregates
-            .iter()
-            .any(|aggregate| match aggregate.method {
-                Method::Totals(..) => aggregate.is_distinct,
-                Method::First => !is_append_only,
-                Method::AllRows(_) => true,
-            })
-    };
     Some(match operation {
+        Operation::Join(join) if join.timing == JoinTiming::Lookup => {
+            "the rows of its second input"
+        }
         Operation::Join(_) => "all rows of both inputs",
-        Operation::Aggregate(aggregation) if keeps_values(aggregation) => {
+        Operation::Close(_) => "rows",
+        Operation::Aggregate(aggregation) if keeps_values(aggregation, is_append_only) => {
             "the distinct values of each group"
         }
         Operation::Aggregate(_) => "one entry for each group",
@@ -163,10 +181,14 @@ pub(super) fn warnings(graph: &Graph) -> Vec<String> {
 
 fn warning(node: &Node, graph: &Graph) -> Option<&'static str> {
     Some(match &node.operation {
-        Operation::Join(join) if join.keys.is_empty() => {
+        Operation::Join(join) if join.keys.is_empty() && join.timing != JoinTiming::AsOf => {
             "A join has no equality, so each changed row is compared with all rows of the other side."
         }
-        Operation::Window(window) if window.reach.is_none() && !follows_limit(node, graph) => {
+        Operation::Window(window)
+            if window.reach.is_none()
+                && node.expiries.is_empty()
+                && !follows_limit(node, graph) =>
+        {
             "A window function reads its whole partition at each change, and that partition must \
              fit into memory."
         }

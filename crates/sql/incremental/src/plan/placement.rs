@@ -56,17 +56,26 @@ pub(super) fn place(graph: &Graph, key: &ResultKey, partitions: u32) -> query::R
     };
     for node in &graph.nodes {
         let location = placer.place(node);
+        placer.steps[location.step]
+            .expiries
+            .clone_from(&node.expiries);
         placer.locations.push(location);
     }
 
     let result = [graph.nodes.len() - 1];
+    // Only a made-up key needs state, to number the copies of each row.
+    let expiry = graph
+        .result_expiry
+        .clone()
+        .filter(|_| *key == ResultKey::Hash);
     let key = match key {
         ResultKey::Columns(columns) => columns.clone(),
         ResultKey::Hash => (0..graph.columns.len()).collect(),
     };
     let routes = placer.routes_by_key(&result, &[key]);
     let stage = placer.stage_for(&result, &routes);
-    placer.add(StepKind::Publish, stage, &result, &routes);
+    let publish = placer.add(StepKind::Publish, stage, &result, &routes);
+    placer.steps[publish].expiries.extend(expiry);
 
     if placer.steps.len() >= Table::TASK {
         let message = "the view has too many operators; split it into several materialized views";
@@ -141,7 +150,8 @@ impl Placer<'_> {
                 node.is_append_only,
             )
         };
-        let copies_left = join.kind == JoinType::Inner && size(0) < size(1);
+        let copies_left =
+            join.kind == JoinType::Inner && join.timing.is_regular() && size(0) < size(1);
         self.broadcast_routes(inputs, usize::from(!copies_left))
     }
 
@@ -255,6 +265,7 @@ impl Placer<'_> {
                 kind: exchange,
                 inputs: vec![input.step],
                 is_append_only,
+                expiries: Vec::new(),
             });
         }
 
@@ -263,6 +274,7 @@ impl Placer<'_> {
             kind,
             inputs,
             is_append_only,
+            expiries: Vec::new(),
         });
         self.steps.len() - 1
     }

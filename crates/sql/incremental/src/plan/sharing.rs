@@ -11,7 +11,7 @@ mod selection;
 use super::{
     Content, Layout, ResultKey, Route, Stage, Step, StepKind, ViewPlan, placement::connect,
 };
-use query::algebra::{Expression, Join, JoinKey, Operation, Source};
+use query::algebra::{Expression, Join, JoinKey, JoinTiming, Operation, Source};
 use selection::{Equality, JoinTree, Role, Selection, Slot, roles, slot};
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -30,7 +30,11 @@ impl SharedPart {
     /// `None` unless the plan has one partition, and reads only rows that can change.
     pub fn of(plan: &ViewPlan, order: &[usize]) -> Option<Self> {
         let tables = Vec::from_iter(order.iter().map(|it| plan.sources()[*it].clone()));
-        if plan.partitions() > 1 || tables.is_empty() || tables.iter().any(|it| it.is_append_only) {
+        if plan.partitions() > 1
+            || plan.uses_event_time()
+            || tables.is_empty()
+            || tables.iter().any(|it| it.is_append_only)
+        {
             return None;
         }
 
@@ -203,6 +207,7 @@ impl Builder<'_> {
             conditions: Vec::new(),
             widths: [left_slots.len(), right_slots.len()],
             is_unique: join.is_unique,
+            timing: JoinTiming::Regular,
         });
         (
             self.compute(operation, vec![left, right]),
@@ -250,6 +255,7 @@ impl Builder<'_> {
             kind,
             inputs,
             is_append_only: false,
+            expiries: Vec::new(),
         });
         self.steps.len() - 1
     }

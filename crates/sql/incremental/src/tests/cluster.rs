@@ -1,7 +1,7 @@
 //! All tasks of a view in one thread. They pause, restart and interleave at random.
 use super::database::{MAX_MEMORY_BYTES, Random, Update};
 use crate::{
-    Output, Progress, Sink, SourceFilter, State, Task, ViewPlan,
+    Output, Progress, Sink, SourceFilter, State, Task, ViewPlan, Watermarks,
     change::{Row, encoded},
     host::{Entry, Result},
 };
@@ -65,6 +65,7 @@ pub(super) struct Host {
     /// Without it, they are never disturbed.
     random: Option<Random>,
     pub outputs: Vec<Output>,
+    watermarks: Watermarks,
 }
 
 impl Host {
@@ -97,6 +98,7 @@ pub(super) struct Worker {
 impl Worker {
     fn run(&mut self, plan: &ViewPlan, (stage, partition): TaskId, host: &mut Host) -> Result<()> {
         loop {
+            self.task.set_watermarks(&host.watermarks);
             let progress = self.task.run(&mut self.store, host)?;
 
             // A commit follows some runs, and a restart some commits.
@@ -146,7 +148,7 @@ impl Cluster {
 
         let host = Host {
             random,
-            outputs: Vec::new(),
+            ..Host::default()
         };
         Self {
             plan,
@@ -155,6 +157,11 @@ impl Cluster {
             rows: BTreeMap::new(),
             failures: BTreeMap::new(),
         }
+    }
+
+    /// Sets the watermark of all sources for the end of the next epoch.
+    pub(super) fn set_watermark(&mut self, micros: i64) {
+        self.host.watermarks.times = vec![Some(micros); self.plan.sources().len()];
     }
 
     pub(super) fn run_epoch(&mut self, updates: &[Update], time_micros: i64) -> Result<()> {

@@ -12,6 +12,8 @@ pub(super) type Update = (&'static str, Row, i64);
 pub(super) const MAX_MEMORY_BYTES: usize = 1 << 20;
 const STREAM: &str = "events";
 const TABLES: [&str; 3] = [STREAM, "users", "visits"];
+/// These have the columns `id` and `n`, and then `t` with a watermark.
+pub(super) const TIMED_STREAMS: [&str; 2] = ["asks", "bids"];
 /// The columns after `id`, with their values besides NULL.
 const COLUMNS: [(&str, Type, &[&str]); 4] = [
     ("n", Type::Int4, &["-1", "0", "1", "2", "3"]),
@@ -105,14 +107,25 @@ impl Catalog for Database {
     fn table(&self, _: Option<&str>, name: &str) -> Result<Option<Arc<Table>>> {
         let mut columns = vec![Column::new("id", Type::Int4)];
         columns.extend(COLUMNS.map(|(name, kind, _)| Column::new(name, kind)));
-        let table = Table {
+        let mut table = Table {
             oid: 1,
             schema: "public".into(),
             name: name.into(),
             columns,
             key: Vec::from_iter((name != STREAM).then_some(0)),
         };
+
+        if TIMED_STREAMS.contains(&name) {
+            table.columns.truncate(2);
+            table.columns.push(Column::new("t", Type::TimestampTz));
+            table.key.clear();
+            return Ok(Some(Arc::new(table)));
+        }
         Ok(TABLES.contains(&name).then(|| Arc::new(table)))
+    }
+
+    fn event_time(&self, table: &Table) -> Option<usize> {
+        table.columns.iter().position(|it| it.name == "t")
     }
 
     fn functions(&self, name: &str) -> Vec<&'static str> {

@@ -6,7 +6,7 @@
 //! Among the former, one with a filter goes first, because it also drops rows. If it is reached only
 //! through another such input, as a region is through a nation, these two are joined beforehand.
 use super::{
-    Join, JoinKey, JoinType, Operation, Rules,
+    Join, JoinKey, JoinTiming, JoinType, Operation, Rules,
     decorrelation::Dependent,
     planner::{Planner, Relation},
     scalar::{column, guarded, needs_operation, not},
@@ -368,6 +368,7 @@ impl Planner<'_> {
                 self.is_unique_in(&right, &right_keys),
             ],
             widths: [left.slots.len(), right.slots.len()],
+            timing: JoinTiming::Regular,
         };
 
         left.node = self.add(Operation::Join(join), vec![left.node, right.node])?;
@@ -402,7 +403,7 @@ fn flatten<'p>(plan: &'p Plan, inputs: &mut Vec<&'p Plan>, conditions: &mut Vec<
 }
 
 /// Removes and returns the conditions that read only the columns of a plan.
-fn extract_local(conditions: &mut Vec<Expr>, plan: &Plan) -> Vec<Expr> {
+pub(super) fn extract_local(conditions: &mut Vec<Expr>, plan: &Plan) -> Vec<Expr> {
     let own = plan.written_slots();
     extract(conditions, &|condition| condition.reads_only(&own))
 }

@@ -30,6 +30,8 @@ pub enum Operation {
     Window(Window),
     /// Appends the result of a comparison with a bound that changes.
     Threshold(Threshold),
+    /// Holds each row back until the frontier of this column has passed it.
+    Close(usize),
 }
 
 /// A join. Two rows match if their keys are equal and all conditions are true.
@@ -45,6 +47,28 @@ pub struct Join {
     pub widths: [usize; 2],
     /// Whether each input has at most one row for a key.
     pub is_unique: [bool; 2],
+    /// Which of the matching rows count.
+    #[serde(default, skip_serializing_if = "JoinTiming::is_regular")]
+    pub timing: JoinTiming,
+}
+
+/// Which of its matches a left row is paired with.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub enum JoinTiming {
+    /// All of them.
+    #[default]
+    Regular,
+    /// The nearest one, by the join's only condition.
+    AsOf,
+    /// Those that exist when it arrives.
+    Lookup,
+}
+
+impl JoinTiming {
+    /// Whether it is a join of standard SQL.
+    pub fn is_regular(&self) -> bool {
+        *self == Self::Regular
+    }
 }
 
 /// Which rows a join returns.
@@ -70,6 +94,13 @@ pub struct JoinKey {
 }
 
 impl Join {
+    /// Whether a row of one input has a NULL key, and so matches nothing.
+    pub fn has_null_key(&self, side: usize, row: &[Value]) -> bool {
+        self.keys
+            .iter()
+            .any(|key| !key.matches_null && row[key.columns[side]].is_null())
+    }
+
     /// Returns the key columns of the left (0) or the right (1) input.
     pub fn key_columns(&self, side: usize) -> Vec<usize> {
         self.keys.iter().map(|key| key.columns[side]).collect()

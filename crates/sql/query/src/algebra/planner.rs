@@ -184,6 +184,7 @@ impl<'a> Planner<'a> {
                 table: table.clone(),
                 columns: (0..table.columns.len()).collect(),
                 is_append_only: (self.is_append_only)(table),
+                event_time: self.catalog.event_time(table),
             });
         }
         Ok(Relation::new(

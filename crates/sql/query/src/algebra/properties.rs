@@ -1,5 +1,5 @@
 //! Infers what holds for the rows of a node: its unique keys, and whether it only grows.
-use super::{Join, JoinType, Operation, Source};
+use super::{Expiry, Join, JoinTiming, JoinType, Operation, Source};
 use crate::Type;
 use base::ColdSort;
 
@@ -19,6 +19,8 @@ pub struct Node {
     pub keys: Vec<Vec<usize>>,
     /// Whether it never retracts a row.
     pub is_append_only: bool,
+    /// When it can forget the rows that it stores.
+    pub expiries: Vec<Expiry>,
 }
 
 impl Node {
@@ -43,8 +45,10 @@ impl Node {
 
         Self {
             width: width(&operation, &read, sources),
-            is_append_only: only_appends(&operation, sources)
-                && read.iter().all(|input| input.is_append_only),
+            is_append_only: has_final_rows(&operation)
+                || (only_appends(&operation, sources)
+                    && read.iter().all(|input| input.is_append_only)),
+            expiries: Vec::new(),
             keys,
             operation,
             inputs,
@@ -75,9 +79,11 @@ fn width(operation: &Operation, inputs: &[&Node], sources: &[Source]) -> usize {
         Operation::Scan(source) => sources[*source].columns.len(),
         Operation::OneRow => 0,
         Operation::Map(expressions) => expressions.len(),
-        Operation::Filter(_) | Operation::Repeat(_) | Operation::Union | Operation::Top(_) => {
-            inputs[0].width
-        }
+        Operation::Filter(_)
+        | Operation::Repeat(_)
+        | Operation::Union
+        | Operation::Top(_)
+        | Operation::Close(_) => inputs[0].width,
         Operation::Expand(calls) => inputs[0].width + calls.len() + 1,
         Operation::Join(join) if join.kind != JoinType::Mark => inputs[0].width + inputs[1].width,
         Operation::Join(_) | Operation::Threshold(_) => inputs[0].width + 1,
@@ -86,16 +92,29 @@ fn width(operation: &Operation, inputs: &[&Node], sources: &[Source]) -> usize {
     }
 }
 
+/// Whether an operation retracts nothing, even if an input does.
+fn has_final_rows(operation: &Operation) -> bool {
+    matches!(
+        operation,
+        Operation::Close(_)
+            | Operation::Join(Join {
+                timing: JoinTiming::Lookup,
+                ..
+            })
+    )
+}
+
 /// Whether an operation retracts nothing as long as its inputs do not.
 fn only_appends(operation: &Operation, sources: &[Source]) -> bool {
     match operation {
         Operation::Scan(source) => sources[*source].is_append_only,
-        Operation::Join(join) => join.kind == JoinType::Inner,
+        Operation::Join(join) => join.kind == JoinType::Inner && join.timing.is_regular(),
         Operation::OneRow
         | Operation::Map(_)
         | Operation::Filter(_)
         | Operation::Expand(_)
         | Operation::Repeat(_)
+        | Operation::Close(_)
         | Operation::Union => true,
         Operation::Aggregate(_)
         | Operation::Top(_)
@@ -141,12 +160,20 @@ fn infer_keys(operation: &Operation, inputs: &[&Node], sources: &[Source]) -> Ve
         Operation::Filter(_)
         | Operation::Top(_)
         | Operation::Window(_)
+        | Operation::Close(_)
         | Operation::Threshold(_) => {}
     }
     keys
 }
 
 fn join_keys(join: &Join, left: &Node, right: &Node) -> Vec<Vec<usize>> {
+    match join.timing {
+        JoinTiming::Regular => {}
+        // Over time, a key of the right side stands for several rows.
+        JoinTiming::Lookup if !join.is_unique[1] => return Vec::new(),
+        JoinTiming::Lookup | JoinTiming::AsOf => return left.keys.clone(),
+    }
+
     match join.kind {
         JoinType::Mark => return left.keys.clone(),
         // Unmatched rows of both sides can be NULL in all key columns.

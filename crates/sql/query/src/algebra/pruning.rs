@@ -58,9 +58,14 @@ pub(super) fn prune(
 
     let mut used = Vec::new();
     for (index, node) in nodes.iter().enumerate().rev() {
-        let Some(columns) = needed[index].take() else {
+        let Some(mut columns) = needed[index].take() else {
             continue;
         };
+        if let Operation::Scan(source) = node.operation {
+            // The time tells which rows are late, also if the query does not read it.
+            columns.extend(sources[source].event_time);
+        }
+
         let reduced = reduce(node, nodes, &columns);
         for (input, columns) in node.inputs.iter().zip(&reduced.inputs) {
             needed[*input].get_or_insert_default().extend(columns);
@@ -74,6 +79,8 @@ pub(super) fn prune(
         if let Operation::Scan(source) = &mut reduced.operation {
             builder.sources.push(Source {
                 columns: reduced.computed.clone(),
+                event_time: (sources[*source].event_time)
+                    .and_then(|column| reduced.computed.binary_search(&column).ok()),
                 ..sources[*source].clone()
             });
             *source = builder.sources.len() - 1;
@@ -202,7 +209,7 @@ impl Operation {
             Self::Map(expressions) | Self::Filter(expressions) | Self::Expand(expressions) => {
                 (Vec::new(), expressions)
             }
-            Self::Repeat(column) => (vec![column], &mut []),
+            Self::Repeat(column) | Self::Close(column) => (vec![column], &mut []),
             Self::Threshold(threshold) => (vec![&mut threshold.column], &mut []),
             Self::Join(join) => {
                 let keys = join.keys.iter_mut().flat_map(|key| &mut key.columns);

@@ -251,7 +251,7 @@ pub(super) fn reach(functions: &[Expression]) -> Option<usize> {
 }
 
 /// Returns the first and the last row that a function reads, relative to the current one.
-fn distances(function: &Expr) -> Option<[i64; 2]> {
+pub(super) fn distances(function: &Expr) -> Option<[i64; 2]> {
     let (Op::Window { frame, .. }, [call, _filter, start, end, ..]) =
         (&function.op, function.operands.as_slice())
     else {

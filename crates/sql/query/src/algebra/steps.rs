@@ -44,6 +44,7 @@ impl Planner<'_> {
             Step::Join(JoinKind::Full) => self.full_join(plan, domain)?,
             Step::Scan(table) => self.scan(table, &plan.slots)?,
             Step::OneRow => self.start(domain)?,
+            Step::Timed(timing) => self.timed(*timing, &plan.inputs[0], &mut conditions)?,
             Step::Values => self.values(plan, domain)?,
             Step::Append => {
                 let passing = extract(&mut conditions, &|condition| !condition.has_subquery());

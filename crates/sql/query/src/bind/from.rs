@@ -1,6 +1,8 @@
 //! Binds the items of `FROM`: tables, subqueries and functions.
 use super::{
-    Binder, Relation, column_of, intern,
+    Binder, Relation, column_of,
+    event_time::misplaced_lookup,
+    intern,
     naming::column_name,
     placement::check_in_from,
     scope::{RangeVariable, Scope, rename},
@@ -40,7 +42,9 @@ impl<'a> Binder<'a> {
             Source::Subquery { is_lateral, .. } => is_lateral,
             // A function is lateral without the keyword.
             Source::Functions { .. } => true,
-            Source::Table(_) | Source::Join(_) => false,
+            Source::Table(_) | Source::Join(_) | Source::Windows(_) | Source::CurrentRows(_) => {
+                false
+            }
         };
         if is_lateral {
             let mut lateral = Scope::default();
@@ -73,6 +77,14 @@ impl<'a> Binder<'a> {
                     .inspect(|relation| variable.is_scalar = relation.columns.len() == 1)
             }
 
+            Source::CurrentRows(_) => Err(misplaced_lookup()),
+            Source::Windows(windows) if item.alias.is_none() => {
+                return self.time_windows(windows).map_err(locate);
+            }
+            Source::Windows(windows) => self.time_windows(windows).map(|(plan, scope)| Relation {
+                plan,
+                columns: scope.columns,
+            }),
             // Without an alias, the tables inside a join keep their own names.
             Source::Join(join) if item.alias.is_none() => {
                 return self.join(join, earlier).map_err(locate);

@@ -1,21 +1,25 @@
 //! Binds `JOIN`, with `ON`, `USING` or `NATURAL`.
 use super::{
     Binder, column_of,
+    event_time::timed_join,
     scope::{Scope, find_column},
 };
 use crate::{
     Result,
     error::fail,
     plan::{Expr, Op, Plan, Step},
-    syntax::tree::{Join, JoinCondition, JoinKind},
+    syntax::tree::{Join, JoinCondition, JoinKind, Source},
 };
 
 impl<'a> Binder<'a> {
     /// Binds a join. `earlier` has the names that `LATERAL` makes visible.
     pub(super) fn join(&mut self, join: &'a Join, earlier: &[&Scope]) -> Result<(Plan, Scope)> {
         let (mut left, mut scope) = self.item(&join.left, earlier)?;
-        let (mut right, mut right_scope) =
-            self.item(&join.right, &[earlier, &[&scope]].concat())?;
+        let right_item = match &join.right.source {
+            Source::CurrentRows(item) => &**item,
+            _ => &join.right,
+        };
+        let (mut right, mut right_scope) = self.item(right_item, &[earlier, &[&scope]].concat())?;
 
         let is_left_nullable = matches!(join.kind, JoinKind::Right | JoinKind::Full);
         let is_right_nullable = matches!(join.kind, JoinKind::Left | JoinKind::Full);
@@ -39,12 +43,15 @@ impl<'a> Binder<'a> {
                 scope.extend(right_scope)?;
                 self.scopes.push(scope);
                 plan.exprs.push(self.condition(condition, "JOIN/ON")?);
-                return Ok((plan, self.scopes.pop().unwrap_or_default()));
+                return Ok((
+                    timed_join(join, plan)?,
+                    self.scopes.pop().unwrap_or_default(),
+                ));
             }
             JoinCondition::Using(names) => names.clone(),
             JoinCondition::Natural => shared_names(&scope, &right_scope),
         };
-        self.join_using(plan, join.kind, &names, [scope, right_scope])
+        self.join_using(plan, join, &names, [scope, right_scope])
     }
 
     /// Adds an equality for each name. Each pair of columns is merged into one, and the merged
@@ -52,7 +59,7 @@ impl<'a> Binder<'a> {
     fn join_using(
         &mut self,
         mut plan: Plan,
-        kind: JoinKind,
+        join: &Join,
         names: &[String],
         [mut left, mut right]: [Scope; 2],
     ) -> Result<(Plan, Scope)> {
@@ -76,7 +83,7 @@ impl<'a> Binder<'a> {
             plan.exprs.push(self.operator("=", pair)?);
 
             // The merged column comes from the side that always has a row.
-            let value = match kind {
+            let value = match join.kind {
                 JoinKind::Full => Expr::new(Op::Coalesce, values, common).with_modifier(modifier),
                 JoinKind::Inner | JoinKind::Left => values.remove(0),
                 JoinKind::Right => values.remove(1),
@@ -94,6 +101,7 @@ impl<'a> Binder<'a> {
 
         scope.extend(left)?;
         scope.extend(right)?;
+        plan = timed_join(join, plan)?;
         if !computed.is_empty() {
             plan = plan.then(Step::Project, computed).writing(written);
         }

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     Column, Result, Type, Value,
     error::fail,
-    plan::{Expr, Plan, Step},
+    plan::{Expr, Plan, Step, Timing},
     syntax::tree::{Body, Node, Query, SetOperator},
 };
 
@@ -39,7 +39,14 @@ impl<'a> Binder<'a> {
         self.scopes.truncate(scopes);
         self.common_tables.truncate(common_tables);
         self.windows = windows;
-        relation.map_err(|error| error.at(query.at))
+
+        let mut relation = relation.map_err(|error| error.at(query.at))?;
+        if query.emits_on_close {
+            relation.plan = relation
+                .plan
+                .then(Step::Timed(Timing::EmitOnClose), Vec::new());
+        }
+        Ok(relation)
     }
 
     fn values(&mut self, rows: &'a [Vec<Node>]) -> Result<Relation> {

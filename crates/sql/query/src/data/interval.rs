@@ -73,6 +73,11 @@ impl Interval {
         (months * 30 + days) * i128::from(DAY) + micros
     }
 
+    /// Returns its length in microseconds, unless it has months. A day has 24 hours.
+    pub fn fixed_micros(self) -> Option<i64> {
+        i64::try_from(self.span()).ok().filter(|_| self.months == 0)
+    }
+
     pub(crate) fn plus(self, other: Self) -> Result<Self> {
         Self::from_parts([0, 1, 2].map(|part| self.parts()[part] + other.parts()[part]))
     }

@@ -1,7 +1,7 @@
 //! Evaluates the expressions of materialized views, with the code that runs ad-hoc queries.
 use super::Execution;
 use crate::{
-    Environment, Options, Result, Scan, ScanRequest, Type, Value,
+    Environment, Options, Result, Scan, ScanRequest, Type, Value, Zone,
     algebra::Expression,
     error::fail,
     functions::{Moments, Series, State, Totals},
@@ -100,6 +100,10 @@ impl RowEvaluator {
     /// Fails if this many bytes exceed the memory limit.
     pub fn check_memory(&self, bytes: usize) -> Result<()> {
         self.0.session.memory.check(bytes)
+    }
+
+    pub(crate) fn zone(&self) -> &Zone {
+        &self.0.session.options.zone
     }
 
     pub(crate) fn constant(&mut self, expr: &Expr) -> Result<Value> {

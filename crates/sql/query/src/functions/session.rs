@@ -15,7 +15,7 @@ pub(super) const BYTES_PER_STEP: usize = 256;
 pub(crate) struct Session {
     pub environment: Arc<dyn Environment>,
     pub memory: Arc<Memory>,
-    pub(super) options: Options,
+    pub options: Options,
     pub(super) scratch: RefCell<Scratch>,
     pub(super) regexes: RefCell<super::regex::Cache>,
     steps: Cell<u64>,

@@ -33,7 +33,7 @@ impl Program {
             },
             Step::CommonTable(index) => &format!("Rows of subquery {index}"),
             Step::OneRow | Step::Values => "Values",
-            Step::Filter => "Filter",
+            Step::Filter | Step::Timed(_) => "Filter",
             Step::Project => "Project",
             Step::Expand => "Function scan",
             Step::Join(JoinKind::Inner) => "Join",

@@ -91,6 +91,7 @@ impl Program {
                 };
             }
             Step::Join(kind) => return self.join(*kind, plan, conditions, frequency),
+            Step::Timed(_) => return self.push_down(plan.pop_input(), conditions, frequency),
             Step::Filter => {
                 let mut own = conjuncts(take(&mut plan.exprs));
 

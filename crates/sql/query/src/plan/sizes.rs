@@ -40,7 +40,12 @@ impl Program {
             Step::CommonTable(index) if self.queries[*index].usage == Usage::Inlined => {
                 self.stream_rows(&self.queries[*index].plan)
             }
-            Step::Filter | Step::Project | Step::Expand | Step::Append | Step::Join(_) => plan
+            Step::Filter
+            | Step::Project
+            | Step::Expand
+            | Step::Append
+            | Step::Join(_)
+            | Step::Timed(_) => plan
                 .inputs
                 .iter()
                 .filter_map(|input| self.stream_rows(input))

@@ -7,6 +7,7 @@ mod grammar;
 mod source;
 mod table;
 mod tree;
+mod watermark;
 
 pub use connector::{CreateDatabaseSource, CreateSink, DatabaseSystem, SinkInput, Subject};
 pub use function::{CreateFunction, DropFunction, SqlFunction};
@@ -16,6 +17,7 @@ pub use tree::{
     Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name,
     Statement, Subscribe, SubscriptionStart,
 };
+pub use watermark::WatermarkDefinition;
 
 use super::parser::Parser;
 use crate::{Result, SqlState};

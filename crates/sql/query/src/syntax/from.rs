@@ -22,7 +22,10 @@ impl Parser<'_> {
         let mut left = self.nested(Self::table)?;
         loop {
             let at = self.at();
-            let (kind, right, condition) = if self.eat("cross join") {
+            let as_of = self.as_of_join();
+            let (kind, right, condition) = if let Some(kind) = as_of {
+                (kind, self.table()?, self.join_condition()?)
+            } else if self.eat("cross join") {
                 (
                     JoinKind::Inner,
                     self.table()?,
@@ -45,6 +48,7 @@ impl Parser<'_> {
                 left,
                 right,
                 condition,
+                is_as_of: as_of.is_some(),
             };
             left = FromItem {
                 source: Source::Join(Box::new(join)),
@@ -65,7 +69,7 @@ impl Parser<'_> {
     }
 
     /// Reads a table, a subquery, a function or a join in parentheses, and its alias.
-    fn table(&mut self) -> Result<FromItem> {
+    pub(super) fn table(&mut self) -> Result<FromItem> {
         self.count_relation()?;
         let is_lateral = !self.eat("only") && self.eat("lateral");
         let at = self.at();
@@ -84,6 +88,8 @@ impl Parser<'_> {
             };
             self.expect(")")?;
             source
+        } else if self.is_at_time_windows() {
+            self.time_windows()?
         } else if self.eat("rows from") {
             Source::Functions {
                 calls: self.list_in_parentheses(Self::name_or_call)?,
@@ -102,7 +108,8 @@ impl Parser<'_> {
             }
         };
 
-        if self.eat("as") || self.is_at_name() {
+        let is_lookup = self.current_version()?;
+        if self.eat("as") || (self.is_at_name() && !self.is_at_time_clause()) {
             alias = Some(match single_function(&source) {
                 Some(function) => self.function_alias(function)?,
                 None => self.alias()?,
@@ -110,7 +117,16 @@ impl Parser<'_> {
         }
 
         self.refuse(&["tablesample"])?;
-        Ok(FromItem { source, alias, at })
+
+        let item = FromItem { source, alias, at };
+        if is_lookup || self.current_version()? {
+            return Ok(FromItem {
+                source: Source::CurrentRows(Box::new(item)),
+                alias: None,
+                at,
+            });
+        }
+        Ok(item)
     }
 
     /// Reads `name [(column, ...)]`.

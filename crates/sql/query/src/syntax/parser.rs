@@ -168,6 +168,11 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Whether a dot follows this name anywhere in the text.
+    pub(super) fn has_qualifier(&self, name: &str) -> bool {
+        (self.tokens.windows(2)).any(|pair| pair[0].text == name && pair[1].text == ".")
+    }
+
     pub(super) fn is_at_label(&self) -> bool {
         matches!(self.kind(0), Some(TokenKind::Word | TokenKind::QuotedName))
     }

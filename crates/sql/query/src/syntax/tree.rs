@@ -156,6 +156,8 @@ pub(crate) struct Query {
     pub limit: Option<Box<Node>>,
     pub offset: Option<Box<Node>>,
     pub with_ties: bool,
+    /// Whether `EMIT ON WINDOW CLOSE` follows it.
+    pub emits_on_close: bool,
     pub at: usize,
 }
 
@@ -168,6 +170,7 @@ impl Query {
             limit: None,
             offset: None,
             with_ties: false,
+            emits_on_close: false,
             at,
         }
     }
@@ -238,6 +241,18 @@ pub(crate) enum Source {
         has_ordinality: bool,
     },
     Join(Box<Join>),
+    Windows(Box<TimeWindows>),
+    /// An item with `FOR SYSTEM_TIME AS OF PROCTIME()`.
+    CurrentRows(Box<FromItem>),
+}
+
+/// `TUMBLE`, or `HOP` if it has a slide.
+pub(crate) struct TimeWindows {
+    pub rows: FromItem,
+    pub time: Node,
+    pub slide: Option<Node>,
+    pub size: Node,
+    pub offset: Option<Node>,
 }
 
 pub(crate) struct Join {
@@ -245,6 +260,7 @@ pub(crate) struct Join {
     pub left: FromItem,
     pub right: FromItem,
     pub condition: JoinCondition,
+    pub is_as_of: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]

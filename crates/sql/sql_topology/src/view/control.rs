@@ -3,6 +3,7 @@ use super::{
     alignment::Reading,
     encoding::Area,
     error::{Error, Result},
+    event_time::Clocks,
     exchange::Barrier,
     publisher::Publisher,
     report::Report,
@@ -56,6 +57,8 @@ pub(super) struct Control {
     /// How many offsets were committed with it.
     pub offsets: usize,
     pub sources: Vec<SourceState>,
+    #[serde(default, skip_serializing_if = "Clocks::is_empty")]
+    pub clocks: Clocks,
     #[serde(default)]
     pub reading: Reading,
     /// What all workers had read at the last first barrier.

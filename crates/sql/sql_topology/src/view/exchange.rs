@@ -6,6 +6,7 @@ use super::{
     alignment::Reading,
     encoding::{Area, split_field, split_number, write_field, write_number},
     error::{Error, Result},
+    event_time::Times,
 };
 use base::varint::{split_varint, write_varint};
 use bytes::Bytes;
@@ -39,6 +40,8 @@ pub(super) struct Barrier {
     /// Only the first barrier of an epoch has it, and only once no worker can run on release 0.2.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reading: Option<Reading>,
+    #[serde(default, skip_serializing_if = "Times::is_empty")]
+    pub times: Times,
 }
 
 pub(super) struct Exchange {

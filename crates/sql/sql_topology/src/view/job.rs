@@ -31,6 +31,8 @@ pub struct ViewJob {
     pub gate: Gate,
     /// Lets it forget deleted keys.
     pub horizon: LatestHorizon,
+    /// Lets it follow watermarks, and look rows up.
+    pub event_time: super::EventTimeJob,
     /// For a trunk: the highest offset of its log at which a branch starts. The log had reached that
     /// offset when the branch was defined, so the branch meets any snapshot that is written now.
     pub latest_branch_start: Arc<AtomicI64>,

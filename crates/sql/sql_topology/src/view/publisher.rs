@@ -56,6 +56,7 @@ impl Publisher {
         let change = ResultChange::read(bytes).ok_or(Error::Damaged)?;
         if let [FAILURE, origin, ..] = change.key
             && *origin != FailureOrigin::SkippedRecords as u8
+            && *origin != FailureOrigin::LateRows as u8
         {
             self.count_failure(change, context)?;
         }

@@ -33,6 +33,15 @@ pub struct Report {
     pub skipped_records: i64,
     /// The values that it has written to the topic as NULL, because their type cannot hold them.
     pub unfit_values: i64,
+    /// The rows that it has left out, because they were behind a watermark.
+    pub late_rows: i64,
+    /// The rows that were too far ahead to move a watermark.
+    pub future_rows: i64,
+    /// One for each source that declares one, in microseconds since 1970.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub watermarks: Vec<Option<i64>>,
+    /// Earlier values of [`Self::charged_bytes`]. It is `None` in the backfill.
+    pub growth: Option<super::Growth>,
 }
 
 impl Report {

@@ -10,6 +10,8 @@ pub(super) enum FailureOrigin {
     Upstream = 1,
     RejectedRecords = 2,
     SkippedRecords = 3,
+    /// Also those of the views below.
+    LateRows = 4,
 }
 
 impl FailureOrigin {

@@ -4,6 +4,7 @@ use super::{
     decoders::Decoders,
     deletions::Retention,
     error::{Error, Result},
+    event_time::{EventTime, Times},
     exchange::{Exchange, unpack},
     job::{Decoded, Fault, Horizon, SourceFormat, SourceRow, TableSource, ViewJob},
     marker::CoveringMarker,
@@ -58,6 +59,7 @@ pub(super) struct Sources {
     readers: Vec<Vec<usize>>,
     journals: Vec<JournalInputs>,
     pub alignment: Alignment,
+    pub event_time: EventTime,
     /// The input whose turn is next.
     next_input: usize,
     states: Vec<SourceState>,
@@ -91,6 +93,7 @@ impl Sources {
             readers: context.sources.iter().map(readers_of).collect(),
             journals: JournalInputs::all(job, &context.sources, |it| states[it].follower.clone()),
             alignment: Alignment::open(job, reading, &context.sources),
+            event_time: EventTime::new(job),
             next_input: 0,
             states,
         })
@@ -160,8 +163,22 @@ impl Sources {
         self.journals.iter().find(|it| it.has(input))
     }
 
+    /// Returns its event times for the barrier, or `None` if the brokers do not answer.
+    pub(super) fn times(&mut self, context: &WorkerContext<'_>) -> Option<Times> {
+        let mut times = self.event_time.observe(context)?;
+        let inputs = &context.sources;
+        times.holds_lookups = (0..inputs.len()).any(|index| {
+            self.event_time.is_looked_up(&inputs[index]) && !self.may_end(index, inputs)
+        });
+        Some(times)
+    }
+
+    fn is_behind(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
+        self.alignment.is_behind(index, inputs) || self.event_time.is_behind(&inputs[index])
+    }
+
     fn may_end(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
-        !self.alignment.is_behind(index, inputs) && self.is_complete(index, inputs)
+        !self.is_behind(index, inputs) && self.is_complete(index, inputs)
     }
 
     fn is_complete(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
@@ -198,7 +215,7 @@ impl Sources {
         let should_end = is_completing || self.alignment.is_at_stop(index, inputs);
         match self.journal_of(index) {
             Some(journal) => {
-                let keeps_moment = should_end && !self.alignment.is_behind(index, inputs);
+                let keeps_moment = should_end && !self.is_behind(index, inputs);
                 journal.may_read(index, inputs, keeps_moment)
             }
             None => !(should_end && self.may_end(index, inputs)),
@@ -234,6 +251,8 @@ impl Sources {
             for row in self.read(source, partition, &records, exchange)? {
                 stages[source].task.push_source(row, 1);
             }
+            self.event_time
+                .keep_late_rows(source, context.task, exchange);
             stages[source].run(context, exchange)?;
         }
         Ok(records.len())
@@ -366,7 +385,12 @@ impl Sources {
         }
 
         match decoded.row {
-            Some(SourceRow::Append(row)) => return Some(row),
+            Some(SourceRow::Append(row)) => {
+                let is_on_time =
+                    self.event_time
+                        .admit(place.source, (place.partition, place.record), &row);
+                return is_on_time.then_some(row);
+            }
             Some(SourceRow::Upsert { key, row, is_stray }) => {
                 self.states[place.source].has_strays |= is_stray;
                 self.send_upsert(place, &key, row.as_deref(), exchange);
@@ -427,10 +451,12 @@ impl Sources {
                 failure.is_warning |= self.job.skips_errors;
             }
             let name = [format!("{}/", place.source).as_bytes(), key].concat();
-            exchange.add_result(&failure_change(
-                &FailureOrigin::Upstream.key(&name),
-                failure.as_ref(),
-            ));
+            let origin = if key.starts_with(&FailureOrigin::LateRows.key(&[])) {
+                FailureOrigin::LateRows
+            } else {
+                FailureOrigin::Upstream
+            };
+            exchange.add_result(&failure_change(&origin.key(&name), failure.as_ref()));
         } else if key != MARKER {
             let row = value
                 .map(|it| self.view_row(place.source, it))

@@ -5,6 +5,7 @@ use super::{
     deletions::Deletions,
     error::{Error, Result},
     exchange::{Barrier, Exchange, PUBLISHER, unpack},
+    growth::Growth,
     job::{SourceFormat, ViewJob},
     sources::Sources,
     stages::Stage,
@@ -23,6 +24,8 @@ const GATE_INTERVAL_MS: i64 = 20;
 const BRANCH_INTERVAL_MS: i64 = 200;
 /// How often a worker looks for the tick that its records wait for.
 const TICK_INTERVAL_MS: i64 = 10;
+/// How often it asks where its sources end, while the brokers do not answer.
+const LIST_RETRY_MS: i64 = 1000;
 
 /// What a piece of work has come to.
 enum Turn {
@@ -93,6 +96,15 @@ impl Epochs {
         let mut sources =
             Sources::open(job, control.sources.clone(), &control.reading, context.task)?;
         sources.alignment.require(control.coverage.as_ref());
+
+        sources
+            .event_time
+            .restore(&control.clocks, context.task.wall_time());
+        let watermarks = sources.event_time.watermarks(&control.barrier.times);
+        for stage in &mut stages {
+            stage.task.set_watermarks(&watermarks);
+        }
+
         Ok(Self {
             job: Arc::clone(job),
             sources,
@@ -146,6 +158,7 @@ impl Epochs {
         let inputs = context.task.sources.iter().chain([&context.task.inbox]);
         control.offsets = inputs.filter(|input| input.position().is_some()).count();
         control.sources = self.sources.states();
+        control.clocks.clone_from(&self.sources.event_time.clocks);
         control.reading = self.sources.alignment.reading(&context.task.sources);
         control.format = context.store.format;
 
@@ -159,6 +172,15 @@ impl Epochs {
         for stage in &mut self.stages {
             report.unfit_values += std::mem::take(&mut stage.unfit_values);
             report.result_bytes += std::mem::take(&mut stage.result_bytes);
+        }
+
+        self.sources.event_time.add_to(report);
+        if report.published > 0 || (report.completed > 0 && context.task.number() != PUBLISHER) {
+            report.growth = Some(Growth::sampled(
+                report.growth,
+                report.charged_bytes(),
+                context.task.wall_time(),
+            ));
         }
 
         let growth = committed_bytes..report.charged_bytes();
@@ -370,6 +392,12 @@ impl Epochs {
         for_changes
             .into_iter()
             .chain(for_gate)
+            .chain(
+                self.sources
+                    .event_time
+                    .next_due_ms()
+                    .map(|due| due.max(earliest)),
+            )
             .chain(for_branch)
             .min()
     }
@@ -401,7 +429,12 @@ impl Epochs {
             }
         }
 
+        let Some(times) = self.sources.times(context.task) else {
+            return Ok(Turn::Waits(Some(context.task.wall_time() + LIST_RETRY_MS)));
+        };
+
         let control = &mut self.control;
+        control.barrier.times = times;
         control.has_partial_sources = self.sources.is_partial(context.task);
         control.barrier.is_partial = control.has_partial_sources;
         if context.store.format == Format::Chunks {
@@ -449,6 +482,7 @@ impl Epochs {
             }
             own.time_ms = own.time_ms.max(other.time_ms);
             own.is_partial |= other.is_partial;
+            own.times.merge(&other.times);
             own.read_until_ms = own.read_until_ms.min(other.read_until_ms);
             own.reading = own
                 .reading
@@ -519,7 +553,15 @@ impl Epochs {
 
     fn end_next_stage(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
         let barrier = &mut self.control.barrier;
+        let event_time = &mut self.sources.event_time;
+        if barrier.ended_stages == 0 {
+            event_time.advance(&barrier.times, context.task.wall_time());
+        }
+
         let stage = &mut self.stages[barrier.ended_stages];
+        stage
+            .task
+            .set_watermarks(&event_time.watermarks(&barrier.times));
         stage.task.end_epoch(barrier.time_ms.saturating_mul(1000));
         barrier.ended_stages += 1;
 

@@ -13,7 +13,7 @@ use incremental::{PlanOptions, Plans, ViewPlan};
 use postgres_wire::{Context, codes, shifted, system_table, without_offset};
 use query::{
     Catalog, Column, Error, Options, Result, SqlState, Table, Type, Zone,
-    definition::{CreateView, Name, SqlFunction},
+    definition::{CreateView, Kind, Name, SqlFunction},
 };
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
 use web::{Operation, Right};
@@ -30,6 +30,7 @@ pub(crate) struct CompiledView {
 struct PlanningCatalog<'a> {
     context: &'a Context,
     names: RefCell<Vec<(Name, Arc<Table>)>>,
+    event_time: &'a dyn Fn(&Table) -> Option<usize>,
 }
 
 impl Catalog for PlanningCatalog<'_> {
@@ -71,6 +72,10 @@ impl Catalog for PlanningCatalog<'_> {
         self.context.note_streaming_call(name);
     }
 
+    fn event_time(&self, table: &Table) -> Option<usize> {
+        (self.event_time)(table)
+    }
+
     fn check_planning(&self) -> Result<()> {
         self.context.check_planning()
     }
@@ -87,6 +92,7 @@ impl Execution {
         let catalog = PlanningCatalog {
             context,
             names: RefCell::default(),
+            event_time: &|_| None,
         };
         let statement = query::prepare(&create.query, &[], &catalog, &context.options())
             .map_err(|error| shifted(error, create.query_offset))?;
@@ -158,9 +164,18 @@ impl Execution {
                 .source_of(table)
                 .is_some_and(|it| it.source.kind == SourceKind::Stream)
         };
+        // `CREATE TABLE AS` reads a finite input, as a query does, so no row is late for it.
+        let event_time = |table: &Table| {
+            let source = self.view_of(table)?.source.as_ref()?;
+            source
+                .rows
+                .event_time()
+                .filter(|_| view.kind != Kind::Table)
+        };
         let catalog = PlanningCatalog {
             context,
             names: RefCell::default(),
+            event_time: &event_time,
         };
         let options = Options {
             zone: Zone::parse(&view.query.zone)?,

@@ -1,5 +1,5 @@
 //! SHOW, DESCRIBE and EXPLAIN for schemas and views. All cells are text.
-use super::{editor::Editor, managed, scope::Scope};
+use super::{editor::Editor, late_rows, managed, scope::Scope};
 use crate::{
     engine::{
         definition::Definition,
@@ -39,6 +39,7 @@ pub(crate) fn columns(inspection: &Inspection) -> Vec<&'static str> {
         Inspection::Tables(_) => managed::TABLE_COLUMNS.into(),
         Inspection::Comparison(_) => managed::CHECK_COLUMNS.into(),
         Inspection::Columns(_) => vec!["name", "type", "role"],
+        Inspection::LateRows(_) => late_rows::COLUMNS.into(),
         Inspection::Details(_) => vec!["property", "value"],
         Inspection::Plan(_) | Inspection::NewPlan(_) | Inspection::QueryPlan(_) => {
             vec!["QUERY PLAN"]
@@ -55,6 +56,7 @@ pub(super) fn rows(scope: &Scope<'_>, inspection: &Inspection) -> Result<Rows> {
         Inspection::Tables(subject) => return managed::tables(scope, subject),
         Inspection::Comparison(subject) => return managed::check(scope, subject),
         Inspection::Columns(name) => return Ok(columns_of(&scope.visible(name)?)),
+        Inspection::LateRows(name) => return late_rows::list(scope, &scope.visible(name)?),
         Inspection::Details(name) => return details(scope, &scope.visible(name)?),
         Inspection::Plan(name) => plan(scope, &scope.visible(name)?)?,
         Inspection::QueryPlan(query) => scope.context.prepare(query, &[])?.explain(),
@@ -106,6 +108,9 @@ fn source_details(source: &DeclaredSource) -> Vec<(&'static str, String)> {
             name_in(&FORMATS, &source.rows.key_format).to_owned(),
         ));
     }
+
+    properties.extend(source.rows.watermark_clause().map(|it| ("watermark", it)));
+    properties.extend(source.rows.watermark_options());
 
     let Some(webhook) = source.webhook() else {
         return properties;
@@ -190,6 +195,16 @@ fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
 
     if let Some(definition) = &view.definition {
         properties.push(("topic", definition.topic.clone()));
+        for (index, ..) in definition.timed_sources() {
+            properties.push((
+                "late rows",
+                scope
+                    .client
+                    .adhoc
+                    .materialized
+                    .late_topic(definition, index),
+            ));
+        }
         for field in PublicLayout::of(&definition.plan).rounded_fields() {
             properties.push((
                 "rounded in the topic",
@@ -270,7 +285,14 @@ fn new_plan(scope: &Scope<'_>, create: &CreateView) -> Result<Vec<String>> {
 
     let (compiled, _) = scope.with(&editor.objects)?.compile(&view)?;
     let detour = detour_warning(scope.engine(), &compiled.sources);
-    for warning in compiled.plan.warnings().iter().chain(&detour) {
+    let growth = compiled.plan.growth_warnings();
+    for warning in compiled
+        .plan
+        .warnings()
+        .iter()
+        .chain(&growth)
+        .chain(&detour)
+    {
         scope.client.warn(warning);
     }
     Ok(compiled.plan.explain())

@@ -107,7 +107,8 @@ impl ViewSession<'_> {
                 | Change::CreateDatabaseSource(_)
                 | Change::CreateSink(_)
                 | Change::CreateFunction(_)
-        ) {
+        ) || matches!(change, Change::CreateView(create) if create.has_time_clauses())
+        {
             self.check_servers_have_tables()?;
         }
         if edit.has_changes() && self.client.control.tables.lock().written_schema().is_some() {

@@ -36,6 +36,7 @@ impl Parser<'_> {
             "show" | "list" if self.eat("sources") => Some(Inspection::Sources),
             "show" | "list" if self.eat("sinks") => Some(Inspection::Sinks),
             "show" if self.is_at_connector() => Some(Inspection::Tables(self.subject()?)),
+            "show" if self.eat("late rows from") => Some(Inspection::LateRows(self.object_name()?)),
             "check" => Some(Inspection::Comparison(self.subject()?)),
             "show" | "list" if self.eat("materialized views") => {
                 Some(Inspection::MaterializedViews)
@@ -145,7 +146,14 @@ impl Parser<'_> {
             Kind::Source => Change::CreateSource(self.create_source(existing)?),
             Kind::Index => Change::CreateIndex(self.create_index(existing, is_unique)?),
             Kind::Table if !replaces && self.has_only_columns() => {
-                Change::CreateTable(self.create_table(existing)?)
+                let table = self.create_table(existing)?;
+                if table.watermark.is_some() {
+                    fail!(
+                        FEATURE_NOT_SUPPORTED,
+                        "a table has no watermark, because its rows can change; use CREATE SOURCE"
+                    );
+                }
+                Change::CreateTable(table)
             }
             Kind::Table
                 if self.peek(1) != "."

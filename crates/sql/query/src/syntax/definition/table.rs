@@ -1,7 +1,10 @@
 //! The columns and constraints of `CREATE TABLE` and `ALTER TABLE`.
 //!
 //! Like the query of a view, a default or a check stays text here.
-use super::tree::{Existing, Name};
+use super::{
+    WatermarkDefinition,
+    tree::{Existing, Name},
+};
 use crate::{
     Result, Type,
     data::NO_MODIFIER,
@@ -21,6 +24,8 @@ pub struct CreateTable {
     pub columns: Vec<ColumnDefinition>,
     /// Those of the table and those of its columns.
     pub constraints: Vec<TableConstraint>,
+    /// Only a source has one.
+    pub watermark: Option<WatermarkDefinition>,
 }
 
 /// A new column.
@@ -130,6 +135,7 @@ impl Parser<'_> {
             existing,
             columns: Vec::new(),
             constraints: Vec::new(),
+            watermark: None,
         };
 
         if !self.eat("(") {
@@ -143,6 +149,11 @@ impl Parser<'_> {
             match self.table_constraint(name.clone(), None)? {
                 Some(constraint) => table.constraints.push(constraint),
                 None if name.is_some() => return Err(self.unexpected()),
+                None if self.eat("watermark for") => {
+                    if table.watermark.replace(self.watermark()?).is_some() {
+                        fail!(SYNTAX_ERROR @ self.at(), "a source has only one watermark");
+                    }
+                }
                 None => table
                     .columns
                     .push(self.column_definition(&mut table.constraints)?),

@@ -120,6 +120,8 @@ pub enum Inspection {
     Columns(Name),
     /// `DESCRIBE name EXTENDED`.
     Details(Name),
+    /// `SHOW LATE ROWS FROM name`.
+    LateRows(Name),
     /// `EXPLAIN MATERIALIZED VIEW name`.
     Plan(Name),
     /// `EXPLAIN CREATE MATERIALIZED VIEW`.

@@ -1,0 +1,63 @@
+//! `EMIT ON WINDOW CLOSE`: holds each row back until it can no longer change.
+use super::{Context, Operator};
+use crate::{
+    Watermarks,
+    change::{Change, decode_row, encoded},
+    host::{Error, Progress, Result},
+    table::Table,
+    timers::Timers,
+};
+use query::algebra::{Expiry, Frontier};
+
+pub(super) struct Close {
+    column: usize,
+    frontier: Frontier,
+    /// Each timer is a row, with its number of copies.
+    rows: Timers,
+    watermarks: Vec<Option<i64>>,
+}
+
+impl Close {
+    pub(super) fn new(number: usize, column: usize, expiries: &[Expiry]) -> Result<Self> {
+        let Some(deadline) = expiries.first().and_then(|it| it.deadlines.first()) else {
+            return Err(Error::UnreadablePlan(format!(
+                "step {number} has no watermark"
+            )));
+        };
+
+        let [rows] = Table::of(number);
+        Ok(Self {
+            column,
+            frontier: deadline.frontier.clone(),
+            rows: Timers::new(rows),
+            watermarks: Vec::new(),
+        })
+    }
+}
+
+impl Operator for Close {
+    fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
+        let time = change.row[self.column].as_int();
+        self.rows
+            .add(time, &encoded(&change.row), change.weight, context.state)?;
+        Ok(Progress::Done)
+    }
+
+    fn set_watermarks(&mut self, watermarks: &Watermarks) {
+        self.watermarks.clone_from(&watermarks.times);
+    }
+
+    fn end_epoch(&mut self, _: i64, context: &mut Context<'_>) -> Result<Progress> {
+        let Some(frontier) = self.frontier.at(&self.watermarks, context.evaluator) else {
+            return Ok(Progress::Done);
+        };
+
+        while let Some((row, copies)) = self.rows.pop_before(frontier, context.state)? {
+            context.emit(decode_row(&row)?, copies);
+            if context.is_full() {
+                return Ok(Progress::Paused);
+            }
+        }
+        Ok(Progress::Done)
+    }
+}

@@ -1,0 +1,182 @@
+//! Frees the state of another operator as the watermarks pass it.
+//!
+//! Each stored row or group gets a timer for its first deadline. A row with a second one has that
+//! time at the end of its timer, and gets another timer when the first is due.
+use super::{Context, Operator};
+use crate::{
+    Watermarks,
+    change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES},
+    host::{Error, Progress, Result, State},
+    table::{Scan, Table},
+    timers::Timers,
+};
+use query::algebra::{Expiry, ExpiryScope};
+
+/// An operator with groups begins each key of its first tables with the group.
+const GROUP_TABLES: usize = 3;
+
+pub(super) struct Expiring {
+    operator: Box<dyn Operator>,
+    group_tables: [Table; GROUP_TABLES],
+    schedules: Vec<Schedule>,
+    watermarks: Vec<Option<i64>>,
+    /// Some groups that have a timer, so that their further rows cost no access to the state.
+    scheduled_groups: ByteMap<()>,
+}
+
+struct Schedule {
+    expiry: Expiry,
+    /// One for each deadline.
+    timers: [Timers; 2],
+}
+
+impl Expiring {
+    pub(super) fn new(operator: Box<dyn Operator>, number: usize, expiries: &[Expiry]) -> Self {
+        // The operator has the lower numbers for itself.
+        let [.., first, second, third, fourth] = Table::of::<16>(number);
+        let schedules =
+            (expiries.iter().zip([[first, second], [third, fourth]])).map(|(expiry, tables)| {
+                Schedule {
+                    expiry: expiry.clone(),
+                    timers: tables.map(Timers::new),
+                }
+            });
+
+        Self {
+            operator,
+            group_tables: Table::of(number),
+            schedules: schedules.collect(),
+            watermarks: Vec::new(),
+            scheduled_groups: ByteMap::default(),
+        }
+    }
+
+    fn schedule(
+        &mut self,
+        index: usize,
+        change: &mut Change,
+        context: &mut Context<'_>,
+    ) -> Result<()> {
+        let Schedule { expiry, timers } = &mut self.schedules[index];
+        let (mut subject, weight) = match &expiry.scope {
+            ExpiryScope::Row(port) if *port != change.port => return Ok(()),
+            ExpiryScope::Row(_) => (self.operator.stored_key(change), change.weight),
+            ExpiryScope::Group(columns) => {
+                let group = self.group_tables[0].group(&change.row, columns);
+                if self.scheduled_groups.len() * (group.len() + ENTRY_BYTES) > BUFFER_BYTES {
+                    self.scheduled_groups.clear();
+                }
+                if self.scheduled_groups.insert(group.clone(), ()).is_some() {
+                    return Ok(());
+                }
+                (group, 1)
+            }
+        };
+
+        let mut times = Vec::new();
+        for deadline in &expiry.deadlines {
+            match context
+                .evaluator
+                .values(std::slice::from_ref(&deadline.time), &mut change.row)
+                .as_deref()
+            {
+                Ok([time]) if !time.is_null() => times.push(time.as_int()),
+                // Without a time, or with one beyond the calendar, it stays.
+                _ => return Ok(()),
+            }
+        }
+
+        subject.extend(times[1..].iter().flat_map(|time| time.to_be_bytes()));
+        timers[0].add(times[0], &subject, weight, context.state)
+    }
+
+    /// Works off the timers that are due for one deadline of one schedule.
+    fn expire(
+        &mut self,
+        index: usize,
+        deadline: usize,
+        context: &mut Context<'_>,
+    ) -> Result<Progress> {
+        let Schedule { expiry, timers } = &mut self.schedules[index];
+        let Some(frontier) = expiry.deadlines[deadline]
+            .frontier
+            .at(&self.watermarks, context.evaluator)
+        else {
+            return Ok(Progress::Done);
+        };
+
+        while let Some((subject, _)) = timers[deadline].pop_before(frontier, context.state)? {
+            if deadline + 1 < expiry.deadlines.len() {
+                let (key, time) = (subject.split_last_chunk())
+                    .ok_or(Error::Corrupt("a timer lacks its next time"))?;
+                timers[deadline + 1].add(i64::from_be_bytes(*time), key, 1, context.state)?;
+            } else if matches!(expiry.scope, ExpiryScope::Row(_)) {
+                self.operator.forget(&subject, context.state)?;
+            } else if delete_group(&self.group_tables, &subject, context)? == Progress::Paused {
+                timers[deadline].add(frontier - 1, &subject, 1, context.state)?;
+            }
+
+            if context.is_full() {
+                return Ok(Progress::Paused);
+            }
+        }
+        Ok(Progress::Done)
+    }
+}
+
+fn delete_group(tables: &[Table], group: &[u8], context: &mut Context<'_>) -> Result<Progress> {
+    for table in tables {
+        let mut entries = Scan::prefix(&table.adopt(group));
+        while let Some((key, _)) = entries.next(context.state)? {
+            context.state.delete(&key)?;
+            if context.is_full() {
+                return Ok(Progress::Paused);
+            }
+        }
+    }
+    Ok(Progress::Done)
+}
+
+impl Operator for Expiring {
+    fn arrange(&mut self, batch: &mut [Change]) {
+        self.operator.arrange(batch);
+    }
+
+    fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
+        let progress = self.operator.apply(change, context)?;
+        if progress == Progress::Done {
+            for index in 0..self.schedules.len() {
+                self.schedule(index, change, context)?;
+            }
+        }
+        Ok(progress)
+    }
+
+    fn set_watermarks(&mut self, watermarks: &Watermarks) {
+        self.watermarks.clone_from(&watermarks.times);
+    }
+
+    fn end_epoch(&mut self, time_micros: i64, context: &mut Context<'_>) -> Result<Progress> {
+        if self.operator.end_epoch(time_micros, context)? == Progress::Paused {
+            return Ok(Progress::Paused);
+        }
+
+        self.scheduled_groups = ByteMap::default();
+        for index in 0..self.schedules.len() {
+            for deadline in 0..self.schedules[index].expiry.deadlines.len() {
+                if self.expire(index, deadline, context)? == Progress::Paused {
+                    return Ok(Progress::Paused);
+                }
+            }
+        }
+        Ok(Progress::Done)
+    }
+
+    fn flush(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.operator.flush(context)
+    }
+
+    fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        self.operator.save(state)
+    }
+}

@@ -1,0 +1,180 @@
+//! What a plan has to do with event time, and where its state grows for lack of that.
+use super::{Step, StepKind, ViewPlan, explain::keeps_values};
+use query::algebra::{ExpiryScope, JoinTiming, Operation};
+use std::collections::BTreeSet;
+
+/// The indexes of some sources.
+type Sources = BTreeSet<usize>;
+
+impl ViewPlan {
+    /// Whether it has a source with a watermark, an `ASOF JOIN` or a lookup.
+    pub fn uses_event_time(&self) -> bool {
+        self.sources().iter().any(|it| it.event_time.is_some())
+            || self
+                .0
+                .layout
+                .steps
+                .iter()
+                .any(|it| !timing(it).is_regular())
+    }
+
+    /// Returns the sources in which it looks rows up.
+    pub fn looked_up_sources(&self) -> BTreeSet<usize> {
+        let mut origins = Vec::<Sources>::new();
+        let mut looked_up = Sources::new();
+        for step in &self.0.layout.steps {
+            if timing(step) == JoinTiming::Lookup {
+                looked_up.extend(&origins[step.inputs[1]]);
+            }
+            origins.push(match step.kind {
+                StepKind::Compute(Operation::Scan(source)) => Sources::from([source]),
+                _ => union(&origins, &step.inputs),
+            });
+        }
+        looked_up
+    }
+
+    /// Returns a warning for each kind of operator that keeps the events of a stream for ever.
+    pub fn growth_warnings(&self) -> Vec<String> {
+        // For each step, the streams for each of whose events it has a row.
+        let mut streams = Vec::<Sources>::new();
+        let mut warnings = BTreeSet::new();
+        for step in &self.0.layout.steps {
+            let kept = union(&streams, &lasting_inputs(step));
+            if let Some(growth) = growth(step).filter(|_| !kept.is_empty()) {
+                let read = union(&streams, &step.inputs);
+                warnings.insert(self.growth_warning(&kept, read, &growth));
+            }
+
+            streams.push(match &step.kind {
+                StepKind::Compute(Operation::Scan(source))
+                    if self.sources()[*source].is_append_only =>
+                {
+                    Sources::from([*source])
+                }
+                StepKind::Compute(operation) if reduces(operation) => Sources::new(),
+                _ => union(&streams, &step.inputs),
+            });
+        }
+        Vec::from_iter(warnings)
+    }
+
+    /// `read` has all streams of the step, because the watermark of one side frees the other.
+    fn growth_warning(
+        &self,
+        kept: &Sources,
+        mut read: Sources,
+        Growth { cause, remedy }: &Growth,
+    ) -> String {
+        let names = |sources: &Sources| {
+            Vec::from_iter(
+                sources
+                    .iter()
+                    .map(|it| self.sources()[*it].table.name.as_str()),
+            )
+            .join(" and ")
+        };
+        let mut warning = format!(
+            "The state grows with every event of {}, because {cause}. To bound it, {remedy} the \
+             event time.",
+            names(kept)
+        );
+
+        read.retain(|it| self.sources()[*it].event_time.is_none());
+        if !read.is_empty() {
+            warning += &format!(
+                " For {}, declare that time in a CREATE SOURCE with WATERMARK FOR.",
+                names(&read)
+            );
+        }
+        warning
+    }
+}
+
+/// The parts of a warning.
+struct Growth {
+    cause: &'static str,
+    remedy: &'static str,
+}
+
+fn growth(step: &Step) -> Option<Growth> {
+    let StepKind::Compute(operation) = &step.kind else {
+        return None;
+    };
+
+    let (cause, remedy) = match operation {
+        Operation::Join(join) => match join.timing {
+            JoinTiming::Regular => (
+                "a join keeps all rows",
+                "look a table up with FOR SYSTEM_TIME AS OF PROCTIME(), or join streams within an \
+                 interval of",
+            ),
+            JoinTiming::AsOf => (
+                "an ASOF JOIN keeps all rows",
+                "let it look back, on both sides by",
+            ),
+            JoinTiming::Lookup => (
+                "a lookup keeps its right side",
+                "look rows up in a table, or use an ASOF JOIN on",
+            ),
+        },
+        Operation::Aggregate(aggregation) if keeps_values(aggregation, step.is_append_only) => (
+            "an aggregate keeps each distinct value",
+            "group by a window of",
+        ),
+        Operation::Top(_) if !step.is_append_only => (
+            "a ranking of rows that can change keeps all of them",
+            "partition it by a window of",
+        ),
+        Operation::Window(_) => (
+            "a window function keeps all rows",
+            "give it a bounded frame, and order it by",
+        ),
+        Operation::Threshold(threshold) if threshold.clock.is_none() => (
+            "a comparison with a total keeps all rows",
+            "join the total of each window of",
+        ),
+        _ => return None,
+    };
+    Some(Growth { cause, remedy })
+}
+
+/// Whether an operation has rows for each key, or for a span of time, and not for each event.
+fn reduces(operation: &Operation) -> bool {
+    match operation {
+        Operation::Aggregate(_) => true,
+        Operation::Top(top) => !top.is_offset,
+        Operation::Threshold(threshold) => threshold.clock.is_some(),
+        _ => false,
+    }
+}
+
+/// Returns the inputs whose rows a step never forgets, if it stores them.
+pub(super) fn lasting_inputs(step: &Step) -> Vec<usize> {
+    let is_forgotten = |port: usize| {
+        (port == 0 && timing(step) == JoinTiming::Lookup)
+            || step.expiries.iter().any(|expiry| match expiry.scope {
+                ExpiryScope::Group(_) => true,
+                ExpiryScope::Row(expiring) => expiring == port,
+            })
+    };
+    (0..step.inputs.len())
+        .filter(|port| !is_forgotten(*port))
+        .map(|port| step.inputs[port])
+        .collect()
+}
+
+fn timing(step: &Step) -> JoinTiming {
+    match &step.kind {
+        StepKind::Compute(Operation::Join(join)) => join.timing,
+        _ => JoinTiming::Regular,
+    }
+}
+
+fn union(of_steps: &[Sources], steps: &[usize]) -> Sources {
+    steps
+        .iter()
+        .flat_map(|step| &of_steps[*step])
+        .copied()
+        .collect()
+}

@@ -1,0 +1,139 @@
+//! Watermarks free state, and change no result, wherever a task pauses or restarts.
+use super::{Cluster, Database, Random, Row, Update, database::TIMED_STREAMS, entry_count};
+use query::Value;
+
+const SECOND: i64 = 1_000_000;
+const EPOCHS: i64 = 12;
+const EPOCH_SECONDS: i64 = 5;
+
+/// Adds rows from the watermark on, out of order. No two of one stream have the same time.
+fn arrivals(database: &mut Database, random: &mut Random, watermark: i64) -> Vec<Update> {
+    let mut updates = Vec::new();
+    for _ in 0..12 {
+        let stream = TIMED_STREAMS[random.below(2)];
+        let second = watermark + random.below(12) as i64;
+        let n = [Value::Null, Value::Int(0), Value::Int(1), Value::Int(1)][random.below(4)].clone();
+        let row = vec![
+            Value::Int(second + 100),
+            n,
+            Value::Timestamp(second * SECOND),
+        ];
+
+        database.rows.entry((stream, second)).or_insert_with(|| {
+            updates.push((stream, row.clone(), 1));
+            row
+        });
+    }
+    updates
+}
+
+fn sorted(rows: impl IntoIterator<Item = Row>) -> Vec<Row> {
+    let mut rows = Vec::from_iter(rows);
+    rows.sort();
+    rows
+}
+
+/// Compares a view with its query, and returns the entries that it keeps when all time has passed.
+fn lasting_entries(sql: &str, partitions: u32) -> usize {
+    let mut random = Random(u64::from(partitions) + sql.len() as u64);
+    let mut database = Database::default();
+    let plan = database.plan(sql, partitions).unwrap();
+    let mut cluster = Cluster::new(&plan, Some(Random(random.0)));
+
+    // The times cross 1970, where their sign changes.
+    for epoch in -EPOCHS / 2..EPOCHS / 2 {
+        let before = sorted(cluster.rows.values().cloned());
+        let updates = arrivals(&mut database, &mut random, epoch * EPOCH_SECONDS);
+        cluster.set_watermark((epoch + 1) * EPOCH_SECONDS * SECOND);
+        cluster.run_epoch(&updates, 0).unwrap();
+
+        let rows = sorted(cluster.rows.values().cloned());
+        if sql.ends_with("CLOSE") {
+            assert!(before.iter().all(|row| rows.contains(row)), "{sql}");
+        } else {
+            assert_eq!(rows, sorted(database.query(sql).unwrap()), "{sql}");
+        }
+    }
+
+    cluster.set_watermark(1_000_000 * SECOND);
+    cluster.run_epoch(&[], 0).unwrap();
+    assert!(!cluster.rows.is_empty(), "{sql}");
+    assert_eq!(
+        sorted(cluster.rows.values().cloned()),
+        sorted(database.query(sql).unwrap()),
+        "{sql}"
+    );
+    entry_count(&cluster)
+}
+
+#[track_caller]
+fn check(sql: &str, max_entries: usize) {
+    for partitions in [1, 3] {
+        let entries = lasting_entries(sql, partitions);
+        assert!(entries <= max_entries, "{sql} keeps {entries} entries");
+    }
+}
+
+#[test]
+fn closed_windows_keep_nothing() {
+    for sql in [
+        "SELECT window_end, count(DISTINCT id) FROM TUMBLE(asks, t, '20 s') GROUP BY 1",
+        "SELECT window_start, n, sum(id) FROM HOP(asks, t, '3 s', '7 s', '1 s') GROUP BY 1, 2",
+        "SELECT t::date, array_agg(id ORDER BY id) FROM asks GROUP BY 1",
+        "SELECT DISTINCT ON (window_end) * FROM TUMBLE(asks, t, '4 s') ORDER BY window_end, n, id",
+        "SELECT window_end, rank() OVER (PARTITION BY window_end ORDER BY n) FROM TUMBLE(asks, t, '9 s')",
+        "SELECT t, sum(id) OVER (PARTITION BY n ORDER BY t RANGE '6 s' PRECEDING) FROM asks",
+    ] {
+        check(sql, 0);
+        check(&format!("{sql} EMIT ON WINDOW CLOSE"), 0);
+    }
+}
+
+#[test]
+fn joins_within_an_interval_keep_nothing() {
+    const NEAR: &str = "a.n = b.n AND b.t BETWEEN a.t - interval '2 s' AND a.t + interval '3 s'";
+    for sql in [
+        format!("SELECT a.t, b.id FROM asks a JOIN bids b ON {NEAR}"),
+        format!("SELECT a.t, b.id FROM asks a LEFT JOIN bids b ON {NEAR} EMIT ON WINDOW CLOSE"),
+        format!("SELECT t FROM asks a WHERE NOT EXISTS (SELECT FROM bids b WHERE {NEAR})"),
+        "SELECT t, top FROM asks JOIN \
+         (SELECT window_end, max(id) top FROM TUMBLE(bids, t, '8 s') GROUP BY 1) w \
+         ON t < window_end AND t >= window_end - interval '8 s'"
+            .to_owned(),
+    ] {
+        check(&sql, 0);
+    }
+    check(
+        &format!("SELECT count(a.id), count(b.id) FROM asks a FULL JOIN bids b ON {NEAR}"),
+        2,
+    );
+}
+
+#[test]
+fn only_the_latest_neighbours_of_each_key_stay() {
+    check(
+        "SELECT a.t, b.id FROM asks a ASOF JOIN bids b ON a.n = b.n AND a.t >= b.t",
+        2,
+    );
+    check(
+        "SELECT a.t, b.id FROM asks a ASOF LEFT JOIN bids b ON b.t < a.t EMIT ON WINDOW CLOSE",
+        3,
+    );
+    check(
+        "SELECT t, lag(id, 2) OVER (PARTITION BY n ORDER BY t) FROM asks",
+        12,
+    );
+    check(
+        "SELECT sum(id * s) FROM (SELECT id, lead(id) OVER (ORDER BY t) s FROM asks) x",
+        4,
+    );
+}
+
+#[test]
+fn a_lookup_keeps_only_its_table() {
+    check(
+        "SELECT t, k FROM asks LEFT JOIN (SELECT generate_series(1, 9) k) \
+         FOR SYSTEM_TIME AS OF PROCTIME() d ON k < 9 * n",
+        28,
+    );
+}

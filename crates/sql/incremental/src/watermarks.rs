@@ -1,0 +1,234 @@
+//! Decides which rows of a source are late, and how far its watermark is.
+//!
+//! The rules are those of Streams. Each partition has its own time, the latest of its rows, and the
+//! watermark stays behind the slowest one. So the order in which partitions are read makes no row
+//! late. A partition that is read to its end and stays quiet is *idle*, and has then passed the time
+//! that the others had when it fell quiet.
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// What the operators know at the end of an epoch.
+#[derive(Clone, Debug, Default)]
+pub struct Watermarks {
+    /// For each source, a time in microseconds that no row of a later epoch is before.
+    pub times: Vec<Option<i64>>,
+    /// Whether lookups must wait, because their tables are not loaded. The times then stand still.
+    pub holds_lookups: bool,
+}
+
+/// How the rows of a source may be out of order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct WatermarkRules {
+    /// How far a row may be behind an earlier one.
+    pub lateness_micros: i64,
+    /// How long a quiet partition holds the watermark. `None` is for ever.
+    pub idle_timeout_micros: Option<i64>,
+    /// A row that is further ahead of its record's timestamp moves no time. Otherwise one wrong
+    /// year would make all later rows late.
+    pub max_ahead_micros: Option<i64>,
+}
+
+/// A row of a source.
+#[derive(Clone, Copy, Debug)]
+pub struct Arrival {
+    /// The partition of its record.
+    pub partition: i32,
+    /// The timestamp of its record, which is negative if it has none.
+    pub written_ms: i64,
+    /// Its event time, unless that is NULL.
+    pub time_micros: Option<i64>,
+}
+
+/// The times of the slowest and the fastest among some partitions of a source.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct TimeSpread {
+    slowest: Option<i64>,
+    fastest: Option<i64>,
+}
+
+impl TimeSpread {
+    /// That of no partitions.
+    pub const EMPTY: Self = Self {
+        slowest: Some(i64::MAX),
+        fastest: None,
+    };
+
+    /// Adds further partitions.
+    pub fn merge(&mut self, other: Self) {
+        self.slowest = self.slowest.min(other.slowest);
+        self.fastest = self.fastest.max(other.fastest);
+    }
+}
+
+/// The event time of one source, as one worker knows it. This is a stored format.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SourceClock {
+    /// The worker's own partitions.
+    partitions: BTreeMap<i32, PartitionClock>,
+    /// The time of the fastest partition of all workers.
+    fastest: Option<i64>,
+    /// It is the same for all workers, and never falls.
+    pub watermark: Option<i64>,
+    /// The rows that this worker has left out.
+    pub late_rows: i64,
+    /// The rows that it has taken without moving any time.
+    pub future_rows: i64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct PartitionClock {
+    time: Option<i64>,
+    /// An outage may have stopped the producers too, so the wait begins anew after a restart.
+    #[serde(skip)]
+    quiet: Option<Quiet>,
+}
+
+/// What happens to a partition that is behind the others, unless it gets a row.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Quiet {
+    idle_at_ms: i64,
+    then_passes: Option<i64>,
+}
+
+impl SourceClock {
+    /// Returns the earliest time that the next row of a partition may have.
+    pub fn limit(&self, partition: i32, rules: &WatermarkRules) -> Option<i64> {
+        let time = self.partitions.get(&partition).and_then(|it| it.time);
+        time.map(|it| it.saturating_sub(rules.lateness_micros))
+            .max(self.watermark)
+    }
+
+    /// Takes note of a row, and returns whether it is on time. One without a time never is.
+    pub fn admit(&mut self, row: Arrival, rules: &WatermarkRules) -> bool {
+        let limit = self.limit(row.partition, rules);
+        let partition = self.partitions.entry(row.partition).or_default();
+        partition.quiet = None;
+
+        let Some(time) = row.time_micros.filter(|time| Some(*time) >= limit) else {
+            self.late_rows += 1;
+            return false;
+        };
+
+        let ahead = time.saturating_sub(row.written_ms.saturating_mul(1000));
+        let max_ahead = rules.max_ahead_micros.filter(|_| row.written_ms >= 0);
+        if time == i64::MAX || max_ahead.is_some_and(|max| ahead > max) {
+            self.future_rows += 1;
+        } else {
+            partition.time = partition.time.max(Some(time));
+        }
+        true
+    }
+
+    /// Returns the time of a partition. `is_at_end` says that all that it had at `now_ms` is read.
+    pub fn observe(&mut self, partition: i32, is_at_end: bool, now_ms: i64) -> TimeSpread {
+        let partition = self.partitions.entry(partition).or_default();
+        if let Some(quiet) = partition.quiet.take_if(|it| it.idle_at_ms <= now_ms)
+            && is_at_end
+        {
+            partition.time = partition.time.max(quiet.then_passes);
+        }
+        TimeSpread {
+            slowest: partition.time,
+            fastest: partition.time,
+        }
+    }
+
+    /// Moves the watermark, given the times of all partitions of all workers.
+    pub fn advance(&mut self, all: TimeSpread, rules: &WatermarkRules) {
+        let slowest = all.slowest.min(all.fastest);
+        let watermark = slowest.map(|time| time.saturating_sub(rules.lateness_micros));
+        self.watermark = self.watermark.max(watermark);
+        self.fastest = self.fastest.max(all.fastest);
+    }
+
+    /// Starts the idle timeout of each partition that is behind, unless that runs already.
+    pub fn watch_quiet_partitions(&mut self, rules: &WatermarkRules, now_ms: i64) {
+        let Some(timeout) = rules.idle_timeout_micros else {
+            return;
+        };
+
+        for partition in self
+            .partitions
+            .values_mut()
+            .filter(|it| it.time < self.fastest)
+        {
+            partition.quiet.get_or_insert(Quiet {
+                idle_at_ms: now_ms.saturating_add(timeout / 1000),
+                then_passes: self.fastest,
+            });
+        }
+    }
+
+    /// Returns when the watermark can move without a new row.
+    pub fn next_due_ms(&self) -> Option<i64> {
+        self.partitions
+            .values()
+            .filter_map(|it| Some(it.quiet?.idle_at_ms))
+            .min()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RULES: WatermarkRules = WatermarkRules {
+        lateness_micros: 10,
+        idle_timeout_micros: Some(3_000_000),
+        max_ahead_micros: Some(10_000),
+    };
+
+    fn admits(clock: &mut SourceClock, partition: i32, time: i64) -> bool {
+        clock.admit(
+            Arrival {
+                partition,
+                written_ms: 0,
+                time_micros: Some(time),
+            },
+            &RULES,
+        )
+    }
+
+    fn end_epoch(clock: &mut SourceClock, is_at_end: bool, now_ms: i64) -> Option<i64> {
+        let mut all = clock.observe(0, is_at_end, now_ms);
+        all.merge(clock.observe(1, is_at_end, now_ms));
+        clock.advance(all, &RULES);
+        clock.watch_quiet_partitions(&RULES, now_ms);
+        clock.watermark
+    }
+
+    #[test]
+    fn a_backlog_holds_the_watermark_however_long_it_takes() {
+        let mut clock = SourceClock::default();
+        assert!(admits(&mut clock, 0, 5000));
+        assert_eq!(end_epoch(&mut clock, false, 0), None);
+        assert_eq!(end_epoch(&mut clock, false, 1_000_000), None);
+
+        assert!(admits(&mut clock, 1, 100));
+        assert!(admits(&mut clock, 1, 90));
+        assert!(!admits(&mut clock, 1, 89));
+        assert_eq!(end_epoch(&mut clock, true, 2_000_000), Some(90));
+    }
+
+    #[test]
+    fn an_idle_partition_passes_only_what_was_known_when_it_fell_quiet() {
+        let mut clock = SourceClock::default();
+        assert!(admits(&mut clock, 0, 100));
+        assert_eq!(end_epoch(&mut clock, true, 0), None);
+
+        assert!(admits(&mut clock, 0, 200));
+        assert_eq!(end_epoch(&mut clock, true, 3000), Some(90));
+        assert_eq!(end_epoch(&mut clock, true, 6000), Some(190));
+        assert_eq!(clock.next_due_ms(), None);
+    }
+
+    #[test]
+    fn a_row_from_the_future_makes_no_other_late() {
+        let mut clock = SourceClock::default();
+        assert!(admits(&mut clock, 0, 10_001));
+        assert!(admits(&mut clock, 0, 1));
+        assert_eq!(clock.future_rows, 1);
+    }
+}

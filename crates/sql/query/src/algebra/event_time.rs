@@ -1,0 +1,154 @@
+//! Translates `ASOF JOIN`, lookups and `EMIT ON WINDOW CLOSE`.
+use super::{
+    Join, JoinTiming, JoinType, Operation,
+    expiry::closing_column,
+    joins::extract_local,
+    planner::{Planner, Relation},
+    scalar::{boolean, columns, needs_operation, refusal},
+};
+use crate::{
+    Result,
+    plan::{Comparison, Expr, Op, Plan, Step, Timing, conditions::factored},
+    syntax::tree::JoinKind,
+};
+
+/// The inequality of an `ASOF JOIN`.
+#[derive(Clone, Copy, Debug)]
+pub struct AsOf {
+    /// The column of each input.
+    pub columns: [usize; 2],
+    /// Whether the partner of a left row is an earlier row, and not a later one.
+    pub looks_back: bool,
+    /// Whether it may have the same time.
+    pub is_inclusive: bool,
+}
+
+impl Join {
+    /// Returns its inequality, if it is an `ASOF JOIN`.
+    pub fn as_of(&self) -> Option<AsOf> {
+        let (JoinTiming::AsOf, [only]) = (self.timing, &self.conditions[..]) else {
+            return None;
+        };
+        let (Op::Compare(comparison), [left, right]) = (&only.0.op, &only.0.operands[..]) else {
+            return None;
+        };
+
+        Some(AsOf {
+            columns: [left.slot()?, right.slot()? - self.widths[0]],
+            looks_back: matches!(comparison, Comparison::Greater | Comparison::AtLeast),
+            is_inclusive: matches!(comparison, Comparison::AtMost | Comparison::AtLeast),
+        })
+    }
+}
+
+impl Planner<'_> {
+    /// Translates the input of a [`Step::Timed`], and takes the conditions that it can check early.
+    pub(super) fn timed(
+        &mut self,
+        timing: Timing,
+        plan: &Plan,
+        conditions: &mut Vec<Expr>,
+    ) -> Result<Relation> {
+        if !plan.outer_slots().is_empty() {
+            return Err(refusal(
+                "have an ASOF JOIN or a lookup that reads the columns of an outer query",
+                "Move those conditions from ON to WHERE.",
+            ));
+        }
+
+        match timing {
+            Timing::EmitOnClose => self.closed_windows(plan),
+            Timing::AsOf => {
+                let left = self.left_side(plan, conditions)?;
+                self.as_of_join(left, plan)
+            }
+            Timing::Lookup => {
+                let left = self.left_side(plan, conditions)?;
+                self.lookup(left, plan)
+            }
+        }
+    }
+
+    fn left_side(&mut self, join: &Plan, conditions: &mut Vec<Expr>) -> Result<Relation> {
+        // A subquery or `now()` would retract rows, which a lookup cannot follow.
+        let mut local = extract_local(conditions, &join.inputs[0]);
+        conditions.extend(local.extract_if(.., |it| needs_operation(it)));
+        self.lower(&join.inputs[0], local, None)
+    }
+
+    fn closed_windows(&mut self, plan: &Plan) -> Result<Relation> {
+        let mut rows = self.lower(plan, Vec::new(), None)?;
+        let nodes = &self.nodes[..=rows.node];
+        let Some(column) = closing_column(nodes, &self.sources, self.evaluator.zone()) else {
+            return Err(refusal(
+                "EMIT ON WINDOW CLOSE, because no watermark makes the rows of this query final",
+                "Read a source that declares WATERMARK FOR, directly or through plain views, and \
+                 group by a window of that column. Join tables with FOR SYSTEM_TIME AS OF \
+                 PROCTIME().",
+            ));
+        };
+
+        self.apply(&mut rows, Operation::Close(column), &[])?;
+        Ok(rows)
+    }
+
+    fn as_of_join(&mut self, mut left: Relation, plan: &Plan) -> Result<Relation> {
+        let sort = &plan.inputs[1].inputs[0];
+        let filter = &sort.inputs[0];
+        let mut on = filter.exprs.clone();
+        let mut right = self.partners(&filter.inputs[0], &mut on)?;
+
+        let inequality = on.pop().expect("the binder puts the inequality last");
+        let times = [
+            self.slot_for(&mut left, inequality.operands[0].clone())?,
+            self.slot_for(&mut right, inequality.operands[1].clone())?,
+        ];
+        on.push(boolean(inequality.op, columns(&times)));
+
+        self.join(join_type(plan), &mut left, right.into(), on)?;
+        self.with_timing(left, JoinTiming::AsOf)
+    }
+
+    fn lookup(&mut self, mut left: Relation, plan: &Plan) -> Result<Relation> {
+        if !self.nodes[left.node].is_append_only {
+            return Err(refusal(
+                "look up partners for rows that can change",
+                "Put a stream or a source without a key on the left side, before any grouping, or \
+                 use a plain JOIN.",
+            ));
+        }
+
+        let mut on = factored(plan.exprs.clone());
+        let right = self.partners(&plan.inputs[1], &mut on)?;
+        self.join(join_type(plan), &mut left, right.into(), on)?;
+        self.with_timing(left, JoinTiming::Lookup)
+    }
+
+    /// Translates the right side, and takes the conditions on that alone.
+    fn partners(&mut self, plan: &Plan, on: &mut Vec<Expr>) -> Result<Relation> {
+        let local = extract_local(on, plan);
+        if let Some(condition) = on.iter().find(|it| needs_operation(it)) {
+            let action = "have a subquery or now() in the ON of an ASOF JOIN or a lookup";
+            return Err(refusal(action, "Move it to WHERE.").at(condition.at));
+        }
+        self.lower(plan, local, None)
+    }
+
+    /// Adds a copy of a join, because another part of the query may share the regular one.
+    fn with_timing(&mut self, mut joined: Relation, timing: JoinTiming) -> Result<Relation> {
+        let mut node = self.nodes[joined.node].clone();
+        if let Operation::Join(join) = &mut node.operation {
+            join.timing = timing;
+        }
+
+        joined.node = self.add(node.operation, node.inputs)?;
+        Ok(joined)
+    }
+}
+
+fn join_type(plan: &Plan) -> JoinType {
+    match plan.step {
+        Step::Join(JoinKind::Left) => JoinType::Left,
+        _ => JoinType::Inner,
+    }
+}

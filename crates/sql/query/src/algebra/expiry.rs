@@ -1,0 +1,287 @@
+//! Infers when an operation can forget a stored row, because no later change will need it.
+//!
+//! One pass from the scans to the result finds the [frontier](super::frontier) of each column. No
+//! syntax asks for this, and it changes no result: forgetting retracts nothing.
+//!
+//! Source: Tucker and others, "Exploiting Punctuation Semantics in Continuous Data Streams" (2003).
+mod joins;
+
+use super::{
+    Expression, Frontier, Node, Operation, Source, Window,
+    frontier::{Monotone, interval_of},
+    ranking::distances,
+    scalar::column,
+};
+use crate::{
+    Zone,
+    functions::{Body, WindowFunction},
+    plan::{Expr, Op},
+    syntax::tree::{FrameBound, FrameUnit},
+};
+use serde::{Deserialize, Serialize};
+
+/// When an operation is done with the rows of an input.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Expiry {
+    /// Which rows it is about.
+    pub scope: ExpiryScope,
+    /// One or two, which must all have passed. No row is retracted after its first one.
+    pub deadlines: Vec<Deadline>,
+}
+
+/// What expires together.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum ExpiryScope {
+    /// The rows of all inputs that are equal in these columns.
+    Group(Vec<usize>),
+    /// One row of the input with this index.
+    Row(usize),
+}
+
+/// Has passed for a row whose time is less than the frontier. It never passes for NULL.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Deadline {
+    /// A timestamp or a date of the row.
+    pub time: Expression,
+    /// A bound of the same type.
+    pub frontier: Frontier,
+}
+
+/// A column that has a frontier.
+#[derive(Clone)]
+struct TimeColumn {
+    frontier: Frontier,
+    /// Whether an outer join can make it NULL. No frontier says anything about those rows.
+    is_nullable: bool,
+}
+
+impl TimeColumn {
+    fn least(self, other: &Self) -> Option<Self> {
+        Some(Self {
+            frontier: self.frontier.least(&other.frontier)?,
+            is_nullable: self.is_nullable || other.is_nullable,
+        })
+    }
+}
+
+/// Has an entry for each column of a node.
+type Columns = [Option<TimeColumn>];
+
+/// What is known of one node.
+#[derive(Default)]
+struct Inferred {
+    columns: Vec<Option<TimeColumn>>,
+    expiries: Vec<Expiry>,
+}
+
+/// Sets the expiries of all nodes, and returns when a row of the result is final.
+pub(super) fn plan(nodes: &mut [Node], sources: &[Source], zone: &Zone) -> Option<Expiry> {
+    let all = infer_all(nodes, sources, zone);
+    let result = &all.last()?.columns;
+    let deadline = first_deadline(result, 0..result.len());
+
+    for (node, inferred) in nodes.iter_mut().zip(all) {
+        node.expiries = inferred.expiries;
+        if let Operation::Join(join) = &mut node.operation
+            && !node.expiries.is_empty()
+        {
+            joins::compare_times_first(join, zone);
+        }
+    }
+    deadline.map(row_expiry)
+}
+
+/// Chooses the column of the last node whose frontier tells that a row is final.
+pub(super) fn closing_column(nodes: &[Node], sources: &[Source], zone: &Zone) -> Option<usize> {
+    let columns = infer_all(nodes, sources, zone).pop()?.columns;
+    let candidates = columns.iter().enumerate().filter_map(|(index, time)| {
+        let time = time.as_ref().filter(|it| !it.is_nullable)?;
+        Some((time.frontier.is_exact(), index))
+    });
+
+    // The selected columns come last, and later operations can only make use of those.
+    candidates.max().map(|(_, index)| index)
+}
+
+fn infer_all(nodes: &[Node], sources: &[Source], zone: &Zone) -> Vec<Inferred> {
+    let mut all = Vec::<Inferred>::new();
+    for node in nodes {
+        let inputs = Vec::from_iter(node.inputs.iter().map(|it| all[*it].columns.as_slice()));
+        let mut inferred = match &node.operation {
+            Operation::Scan(index) => of_scan(*index, &sources[*index]),
+            Operation::Join(join) => {
+                let sides = [0, 1].map(|side| joins::Side {
+                    columns: inputs[side],
+                    is_append_only: nodes[node.inputs[side]].is_append_only,
+                });
+                joins::infer(join, sides, zone)
+            }
+            operation => infer(operation, &inputs, zone),
+        };
+
+        inferred.columns.resize(node.width, None);
+        all.push(inferred);
+    }
+    all
+}
+
+fn of_scan(index: usize, source: &Source) -> Inferred {
+    let time = |position| {
+        (source.event_time == Some(position)).then(|| TimeColumn {
+            frontier: Frontier::of_source(index),
+            is_nullable: false,
+        })
+    };
+    stateless((0..source.columns.len()).map(time).collect())
+}
+
+fn infer(operation: &Operation, inputs: &[&Columns], zone: &Zone) -> Inferred {
+    match operation {
+        Operation::Filter(_) | Operation::Repeat(_) | Operation::Union => stateless(common(inputs)),
+        Operation::Map(expressions) => stateless(
+            expressions
+                .iter()
+                .map(|it| time_of(&it.0, inputs[0], zone))
+                .collect(),
+        ),
+        Operation::Expand(calls) => {
+            let mut columns = inputs[0].to_vec();
+            if let [only] = calls.as_slice() {
+                columns.push(series_start(&only.0).and_then(|it| time_of(it, inputs[0], zone)));
+            }
+            stateless(columns)
+        }
+        Operation::Aggregate(aggregation) => {
+            by_group(&common(inputs), &Vec::from_iter(0..aggregation.key_count))
+        }
+        Operation::Top(top) => by_group(inputs[0], &top.partition),
+        Operation::Window(window) => match by_group(inputs[0], &window.partition) {
+            inferred if !inferred.expiries.is_empty() => inferred,
+            _ => moving_window(window, inputs[0]).unwrap_or_default(),
+        },
+        Operation::Close(time) => Inferred {
+            columns: only(inputs[0], &[*time]),
+            expiries: Vec::from_iter(first_deadline(inputs[0], [*time]).map(row_expiry)),
+        },
+        // A moving bound can change any stored row.
+        Operation::Threshold(_) | Operation::OneRow => Inferred::default(),
+        Operation::Scan(_) | Operation::Join(_) => unreachable!("the caller has matched these"),
+    }
+}
+
+fn stateless(columns: Vec<Option<TimeColumn>>) -> Inferred {
+    Inferred {
+        columns,
+        expiries: Vec::new(),
+    }
+}
+
+/// For an operation in which a change affects only the rows with the same keys.
+fn by_group(input: &Columns, keys: &[usize]) -> Inferred {
+    let expiry = first_deadline(input, keys.iter().copied()).map(|deadline| Expiry {
+        scope: ExpiryScope::Group(keys.to_vec()),
+        deadlines: vec![deadline],
+    });
+    Inferred {
+        columns: only(input, keys),
+        expiries: Vec::from_iter(expiry),
+    }
+}
+
+/// For window functions in the order of time that read only some neighbours of each row.
+fn moving_window(window: &Window, input: &Columns) -> Option<Inferred> {
+    let time = window
+        .order
+        .first()
+        .filter(|it| !it.direction.is_descending)?
+        .column;
+    let mut frontier = input[time].clone().filter(|it| !it.is_nullable)?.frontier;
+
+    let mut reads_later_rows = false;
+    for Expression(function) in &window.functions {
+        if window.reach.is_some() {
+            reads_later_rows |= distances(function)?.iter().any(|distance| *distance > 0);
+        } else {
+            frontier = frontier.least(&input[range_start(function)?].as_ref()?.frontier)?;
+        }
+    }
+
+    Some(Inferred {
+        columns: if reads_later_rows {
+            Vec::new()
+        } else {
+            only(input, &[time])
+        },
+        expiries: vec![row_expiry(Deadline {
+            time: Expression(column(time)),
+            frontier,
+        })],
+    })
+}
+
+/// Returns the column with the start of a frame such as `RANGE '1 hour' PRECEDING`.
+fn range_start(function: &Expr) -> Option<usize> {
+    let (Op::Window { frame, .. }, [call, _filter, start, ..]) =
+        (&function.op, function.operands.as_slice())
+    else {
+        return None;
+    };
+
+    let reads_only_frame = matches!(
+        call.function().body,
+        Body::Aggregate(_) | Body::Window(WindowFunction::NthValue | WindowFunction::LastValue)
+    );
+    let is_trailing = frame.unit == FrameUnit::Range
+        && frame.bounds == [FrameBound::Preceding, FrameBound::CurrentRow];
+    start.slot().filter(|_| reads_only_frame && is_trailing)
+}
+
+/// Returns the first value of an ascending series of times, as `HOP` makes.
+fn series_start(call: &Expr) -> Option<&Expr> {
+    let [start, _, step] = call.operands.as_slice() else {
+        return None;
+    };
+    let ascends = interval_of(step)?.parts().iter().all(|part| *part >= 0);
+    (ascends && call.function().name == "generate_series").then_some(start)
+}
+
+fn time_of(expr: &Expr, input: &Columns, zone: &Zone) -> Option<TimeColumn> {
+    let monotone = Monotone::of(expr, zone)?;
+    let mut time = input[monotone.column].clone()?;
+    time.frontier = time.frontier.then(&monotone.transforms);
+    Some(time)
+}
+
+/// Returns what holds for the rows of all inputs together.
+fn common(inputs: &[&Columns]) -> Vec<Option<TimeColumn>> {
+    let of_column = |index: usize| {
+        let first = inputs[0][index].clone()?;
+        (inputs[1..].iter()).try_fold(first, |least, input| least.least(input[index].as_ref()?))
+    };
+    (0..inputs[0].len()).map(of_column).collect()
+}
+
+fn only(input: &Columns, kept: &[usize]) -> Vec<Option<TimeColumn>> {
+    (input.iter().enumerate())
+        .map(|(index, time)| time.clone().filter(|_| kept.contains(&index)))
+        .collect()
+}
+
+/// Returns when a row can no longer change, by the first suitable one of some columns.
+fn first_deadline(input: &Columns, columns: impl IntoIterator<Item = usize>) -> Option<Deadline> {
+    let (index, time) = (columns.into_iter())
+        .filter_map(|index| Some((index, input[index].as_ref()?)))
+        .min_by_key(|(_, time)| time.is_nullable)?;
+
+    Some(Deadline {
+        time: Expression(column(index)),
+        frontier: time.frontier.clone(),
+    })
+}
+
+fn row_expiry(deadline: Deadline) -> Expiry {
+    Expiry {
+        scope: ExpiryScope::Row(0),
+        deadlines: vec![deadline],
+    }
+}

@@ -1,0 +1,298 @@
+//! Gives a worker its watermarks, and keeps the rows that are too late for them.
+//!
+//! When a worker has read the records of an epoch, it asks the brokers where its sources end. That
+//! tells a backlog from an idle partition, reveals new partitions, and says how far the table of a
+//! lookup must be read. Its times then travel with the first barrier, so all workers end the epoch
+//! with the same watermarks.
+use super::{
+    exchange::Exchange,
+    job::{SourceFormat, ViewJob},
+    report::Report,
+    results::{Failure, FailureOrigin, failure_change},
+};
+use bytes::Bytes;
+use client::TopicPartition;
+use incremental::{Arrival, SourceClock, TimeSpread, WatermarkRules, Watermarks};
+use query::{SqlState, Value};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use streams::{InputRecord, WorkerContext, WorkerInput};
+
+/// After a failed listing, the thread is left to other queries for so many times as long.
+const BACKOFF_FACTOR: u32 = 4;
+
+type Ends = BTreeMap<TopicPartition, i64>;
+
+/// Blocks until it has the high watermarks of some topics. Returns `None` during an outage.
+pub type ListEnds = Box<dyn Fn(Vec<String>) -> Option<Ends> + Send + Sync>;
+
+/// What the workers of a view need for watermarks and lookups.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct EventTimeJob {
+    /// The sources with a watermark, by their index.
+    pub sources: BTreeMap<usize, TimedSource>,
+    /// Asks the brokers.
+    pub list_ends: ListEnds,
+}
+
+/// A source with a watermark.
+#[derive(Debug)]
+pub struct TimedSource {
+    /// What it declares.
+    pub rules: WatermarkRules,
+    /// Whether its records name a schema in the registry.
+    pub has_schema_ids: bool,
+    /// Gets the value of each late record, with a [`LateRecord`] as its key.
+    pub late_topic: Arc<str>,
+}
+
+/// Where a late record was, and why it was late. It is stored as JSON.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LateRecord {
+    /// Its partition in the source's topic.
+    pub partition: i32,
+    /// Its offset there.
+    pub offset: i64,
+    /// Its event time, unless that is NULL.
+    pub time_micros: Option<i64>,
+    /// The earliest time that it could have had.
+    pub watermark_micros: Option<i64>,
+}
+
+/// What some workers say about event time at a barrier.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Times {
+    sources: BTreeMap<usize, TimeSpread>,
+    /// Whether the table of a lookup is not read far enough.
+    pub holds_lookups: bool,
+}
+
+impl Times {
+    pub(super) fn is_empty(&self) -> bool {
+        self.sources.is_empty() && !self.holds_lookups
+    }
+
+    pub(super) fn merge(&mut self, other: &Self) {
+        self.holds_lookups |= other.holds_lookups;
+        for (source, spread) in &other.sources {
+            self.sources
+                .entry(*source)
+                .or_insert(TimeSpread::EMPTY)
+                .merge(*spread);
+        }
+    }
+}
+
+/// By the index of their source.
+pub(super) type Clocks = BTreeMap<usize, SourceClock>;
+
+pub(super) struct EventTime {
+    job: Arc<ViewJob>,
+    pub clocks: Clocks,
+    /// The topics in which rows are looked up. For a stored table, it is the journal.
+    lookup_topics: Vec<String>,
+    /// Where those ended when the rows of this epoch were read.
+    lookup_ends: Option<Ends>,
+    /// It does not ask the brokers before this time.
+    next_listing: Instant,
+    /// The late records of the chunk that is being read.
+    late: Vec<(LateRecord, Option<Bytes>)>,
+}
+
+impl EventTime {
+    pub(super) fn new(job: &Arc<ViewJob>) -> Self {
+        let topic_of = |source: usize| match &job.sources[source].format {
+            SourceFormat::Table(table) => table.journal.clone(),
+            _ => job.sources[source].topic.clone(),
+        };
+
+        Self {
+            job: Arc::clone(job),
+            clocks: Clocks::new(),
+            lookup_topics: job
+                .plan
+                .looked_up_sources()
+                .into_iter()
+                .map(topic_of)
+                .collect(),
+            lookup_ends: None,
+            next_listing: Instant::now(),
+            late: Vec::new(),
+        }
+    }
+
+    /// Continues from a checkpoint.
+    pub(super) fn restore(&mut self, clocks: &Clocks, now_ms: i64) {
+        self.clocks.clone_from(clocks);
+        self.advance(&Times::default(), now_ms);
+    }
+
+    /// Returns whether a row of a stream is on time. [`Self::keep_late_rows`] must follow.
+    pub(super) fn admit(
+        &mut self,
+        source: usize,
+        (partition, record): (i32, &InputRecord),
+        row: &[Value],
+    ) -> bool {
+        let (Some(timed), Some(column)) = (
+            self.job.event_time.sources.get(&source),
+            self.job.plan.sources()[source].event_time,
+        ) else {
+            return true;
+        };
+
+        let time_micros = (!row[column].is_null()).then(|| row[column].as_int());
+        let arrival = Arrival {
+            partition,
+            written_ms: record.timestamp,
+            time_micros,
+        };
+        let clock = self.clocks.entry(source).or_default();
+        if clock.admit(arrival, &timed.rules) {
+            return true;
+        }
+
+        let late = LateRecord {
+            partition,
+            offset: record.offset,
+            time_micros,
+            watermark_micros: clock.limit(partition, &timed.rules),
+        };
+        // The copy has no headers, where the id of its schema may have been.
+        let value = record
+            .clone()
+            .with_schema_ids_in_front(false, timed.has_schema_ids)
+            .value;
+        self.late.push((late, value));
+        false
+    }
+
+    /// Writes the late records of a source to their topic, and tells the readers of the view.
+    pub(super) fn keep_late_rows(
+        &mut self,
+        source: usize,
+        task: &mut WorkerContext<'_>,
+        exchange: &mut Exchange,
+    ) {
+        if self.late.is_empty() {
+            return;
+        }
+
+        let topic = &self.job.event_time.sources[&source].late_topic;
+        for (record, value) in self.late.drain(..) {
+            let key = serde_json::to_vec(&record).expect("it has only numbers");
+            task.write(topic, key.into(), value);
+        }
+
+        let failure = Failure {
+            code: SqlState::DATA_EXCEPTION.0.to_owned(),
+            message: format!(
+                "rows of {} were late or had no time; SHOW LATE ROWS FROM the view lists them",
+                self.job.plan.sources()[source].table.name
+            ),
+            count: self.clocks[&source].late_rows,
+            is_warning: true,
+        };
+        let name = format!("{source}/{}", task.number());
+        let key = FailureOrigin::LateRows.key(name.as_bytes());
+        exchange.add_result(&failure_change(&key, Some(&failure)));
+    }
+
+    /// Returns the times of this worker's partitions, or `None` if the brokers do not answer.
+    pub(super) fn observe(&mut self, task: &WorkerContext<'_>) -> Option<Times> {
+        let EventTimeJob { sources, list_ends } = &self.job.event_time;
+        let mut topics = self.lookup_topics.clone();
+        topics.extend(sources.keys().map(|it| self.job.sources[*it].topic.clone()));
+
+        let mut times = Times::default();
+        if topics.is_empty() || self.job.is_frozen {
+            return Some(times);
+        }
+
+        let began = Instant::now();
+        if began < self.next_listing {
+            return None;
+        }
+        let Some(ends) = list_ends(topics) else {
+            self.next_listing = Instant::now() + BACKOFF_FACTOR * began.elapsed();
+            return None;
+        };
+
+        let workers = self.job.plan.partitions();
+        for &source in sources.keys() {
+            let clock = self.clocks.entry(source).or_default();
+            let spread = times.sources.entry(source).or_insert(TimeSpread::EMPTY);
+            let is_own = |at: &TopicPartition| {
+                *at.topic == *self.job.sources[source].topic
+                    && at.partition.unsigned_abs() % workers == task.number()
+            };
+
+            for (at, end) in ends.iter().filter(|(at, _)| is_own(at)) {
+                let input = task.sources.iter().find(|it| it.partition() == at);
+                let position = input.and_then(WorkerInput::position).unwrap_or(0);
+                spread.merge(clock.observe(at.partition, position >= *end, task.wall_time()));
+            }
+        }
+
+        // They stay until they are reached, because a busy table is always a little further.
+        self.lookup_ends.get_or_insert(ends);
+        Some(times)
+    }
+
+    pub(super) fn is_looked_up(&self, input: &WorkerInput<'_>) -> bool {
+        self.lookup_topics
+            .iter()
+            .any(|it| **it == *input.partition().topic)
+    }
+
+    /// Whether an input lacks changes that the lookups of this epoch must see.
+    pub(super) fn is_behind(&self, input: &WorkerInput<'_>) -> bool {
+        self.is_looked_up(input)
+            && (self
+                .lookup_ends
+                .as_ref()
+                .and_then(|ends| ends.get(input.partition())))
+            .is_some_and(|end| input.position().unwrap_or(0) < *end)
+    }
+
+    /// Takes the times of all workers, before the operators end an epoch.
+    pub(super) fn advance(&mut self, all: &Times, now_ms: i64) {
+        // The rows that wait in a lookup must not fall behind the watermark.
+        if all.holds_lookups {
+            return;
+        }
+
+        self.lookup_ends = None;
+        for (source, timed) in &self.job.event_time.sources {
+            let clock = self.clocks.entry(*source).or_default();
+            if let Some(spread) = all.sources.get(source) {
+                clock.advance(*spread, &timed.rules);
+            }
+            clock.watch_quiet_partitions(&timed.rules, now_ms);
+        }
+    }
+
+    pub(super) fn watermarks(&self, all: &Times) -> Watermarks {
+        let of_source = |source| self.clocks.get(&source)?.watermark;
+        Watermarks {
+            times: (0..self.job.sources.len()).map(of_source).collect(),
+            holds_lookups: all.holds_lookups,
+        }
+    }
+
+    /// Returns when a partition becomes idle.
+    pub(super) fn next_due_ms(&self) -> Option<i64> {
+        self.clocks
+            .values()
+            .filter_map(SourceClock::next_due_ms)
+            .min()
+    }
+
+    pub(super) fn add_to(&self, report: &mut Report) {
+        report.late_rows = self.clocks.values().map(|it| it.late_rows).sum();
+        report.future_rows = self.clocks.values().map(|it| it.future_rows).sum();
+        report.watermarks = self.clocks.values().map(|it| it.watermark).collect();
+    }
+}
