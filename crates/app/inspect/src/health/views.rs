@@ -7,6 +7,8 @@ use crate::doctor::{
 use serde_json::Value;
 
 const MAX_DELAY_S: i64 = 30;
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
 
 /// Returns the problems of one entry of `GET /views`.
 pub(super) fn problems(view: &Value) -> Vec<Problem> {
@@ -19,7 +21,10 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
 
     let read = format!("`SELECT * FROM {name} LIMIT 1` shows the reason");
     let cast = "cast large numbers to a `numeric` with enough precision";
+    let list_late = format!("`SHOW LATE ROWS FROM {name}` lists them");
     let mut found = Vec::from_iter(obstacle(view));
+    found.extend(full_disk(view, name));
+    found.extend(missing_watermark(view));
     for (field, severity, what, next_step) in [
         (
             "failingRows",
@@ -32,6 +37,18 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
             Note,
             "records that it could not read",
             read.as_str(),
+        ),
+        (
+            "lateRows",
+            Note,
+            "rows that it left out as late",
+            list_late.as_str(),
+        ),
+        (
+            "futureRows",
+            Note,
+            "rows from the future, which close no windows",
+            "correct their producer's clock, or raise the source's `max_ahead`",
         ),
         (
             "unfitValues",
@@ -86,5 +103,51 @@ fn obstacle(view: &Value) -> Option<Diagnosis> {
             "if this lasts, give it more partitions, and the service more servers",
         ),
         _ => return None,
+    })
+}
+
+/// Returns when the server's disk will be full, if that is within a month.
+fn full_disk(view: &Value, name: &str) -> Option<Diagnosis> {
+    let left_ms = view["diskFullInMs"]
+        .as_i64()
+        .filter(|ms| *ms < 30 * DAY_MS)?;
+    let left = match left_ms / HOUR_MS {
+        ..2 => "less than 2 hours".to_owned(),
+        hours @ 2..48 => format!("{hours} hours"),
+        hours => format!("{} days", hours / 24),
+    };
+
+    // The first minutes of a view may only be a burst.
+    let is_trend = view["growthSpanMs"].as_i64() >= Some(HOUR_MS / 4);
+    let severity = if is_trend && left_ms < 7 * DAY_MS {
+        Warning
+    } else {
+        Note
+    };
+
+    let megabytes = view["growthBytesPerDay"].as_i64()? / 1_000_000;
+    Some(Diagnosis::new(
+        severity,
+        format!("grows by {megabytes} MB a day, and the SQL server's disk will be full in {left}"),
+        format!(
+            "`EXPLAIN MATERIALIZED VIEW {name}` shows what it stores; bound that with a watermark, or add disk space"
+        ),
+    ))
+}
+
+/// Returns a source for which a growing view has had no watermark for a minute.
+fn missing_watermark(view: &Value) -> Option<Diagnosis> {
+    let (source, _) = view["watermarks"]
+        .as_object()?
+        .iter()
+        .find(|(_, time)| time.is_null())?;
+    let has_waited = view["growthSpanMs"].as_i64()? >= 60_000;
+
+    (has_waited && view["growthBytesPerDay"].as_i64()? > 0).then(|| {
+        Diagnosis::new(
+            Note,
+            format!("has no watermark for `{source}`, so its windows stay open"),
+            "write a row to each partition, or shorten the source's `idle_timeout`",
+        )
     })
 }
