@@ -30,6 +30,26 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn run_event_time(session: &mut Session<'_>) -> Result<()> {
+    check(session, "test_event_time.py");
+    Ok(())
+}
+
+pub(super) fn run_nexmark(session: &mut Session<'_>) -> Result<()> {
+    check(session, "test_nexmark_views.py");
+    Ok(())
+}
+
+pub(super) fn run_demos(session: &mut Session<'_>) -> Result<()> {
+    const CHECK: &str = "test_risingwave_demos.py";
+    if std::env::var_os("MAINSTEM_RISINGWAVE").is_some() {
+        check(session, CHECK);
+    } else {
+        session.skip(CHECK, "MAINSTEM_RISINGWAVE names no checkout of RisingWave");
+    }
+    Ok(())
+}
+
 pub(super) fn run_indexes(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_indexes.py");
     check(session, "test_table_indexes.py");
