@@ -44,6 +44,8 @@ pub struct WorkerStep {
     pub has_worked: bool,
     /// Whether somebody waits for that commit. It then comes as soon as the stream thread is idle.
     pub is_awaited: bool,
+    /// Whether a commit would only store unfinished work. It then waits for up to two seconds.
+    pub defers_commit: bool,
     /// When the next step is due without new records, in milliseconds since 1970.
     pub next_step: Option<i64>,
 }

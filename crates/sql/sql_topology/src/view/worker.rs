@@ -147,6 +147,14 @@ impl Epochs {
             self.job.plan.partitions() == 1 && self.control.records >= BACKLOG_RECORDS;
         step.is_awaited =
             step.has_worked && !is_catching_up && self.control.phase != Phase::Reading;
+
+        // The report is that of the last commit. Several workers need commits for their barriers.
+        let control = &self.control;
+        step.defers_commit = step.has_worked
+            && self.job.plan.partitions() == 1
+            && control.phase != Phase::Idle
+            && control.publisher.published == control.report.published
+            && context.task.is_out_of_time();
         Ok(step)
     }
 

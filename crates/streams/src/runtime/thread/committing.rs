@@ -35,6 +35,8 @@ const MAX_CLOSING_TIME: Duration = Duration::from_secs(1);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// The same if they have state, whose caches each commit flushes.
 const PROGRESS_INTERVAL_WITH_STATE: Duration = Duration::from_secs(1);
+/// For how long a worker can defer a commit that is due.
+const MAX_DEFERRAL: Duration = Duration::from_secs(2);
 
 /// Which tasks commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +58,8 @@ pub(super) struct CommitSchedule {
     pub(super) has_progress: bool,
     /// Whether a worker wants the next commit as soon as no task has anything to do.
     pub(super) is_urgent: bool,
+    /// Whether a worker wants no commit after the last step.
+    pub(super) is_deferred: bool,
     /// A commit that is sent, but not confirmed by the group. The tasks rest until it is.
     pub(super) pending: Option<PendingCommit>,
 }
@@ -74,6 +78,7 @@ impl CommitSchedule {
             not_before: None,
             has_progress: false,
             is_urgent: false,
+            is_deferred: false,
             pending: None,
         }
     }
@@ -104,6 +109,15 @@ impl StreamThread {
         } else if std::mem::take(&mut self.commits.has_progress) {
             let backlog = || self.tasks.backlog(&self.inputs.consumer);
             self.commits.not_before = self.commits.catch_up.on_progress(Instant::now(), backlog);
+
+            if std::mem::take(&mut self.commits.is_deferred) {
+                let deferral =
+                    MAX_DEFERRAL.min(self.shared.producer.config.transaction_timeout / 5);
+                self.commits.not_before = self
+                    .commits
+                    .not_before
+                    .max(Some(self.commits.due_at + deferral));
+            }
         }
     }
 

@@ -28,6 +28,7 @@ impl StreamThread {
         self.shared.metrics.processed.add(processed as u64);
         self.commits.has_progress |= step.has_worked;
         self.commits.is_urgent |= step.is_awaited;
+        self.commits.is_deferred |= step.defers_commit;
         running.has_worked |= step.has_worked;
         let before = std::mem::replace(&mut running.uncommitted, running.task.uncommitted_bytes());
         self.tasks.uncommitted = self.tasks.uncommitted + running.uncommitted - before;
