@@ -72,9 +72,12 @@ class Tables:
         values = {it.name: self.random.choice([*it.values, None]) for it in relational.COLUMNS}
         return {"id": key} | values
 
+    def produce(self, name: str, lines: Iterator[str]) -> None:
+        self.dev.produce(name, lines, "-K", "|", "-Z")
+
     def write(self, name: str, records: list[tuple[int, dict[str, Any] | None]]) -> None:
         lines = (f"{key}|{json.dumps(row) if row else ''}" for key, row in records)
-        self.dev.produce(name, lines, "-K", "|", "-Z")
+        self.produce(name, lines)
 
         latest = dict(records)
         judge().execute(f"DELETE FROM {name} WHERE id = ANY (%s)", [list(latest)])

@@ -147,6 +147,19 @@ class TestOneServer:
         server.query("FLUSH unbalanced")
         assert records("unbalanced") == []
 
+    def test_a_table_and_its_view_show_one_moment(self, server: SqlServer) -> None:
+        server.query("CREATE TABLE stock (id int PRIMARY KEY, n int); CREATE INDEX ON stock (n)")
+        create(server, stocked="SELECT sum(n) FROM stock")
+
+        change = """BEGIN; INSERT INTO stock VALUES ({0}, {0}); UPDATE stock SET n = n + 1;
+            DELETE FROM stock WHERE id < {0} - 3; COMMIT"""
+        with server.connect() as writer, repeating(lambda n: writer.execute(change.format(n))):
+            see_equal_columns(server, "SELECT sum(n), (TABLE stocked) FROM stock")
+            see_equal_columns(
+                server,
+                "SELECT sum, (SELECT sum(n) FROM stock WHERE n BETWEEN 1 AND 99999) FROM stocked",
+            )
+
     def test_a_stopped_or_frozen_view_holds_up_no_other(self, server: SqlServer) -> None:
         table = Table("parts", "id INT, n INT")
         table.declare(server)

@@ -23,6 +23,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_views.py");
     check(session, "test_materialized.py");
     check(session, "test_view_moments.py::TestOneServer");
+    check(session, "test_view_families.py::TestMembers");
     check(
         session,
         "test_random_views.py::RandomViews::test_written_queries",
@@ -118,6 +119,13 @@ pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn run_families(session: &mut Session<'_>) -> Result<()> {
+    for class in ["TestLimits", "TestKills", "TestPlacement"] {
+        check(session, &format!("test_view_families.py::{class}"));
+    }
+    Ok(())
+}
+
 pub(super) fn run_upgrade(session: &mut Session<'_>) -> Result<()> {
     let mut python = python(session.tools);
     python.env(
@@ -141,6 +149,16 @@ pub(super) fn run_on_kafka(session: &mut Session<'_>) -> Result<()> {
             .env("TPCH_QUERIES", "1,3,13,15");
         pytest::check(session, &mut python, tests);
     }
+    drop(kafka);
+
+    // These tests have topics of the same names, and create too many groups to wait for each.
+    let settings = [("group.initial.rebalance.delay.ms", "0")];
+    let kafka = session.broker_of(Kind::Kafka, "families", &settings)?;
+    let mut python = python(session.tools);
+    python
+        .env("KAFKA", &kafka.address)
+        .env("TPCH_QUERIES", "1,3,13,15");
+    pytest::check(session, &mut python, "test_view_families.py::TestKills");
     Ok(())
 }
 
