@@ -76,7 +76,7 @@ def java(kdc: Kdc) -> list[str]:
 
 
 def start_cluster(platform: Platform, kdc: Kdc) -> None:
-    for principal in (NODE, "alice", "bob", "stranger", "Job/host-1"):
+    for principal in (NODE, "alice", "ALICE", "bob", "stranger", "Job/host-1"):
         kdc.add(principal)
     kdc.add("brief", f"{TICKET_S}s")
     ldap = Ldap()
@@ -133,6 +133,13 @@ def rules_and_groups_decide_the_rights(platform: Platform, _: Kdc) -> None:
     assert "shop-orders" in mainstem("topic list", client(platform, "Job/host-1"))
     assert "shop-orders" not in mainstem("topic list", client(platform, "bob"))
     fails("invalid credentials", mainstem, "topic list", client(platform, "stranger"))
+
+    # Active Directory gives a ticket for any spelling. Here the KDC has a second one.
+    platform.command("topic create shop-closed")
+    platform.command("acl deny alice all --topic shop-closed")
+    shouting = client(platform, "ALICE")
+    wait("the denial counts", lambda: "shop-closed" not in mainstem("topic list", shouting))
+    assert "shop-orders" in mainstem("topic list", shouting)
 
 
 def the_jaas_file_of_kafka_opts_counts(platform: Platform, _: Kdc) -> None:

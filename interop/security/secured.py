@@ -1,6 +1,7 @@
 """The platform of `mainstem security init`, and what the checks of logins share.
 
 The arguments of each script are a new folder to work in, and optionally a part of a check's name.
+Under pytest, WORK_FOLDER names that folder.
 """
 
 import atexit
@@ -22,7 +23,7 @@ from suitekit.processes import CommandError, kill, run, start, stop
 from suitekit.waiting import until
 
 BINARY = Path(os.environ["MAINSTEM_BINARY"]).absolute()
-FOLDER = Path(sys.argv[1]).absolute()
+FOLDER = Path(os.environ.get("WORK_FOLDER") or sys.argv[1]).absolute()
 TIMEOUT_S = 90
 PORT_OFFSETS = {"console": 0, "registry": 1, "connect": 3, "sql": 8}
 PROBES = {"registry": "/readyz", "connect": "/health", "sql": "/chc/ready"}
@@ -186,6 +187,7 @@ class Platform:
             "localhost", self.ports[server], timeout=TIMEOUT_S, context=tls
         )
         with contextlib.closing(connection):
-            connection.request("POST" if body else "GET", path, body and json.dumps(body), headers)
+            data = body if isinstance(body, bytes) else body and json.dumps(body)
+            connection.request("POST" if body else "GET", path, data, headers)
             response = connection.getresponse()
             return response.status, response.read().decode()

@@ -1226,6 +1226,15 @@ pub(super) const SUITES: &[Suite] = &[
         run: security::logins::directory,
     },
     Suite {
+        name: "access",
+        about: "random ACLs, groups and grants against a model and `acl who`; copies and budgets",
+        set: Set::All,
+        needs: &[Need::LoginServers, Need::PostgresClients, Need::Pytest],
+        minutes: 10,
+        placement: Placement::Shared,
+        run: security::logins::access,
+    },
+    Suite {
         name: "security-rotation",
         about: "passwords, the secrets' key and the authority of three nodes change under load",
         set: Set::All,

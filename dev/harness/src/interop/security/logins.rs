@@ -2,8 +2,9 @@
 
 use super::source;
 use crate::interop::{
-    broker, files, process,
+    broker, files, postgres_clients, process,
     provision::{self, Tools},
+    pytest,
     session::Session,
 };
 use anyhow::Result;
@@ -42,6 +43,21 @@ pub(in crate::interop) fn directory(session: &mut Session<'_>) -> Result<()> {
 
 pub(in crate::interop) fn rotation(session: &mut Session<'_>) -> Result<()> {
     run(session, "rotation.py")
+}
+
+pub(in crate::interop) fn access(session: &mut Session<'_>) -> Result<()> {
+    let folder = session.folder("checks");
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
+    }
+
+    let mut python = postgres_clients::python(session.tools);
+    python
+        .current_dir(source(""))
+        .env("WORK_FOLDER", folder)
+        .env("LOGIN_SERVERS", session.tools.root.join(FOLDER));
+    pytest::check(session, &mut python, "access");
+    Ok(())
 }
 
 fn run(session: &mut Session<'_>, script: &str) -> Result<()> {

@@ -1,0 +1,134 @@
+"""Joins that explode, and workbooks that unpack to much, on servers with a cap on their memory."""
+
+import io
+import json
+import resource
+import shutil
+import zipfile
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import psycopg
+import pytest
+from company import SMALL_BUDGET, Company
+from secured import wait
+
+from suitekit.processes import peak_memory_mib
+from suitekit.servers import Dev
+
+# Its result has 8 GB for 1,000 rows.
+PAIRS = "SELECT a.id, b.id AS other, a.body, b.body AS more FROM lab.wide a JOIN lab.wide b USING (kind)"
+TABLE = "CREATE TABLE lab.wide (id int PRIMARY KEY, kind int, body text)"
+ROWS = "INSERT INTO lab.wide SELECT n, 0, repeat(md5(n::text), 125) FROM generate_series({}) n"
+
+
+@contextmanager
+def capped(company: Company, server: str, further_mib: int) -> Iterator[None]:
+    """The server aborts if it maps more than this beyond what it has."""
+    process = company.processes[server]
+    mapped_kib = int(Path(f"/proc/{process.pid}/status").read_text().split("VmData:")[1].split()[0])
+    _, hard = resource.prlimit(process.pid, resource.RLIMIT_DATA)
+    earlier = resource.prlimit(
+        process.pid, resource.RLIMIT_DATA, ((mapped_kib << 10) + (further_mib << 20), hard)
+    )
+    peak = peak_memory_mib(process.pid)
+    try:
+        yield
+        assert peak_memory_mib(process.pid) < peak + further_mib
+    finally:
+        assert process.poll() is None, f"{server} has ended"
+        resource.prlimit(process.pid, resource.RLIMIT_DATA, earlier)
+
+
+def test_a_join_stops_at_the_budget_of_its_team(company: Company) -> None:
+    company.add_team("lab")
+    company.sql("lab", TABLE)
+    company.sql("lab", "CREATE TABLE lab.small (id int PRIMARY KEY)")
+    company.sql("lab", "CREATE MATERIALIZED VIEW lab.size AS SELECT count(*) FROM lab.small")
+    company.sql("lab", f"CREATE MATERIALIZED VIEW lab.early AS {PAIRS}")
+
+    with capped(company, "sql", 768):
+        company.sql("lab", ROWS.format("1, 1000"))
+        wait("it stops", lambda: "budget" in str(company.view("lab.early")["error"]))
+        assert "Join" in company.view("lab.early")["error"]
+        assert company.view("lab.early")["stateBytes"] <= SMALL_BUDGET
+        assert "budget" in company.attempt("admin", "doctor").stdout
+
+        company.sql("lab", "INSERT INTO lab.small VALUES (1)")
+        wait("the small view goes on", lambda: company.sql("lab", "TABLE lab.size") == [(1,)])
+        company.sql("lab", "DROP MATERIALIZED VIEW lab.early")
+
+        with pytest.raises(psycopg.Error, match=rf"Group:lab .* budget of {SMALL_BUDGET} .*Join"):
+            company.sql(
+                "lab", f"CREATE MATERIALIZED VIEW lab.late WITH (partitions = 2) AS {PAIRS}"
+            )
+        company.sql("lab", "DROP MATERIALIZED VIEW lab.late")
+
+    # Each has a result of 12 MB, and needs more while it is built.
+    def create(number: int) -> None:
+        query = f"SELECT id, repeat(id::text || {number}, 3000) AS body FROM lab.wide"
+        company.sql("lab", f"CREATE MATERIALIZED VIEW lab.part{number} AS {query}")
+
+    create(0)
+    with pytest.raises(psycopg.Error, match="budget"):
+        for number in range(1, 5):
+            create(number)
+    company.sql("lab", "DROP SCHEMA lab CASCADE")
+
+
+def test_a_view_leaves_free_space_on_the_disk(start_dev: Callable[..., Dev]) -> None:
+    dev = start_dev(f"mainstem.sql.state.min.free.bytes={shutil.disk_usage('.').total << 10}")
+    for statement in ["CREATE SCHEMA lab", TABLE, ROWS.format("1, 1000")]:
+        dev.query(statement)
+    with pytest.raises(psycopg.Error, match=r"the disk of `state\.dir` has only"):
+        dev.query(f"CREATE MATERIALIZED VIEW lab.pairs AS {PAIRS}")
+
+
+def upload(company: Company, part: str, pieces: Iterable[str]) -> tuple[int, str]:
+    data = io.BytesIO()
+    with (
+        zipfile.ZipFile(data, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive,
+        archive.open(part, "w") as file,
+    ):
+        for piece in pieces:
+            file.write(piece.encode())
+
+    content = data.getvalue()
+    _, text = company.http(
+        "pay", "console", "/api/uploads", {"name": "a.xlsx", "size": len(content)}
+    )
+    path = f"/api/uploads/{json.loads(text)['id']}"
+    for offset in range(0, len(content), 1 << 20):
+        assert (
+            company.http("pay", "console", f"{path}?offset={offset}", content[offset:][: 1 << 20])[
+                0
+            ]
+            == 200
+        )
+    return company.http("pay", "console", f"{path}/load", {"options": [], "isDryRun": True})
+
+
+@pytest.mark.parametrize(
+    ("part", "start", "piece"),
+    [
+        ("xl/sharedStrings.xml", "<sst>", "<si><t>{}</t></si>"),
+        ("xl/worksheets/sheet1.xml", "<worksheet><sheetData><row><c><is>", "<r><t>{}</t></r>"),
+    ],
+    ids=["texts", "cell"],
+)
+def test_a_workbook_is_refused_by_its_unpacked_size(
+    company: Company, part: str, start: str, piece: str
+) -> None:
+    with capped(company, "console", 256):
+        status, text = upload(company, part, [start] + [piece.format("x" * 30_000)] * 20_000)
+    assert status == 400 and "when it is unpacked" in text, text
+
+
+def test_an_upload_needs_a_right_to_write(company: Company) -> None:
+    company.add_user("guest", "grant guest viewer --prefix pay-")
+    company.add_user("founder", "grant founder owner --prefix empty-")
+    for user, status in [("guest", 403), ("founder", 200)]:
+        assert (
+            company.http(user, "console", "/api/uploads", {"name": "a.csv", "size": 1})[0] == status
+        )
