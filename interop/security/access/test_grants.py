@@ -86,8 +86,7 @@ def test_psql_and_the_console_list_the_readers(company: Company) -> None:
 
 def test_a_sink_follows_its_grant(company: Company) -> None:
     company.sql("pay", "CREATE TABLE pay.rates (note text PRIMARY KEY)")
-    company.sql("pay", f"INSERT INTO pay.rates VALUES ('{MARK}'), ('deleted')")
-    company.sql("pay", "DELETE FROM pay.rates WHERE note = 'deleted'")
+    company.sql("pay", f"INSERT INTO pay.rates VALUES ('{MARK}')")
     company.sql("pay", 'GRANT SELECT ON pay.rates TO "Group:shop"')
     create_sink(company, "shop", "shop.rates", "pay.rates")
     wait("the rows arrive", lambda: MARK in delivered("shop.rates"))

@@ -168,7 +168,7 @@ fn standalone() -> ConfigDef {
             "",
             "A pattern of the environment variables that `CREATE SOURCE` and `CREATE SINK` may \
              read as `env:NAME`, if no configuration provider has the name `env`. Whoever may \
-             create a connector can read them.",
+             create a sink can read them.",
         ),
         keys::flag(
             "mainstem.teams.own.work",
