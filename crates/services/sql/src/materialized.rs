@@ -6,7 +6,7 @@
 
 mod awaited_moment;
 mod balancing;
-pub(crate) mod budget;
+mod budget;
 pub(crate) mod common_moment;
 pub(crate) mod context;
 pub(crate) mod copies;
@@ -20,6 +20,7 @@ mod flush;
 mod generation;
 mod horizon;
 pub(crate) mod joining;
+mod late_records;
 mod launch;
 mod losses;
 mod meaning;
@@ -28,6 +29,7 @@ pub(crate) mod options;
 pub(crate) mod outlook;
 mod placement;
 mod progress;
+mod revised_log;
 pub(crate) mod status;
 mod table_source;
 mod tick_relay;

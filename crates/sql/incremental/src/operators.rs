@@ -18,6 +18,7 @@ mod stateless;
 mod threshold;
 mod top;
 mod window;
+pub(crate) mod withdrawal;
 
 pub(crate) use exchange::{FAILURES, split_address};
 

@@ -8,6 +8,7 @@ mod event_time;
 mod explain;
 mod placement;
 mod sharing;
+mod succession;
 
 pub use sharing::SharedPart;
 

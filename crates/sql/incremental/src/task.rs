@@ -4,6 +4,7 @@
 //! is consumed before more is made, and the queues stay short. When an epoch ends, one operator
 //! after the other completes its output.
 mod backlog;
+mod withdrawal;
 
 use crate::{
     ViewPlan, Watermarks,

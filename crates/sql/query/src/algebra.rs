@@ -28,6 +28,7 @@ mod ranking;
 mod scalar;
 mod steps;
 mod subqueries;
+mod widening;
 
 pub use crate::{
     data::{

@@ -256,7 +256,10 @@ impl Catalogue {
                 );
                 return Err(Error::new(message));
             }
-            if let Some(reason) = old.difference(&new) {
+            // A persistent query keeps its plan, and would skip the numbers that no longer fit it.
+            let is_read = self.queries.values().any(|it| it.reads.contains(name));
+            let widened = (!is_read).then(|| old.widened_like(&new));
+            if let Some(reason) = widened.as_ref().unwrap_or(old).difference(&new) {
                 return Err(Error::new(format!("Cannot upgrade data source: {reason}")));
             }
         }

@@ -32,6 +32,11 @@ pub(crate) struct Definition {
     /// Whether it stops after its backfill.
     pub is_frozen: bool,
     pub skips_errors: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped_records: Vec<String>,
+    /// Set once it was changed in place.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<Box<Revision>>,
     pub max_state_bytes: Option<i64>,
     /// If set, its workers run the branch of this in the place of its plan.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -84,7 +89,24 @@ pub(crate) struct TrunkStart {
     pub listed_ms: i64,
 }
 
+/// The latest change of a generation that has kept its state.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Revision {
+    /// It lies between the number of its generation and that of the next.
+    pub number: u64,
+    /// What the workers run until all know the change, without a revision of its own. It has the
+    /// number in its markers as its generation.
+    pub earlier: Definition,
+}
+
 impl Definition {
+    /// Returns the number in the markers of its rows.
+    pub(crate) fn marker_generation(&self) -> u64 {
+        self.revision
+            .as_ref()
+            .map_or(self.generation, |it| it.number)
+    }
+
     /// Returns its topic as a table of ksqlDB's dialect, in which names need no quotes either.
     pub(crate) fn public_table(&self, name: &str) -> Source {
         let layout = PublicLayout::of(&self.plan);
@@ -192,7 +214,7 @@ impl ViewSource {
     pub(crate) fn of_view(upstream: &Definition) -> Self {
         Self::View {
             id: upstream.id.clone(),
-            generation: upstream.generation,
+            generation: upstream.marker_generation(),
             layout: upstream.layout,
             topic: upstream.topic.clone(),
         }

@@ -55,8 +55,15 @@ impl Changes {
 
     fn needs_second_format(&self) -> bool {
         let mut views = self.views.values().flatten();
-        views.any(|it| it.stored.is_some() || it.source.is_some() || it.families().next().is_some())
-            || !self.functions.is_empty()
+        views.any(|it| {
+            it.stored.is_some()
+                || it.source.is_some()
+                || it
+                    .definition
+                    .as_ref()
+                    .is_some_and(|it| it.revision.is_some())
+                || it.families().next().is_some()
+        }) || !self.functions.is_empty()
             || !self.connectors.is_empty()
             || !self.built_in_schemas.is_empty()
     }

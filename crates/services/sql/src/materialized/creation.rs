@@ -1,4 +1,6 @@
 //! Turns a plan into the definition that a command stores, and creates the topics that it needs.
+mod revision;
+
 use super::{
     context::{MAX_RECORD_BYTES, SUSPENSION_MS},
     copy::TOMBSTONE_RETENTION_MS,
@@ -58,6 +60,18 @@ pub(crate) struct NewView {
     pub protects_history: Option<bool>,
 }
 
+impl NewView {
+    fn meaning(&self) -> Meaning<'_> {
+        Meaning {
+            plan: &self.plan,
+            original_plan: &self.original_plan,
+            sources: &self.sources,
+            options: &self.options,
+            is_frozen: self.is_frozen,
+        }
+    }
+}
+
 impl MaterializedViews {
     /// Returns the next generation with its warnings, or the previous one if that can go on.
     pub(crate) async fn define(&self, mut new: NewView) -> Result<(Definition, Vec<String>)> {
@@ -96,6 +110,11 @@ impl MaterializedViews {
             return Ok((resumed, warnings));
         }
 
+        if let Some(revised) = Box::pin(self.revise(&new, loss.is_some())).await? {
+            self.register_schemas(&new).await?;
+            return Ok((revised, warnings));
+        }
+
         if let Some(loss) = loss {
             Box::pin(self.check_loss_is_wanted(&new, &loss)).await?;
             warnings.push(loss);
@@ -129,14 +148,7 @@ impl MaterializedViews {
     /// Repeating the statement of a view that has failed rebuilds it. That is not meant by a new
     /// limit, or by a tool that drops and creates a view whose history would be lost.
     fn should_resume(&self, previous: &Definition, new: &NewView, would_lose: bool) -> bool {
-        let meaning = Meaning {
-            plan: &new.plan,
-            original_plan: &new.original_plan,
-            sources: &new.sources,
-            options: &new.options,
-            is_frozen: new.is_frozen,
-        };
-        let fits = match difference(previous, &meaning) {
+        let fits = match difference(previous, &new.meaning()) {
             Difference::None => true,
             // A rebuild takes the present declarations, so it is better unless it loses something.
             Difference::UnreadColumns => would_lose && !new.options.accepts_loss,
@@ -168,7 +180,10 @@ impl MaterializedViews {
             return Ok(());
         };
         if new.dropped_at_ms.is_none() {
-            return Err(Error::new(NOT_READY, loss).with_hint(format!("{ACCEPT}.")));
+            return Err(Error::new(NOT_READY, loss).with_hint(format!(
+                "{ACCEPT}. To keep its history, change only its options other than partitions, or \
+                 what it computes from its last aggregates; or create a second view over it."
+            )));
         }
 
         // Whoever drops a view and writes another statement wants other rows. A tool that repeats
@@ -232,7 +247,7 @@ impl MaterializedViews {
 
         // The time keeps it apart from generations that were cancelled.
         let now = self.context.environment.now().unsigned_abs();
-        let generation = now.max(previous.map_or(0, |it| it.generation) + 1);
+        let generation = now.max(previous.map_or(0, Definition::marker_generation) + 1);
         let id = previous.map_or_else(|| format!("{:016x}", random_seed()), |it| it.id.clone());
         let [public, log] = self.topics(&new, &id);
         let topic_id = self.create(&public).await?;
@@ -251,6 +266,8 @@ impl MaterializedViews {
             formats: new.options.formats(),
             is_frozen: new.is_frozen,
             skips_errors: new.options.skips_errors,
+            skipped_records: new.options.skipped_records.clone(),
+            revision: None,
             max_state_bytes: new.options.max_state_bytes,
             family: None,
         };
@@ -395,17 +412,19 @@ fn lost_history(new: &NewView, extents: &[Extent]) -> Option<String> {
             continue;
         };
         let first = |partition: usize| before.starts.get(partition).copied().unwrap_or(0);
-        let is_trimmed = now
-            .starts
-            .iter()
-            .enumerate()
-            .any(|(partition, start)| *start > first(partition));
-        if now.topic_id != before.topic_id || is_trimmed {
-            return Some(format!(
-                "the topic {} no longer has all records that the view has covered so far",
-                now.topic
-            ));
-        }
+        let starts = now.starts.iter().enumerate();
+        let lost = match starts
+            .map(|(partition, start)| (start - first(partition)).max(0))
+            .sum::<i64>()
+        {
+            _ if now.topic_id != before.topic_id => "it was created again or restored".to_owned(),
+            0 => continue,
+            count => format!("{count} of its offsets are deleted"),
+        };
+        return Some(format!(
+            "the topic {} no longer has all records that the view has covered so far: {lost}",
+            now.topic
+        ));
     }
     None
 }

@@ -95,7 +95,10 @@ impl MaterializedViews {
                 until_stable(self.context.cluster(), &[&trunk.topic]).await?;
             }
 
-            if self.follow(&generation.view, goal).await? {
+            // A generation knows only the revision with which it began.
+            let is_same = generation.view.generation == view.generation;
+            let awaited = if is_same { view } else { &generation.view };
+            if self.follow(awaited, goal).await? {
                 break;
             }
         }
@@ -137,7 +140,9 @@ impl MaterializedViews {
                     Goal::Published => progress.published(),
                 };
                 let latest = progress.max(|report| report.epoch).max(1);
-                if reached >= *covering.get_or_insert(latest) || generation.is_finished().await? {
+                let is_covered = reached >= *covering.get_or_insert(latest);
+                if (is_covered && progress.shows_revision(view)) || generation.is_finished().await?
+                {
                     return Ok(true);
                 }
             }

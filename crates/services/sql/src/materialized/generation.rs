@@ -7,6 +7,7 @@ use super::{
     launch::launch,
     losses,
     progress::Progress,
+    revised_log::provide_log,
     ticks,
     trimming::keep_trimming,
 };
@@ -206,6 +207,7 @@ impl Generation {
             tokio::select! {
                 () = until_outdated(targets.clone(), wanted) => {}
                 () = rights.until_lost() => {}
+                () = Box::pin(provide_log(&self.context, &wanted.definition, &gate)) => {}
                 () = self.report_recovery(&handle) => {}
                 () = Box::pin(keep_current(&self.context, &self.view, &horizon)) => {}
                 ended = Box::pin(self.publish(targets.clone(), &gate)) => outcome = ended,
@@ -351,6 +353,7 @@ impl Target {
         };
         (wanted.role == ViewRole::Suspended) == (other.role == ViewRole::Suspended)
             && wanted.dropped_at_ms == other.dropped_at_ms
+            && wanted.definition.marker_generation() == other.definition.marker_generation()
             && (&wanted.owner, &wanted.needed) == (&other.owner, &other.needed)
             && wanted.definition.max_state_bytes == other.definition.max_state_bytes
     }

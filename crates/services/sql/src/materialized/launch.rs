@@ -148,11 +148,21 @@ fn job(
     let buffer_bytes = backend.memory_for_changes() / BUFFERS_PER_BUDGET;
     let new_cache = || Arc::new(ChunkCache::new(backend.memory_for_reads() as usize));
     let codec = PublicCodec::new(&view.plan, &view.topic, &view.formats, registry.as_ref());
+    let earlier = view.revision.as_ref().map(|revision| {
+        let earlier = Definition {
+            max_state_bytes: view.max_state_bytes,
+            ..revision.earlier.clone()
+        };
+        job(context, &earlier, backend, gate, horizon, wait).map(Arc::new)
+    });
+
     Ok(ViewJob {
         server: context.server_id,
+        earlier: earlier.transpose()?,
+        skipped_records: view.skipped_records.clone(),
         plan: view.plan.clone(),
         sources,
-        generation: view.generation,
+        generation: view.marker_generation(),
         layout: view.layout,
         topic: view.topic.as_str().into(),
         codec: codec.map_err(system_error)?,

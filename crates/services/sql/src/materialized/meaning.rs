@@ -2,7 +2,9 @@
 use super::options::ViewOptions;
 use crate::{
     catalogue::Format,
-    engine::definition::{Definition, RecordSource, StoredField, StoredPart, ViewSource},
+    engine::definition::{
+        Definition, RecordSource, StoredField, StoredPart, TableInput, ViewSource,
+    },
     text::{ColumnRole, Field},
 };
 use incremental::ViewPlan;
@@ -35,6 +37,7 @@ fn difference_with(previous: &Definition, new: &Meaning<'_>, plan: &ViewPlan) ->
     let is_alike = !(previous.is_frozen || new.is_frozen)
         && previous.plan.computes_like(plan)
         && previous.formats == new.options.formats()
+        && previous.skipped_records == new.options.skipped_records
         && previous.skips_errors == new.options.skips_errors;
     if !is_alike {
         return Difference::Meaning;
@@ -74,6 +77,44 @@ fn source_difference(previous: &Definition, new: &Meaning<'_>, index: usize) -> 
             }
         }
         _ => Difference::Meaning,
+    }
+}
+
+/// Whether a source gives the same values as before, perhaps in wider types. The plans compare those.
+pub(super) fn continues_source(previous: &Definition, new: &Meaning<'_>, index: usize) -> bool {
+    let read_before = &previous.plan.sources()[index].columns;
+    let read_now = &new.plan.sources()[index].columns;
+
+    match (&previous.sources[index], &new.sources[index]) {
+        (ViewSource::View { id, .. }, ViewSource::View { id: new_id, .. }) => {
+            id == new_id && read_before == read_now
+        }
+        (ViewSource::Table(before), ViewSource::Table(now)) => {
+            let ids = |table: &TableInput, read: &[usize]| {
+                Vec::from_iter(
+                    read.iter()
+                        .map(|it| table.versions.current().columns[*it].id),
+                )
+            };
+            (&before.id, &before.topics) == (&now.id, &now.topics)
+                && ids(before, read_before) == ids(now, read_now)
+        }
+        (ViewSource::Topic(before), ViewSource::Topic(now)) => {
+            let mut with_old_columns = now.clone();
+            with_old_columns.description.clone_from(&before.description);
+            *before == with_old_columns
+        }
+        (ViewSource::Records(before), ViewSource::Records(now))
+            if have_same_records(before, now) =>
+        {
+            let places = |source, read| {
+                read_columns(source, read)
+                    .into_iter()
+                    .map(|it| (it.role, it.rest))
+            };
+            places(before, read_before).eq(places(now, read_now))
+        }
+        _ => source_difference(previous, new, index) != Difference::Meaning,
     }
 }
 

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 /// Each stage of an epoch costs a message from every worker to every other one.
 const MAX_PARTITIONS: i64 = 64;
 const NAMES: &str = "kafka_topic, partitions, replicas, format, key_format, value_format, \
-    on_error, accept_loss, family and max_state_bytes";
+    on_error, skip_records, accept_loss, family and max_state_bytes";
 
 #[derive(Clone, Debug)]
 pub(crate) struct ViewOptions {
@@ -18,6 +18,7 @@ pub(crate) struct ViewOptions {
     key_format: Option<Format>,
     value_format: Option<Format>,
     pub(super) skips_errors: bool,
+    pub(super) skipped_records: Vec<String>,
     pub(super) accepts_loss: bool,
     /// Whether it must share a trunk, or must not. `None` leaves that to the server.
     pub(super) family: Option<bool>,
@@ -34,6 +35,7 @@ impl Default for ViewOptions {
             key_format: None,
             value_format: None,
             skips_errors: false,
+            skipped_records: Vec::new(),
             accepts_loss: false,
             family: None,
             max_state_bytes: None,
@@ -66,6 +68,7 @@ impl ViewOptions {
             "key_format" => self.key_format = Some(given.format()?),
             "value_format" => self.value_format = Some(given.format()?),
             "on_error" => self.skips_errors = given.one_of(&[("fail", false), ("skip", true)])?,
+            "skip_records" => self.skipped_records = given.records()?,
             "accept_loss" => {
                 self.accepts_loss = given.one_of(&[("false", false), ("true", true)])?;
             }
@@ -103,6 +106,28 @@ impl Given<'_> {
             Ok(number) if (min..=max).contains(&number) => Ok(number),
             _ => Err(self.invalid(format!("Give a number from {min} to {max}."))),
         }
+    }
+
+    fn records(self) -> Result<Vec<String>> {
+        let parse = |record: &str| {
+            let (place, offset) = record.trim().split_once('@')?;
+            let (topic, partition) = place.rsplit_once('-')?;
+            Some(format!(
+                "{topic}-{}@{}",
+                partition.parse::<u32>().ok()?,
+                offset.parse::<u64>().ok()?
+            ))
+        };
+
+        let records: Option<_> = self
+            .value
+            .split(',')
+            .filter(|it| !it.is_empty())
+            .map(parse)
+            .collect();
+        records.ok_or_else(|| {
+            self.invalid("Name each record as its error does: TOPIC-PARTITION@OFFSET.".to_owned())
+        })
     }
 
     /// The other formats cannot tell NULL from an empty value, or hold only one column.

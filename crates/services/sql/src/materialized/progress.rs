@@ -60,6 +60,13 @@ impl Progress {
         self.reports.iter().map(figure).sum()
     }
 
+    /// Whether readers see the last change that was made to a view in place.
+    pub(super) fn shows_revision(&self, view: &Definition) -> bool {
+        view.revision
+            .as_ref()
+            .is_none_or(|it| self.max(|report| report.published_revision) >= it.number)
+    }
+
     pub(super) fn published(&self) -> u64 {
         self.max(|report| report.published)
     }

@@ -10,7 +10,7 @@ use crate::{
 };
 use query::{
     Value,
-    algebra::{canonical_number, has_one_form},
+    algebra::{canonical_number, encode_key, has_one_form},
 };
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -47,21 +47,10 @@ impl Publish {
 
         let row = new.as_ref().or(old.as_ref()).expect("the key has a change");
         Ok(Output::Row {
-            key: self.key_of(row),
+            key: self.plan.key_of(row),
             old,
             new,
         })
-    }
-
-    fn key_of(&self, row: &[Value]) -> Row {
-        let field = |index: &usize| match &self.plan.columns()[*index] {
-            column if has_one_form(column.kind, column.modifier) => row[*index].clone(),
-            _ => canonical_number(&row[*index]),
-        };
-        match self.plan.key() {
-            Some(columns) => columns.iter().map(field).collect(),
-            None => vec![Value::Int(1)],
-        }
     }
 
     fn copies_key(&self, hash: u128) -> Vec<u8> {
@@ -77,7 +66,7 @@ impl Publish {
             self.changes.add(entry, weight - weight.signum(), state)?;
         }
 
-        let key = |number: i64| vec![format!("{hash:032x}").into(), Value::Int(number)];
+        let key = |number| hash_key(hash, number);
         Ok(if weight > 0 {
             Output::Row {
                 key: key(count),
@@ -128,4 +117,38 @@ impl Operator for Publish {
     fn save(&mut self, state: &mut dyn State) -> Result<()> {
         self.changes.save(state)
     }
+}
+
+impl ViewPlan {
+    /// Returns the values of a published row's key, given the bytes of the row and of that key.
+    pub fn decode_key(&self, row: &[u8], key: &[u8]) -> Result<Vec<Value>> {
+        if self.0.key != ResultKey::Hash {
+            return Ok(self.key_of(&decode_row(row)?));
+        }
+
+        // Keys have no decoder, but they are ordered by the number of the copy.
+        let hash = xxh3_128(row);
+        let mut number = 0;
+        for bit in (0..i64::BITS - 1).rev() {
+            let mut bytes = Vec::new();
+            encode_key(&hash_key(hash, number | 1 << bit), &mut bytes);
+            number |= i64::from(bytes.as_slice() <= key) << bit;
+        }
+        Ok(hash_key(hash, number))
+    }
+
+    fn key_of(&self, row: &[Value]) -> Row {
+        let field = |index: &usize| match &self.columns()[*index] {
+            column if has_one_form(column.kind, column.modifier) => row[*index].clone(),
+            _ => canonical_number(&row[*index]),
+        };
+        match self.key() {
+            Some(columns) => columns.iter().map(field).collect(),
+            None => vec![Value::Int(1)],
+        }
+    }
+}
+
+fn hash_key(hash: u128, number: i64) -> Row {
+    vec![format!("{hash:032x}").into(), Value::Int(number)]
 }

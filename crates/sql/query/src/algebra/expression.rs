@@ -37,6 +37,25 @@ impl Expression {
         self.0.slot()
     }
 
+    /// Whether it does more than to compare columns and constants.
+    pub fn may_fail(&self) -> bool {
+        let mut pending = vec![&self.0];
+        while let Some(expr) = pending.pop() {
+            match expr.op {
+                Op::Column(_)
+                | Op::Constant(_)
+                | Op::Compare(_)
+                | Op::And
+                | Op::Or
+                | Op::Not
+                | Op::IsNull
+                | Op::IsNotNull => pending.extend(&expr.operands),
+                _ => return true,
+            }
+        }
+        false
+    }
+
     /// Returns the positions of the columns that it reads.
     pub fn columns(&self) -> Vec<usize> {
         let mut slots = Slots::new();

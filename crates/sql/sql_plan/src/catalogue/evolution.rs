@@ -12,6 +12,29 @@ impl Source {
         !self.derived && self.formats.value_format.format.infers_schema()
     }
 
+    /// Returns it with those types of another declaration that read all its records exactly. Only
+    /// formats that write numbers as text allow that.
+    pub(super) fn widened_like(&self, new: &Self) -> Self {
+        let mut source = self.clone();
+        let has_text = matches!(
+            self.formats.value_format.format,
+            Format::Json | Format::Delimited
+        );
+        if self.derived || new.derived || !has_text {
+            return source;
+        }
+
+        for column in &mut source.schema.0 {
+            if let Some(other) = new.schema.value().find(|it| it.name == column.name)
+                && other.kind != crate::text::SqlType::Double
+                && widened(&column.kind, &other.kind).as_ref() == Some(&other.kind)
+            {
+                column.kind = other.kind.clone();
+            }
+        }
+        source
+    }
+
     /// Returns why another result cannot be written into the same topic.
     ///
     /// The old records stay there, and must fit the new columns. Queries that read the topic keep

@@ -5,6 +5,7 @@ use super::{
     error::{Error, Result},
     event_time::Clocks,
     exchange::Barrier,
+    job::ViewJob,
     publisher::Publisher,
     report::Report,
     sources::SourceState,
@@ -37,6 +38,19 @@ pub(super) enum Phase {
     Publishing,
 }
 
+/// The work that a change in place needs.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Revising {
+    #[default]
+    Nothing,
+    /// It retracts the rows of the earlier revision, from this key on.
+    Withdrawing(Vec<u8>),
+    /// It can open the operators of the new revision.
+    Switching,
+    /// Worker 0 converts the result log before it publishes again.
+    Rewriting,
+}
+
 /// Where a worker stands. It is stored as JSON with each commit.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -65,12 +79,15 @@ pub(super) struct Control {
     pub coverage: Option<Coverage>,
     #[serde(skip)]
     pub standstill: Standstill,
+    /// How far it is with the step from one revision to the next.
+    #[serde(default)]
+    pub revising: Revising,
     pub publisher: Publisher,
     pub report: Report,
 }
 
 impl Control {
-    pub(super) fn load(task: &WorkerContext<'_>) -> Result<Self> {
+    pub(super) fn load(job: &ViewJob, task: &WorkerContext<'_>) -> Result<Self> {
         let control: Self = match task.get(&Area::Control.key(0, &[]))? {
             Some(stored) => {
                 serde_json::from_slice(stored.strip_prefix(CHUNKS_PREFIX).unwrap_or(&stored))?
@@ -78,8 +95,13 @@ impl Control {
             None => Self::default(),
         };
 
-        // With other offsets, it would count records twice or miss them.
+        // A new branch has an offset without a report, and can begin anywhere before a snapshot.
         let reports = task.committed_reports;
+        if job.is_branch() && control.offsets == 0 && reports.iter().all(String::is_empty) {
+            return Ok(control);
+        }
+
+        // With other offsets, it would count records twice or miss them.
         let is_own = |text: &String| Report::parse(text).as_ref() == Some(&control.report);
         if reports.len() < control.offsets || !reports.iter().all(is_own) {
             return Err(Error::ForeignOffsets);

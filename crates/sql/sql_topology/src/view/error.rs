@@ -25,6 +25,8 @@ pub(super) enum Error {
          or has expired"
     )]
     ForeignOffsets,
+    #[error("it was changed in place, and this server has yet to read that command")]
+    OutdatedRevision,
     #[error("the log of its family has record {found} in the place of record {expected}")]
     BrokenTrunkLog { expected: u64, found: u64 },
     #[error("the state of one partition has {bytes} bytes, and `max_state_bytes` allows {limit}")]

@@ -37,6 +37,9 @@ pub(super) struct Barrier {
     /// All records that were written to a table before this time are read.
     #[serde(default)]
     pub read_until_ms: i64,
+    /// The latest revision of the view that all workers know, or 0.
+    #[serde(default)]
+    pub revision: u64,
     /// Only the first barrier of an epoch has it, and only once no worker can run on release 0.2.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reading: Option<Reading>,

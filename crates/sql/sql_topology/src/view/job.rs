@@ -40,6 +40,10 @@ pub struct ViewJob {
     pub is_frozen: bool,
     /// Whether failing rows are a warning for its readers, and not an error.
     pub skips_errors: bool,
+    /// The records whose errors are only a warning, each as `TOPIC-PARTITION@OFFSET`.
+    pub skipped_records: Vec<String>,
+    /// What its workers ran before it was changed in place. They go on with that until all have this.
+    pub earlier: Option<Arc<ViewJob>>,
     /// The maximum size of the keys and values of all workers.
     pub max_state_bytes: Option<i64>,
     /// What its owner's budget and the disk leave to it.

@@ -3,6 +3,8 @@
 //! Usually each change is written as it comes. Those of partial epochs are staged in the store, so
 //! after the backfill that has the whole result. The first publication compares it with what
 //! earlier generations have left, whether they stopped within an epoch or not.
+mod rewrite;
+
 use super::{
     encoding::{Area, split_number, write_number},
     error::{Error, Result},

@@ -12,6 +12,10 @@ pub struct Report {
     pub completed: u64,
     /// The latest epoch that readers see. Only worker 0 knows it.
     pub published: u64,
+    /// The revision of the view that it runs; 0 until the view is changed in place.
+    pub revision: u64,
+    /// The revision that readers see. Only worker 0 knows it.
+    pub published_revision: u64,
     /// When its latest epoch began, in milliseconds since 1970.
     pub began_ms: i64,
     /// When the first epoch after the completed one began. It is `None` in the backfill.

@@ -20,6 +20,16 @@ impl FailureOrigin {
     }
 }
 
+/// Returns the key of the failure of one record. Those of other failures go on with a SQLSTATE.
+pub(super) fn record_key(record: &str) -> Vec<u8> {
+    FailureOrigin::Operator.key(format!("@{record}").as_bytes())
+}
+
+/// Returns the record that the key of a failure names, as `TOPIC-PARTITION@OFFSET`.
+pub fn failed_record(key: &[u8]) -> Option<&str> {
+    str::from_utf8(key.strip_prefix(&record_key("")[..])?).ok()
+}
+
 /// Returns the key of a row. The first columns of the view's key give a prefix of it.
 pub fn row_key(key: &[Value]) -> Vec<u8> {
     let mut bytes = vec![ROW];

@@ -1,4 +1,6 @@
 //! Reads a worker's partitions of the sources, and decides where an epoch may end in them.
+mod screening;
+
 use super::{
     alignment::{Alignment, Reading},
     decoders::Decoders,
@@ -48,6 +50,9 @@ pub(super) struct SourceState {
     unreadable: BTreeSet<String>,
     skipped: i64,
     rejected: i64,
+    /// For a stream: how many errors have named their record.
+    #[serde(default)]
+    named_errors: u32,
 }
 
 pub(super) struct Sources {
@@ -55,6 +60,7 @@ pub(super) struct Sources {
     worker: u32,
     /// Views and tables with a journal need none.
     decoders: Vec<Option<Decoders>>,
+    screens: Vec<Option<incremental::Screen>>,
     /// The sources that read each input. A topic can be both a stream and a table.
     readers: Vec<Vec<usize>>,
     journals: Vec<JournalInputs>,
@@ -89,6 +95,7 @@ impl Sources {
         Ok(Self {
             job: Arc::clone(job),
             worker: context.number(),
+            screens: screening::screens(job),
             decoders,
             readers: context.sources.iter().map(readers_of).collect(),
             journals: JournalInputs::all(job, &context.sources, |it| states[it].follower.clone()),
@@ -389,8 +396,9 @@ impl Sources {
                 let is_on_time =
                     self.event_time
                         .admit(place.source, (place.partition, place.record), &row);
-                return is_on_time.then_some(row);
+                return self.screen(place, is_on_time.then_some(row)?, exchange);
             }
+
             Some(SourceRow::Upsert { key, row, is_stray }) => {
                 self.states[place.source].has_strays |= is_stray;
                 self.send_upsert(place, &key, row.as_deref(), exchange);

@@ -86,6 +86,19 @@ impl Stage {
         Ok(())
     }
 
+    /// See [`Task::withdraw`].
+    pub(super) fn withdraw(
+        &mut self,
+        successor: &incremental::ViewPlan,
+        cursor: &[u8],
+        context: &mut Context<'_, '_>,
+    ) -> Result<Option<Vec<u8>>> {
+        let mut state = StageState::new(self.number, context);
+        Ok(self
+            .task
+            .withdraw([&self.job.plan, successor], cursor, &mut state)?)
+    }
+
     /// Stores its unfinished work, because the worker commits.
     pub(super) fn save(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
         if std::mem::take(&mut self.has_run) {

@@ -1,7 +1,9 @@
 //! Takes one worker of a view through its epochs.
+mod revision;
+
 use super::{
     budget::check_growth,
-    control::{Control, Phase},
+    control::{Control, Phase, Revising},
     deletions::Deletions,
     error::{Error, Result},
     exchange::{Barrier, Exchange, PUBLISHER, unpack},
@@ -41,7 +43,7 @@ pub(super) struct ViewWorker {
 
 impl ViewWorker {
     pub(super) fn open(job: &Arc<ViewJob>, task: &mut WorkerContext<'_>) -> Result<Self> {
-        let mut control = Control::load(task)?;
+        let mut control = Control::load(job, task)?;
         if job.plan.is_trunk() {
             control.publisher.trunk.get_or_insert_default();
         }
@@ -77,17 +79,22 @@ impl Worker for ViewWorker {
 /// All of a worker but its store.
 struct Epochs {
     job: Arc<ViewJob>,
+    /// The same job, or the revision that takes its place once all workers know that.
+    latest: Arc<ViewJob>,
     control: Control,
     sources: Sources,
     deletions: Deletions,
     stages: Vec<Stage>,
     exchange: Exchange,
-    /// Whether a converted view has yet to start the epoch whose marker says what it covers.
+    /// Whether a converted or revised view has yet to start the epoch whose marker says so.
     owes_coverage: bool,
 }
 
 impl Epochs {
     fn open(job: &Arc<ViewJob>, control: Control, context: &mut Context<'_, '_>) -> Result<Self> {
+        let latest = Arc::clone(job);
+        let job = revision::job_to_run(job, &control)?;
+
         let mut stages = Vec::new();
         for number in 0..job.plan.stages().len() {
             stages.push(Stage::open(job, number, context)?);
@@ -108,7 +115,8 @@ impl Epochs {
         Ok(Self {
             job: Arc::clone(job),
             sources,
-            owes_coverage: control.coverage.is_none(),
+            owes_coverage: control.coverage.is_none() || latest.earlier.is_some(),
+            latest,
             exchange: Exchange::open(&job.plan, context.task)?,
             deletions: Deletions::default(),
             stages,
@@ -219,6 +227,10 @@ impl Epochs {
         }
 
         match self.control.phase {
+            Phase::Idle if self.must_revise() => self.revise(context)?,
+            Phase::Publishing if self.control.revising == Revising::Rewriting => {
+                return self.rewrite(context);
+            }
             Phase::Idle => return Ok(self.start_if_due(context)),
             Phase::Reading => return self.read(context),
             Phase::Draining => self.reach_barrier(context)?,
@@ -240,6 +252,7 @@ impl Epochs {
                     .publisher
                     .publish(&self.job, epoch, coverage, context)?
                 {
+                    self.control.report.published_revision = self.control.report.revision;
                     self.control.phase = Phase::Idle;
                 }
             }
@@ -315,6 +328,7 @@ impl Epochs {
         let control = &mut self.control;
         control.barrier = Barrier {
             epoch: control.barrier.epoch + 1,
+            revision: revision::number_of(&self.latest),
             time_ms: control.barrier.time_ms.max(now),
             ..Barrier::default()
         };
@@ -491,6 +505,7 @@ impl Epochs {
             own.time_ms = own.time_ms.max(other.time_ms);
             own.is_partial |= other.is_partial;
             own.times.merge(&other.times);
+            own.revision = own.revision.min(other.revision);
             own.read_until_ms = own.read_until_ms.min(other.read_until_ms);
             own.reading = own
                 .reading

@@ -198,6 +198,13 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
         client.warn(warning);
     }
 
+    if let Some(old) = replaced.and_then(|it| it.definition.as_ref())
+        && old.generation == definition.generation
+        && !definition.extends(old)
+    {
+        require_no_reader(scope.objects(), &view)?;
+    }
+
     // A later rebuild must not accept a new loss.
     view.query
         .options
@@ -225,6 +232,22 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
             },
         },
     )
+}
+
+/// Refuses to give a view other columns or another key in place, while a plan relies on them.
+fn require_no_reader(objects: &Objects, view: &View) -> Result<()> {
+    let readers = objects.dependents(view.target(), View::is_plain);
+    let Some(reader) = readers.iter().find(|it| !it.is_plain()) else {
+        return Ok(());
+    };
+
+    let message = format!(
+        "the new query of {} has other columns or another key than {} relies on",
+        view.full_name(),
+        reader.full_name()
+    );
+    Err(Error::new(codes::INVALID_TABLE_DEFINITION, message)
+        .with_hint("Drop the reader, and create it again afterwards."))
 }
 
 /// Returns the query that a view keeps until its swap. This transaction may have taken a view that

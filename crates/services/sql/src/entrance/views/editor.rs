@@ -6,6 +6,7 @@ mod file;
 mod function;
 mod grant;
 mod remove;
+mod revise;
 mod source;
 mod table;
 
@@ -63,7 +64,7 @@ impl<'a> Editor<'a> {
             } => self.create_schema(name, owner.as_deref(), *existing),
             Change::CreateView(create) => self.create_view(create),
             Change::CreateTable(create) => self.create_table(create),
-            Change::CreateSource(create) => self.create_source(create),
+            Change::CreateSource(create) => self.create_or_replace_source(create),
             Change::CreateDatabaseSource(create) => self.create_database_source(create),
             Change::CreateSink(create) => self.create_sink(create),
             Change::CreateFunction(create) => self.create_function(create, None),

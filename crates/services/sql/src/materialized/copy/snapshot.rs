@@ -35,7 +35,7 @@ impl ViewSnapshot {
     ) -> Result<Option<Self>> {
         let marker = position
             .marker
-            .filter(|it| position.is_at_marker && it.generation >= view.generation);
+            .filter(|it| position.is_at_marker && it.generation >= view.marker_generation());
         let Some(marker) = marker else {
             return Ok(None);
         };
@@ -66,11 +66,18 @@ fn check_failures(entries: &dyn Snapshot) -> Result<Vec<String>> {
         vec![FAILURE + 1].into(),
         Order::Ascending,
     ) {
-        let (_, json) = entry.map_err(system_error)?;
+        let (key, json) = entry.map_err(system_error)?;
         let failure: Failure = serde_json::from_slice(&json).map_err(system_error)?;
         if !failure.is_warning {
-            let hint = "Correct the rows that the materialized view reads, or replace it \
-                WITH (on_error = 'skip').";
+            let hint = match sql_topology::view::results::failed_record(&key) {
+                Some(record) => format!(
+                    "To go on without it, run ALTER MATERIALIZED VIEW ... SKIP RECORD '{record}', \
+                     or SET (on_error = 'skip') for all such records."
+                ),
+                None => "Correct the rows that the materialized view reads, or replace it \
+                         WITH (on_error = 'skip')."
+                    .to_owned(),
+            };
             return Err(
                 Error::new(SqlState::from_code(&failure.code), failure.message).with_hint(hint),
             );

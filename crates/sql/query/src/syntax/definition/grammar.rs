@@ -277,10 +277,15 @@ impl Parser<'_> {
             Alteration::Schema(self.name()?)
         } else if self.eat("owner to") {
             Alteration::Owner(self.name()?)
+        } else if kind == Kind::MaterializedView && self.eat("set") {
+            Alteration::Options(self.option_list()?)
+        } else if kind == Kind::MaterializedView && self.eat("skip record") {
+            Alteration::SkipRecord(self.option_value()?)
         } else if kind == Kind::Table {
             Alteration::Columns(self.list(Self::table_action)?)
         } else {
-            fail!(FEATURE_NOT_SUPPORTED @ self.at(), "ALTER has only RENAME TO, SET SCHEMA and OWNER TO")
+            fail!(FEATURE_NOT_SUPPORTED @ self.at(), "ALTER has only RENAME TO, SET SCHEMA and OWNER TO, \
+                and for a materialized view SET (...) and SKIP RECORD")
         };
         Ok(Some(Change::Alter {
             kind,
@@ -361,7 +366,10 @@ impl Parser<'_> {
         if !self.eat("with") {
             return Ok(Vec::new());
         }
+        self.option_list()
+    }
 
+    fn option_list(&mut self) -> Result<Vec<(String, String)>> {
         self.list_in_parentheses(|parser| {
             let name = parser.label()?;
             if !parser.eat("=") {

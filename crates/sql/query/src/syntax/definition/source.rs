@@ -46,13 +46,6 @@ impl Parser<'_> {
     }
 
     pub(super) fn create_source(&mut self, existing: Existing) -> Result<CreateSource> {
-        if existing == Existing::Replace {
-            fail!(
-                FEATURE_NOT_SUPPORTED,
-                "a source cannot be replaced; drop it first, which keeps its topic"
-            );
-        }
-
         let table = self.create_table(existing)?;
         self.expect("from")?;
         let Some(system) = self.choose(SYSTEMS) else {

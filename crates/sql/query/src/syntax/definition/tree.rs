@@ -242,6 +242,10 @@ pub enum Alteration {
     Schema(String),
     /// Changes of the columns and constraints of a table.
     Columns(Vec<TableAction>),
+    /// `SET (name = value, ...)` of a materialized view.
+    Options(Vec<(String, String)>),
+    /// `SKIP RECORD 'topic-partition@offset'` of a materialized view.
+    SkipRecord(String),
     /// `OWNER TO`.
     Owner(String),
     /// `COMMENT ON`.

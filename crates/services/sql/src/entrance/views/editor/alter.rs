@@ -49,8 +49,10 @@ impl Editor<'_> {
             }
             Alteration::Columns(_) if view.source.is_some() => {
                 return Err(unsupported("the columns of a source cannot change")
-                    .with_hint("Create another source over the same topic."));
+                    .with_hint("Give it the new ones with CREATE OR REPLACE SOURCE."));
             }
+            Alteration::Options(options) => view = self.with_options(view, options)?,
+            Alteration::SkipRecord(record) => view = self.with_skipped_record(view, record)?,
             Alteration::Columns(actions) => self.alter_columns(&mut view, actions)?,
             Alteration::Schema(schema) => {
                 self.refuse_for_stored(&view.full_name(), "SET SCHEMA")?;

@@ -1,0 +1,94 @@
+//! Decides whether a statement changes a view in place, which keeps the history in its state.
+use super::{NewView, has_same_layout};
+use crate::{
+    cluster::brokers::NOT_READY,
+    engine::definition::{Definition, Revision, ViewSource},
+    materialized::{
+        meaning::{Meaning, continues_source},
+        progress::Progress,
+        views::MaterializedViews,
+    },
+};
+use query::{Error, Result};
+
+impl MaterializedViews {
+    /// Returns the previous generation with the new plan and options, if that is possible and better.
+    ///
+    /// A rebuild also reads the records again that have failed, so it is better unless it loses some.
+    pub(super) async fn revise(
+        &self,
+        new: &NewView,
+        would_lose: bool,
+    ) -> Result<Option<Definition>> {
+        let Some(previous) = new.previous.as_deref() else {
+            return Ok(None);
+        };
+        let skips_others = previous.skipped_records != new.options.skipped_records
+            && previous.sources.iter().any(ViewSource::is_append_only);
+        let wants_rebuild = new.options.accepts_loss
+            || (new.dropped_at_ms.is_some() && new.protects_history == Some(false));
+        if wants_rebuild || !(would_lose || skips_others) || !self.has_state(new) {
+            return Ok(None);
+        }
+
+        let now = self.context.environment.now().unsigned_abs();
+        let Some(revised) = revised(previous, &new.meaning(), now) else {
+            return Ok(None);
+        };
+        let progress = Progress::of(&self.context, previous).await?;
+        if progress.published() == 0 || !self.is_intact(previous).await? {
+            return Ok(None);
+        }
+
+        if !progress.shows_revision(previous) {
+            return Err(
+                Error::new(NOT_READY, "the view has yet to publish its last change").with_hint(
+                    "Let it run with its last statement until FLUSH returns, and try again.",
+                ),
+            );
+        }
+        Ok(Some(revised))
+    }
+}
+
+/// Returns `None` unless the state of a generation fits the new view.
+fn revised(previous: &Definition, new: &Meaning<'_>, now_ms: u64) -> Option<Definition> {
+    let plan = [new.plan, new.original_plan]
+        .into_iter()
+        .find(|it| it.can_succeed(&previous.plan))?;
+    let has_same_sources = (0..new.sources.len()).all(|it| continues_source(previous, new, it));
+    if previous.is_frozen || previous.family.is_some() || new.is_frozen || !has_same_sources {
+        return None;
+    }
+
+    // The log of a view can have unread rows with the layout that was known so far.
+    let sources = previous
+        .sources
+        .iter()
+        .zip(new.sources)
+        .map(|(before, now)| match before {
+            ViewSource::View { .. } => before.clone(),
+            _ => now.clone(),
+        });
+    let earlier = Definition {
+        generation: previous.marker_generation(),
+        revision: None,
+        ..previous.clone()
+    };
+    let number = now_ms.max(earlier.generation + 1);
+
+    let mut view = Definition {
+        plan: plan.clone(),
+        sources: sources.collect(),
+        formats: new.options.formats(),
+        skips_errors: new.options.skips_errors,
+        skipped_records: new.options.skipped_records.clone(),
+        max_state_bytes: new.options.max_state_bytes,
+        revision: Some(Box::new(Revision { number, earlier })),
+        ..previous.clone()
+    };
+    if !has_same_layout(previous, &view) {
+        view.layout = number;
+    }
+    Some(view)
+}

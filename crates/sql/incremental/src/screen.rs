@@ -1,0 +1,68 @@
+//! Finds the error of a stream's row while its reader still knows the record.
+use crate::{ViewPlan, plan::StepKind};
+use query::{
+    SqlState, Value,
+    algebra::{Operation, RowEvaluator},
+};
+
+/// The first steps after a stream, as far as each row takes one way through them on its own. A row
+/// that fails in them has no other effect than its error.
+#[derive(Debug)]
+pub struct Screen {
+    steps: Vec<Operation>,
+    evaluator: RowEvaluator,
+}
+
+impl Screen {
+    /// Returns `None` unless the source is a stream, and one of these steps can fail.
+    pub fn new(plan: &ViewPlan, source: usize, max_memory_bytes: usize) -> Option<Self> {
+        plan.sources().get(source).filter(|it| it.is_append_only)?;
+        let all = &plan.0.layout.steps;
+        let scan = StepKind::Compute(Operation::Scan(source));
+        let readers = |step: usize| {
+            Vec::from_iter((0..all.len()).filter(|it| all[*it].inputs.contains(&step)))
+        };
+
+        let mut last = all.iter().position(|step| step.kind == scan)?;
+        let mut steps = Vec::new();
+        while let [only] = readers(last)[..]
+            && let StepKind::Compute(step @ (Operation::Map(_) | Operation::Filter(_))) =
+                &all[only].kind
+        {
+            steps.push(step.clone());
+            last = only;
+        }
+
+        steps.truncate(steps.iter().rposition(can_fail)? + 1);
+        Some(Self {
+            steps,
+            evaluator: plan.evaluator(max_memory_bytes),
+        })
+    }
+
+    /// Returns the error of a row, which is left unchanged. Lack of memory is not the row's fault.
+    pub fn error_of(&mut self, row: &mut Vec<Value>) -> Option<query::Error> {
+        self.evaluate(row)
+            .err()
+            .filter(|it| it.code() != SqlState::OUT_OF_MEMORY)
+    }
+
+    fn evaluate(&mut self, first: &mut Vec<Value>) -> query::Result<()> {
+        let mut computed = None;
+        for step in &self.steps {
+            let row = computed.as_mut().unwrap_or(&mut *first);
+            if let Operation::Map(expressions) = step {
+                computed = Some(self.evaluator.values(expressions, row)?);
+            } else if let Operation::Filter(conditions) = step
+                && !self.evaluator.satisfies(conditions, row)?
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn can_fail(step: &Operation) -> bool {
+    matches!(step, Operation::Map(all) | Operation::Filter(all) if all.iter().any(|it| it.may_fail()))
+}

@@ -1,0 +1,45 @@
+//! Empties the last operators of a plan, so that those of another can take their place.
+use super::Task;
+use crate::{
+    ViewPlan,
+    host::{Result, State},
+    operators::withdrawal::withdraw,
+    plan::StepKind,
+};
+use query::algebra::Operation;
+
+impl Task {
+    /// Queues the retraction of some rows that the `successor` of its plan computes differently.
+    /// Returns the `cursor` for the next call, unless these were the last. The first one is empty.
+    ///
+    /// It is for the last stage, between two epochs, and [`Self::run`] must follow each call. The
+    /// task is then opened with the successor, whose first epoch emits the new rows.
+    pub fn withdraw(
+        &mut self,
+        [plan, successor]: [&ViewPlan; 2],
+        cursor: &[u8],
+        state: &mut dyn State,
+    ) -> Result<Option<Vec<u8>>> {
+        let Some(number) = successor.step_to_withdraw(plan) else {
+            return Ok(None);
+        };
+        let steps = &plan.0.layout.steps;
+        let StepKind::Compute(Operation::Aggregate(aggregation)) = &steps[number].kind else {
+            unreachable!("only an aggregation is withdrawn");
+        };
+        let page = withdraw(number, aggregation, cursor, state)?;
+
+        // The steps after it are the last nodes before the one that takes the errors.
+        let failures = self.nodes.len() - 1;
+        let reader = failures - steps[number + 1..].len();
+        self.backlog.queues[reader].extend(page.rows);
+        self.backlog.queues[failures].extend(page.failures);
+
+        // Only these nodes end an epoch, and none of them reads its time.
+        self.end_epoch(0);
+        if let Some(ending) = &mut self.backlog.ending {
+            ending.next_node = reader;
+        }
+        Ok(page.next)
+    }
+}

@@ -1,0 +1,51 @@
+//! Lets the error of a stream's row name its record, so that a person can look at it and skip it.
+use super::{Place, Sources};
+use crate::view::{
+    exchange::Exchange,
+    job::ViewJob,
+    results::{Failure, failure_change, record_key},
+};
+use incremental::Screen;
+use query::Value;
+
+/// Each stays in the result log for ever, so the operators only count further ones.
+const MAX_NAMED_ERRORS: u32 = 1000;
+
+/// Returns one for each source. A view that skips all errors needs none.
+pub(super) fn screens(job: &ViewJob) -> Vec<Option<Screen>> {
+    let screen = |source| {
+        Screen::new(&job.plan, source, job.max_memory_bytes)
+            .filter(|_| !job.skips_errors && !job.is_frozen)
+    };
+    (0..job.sources.len()).map(screen).collect()
+}
+
+impl Sources {
+    /// Returns the row, unless it has reported its error.
+    pub(super) fn screen(
+        &mut self,
+        place: Place<'_>,
+        mut row: Vec<Value>,
+        exchange: &mut Exchange,
+    ) -> Option<Vec<Value>> {
+        let named = &mut self.states[place.source].named_errors;
+        let screen = self.screens[place.source]
+            .as_mut()
+            .filter(|_| *named < MAX_NAMED_ERRORS);
+        let Some(error) = screen.and_then(|it| it.error_of(&mut row)) else {
+            return Some(row);
+        };
+        *named += 1;
+
+        let topic = &self.job.sources[place.source].topic;
+        let record = format!("{topic}-{}@{}", place.partition, place.record.offset);
+        let failure = Failure {
+            code: error.code().0.to_owned(),
+            message: format!("{}, in the record {record}", error.message()),
+            count: 1,
+            is_warning: self.job.skipped_records.contains(&record),
+        };
+        exchange.add_result(&failure_change(&record_key(&record), Some(&failure)));
+        None
+    }
+}
