@@ -267,16 +267,21 @@ async fn start_server(
     (rest, postgres): (&Listener, Option<&Listener>),
     mode: Mode,
 ) -> Result<Server, Error> {
-    let Settings {
-        properties, client, ..
-    } = settings;
-    if mode == Mode::OnDemand && !has_queries(client.clone()).await? {
+    if mode == Mode::OnDemand && !has_queries(settings.client.clone()).await? {
         tokio::select! {
             waited = rest.wait_for_client() => waited.map_err(cannot_serve)?,
             Some(waited) = async { Some(postgres?.wait_for_client().await) } => waited.map_err(cannot_serve)?,
         }
     }
 
+    open(settings, mode).await
+}
+
+/// Starts a server without ports on the caller's runtime, which must have several threads.
+pub async fn open(settings: Settings, mode: Mode) -> Result<Server, Error> {
+    let Settings {
+        properties, client, ..
+    } = settings;
     let cluster = Cluster::connect(client).await?;
     let host = Host::of_this_machine().with_registry(&properties);
     let host = Arc::new(host.map_err(|error| Error::SqlRegistry(error.message))?);

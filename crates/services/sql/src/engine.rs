@@ -15,6 +15,7 @@ pub(crate) mod budgets;
 pub(crate) mod captured;
 mod command;
 pub(crate) mod definition;
+pub(crate) mod deployments;
 mod describe;
 mod error;
 mod functions;

@@ -5,10 +5,13 @@
 //! The cluster and the queries are behind the traits [`Cluster`] and [`Queries`]: [`KafkaCluster`]
 //! and [`Applications`] in production, and [`MemoryCluster`] in tests, which is both.
 
+mod background;
 mod components;
 mod info;
 mod metrics;
 mod restores;
+mod rollout;
+mod script_tests;
 mod startup;
 
 pub use crate::{
@@ -94,8 +97,8 @@ impl Server {
 
     /// Starts a server that runs the statements of a text and takes no others.
     ///
-    /// Nothing is written into a command topic: all servers with the same text run the same
-    /// queries.
+    /// All servers with the same text run the same queries. They store a catalog only if the text
+    /// has more than ksqlDB's streams, tables and queries.
     pub async fn headless(parts: Parts, statements: &str) -> Result<Self, Failure> {
         Self::start_with(parts, Some(statements), |notice| log_notice(&notice)).await
     }
@@ -131,6 +134,9 @@ impl Server {
 
     /// Stops the persistent queries of this server in good order, for its shutdown.
     pub async fn stop_queries(&self) {
+        if let Some(rollout) = &self.components.rollout {
+            rollout.stop().await;
+        }
         if let Some(applications) = self.components.queries.applications() {
             tokio::join!(applications.close(), self.components.materialized.close());
         }

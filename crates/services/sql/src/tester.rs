@@ -13,6 +13,7 @@ mod script;
 pub use compare::equal;
 pub use json::{Case, cases, definition, register_schemas};
 pub use records::record;
+pub(crate) use script::expanded;
 pub use script::{ScriptTest, script_tests};
 pub use sql_topology::format::parse_exactly;
 
@@ -238,14 +239,14 @@ fn statements(text: &str) -> Vec<&str> {
 }
 
 /// Why a test has stopped.
-enum Failure {
+pub(crate) enum Failure {
     /// The last statement has failed, or a query behind it. A test can expect that.
     Last(String),
     Earlier(String),
 }
 
 impl Failure {
-    fn new(message: String, is_last: bool) -> Self {
+    pub(crate) fn new(message: String, is_last: bool) -> Self {
         if is_last {
             Self::Last(message)
         } else {
@@ -267,7 +268,7 @@ pub fn has_message(error: &str, expected: &str) -> bool {
 }
 
 /// Compares how a test has ended with the text that its error must have.
-fn judge_error(
+pub(crate) fn judge_error(
     result: std::result::Result<(), Failure>,
     expected: &str,
 ) -> std::result::Result<(), String> {

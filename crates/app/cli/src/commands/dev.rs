@@ -442,7 +442,7 @@ fn has_undo(directory: &Path) -> bool {
     mark.exists()
 }
 
-fn server_config(
+pub(super) fn server_config(
     directory: &Path,
     is_ephemeral: bool,
     settings: Properties,

@@ -2,6 +2,7 @@
 //! statements.
 mod api;
 mod csv;
+mod deployment;
 mod dialect;
 mod output;
 mod prompt;
@@ -44,6 +45,9 @@ pub(crate) struct Arguments {
 pub(crate) enum Command {
     Server(server::Arguments),
     Test(test::Arguments),
+    Plan(deployment::PlanArguments),
+    Apply(deployment::ApplyArguments),
+    Export(deployment::ExportArguments),
 }
 
 #[derive(Debug, Args)]
@@ -95,6 +99,9 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.command {
         Some(Command::Server(arguments)) => server::run(arguments),
         Some(Command::Test(arguments)) => test::run(&arguments),
+        Some(Command::Plan(arguments)) => deployment::plan(arguments),
+        Some(Command::Apply(arguments)) => deployment::apply(arguments),
+        Some(Command::Export(arguments)) => deployment::export(arguments),
         None => run_client(arguments.client),
     }
 }

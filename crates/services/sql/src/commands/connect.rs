@@ -106,9 +106,29 @@ impl Worker {
     }
 
     /// Returns the body of a response that must be successful.
-    async fn get(&self, path: &str) -> Result<Value, Failure> {
+    pub(crate) async fn get(&self, path: &str) -> Result<Value, Failure> {
         match self.send(Method::GET, path, None).await? {
             (200..300, json) => Ok(json),
+            (status, json) => Err(refused(status, &json)),
+        }
+    }
+
+    /// Returns the settings of a connector, if it exists.
+    pub(crate) async fn settings(&self, name: &str) -> Result<Option<Value>, Failure> {
+        match self
+            .get(&format!("/connectors/{}/config", percent_encode(name)))
+            .await
+        {
+            Err(failure) if failure.kind == FailureKind::NotFound => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    /// Replaces the settings of a connector, which keeps its offsets.
+    pub(crate) async fn update(&self, name: &str, settings: &Value) -> Result<(), Failure> {
+        let path = format!("/connectors/{}/config", percent_encode(name));
+        match self.send(Method::PUT, &path, Some(settings)).await? {
+            (200..300, _) => Ok(()),
             (status, json) => Err(refused(status, &json)),
         }
     }
@@ -174,15 +194,7 @@ impl Worker {
         name: &str,
         properties: &[Property],
     ) -> Result<Response, Failure> {
-        let value = |value: &Expression| match value {
-            Expression::String(text) => text.clone(),
-            other => other.to_string(),
-        };
-        let config: serde_json::Map<String, Value> = properties
-            .iter()
-            .map(|it| (it.name.clone(), value(&it.value).into()))
-            .collect();
-        let request = json!({ "name": name, "config": config });
+        let request = json!({ "name": name, "config": settings_of(properties) });
 
         match self
             .send(Method::POST, "/connectors", Some(&request))
@@ -245,6 +257,18 @@ impl Worker {
             });
         Ok(Response::Connectors(connectors.collect()))
     }
+}
+
+/// Returns the WITH clause of CREATE CONNECTOR as Connect takes it.
+pub(crate) fn settings_of(properties: &[Property]) -> serde_json::Map<String, Value> {
+    let text = |value: &Expression| match value {
+        Expression::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    properties
+        .iter()
+        .map(|it| (it.name.clone(), text(&it.value).into()))
+        .collect()
 }
 
 /// Hides the errors and warnings in the status of a connector, which can quote records.

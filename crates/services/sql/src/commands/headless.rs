@@ -9,7 +9,7 @@ use super::validation::Validator;
 use crate::{
     cluster::kafka::await_brokers,
     context::{catalog::SharedEngine, environment::Environment, session_review::log_notice},
-    engine::{Outcome, Response, Session, with_clause_notices},
+    engine::{Outcome, Response, Session, Write, with_clause_notices},
     persistent::{
         guarantee::Guarantees,
         result_retention::{expiry_risk, growth_risk, protect_results},
@@ -39,17 +39,43 @@ impl HeadlessScript {
     ///
     /// Until the deadline, it waits for enough brokers to create a topic.
     pub(crate) async fn apply(&self, script: &str, deadline: Instant) -> Result<(), Failure> {
+        let (known, _) = self.apply_all(script, deadline).await?;
+        self.engine.change(|engine| known.begin_rebuilds(engine))?;
+        Ok(known.save(&self.environment, deadline).await?)
+    }
+
+    /// Returns the commands with which a stored catalog takes over the queries that have run
+    /// without one. They keep their ids, and so their offsets and their state.
+    pub(crate) async fn handover(
+        &self,
+        script: &str,
+        deadline: Instant,
+    ) -> Result<Vec<Write>, Failure> {
+        let (known, writes) = self.apply_all(script, deadline).await?;
+        if known.has_unfinished_rebuild() {
+            return Err(Failure::bad_request(
+                "An edited query has yet to be rebuilt.",
+            ));
+        }
+        Ok(writes)
+    }
+
+    async fn apply_all(
+        &self,
+        script: &str,
+        deadline: Instant,
+    ) -> Result<(KnownQueries, Vec<Write>), Failure> {
         let access = Access::unrestricted(&self.engine);
         let mut session = Session::default();
 
         let pieces = split_script(script)?;
         let mut known = KnownQueries::read(&self.environment, &pieces).await?;
+        let mut writes = Vec::new();
         for piece in pieces {
-            Box::pin(self.apply_statement(&access, piece, &mut session, &mut known, deadline))
-                .await?;
+            let applied = self.apply_statement(&access, piece, &mut session, &mut known, deadline);
+            writes.extend(Box::pin(applied).await?);
         }
-        self.engine.change(|engine| known.begin_rebuilds(engine))?;
-        Ok(known.save(&self.environment, deadline).await?)
+        Ok((known, writes))
     }
 
     async fn apply_statement(
@@ -59,19 +85,11 @@ impl HeadlessScript {
         session: &mut Session,
         known: &mut KnownQueries,
         deadline: Instant,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<Write>, Failure> {
         let cluster = &*self.environment.cluster;
         let failed = |error: &Error| Failure::statement(piece, error);
 
-        let mut parsed =
-            parse_statement(&self.engine.current(), piece, session).map_err(|error| {
-                let mut failure = Failure::from(error);
-                if matches!(postgres_wire::parse_definition(piece), Ok(Some(_))) {
-                    failure.message += "\nA file of statements has ksqlDB's dialect. Schemas and \
-                        materialized views need a server with a command topic.";
-                }
-                failure
-            })?;
+        let mut parsed = parse_statement(&self.engine.current(), piece, session)?;
         ignore_window_signs(&mut parsed.statement);
         if !is_allowed(&parsed.statement) {
             return Err(failed(&Error::new(
@@ -89,9 +107,9 @@ impl HeadlessScript {
             Outcome::Write(write) => write,
             Outcome::Response(Response::Warning(warning)) => {
                 tracing::warn!("{warning}");
-                return Ok(());
+                return Ok(None);
             }
-            _ => return Ok(()),
+            _ => return Ok(None),
         };
 
         check_writable(&Outcome::Write(write.clone()), &self.engine.current())
@@ -149,7 +167,7 @@ impl HeadlessScript {
 
         self.engine.change(|engine| engine.apply_next(&write));
         known.note_applied(&write);
-        Ok(())
+        Ok(Some(*write))
     }
 }
 

@@ -27,6 +27,8 @@ use tokio::{
 /// How long a request waits for its command to be applied.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
+const ONLY_FILE: &str = "This server runs a file of statements, and takes no others.";
+
 /// Writes commands, and lets requests wait until they are applied.
 pub(crate) struct CommandLog {
     environment: Arc<Environment>,
@@ -36,12 +38,21 @@ pub(crate) struct CommandLog {
     topic: Option<String>,
     /// The topic in which a headless service keeps the phases of its rebuilds.
     headless_topic: OnceLock<String>,
+    /// Set if only this file may change the catalog.
+    pub file: OnceLock<ServiceFile>,
     /// One statement is written at a time, so that each is validated with all before it.
     writing: AsyncMutex<()>,
     /// The offset after the last command that was applied; `None` until all old ones are.
     applied_offset: watch::Sender<Option<i64>>,
     /// Why the command topic is no longer read.
     command_failure: OnceLock<String>,
+}
+
+/// The file of a headless server that stores its catalog.
+pub(crate) struct ServiceFile {
+    pub script: String,
+    /// Whether the last attempt to apply it has failed.
+    pub has_failed: std::sync::atomic::AtomicBool,
 }
 
 impl CommandLog {
@@ -57,6 +68,7 @@ impl CommandLog {
             queries: Arc::clone(queries),
             topic,
             headless_topic: OnceLock::new(),
+            file: OnceLock::new(),
             writing: AsyncMutex::new(()),
             applied_offset: watch::Sender::new(None),
             command_failure: OnceLock::new(),
@@ -121,6 +133,14 @@ impl CommandLog {
     /// Returns the name of the command topic. A headless server has none.
     pub(crate) fn topic(&self) -> Option<&str> {
         self.topic.as_deref()
+    }
+
+    /// Refuses the statement of a client if the catalog follows a file.
+    pub(crate) fn check_takes_statements(&self, access: &Access) -> Result<(), Failure> {
+        if self.file.get().is_some() && !access.applies_file {
+            return Err(Failure::bad_request(ONLY_FILE));
+        }
+        Ok(())
     }
 
     /// Lets a headless server write the commands that end the phases of rebuilds, and no others.
@@ -191,8 +211,7 @@ impl CommandLog {
             None => self.topic(),
         };
         let Some(topic) = topic.map(str::to_owned) else {
-            let message = "This server runs a file of statements, and takes no others.";
-            return Err(Failure::bad_request(message));
+            return Err(Failure::bad_request(ONLY_FILE));
         };
 
         self.check_command_reader()?;

@@ -43,6 +43,7 @@ impl LogStream {
         }
 
         if log.stream_creation == Creation::AtStart
+            && self.commands.file.get().is_none()
             && self.commands.topic().is_some()
             && outcome.is_ok()
         {
@@ -81,7 +82,7 @@ impl LogStream {
         );
 
         // The stream belongs to the service, whoever is the first to read it.
-        let access = Access::unrestricted(&self.engine);
+        let access = Access::unrestricted(&self.engine).for_file();
         self.executor
             .run_pieces(&access, &[&statement], &mut Session::default())
             .await

@@ -61,6 +61,7 @@ impl CommandWriter {
             next_offset,
             creates_sink,
         } = command;
+        self.commands.check_takes_statements(access)?;
         Box::pin(self.features.check_releases(access, text, &write)).await?;
         Box::pin(
             self.features
@@ -122,6 +123,17 @@ impl CommandWriter {
             risks,
             ..response
         }))
+    }
+
+    /// Fails if the rebuild that a command begins would be refused.
+    pub(crate) async fn check_rebuild(&self, write: &Write) -> Result<(), Failure> {
+        Box::pin(check_rebuild(
+            &self.guarantees,
+            &write.command.statement,
+            write,
+        ))
+        .await
+        .map(drop)
     }
 
     /// Stores the owner in a command, unless that would have too many queries. Returns a warning

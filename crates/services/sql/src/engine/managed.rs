@@ -23,6 +23,9 @@ pub(crate) struct ManagedConnector {
     /// The connector's class and options. A SECRET is a reference that only the worker resolves.
     pub settings: BTreeMap<String, String>,
     pub role: Role,
+    /// What its statement has after the system, with a reference in the place of each plain secret.
+    #[serde(default)]
+    pub clause: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -5,6 +5,7 @@
 use super::{
     Command, CommandId, Engine, Session, Write,
     definition::{Definition, ViewRole, WantedView},
+    deployments::Deployment,
     managed::{ConnectorChange, ManagedConnector},
     objects::{Objects, Privileges, Target, View, ViewId},
     sql_functions::StoredFunction,
@@ -40,6 +41,8 @@ struct Changes {
     functions: BTreeMap<String, Option<StoredFunction>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     connectors: BTreeMap<u64, Option<ManagedConnector>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    deployments: BTreeMap<String, Option<Deployment>>,
     time_ms: i64,
     deleted_topic: Option<String>,
 }
@@ -51,6 +54,7 @@ impl Changes {
             && self.views.is_empty()
             && self.functions.is_empty()
             && self.connectors.is_empty()
+            && self.deployments.is_empty()
     }
 
     fn needs_second_format(&self) -> bool {
@@ -65,6 +69,7 @@ impl Changes {
                 || it.families().next().is_some()
         }) || !self.functions.is_empty()
             || !self.connectors.is_empty()
+            || !self.deployments.is_empty()
             || !self.built_in_schemas.is_empty()
     }
 
@@ -75,6 +80,7 @@ impl Changes {
             views: difference(&old.views, &new.views),
             functions: difference(&old.functions, &new.functions),
             connectors: difference(&old.connectors, &new.connectors),
+            deployments: difference(&old.deployments, &new.deployments),
             time_ms: 0,
             deleted_topic: None,
         }
@@ -169,6 +175,11 @@ impl Engine {
                     &engine.objects.built_in_schemas,
                     &before.built_in_schemas,
                     &after.built_in_schemas,
+                )
+                || conflicts(
+                    &engine.objects.deployments,
+                    &before.deployments,
+                    &after.deployments,
                 )
                 || conflicts(&engine.objects.views, &before.views, &after.views)
                 || conflicts(
@@ -278,6 +289,7 @@ impl Engine {
             &changes.built_in_schemas,
         );
         update(&mut self.objects.views, &changes.views);
+        update(&mut self.objects.deployments, &changes.deployments);
         update(&mut self.objects.functions, &changes.functions);
         update(&mut self.objects.connectors, &changes.connectors);
         self.publish_to_ksql(&old_views, changes)

@@ -31,6 +31,8 @@ pub(crate) struct Objects {
     pub views: BTreeMap<ViewId, Arc<View>>,
     /// The sinks and the database sources, by their ids.
     pub connectors: BTreeMap<u64, Arc<ManagedConnector>>,
+    /// By their names.
+    pub deployments: BTreeMap<String, Arc<super::deployments::Deployment>>,
     /// By their signatures.
     pub functions: BTreeMap<String, Arc<StoredFunction>>,
     /// The last view of each topic that has none now, and when it was dropped, in milliseconds.

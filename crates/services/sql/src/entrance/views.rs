@@ -7,6 +7,7 @@
 //! `load` replaces the rows that are from one file.
 pub(crate) mod captured;
 mod commit;
+pub(crate) mod deployment;
 mod editor;
 pub(crate) mod inspection;
 mod late_rows;

@@ -103,6 +103,17 @@ impl ConnectorClient<'_> {
         }
     }
 
+    /// Gives the connector its present settings. It keeps its position.
+    pub(crate) async fn update(&self) -> Result<()> {
+        self.check_name().await?;
+        let settings = json!(self.settings());
+        success(
+            self.send(Method::PUT, &self.path("/config"), Some(&settings))
+                .await?,
+        )
+        .map(drop)
+    }
+
     /// Deletes the connector, but no other that has its name.
     pub(crate) async fn delete(&self) -> Result<()> {
         let began = Instant::now();

@@ -83,21 +83,23 @@ impl Options {
 
 /// Returns a warning for each option that has a password as plain text.
 pub(crate) fn plain_secrets(given: &[(String, OptionValue)]) -> impl Iterator<Item = String> {
-    let is_secret = |name: &str, text: &str| {
-        let login = text
-            .split_once("://")
-            .and_then(|(_, rest)| rest.rsplit_once('@'));
-        SECRET_NAMES.iter().any(|it| name.ends_with(it))
-            || login.is_some_and(|(login, _)| login.contains(':'))
-            || text.contains("password=")
-    };
     given.iter().filter_map(move |(name, value)| match value {
-        OptionValue::Plain(text) if is_secret(name, text) && !text.contains("${") => Some(format!(
+        OptionValue::Plain(text) if is_plain_secret(name, text) => Some(format!(
             "the command topic keeps the secret in {name} as plain text; \
              to store only a reference, write SECRET 'env:NAME'"
         )),
         _ => None,
     })
+}
+
+pub(super) fn is_plain_secret(name: &str, text: &str) -> bool {
+    let login = text
+        .split_once("://")
+        .and_then(|(_, rest)| rest.rsplit_once('@'));
+    let is_secret = SECRET_NAMES.iter().any(|it| name.ends_with(it))
+        || login.is_some_and(|(login, _)| login.contains(':'))
+        || text.contains("password=");
+    is_secret && !text.contains("${")
 }
 
 fn is_reference(text: &str) -> bool {

@@ -1,4 +1,5 @@
 //! Turns a plan into the definition that a command stores, and creates the topics that it needs.
+pub(crate) mod forecast;
 mod revision;
 
 use super::{
@@ -426,7 +427,25 @@ fn lost_history(new: &NewView, extents: &[Extent]) -> Option<String> {
             now.topic
         ));
     }
-    None
+    lost_lookups(new.previous.as_deref().filter(|it| !it.is_frozen)?, extents)
+}
+
+/// A lookup has paired each row with a table's row of that time, which no topic keeps.
+fn lost_lookups(view: &Definition, present: &[Extent]) -> Option<String> {
+    let has_changed = |before: &Extent| {
+        present
+            .iter()
+            .any(|now| now.topic == before.topic && now.ends != before.ends)
+    };
+    let source = view
+        .plan
+        .looked_up_sources()
+        .into_iter()
+        .find(|it| has_changed(&view.extents[*it]))?;
+    Some(format!(
+        "the view has looked up rows of {} that have changed since",
+        view.sources[source].topic()
+    ))
 }
 
 fn rounding_warning(new: &NewView) -> Option<String> {

@@ -48,7 +48,7 @@ impl MaterializedViews {
     }
 
     /// Waits for all that write some topics. Queries can form a cycle, so it visits each topic once.
-    pub(super) fn flush_writers<'a>(
+    pub(crate) fn flush_writers<'a>(
         &'a self,
         topics: &'a [&'a str],
         visited: &'a mut BTreeSet<String>,

@@ -153,7 +153,16 @@ fn job(
             max_state_bytes: view.max_state_bytes,
             ..revision.earlier.clone()
         };
-        job(context, &earlier, backend, gate, horizon, wait).map(Arc::new)
+        job(
+            context,
+            &earlier,
+            backend,
+            gate,
+            horizon,
+            wait,
+            Arc::clone(&allowance),
+        )
+        .map(Arc::new)
     });
 
     Ok(ViewJob {

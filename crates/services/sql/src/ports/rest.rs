@@ -7,6 +7,7 @@
 //! The crate `web` serves the port. It checks logins, limits connections and bodies, and refuses
 //! requests from pages of other sites.
 mod access;
+mod deployments;
 mod load;
 mod messages;
 mod modules;
@@ -168,6 +169,7 @@ fn routes() -> Routes<Server> {
         .post(PAGES_ROUTE, Need::Login, store_page);
     let routes = access::add_routes(routes);
     let routes = load::add_routes(routes);
+    let routes = deployments::add_routes(routes);
     page::add_routes(modules::add_routes(routes))
 }
 

@@ -18,6 +18,8 @@ pub(crate) struct Access {
     /// Says which topics are behind the names in a statement.
     engine: Arc<SharedEngine>,
     pub caller: web::Caller,
+    /// Whether the statements are those of a deployment. That gives the caller no further right.
+    pub applies_file: bool,
     /// What the grant of a view gives for this statement, beyond the ACLs.
     granted: Option<Arc<Right>>,
 }
@@ -28,6 +30,7 @@ impl Access {
             engine: Arc::clone(engine),
             caller,
             granted: None,
+            applies_file: false,
         }
     }
 
@@ -35,6 +38,13 @@ impl Access {
     pub(crate) fn with_granted_topic(&self, topic: &str) -> Self {
         Self {
             granted: Some(Arc::new(Operation::Read.on_topic(topic))),
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn for_file(&self) -> Self {
+        Self {
+            applies_file: true,
             ..self.clone()
         }
     }

@@ -48,6 +48,8 @@ pub(crate) struct Components {
     pub inserts: Arc<Inserts>,
     pub log_stream: Arc<LogStream>,
     pub headless: HeadlessScript,
+    /// Set on a headless server that stores its catalog.
+    pub rollout: Option<super::background::BackgroundTask>,
     pub selects: Arc<Selects>,
     pub adhoc: Arc<AdHocQueries>,
     pub entrance: Entrance,
@@ -135,7 +137,7 @@ impl Components {
             open_decoder: view_source::decoder,
             max_memory_bytes: limits.max_memory_bytes,
             chunk_cache: Default::default(),
-            budgets: Default::default(),
+            view_sizes: Default::default(),
             relay: Default::default(),
             copies: Mutex::default(),
         }));
@@ -315,6 +317,7 @@ impl Components {
             inserts,
             log_stream,
             headless,
+            rollout: None,
             selects,
             adhoc,
             entrance,

@@ -95,7 +95,12 @@ impl ServerInfo {
             .zip(self.commands.topic())
             .is_some_and(|(topics, name)| !topics.contains_key(name));
 
-        if is_topic_deleted || self.commands.check_command_reader().is_err() {
+        let lacks_file = self
+            .commands
+            .file
+            .get()
+            .is_some_and(|it| it.has_failed.load(std::sync::atomic::Ordering::Relaxed));
+        if is_topic_deleted || lacks_file || self.commands.check_command_reader().is_err() {
             ServerState::Degraded
         } else if self.commands.is_ready() {
             ServerState::Ready

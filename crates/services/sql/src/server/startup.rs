@@ -1,10 +1,11 @@
 //! Starts a server, either on its command topic or on a file of statements.
-use super::components::Components;
+use super::{components::Components, rollout};
 use crate::{
     cluster::{interface::ClusterError, kafka::await_brokers},
-    commands::headless::transition_topic,
+    commands::{headless::transition_topic, log::ServiceFile},
     context::environment::Environment,
     engine::{NewTopic, find_setting},
+    entrance::views::deployment::file::needs_catalog,
     persistent::applications::Queries,
     request::failure::Failure,
 };
@@ -20,12 +21,24 @@ pub(super) async fn start_interactive(
     environment: Environment,
     queries: Arc<dyn Queries>,
 ) -> Result<Components, ClusterError> {
-    let cluster = Arc::clone(&environment.cluster);
     let topic = command_topic(&environment);
+    follow_topic(environment, queries, topic, None).await
+}
+
+async fn follow_topic(
+    environment: Environment,
+    queries: Arc<dyn Queries>,
+    topic: NewTopic,
+    file: Option<ServiceFile>,
+) -> Result<Components, ClusterError> {
+    let cluster = Arc::clone(&environment.cluster);
     await_brokers(&*cluster, &topic, Instant::now() + BROKERS_TIMEOUT).await;
     cluster.create_topic(&topic).await?;
 
     let components = Components::new(environment, queries, Some(topic.name.clone())).await;
+    if let Some(file) = file {
+        components.commands.file.get_or_init(|| file);
+    }
     let reader = cluster.read_new_topic(topic.name);
     tokio::spawn(Arc::clone(&components.follower).supervise_commands(reader));
     if let Some(client) = cluster.client() {
@@ -57,6 +70,27 @@ pub(super) async fn start_headless(
     script: &str,
 ) -> Result<Components, Failure> {
     let cluster = Arc::clone(&environment.cluster);
+    let catalog = NewTopic {
+        name: format!(
+            "_confluent-ksql-{}_headless_command_topic",
+            environment.service_id()
+        ),
+        ..command_topic(&environment)
+    };
+    if queries.applications().is_some()
+        && (needs_catalog(script) || has_commands(&environment, &catalog.name).await?)
+    {
+        let file = ServiceFile {
+            script: script.to_owned(),
+            has_failed: false.into(),
+        };
+        let mut components =
+            Box::pin(follow_topic(environment, queries, catalog, Some(file))).await?;
+        let deadline = Instant::now() + BROKERS_TIMEOUT;
+        components.rollout = Some(Box::pin(rollout::start(&components, script, deadline)).await?);
+        return Ok(components);
+    }
+
     let transitions = NewTopic {
         name: transition_topic(&environment),
         ..command_topic(&environment)
@@ -83,6 +117,18 @@ pub(super) async fn start_headless(
     }
     tokio::spawn(Arc::clone(&components.follower).follow_queries());
     Ok(components)
+}
+
+/// A start that has failed can leave an empty catalog behind, which binds nobody.
+async fn has_commands(environment: &Environment, topic: &str) -> Result<bool, Failure> {
+    let exists = environment.cluster.topics().await?.contains_key(topic);
+    let Some(client) = environment.cluster.client().filter(|_| exists) else {
+        return Ok(false);
+    };
+    let found = crate::cluster::brokers::extent(client, topic)
+        .await
+        .map_err(Failure::internal)?;
+    Ok(found.ends != [0])
 }
 
 fn command_topic(environment: &Environment) -> NewTopic {

@@ -132,9 +132,11 @@ impl Sources {
         }
 
         let topic = &source.topic;
-        let settings = visible_settings(self.cluster()?, topic)
-            .await
-            .map_err(system_error)?;
+        let settings = match visible_settings(self.cluster()?, topic).await {
+            // A deployment creates the topic at COMMIT.
+            Err(_) if !self.has_topic(source).await? => return Ok(None),
+            found => found.map_err(system_error)?,
+        };
         Ok(expires(&settings).then(|| expiry_message(topic)))
     }
 

@@ -1,6 +1,9 @@
 //! Creates and deletes the topics of stored tables.
 use super::journals::StoredTables;
-use crate::engine::find_setting;
+use crate::{
+    cluster::{brokers::extent, topic_settings::visible_settings},
+    engine::find_setting,
+};
 use client::{
     Admin, ErrorCode,
     admin::{CreateOptions, NewTopic},
@@ -110,6 +113,19 @@ impl StoredTables {
                 Err(error) => return Err(failed(error)),
             }
         }
+    }
+
+    /// Returns a topic that was made for a table and never got a record, as a crash leaves it.
+    pub(crate) async fn abandoned_topic(&self, name: &str) -> Result<Option<TopicIdentity>> {
+        let cluster = self.applications()?.cluster();
+        let settings = visible_settings(cluster, name).await.map_err(failed)?;
+        let is_for_table = SETTINGS
+            .iter()
+            .all(|(key, value)| settings.get(*key).is_some_and(|it| it == value));
+        if !is_for_table || extent(cluster, name).await?.ends != [0] {
+            return Ok(None);
+        }
+        self.identity(name).await.map(Some)
     }
 
     fn admin(&self) -> Result<Admin> {

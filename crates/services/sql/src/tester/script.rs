@@ -93,6 +93,37 @@ impl ScriptTest {
     }
 }
 
+fn read_script(path: &str, folder: &Path, depth: usize) -> Result<String, Error> {
+    if depth == MAX_SCRIPT_DEPTH {
+        return Err(Error::new(format!(
+            "RUN SCRIPT '{path}' is nested more than {MAX_SCRIPT_DEPTH} deep."
+        )));
+    }
+    let script =
+        std::fs::read_to_string(path).or_else(|_| std::fs::read_to_string(folder.join(path)));
+    script.map_err(|error| Error::new(format!("RUN SCRIPT cannot read '{path}': {error}")))
+}
+
+/// Returns the statements of a script, with those of its file in the place of each RUN SCRIPT.
+pub(crate) fn expanded(script: &str, folder: &Path, depth: usize) -> Result<Vec<String>, Error> {
+    let mut all = Vec::new();
+    for statement in statements(script) {
+        match text::parse_script(statement)
+            .ok()
+            .and_then(|mut it| it.pop())
+            .map(|it| it.statement)
+        {
+            Some(Statement::RunScript(path)) => all.extend(expanded(
+                &read_script(&path, folder, depth)?,
+                folder,
+                depth + 1,
+            )?),
+            _ => all.push(statement.to_owned()),
+        }
+    }
+    Ok(all)
+}
+
 struct ScriptRunner {
     bench: Bench,
     /// How many records of each topic were compared.
@@ -110,15 +141,7 @@ impl ScriptRunner {
     }
 
     fn run_file(&mut self, path: &str) -> Result<(), Error> {
-        if self.depth == MAX_SCRIPT_DEPTH {
-            return Err(Error::new(format!(
-                "RUN SCRIPT '{path}' is nested more than {MAX_SCRIPT_DEPTH} deep."
-            )));
-        }
-        let script = std::fs::read_to_string(path)
-            .or_else(|_| std::fs::read_to_string(self.folder.join(path)));
-        let script = script
-            .map_err(|error| Error::new(format!("RUN SCRIPT cannot read '{path}': {error}")))?;
+        let script = read_script(path, &self.folder, self.depth)?;
         self.depth += 1;
         let result = statements(&script)
             .into_iter()

@@ -70,6 +70,11 @@ impl SessionState {
         names.filter(|name| name != "$user").collect()
     }
 
+    /// Does what `SET TIME ZONE` does.
+    pub fn set_zone(&self, name: &str) -> query::Result<()> {
+        self.settings.lock().set("timezone", Some(name), false)
+    }
+
     pub(crate) fn set_state(&self, state: &'static str) {
         self.activity.lock().state = state;
     }

@@ -374,7 +374,7 @@ async fn show_csv(names: &Value, response: &mut Response) -> Result<(), Failure>
     Ok(())
 }
 
-fn server_error(response: &Value) -> Failure {
+pub(super) fn server_error(response: &Value) -> Failure {
     let message = response["message"]
         .as_str()
         .unwrap_or("the SQL server refused the statement");

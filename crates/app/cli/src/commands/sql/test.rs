@@ -1,4 +1,6 @@
 //! `mainstem sql test`: runs statements on records without a cluster.
+mod embedded;
+
 use crate::{
     failure::{Exit, Failure},
     output,
@@ -13,6 +15,9 @@ use std::path::{Path, PathBuf};
 /// A test is a file with `ASSERT` statements, a file with cases as ksqlDB's own tests have them, or
 /// three files as for ksql-test-runner: statements, records that come in, and records that must
 /// come out.
+///
+/// A test with tables, sources or materialized views runs on a temporary broker. INSERT writes its
+/// sources, sinks and connectors stay off, and `ASSERT ROWS (query) VALUES (...)` checks results.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem sql test orders.sql
@@ -121,10 +126,15 @@ fn run_file(path: &Path) -> Result<Vec<Outcome>, Failure> {
     }
 
     let folder = path.parent().unwrap_or(path);
-    Ok(script_tests(&text)
-        .iter()
-        .map(|test| (test.name.clone(), test.run_in(folder)))
-        .collect())
+    let mut outcomes = Vec::new();
+    for test in script_tests(&text) {
+        let result = match test.run_in(folder) {
+            Err(_) if test.needs_server(folder) => embedded::run(&test, folder)?,
+            result => result,
+        };
+        outcomes.push((test.name, result));
+    }
+    Ok(outcomes)
 }
 
 fn unreadable(path: &Path, reason: &str) -> Failure {

@@ -23,6 +23,7 @@ impl CommandLog {
         let patterns = patterns.iter().map(|pattern| AnchoredPattern::new(pattern));
         let patterns = patterns.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
         self.ready().await?;
+        self.check_takes_statements(access)?;
 
         let _writing = self.writing.lock().await;
         let engine = self.engine.current();

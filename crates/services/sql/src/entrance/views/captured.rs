@@ -131,7 +131,7 @@ pub(super) fn flush(client: &Client, only: Option<&View>) -> Result<()> {
     outcome
 }
 
-fn flush_source(client: &Client, source: &ManagedConnector) -> Result<()> {
+pub(super) fn flush_source(client: &Client, source: &ManagedConnector) -> Result<()> {
     managed::ask(client, source, TableAction::Flush, None)?;
     follow(client, source)
 }

@@ -12,6 +12,7 @@ use crate::{
     },
     engine::{
         Session,
+        definition::Definition,
         object_changes::Edit,
         objects::{Objects, Replacement, View, ViewQuery},
     },
@@ -32,7 +33,7 @@ const QUERY_LIMIT: &str = "ksql.query.persistent.active.limit";
 pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
     let committed = client.adhoc.engine.current();
     let mut scope = client.scope(&edits)?;
-    provide_webhook_topics(&scope, committed.objects(), &edits)?;
+    provide_source_topics(&scope, committed.objects(), &edits)?;
 
     let mut defined = Vec::new();
 
@@ -43,7 +44,8 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
             .views
             .get(&view.id)
             .is_some_and(|old| old.query == view.query);
-        let view = define(&scope, committed.objects(), view).inspect_err(|_| {
+        let make = |new| client.control.wait(client.adhoc.materialized.define(new))?;
+        let view = define(&scope, committed.objects(), view, make).inspect_err(|_| {
             if has_same_query {
                 client.warn(format!(
                     "{name} cannot be rebuilt; to change what it reads, drop it first"
@@ -92,7 +94,7 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
 }
 
 /// A crash after this leaves at most an empty topic, which the repeated statement takes.
-fn provide_webhook_topics(scope: &Scope<'_>, committed: &Objects, edits: &[Edit]) -> Result<()> {
+fn provide_source_topics(scope: &Scope<'_>, committed: &Objects, edits: &[Edit]) -> Result<()> {
     let Client { adhoc, control, .. } = scope.client;
     for (view, source) in scope
         .objects()
@@ -100,7 +102,7 @@ fn provide_webhook_topics(scope: &Scope<'_>, committed: &Objects, edits: &[Edit]
         .filter(|(view, _)| !committed.views.contains_key(&view.id))
     {
         check_topic_stays(view, edits)?;
-        if source.webhook().is_some() {
+        if source.webhook().is_some() || scope.client.access.applies_file {
             control.wait(adhoc.sources.provide_topic(&source.rows))??;
         }
     }
@@ -135,7 +137,7 @@ fn start_index_builds(client: &Client, committed: &Objects, edited: &Objects) {
 }
 
 /// Returns a materialized view without a definition that reads no other such view.
-fn next_to_define(objects: &Objects) -> Option<View> {
+pub(super) fn next_to_define(objects: &Objects) -> Option<View> {
     let waiting = || {
         objects
             .views
@@ -149,7 +151,13 @@ fn next_to_define(objects: &Objects) -> Option<View> {
         .map(|it| View::clone(it))
 }
 
-fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View> {
+/// `make` returns the definition with its warnings. For a plan, it creates no topic.
+pub(super) fn define(
+    scope: &Scope<'_>,
+    committed: &Objects,
+    mut view: View,
+    make: impl FnOnce(NewView) -> Result<(Definition, Vec<String>)>,
+) -> Result<View> {
     let (compiled, options) = scope.compile(&view)?;
     let replaced = committed.views.get(&view.id);
     let topic = match (replaced.and_then(|it| it.topic()), &options.topic) {
@@ -191,9 +199,7 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
         topic,
     };
     let client = scope.client;
-    let (definition, warnings) = client
-        .control
-        .wait(client.adhoc.materialized.define(new))??;
+    let (definition, warnings) = make(new)?;
     for warning in warnings {
         client.warn(warning);
     }
@@ -202,7 +208,7 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
         && old.generation == definition.generation
         && !definition.extends(old)
     {
-        require_no_reader(scope.objects(), &view)?;
+        require_no_reader(committed, scope.objects(), &view)?;
     }
 
     // A later rebuild must not accept a new loss.
@@ -235,9 +241,13 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
 }
 
 /// Refuses to give a view other columns or another key in place, while a plan relies on them.
-fn require_no_reader(objects: &Objects, view: &View) -> Result<()> {
+fn require_no_reader(committed: &Objects, objects: &Objects, view: &View) -> Result<()> {
     let readers = objects.dependents(view.target(), View::is_plain);
-    let Some(reader) = readers.iter().find(|it| !it.is_plain()) else {
+    // A reader that this transaction creates is planned afterwards.
+    let Some(reader) = readers
+        .iter()
+        .find(|it| !it.is_plain() && committed.views.contains_key(&it.id))
+    else {
         return Ok(());
     };
 
@@ -348,7 +358,7 @@ fn check_limit(scope: &Scope<'_>, view: &View) -> Result<()> {
 }
 
 /// Waits until a view equals its query. A replacement that fails is given up.
-fn await_rows(client: &Client, view: &View) -> Result<()> {
+pub(super) fn await_rows(client: &Client, view: &View) -> Result<()> {
     let Client { adhoc, control, .. } = client;
     let next = view.replacement.as_ref().map(|it| &it.definition);
 

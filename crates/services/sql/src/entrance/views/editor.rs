@@ -7,7 +7,7 @@ mod function;
 mod grant;
 mod remove;
 mod revise;
-mod source;
+pub(super) mod source;
 mod table;
 
 use super::scope::{Scope, missing};

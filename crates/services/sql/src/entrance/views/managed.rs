@@ -245,7 +245,7 @@ pub(super) fn refresh(scope: &Scope<'_>, subject: &Subject) -> Result<String> {
 }
 
 /// Connect gives a connector the rights of whoever creates it, so nobody does that for another.
-fn require_creator(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
+pub(super) fn require_creator(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
     if scope
         .execution
         .roles()?
@@ -272,7 +272,7 @@ pub(super) fn require_owner(scope: &Scope<'_>, connector: &ManagedConnector) -> 
     Err(Error::new(codes::INSUFFICIENT_PRIVILEGE, message))
 }
 
-fn require_operator(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
+pub(super) fn require_operator(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
     require_owner(scope, connector)?;
     scope
         .execution

@@ -36,7 +36,7 @@ impl Client {
         )
     }
 
-    fn scope_of(&self, engine: Arc<Engine>) -> Result<Scope<'_>> {
+    pub(super) fn scope_of(&self, engine: Arc<Engine>) -> Result<Scope<'_>> {
         let mut execution = Execution::new(
             Arc::clone(&self.adhoc),
             self.access.clone(),

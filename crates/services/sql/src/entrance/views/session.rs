@@ -132,7 +132,9 @@ impl ViewSession<'_> {
             control,
             ..
         } = &self.client;
-        if adhoc.commands.topic().is_none() {
+        if adhoc.commands.topic().is_none()
+            || adhoc.commands.check_takes_statements(access).is_err()
+        {
             return Err(Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 "this server runs a file of statements, and takes no others",

@@ -129,7 +129,11 @@ fn topics_for(scope: &Scope<'_>, view: &View) -> Result<TableTopics> {
         ])?;
 
         let journal = control.wait(Box::pin(adhoc.stored.provide_journal(&view.schema)))??;
-        if let Some(rows) = control.wait(Box::pin(adhoc.stored.create_topic(&topic)))?? {
+        let mut found = control.wait(Box::pin(adhoc.stored.create_topic(&topic)))??;
+        if found.is_none() && scope.client.access.applies_file {
+            found = control.wait(Box::pin(adhoc.stored.abandoned_topic(&topic)))??;
+        }
+        if let Some(rows) = found {
             if attempt > 0 {
                 scope.client.warn(format!(
                     "{} has the topic {topic}, because its usual one is taken",

@@ -83,7 +83,7 @@ async fn next_batch(lines: &mut BodyLines) -> Lines {
     Ok(batch)
 }
 
-async fn in_session<T: Send + 'static>(
+pub(super) async fn in_session<T: Send + 'static>(
     server: &Server,
     work: impl FnOnce(&mut ViewSession<'_>) -> query::Result<T> + Send + 'static,
 ) -> RestResult<Json<T>> {

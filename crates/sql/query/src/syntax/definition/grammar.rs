@@ -35,6 +35,12 @@ impl Parser<'_> {
             "show" | "list" if self.eat("schemas") => Some(Inspection::Schemas),
             "show" | "list" if self.eat("sources") => Some(Inspection::Sources),
             "show" | "list" if self.eat("sinks") => Some(Inspection::Sinks),
+            "show" if self.eat("create") => {
+                if !self.ends_after(1) && !self.eat("stream") {
+                    self.object_kind();
+                }
+                Some(Inspection::Definition(self.object_name()?))
+            }
             "show" if self.is_at_connector() => Some(Inspection::Tables(self.subject()?)),
             "show" if self.eat("late rows from") => Some(Inspection::LateRows(self.object_name()?)),
             "check" => Some(Inspection::Comparison(self.subject()?)),

@@ -114,6 +114,8 @@ pub enum Inspection {
     Sinks,
     /// `SHOW SOURCE name` or `SHOW SINK name`.
     Tables(Subject),
+    /// `SHOW CREATE [kind] name`.
+    Definition(Name),
     /// `CHECK`.
     Comparison(Subject),
     /// `DESCRIBE name`.

@@ -208,6 +208,12 @@ impl KnownQueries {
         }
     }
 
+    pub(in crate::commands::headless) fn has_unfinished_rebuild(&self) -> bool {
+        self.present.values().any(|it| {
+            it.predecessor.is_some() && !matches!(self.phases.get(&it.plan.query_id), Some(None))
+        })
+    }
+
     /// Takes an engine that has applied the whole file back to the beginning of its rebuilds.
     pub(in crate::commands::headless) fn begin_rebuilds(
         &self,

@@ -8,6 +8,7 @@ use crate::{
     },
     entrance::views::managed::{reach, require_owner},
     managed::{
+        clause::{options_clause, source_clause},
         options::plain_secrets,
         sink_settings::{feeds_source, share_place, sink_settings},
         source_settings::source_settings,
@@ -57,6 +58,7 @@ impl Editor<'_> {
             privileges: Privileges::clone(&self.objects.schemas[name]),
             settings: source_settings(create, id)?,
             role: Role::Source,
+            clause: source_clause(create),
         })
     }
 
@@ -115,6 +117,7 @@ impl Editor<'_> {
             schema,
             name: create.name.name.clone(),
             system: create.system.clone(),
+            clause: options_clause(&create.name.name, &create.options),
             privileges: self.roles.new_privileges(),
             settings,
             role,

@@ -159,7 +159,7 @@ impl Editor<'_> {
         view
     }
 
-    pub(super) fn schema_for(&self, name: &Name) -> String {
+    pub(crate) fn schema_for(&self, name: &Name) -> String {
         let mut path = self.scope.client.state.search_path().into_iter();
         name.schema
             .clone()

@@ -90,7 +90,7 @@ impl Editor<'_> {
         sources.decoder(&source.rows)?;
         if client.control.wait(sources.has_topic(&source.rows))?? {
             execution.warn_of_expiry(&source.rows)
-        } else if source.webhook().is_some() {
+        } else if source.webhook().is_some() || client.access.applies_file {
             execution.require(vec![Operation::Create.on_topic(topic)])
         } else {
             Err(Error::new(
@@ -123,7 +123,7 @@ impl Editor<'_> {
 }
 
 /// A webhook without columns has each body in one.
-fn with_columns(create: &CreateSource) -> Result<CreateTable> {
+pub(crate) fn with_columns(create: &CreateSource) -> Result<CreateTable> {
     let mut table = create.table.clone();
     match create.system {
         _ if !table.columns.is_empty() => {}

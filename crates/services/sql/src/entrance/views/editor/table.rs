@@ -153,7 +153,7 @@ impl Editor<'_> {
         Ok(())
     }
 
-    pub(super) fn first_description(&self, create: &CreateTable) -> Result<Description> {
+    pub(crate) fn first_description(&self, create: &CreateTable) -> Result<Description> {
         check_clause_count(create.constraints.len())?;
 
         let mut description = Description::default();
