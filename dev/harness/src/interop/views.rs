@@ -36,6 +36,16 @@ pub(super) fn run_event_time(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn run_history(session: &mut Session<'_>) -> Result<()> {
+    check(session, "test_changes_in_place.py");
+    Ok(())
+}
+
+pub(super) fn run_deployments(session: &mut Session<'_>) -> Result<()> {
+    check(session, "test_deployments.py");
+    Ok(())
+}
+
 pub(super) fn run_nexmark(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_nexmark_views.py");
     Ok(())
