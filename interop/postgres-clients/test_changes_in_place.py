@@ -1,0 +1,264 @@
+"""Materialized views change after their input has expired. PostgreSQL has kept all rows."""
+
+import json
+import random
+from collections import Counter
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from itertools import count
+
+import psycopg
+import pytest
+from history_fixtures import expire, latest_records
+
+from suitekit.processes import kill
+from suitekit.servers import Dev, Server, SqlServer, until
+
+NUMBERS = count()
+TOTALS = "SELECT city, sum(amount) AS total, count(*) AS n FROM {} GROUP BY city"
+
+
+class Sales:
+    """A source and its view, and the same rows in PostgreSQL."""
+
+    def __init__(self, dev: Dev, postgres: Server, server: Server | None = None) -> None:
+        self.dev = dev
+        self.postgres = postgres
+        self.server = server or dev
+        self.name = f"sales{next(NUMBERS)}"
+        self.view = f"{self.name}_view"
+        self.text = ""
+
+        dev.command("topic", "create", self.name, "--partitions", 2)
+        self.server.query(f"CREATE SOURCE {self.name} (city text, amount int) FROM KAFKA")
+        postgres.query(f"CREATE TABLE {self.name} (city text, amount bigint)")
+        self.add(("Bern", 20), ("Bern", 20), ("Bern", 7), ("Oslo", 5), (None, 3))
+
+    def add(self, *rows: tuple[str | None, int]) -> None:
+        self.dev.produce(self.name, (json.dumps({"city": c, "amount": a}) for c, a in rows))
+        self.postgres.query(
+            f"INSERT INTO {self.name} SELECT * FROM unnest(%s::text[], %s::bigint[])",
+            [list(column) for column in zip(*rows, strict=True)],
+        )
+
+    def define(self, query: str, options: str = "partitions = 1") -> None:
+        text = query.format(self.name)
+        self.server.query(
+            f"CREATE OR REPLACE MATERIALIZED VIEW {self.view} WITH ({options}) AS {text}"
+        )
+        self.text = text
+
+    def age(self) -> None:
+        self.server.query(f"FLUSH {self.view}")
+        expire(self.dev, self.name)
+
+    def rows(self) -> Counter:
+        self.server.query(f"FLUSH {self.view}")
+        return Counter(self.server.query(f"TABLE {self.view}"))
+
+    def check(self) -> None:
+        expected = Counter(self.postgres.query(self.text))
+        assert self.rows() == expected
+        assert len(latest_records(self.dev, self.view)) == expected.total()
+
+
+@pytest.fixture
+def sales(dev: Dev, postgres: Server) -> Sales:
+    return Sales(dev, postgres)
+
+
+@pytest.mark.parametrize("partitions", [1, 3])
+def test_the_last_projection_changes(sales: Sales, partitions: int) -> None:
+    options = f"partitions = {partitions}"
+    sales.define(TOTALS, options)
+    for query in [
+        "SELECT city, sum(amount) AS total, count(*) AS n, upper(city) FROM {} GROUP BY city",
+        "SELECT city AS town, round(sum(amount) / 3.0, 2), count(*) FROM {} GROUP BY city",
+        "SELECT city, avg(amount), count(*) FROM {} GROUP BY city HAVING count(*) > 2",
+        TOTALS,
+    ]:
+        sales.age()
+        sales.define(query, options)
+        sales.check()
+        sales.add(("Oslo", 11), ("Rome", 2))
+        sales.check()
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("SELECT sum(amount) FROM {}", "SELECT sum(amount) * 2 AS twice FROM {}"),
+        ("SELECT city, amount FROM {}", "SELECT city AS town, amount AS price FROM {}"),
+        ("SELECT count(*) FROM {} GROUP BY city", "SELECT count(*) % 2 FROM {} GROUP BY city"),
+        ("SELECT max(amount) FROM {} GROUP BY city", "SELECT city, max(amount) FROM {} GROUP BY 1"),
+        (
+            "SELECT city, 6 / (count(*) - 1) AS x FROM {} GROUP BY city",
+            "SELECT city, 6 / nullif(count(*) - 1, 0) AS x FROM {} GROUP BY city",
+        ),
+    ],
+    ids=["one row", "names", "no key", "new key", "error"],
+)
+def test_other_shapes_change(sales: Sales, before: str, after: str) -> None:
+    sales.define(before)
+    sales.age()
+    sales.define(after)
+    sales.check()
+    sales.add(("Bern", 20), ("Oslo", 1))
+    sales.check()
+
+
+@pytest.mark.parametrize("query", [TOTALS, "SELECT * FROM {}"], ids=["key", "copies"])
+def test_the_topic_gets_another_format(sales: Sales, query: str) -> None:
+    sales.define(query)
+    in_json = latest_records(sales.dev, sales.view)
+    sales.age()
+
+    sales.dev.query(f"ALTER MATERIALIZED VIEW {sales.view} SET (format = 'avro')")
+    sales.check()
+    in_avro = latest_records(sales.dev, sales.view)
+    assert all(key[0] == value[0] == 0 for key, value in in_avro.items())
+
+    sales.dev.query(f"ALTER MATERIALIZED VIEW {sales.view} SET (format = 'json')")
+    assert latest_records(sales.dev, sales.view) == in_json
+
+
+def test_what_needs_the_records_is_refused(sales: Sales) -> None:
+    sales.define(TOTALS)
+    sales.age()
+    for query, options in [
+        (TOTALS.replace("GROUP", "WHERE amount > 5 GROUP"), "partitions = 1"),
+        (TOTALS.replace("sum(amount)", "sum(amount + 1)"), "partitions = 1"),
+        (TOTALS.replace("sum(", "max("), "partitions = 1"),
+        (TOTALS, "partitions = 2"),
+    ]:
+        with pytest.raises(psycopg.Error, match="5 of its offsets are deleted"):
+            sales.define(query, options)
+    sales.check()
+
+
+def test_a_dropped_view_resumes_with_another_projection_below_a_new_reader(sales: Sales) -> None:
+    sales.define(TOTALS)
+    sales.age()
+    sales.dev.query(f"DROP MATERIALIZED VIEW {sales.view}")
+    sales.add(("Bern", 100))
+
+    sales.define(TOTALS.replace("AS total", "* 2 AS total"))
+    sales.dev.query(f"CREATE MATERIALIZED VIEW overall AS SELECT sum(total) FROM {sales.view}")
+    sales.check()
+    assert sales.dev.query("TABLE overall") == [(310,)]
+
+    sales.define(TOTALS.replace("AS n", "AS n, lower(city)"))
+    sales.dev.query("FLUSH overall")
+    assert sales.dev.query("TABLE overall") == [(155,)]
+
+
+def test_an_error_names_its_record_which_can_be_skipped(sales: Sales) -> None:
+    alter = f"ALTER MATERIALIZED VIEW {sales.view}"
+    sales.define("SELECT city, sum(100 / amount) FROM {} GROUP BY city")
+    sales.dev.produce(sales.name, ['{"city": "Bern", "amount": 0}'] * 2)
+    places = sales.dev.query(f"SELECT rowpartition, rowoffset FROM {sales.name} WHERE amount = 0")
+    first, second = sorted(f"{sales.name}-{partition}@{offset}" for partition, offset in places)
+    sales.age()
+
+    with pytest.raises(psycopg.errors.DivisionByZero, match=f"SKIP RECORD '{first}'"):
+        sales.rows()
+    with pytest.raises(psycopg.Error, match="TOPIC-PARTITION@OFFSET"):
+        sales.dev.query(f"{alter} SKIP RECORD 'seven'")
+    sales.dev.query(f"{alter} SKIP RECORD '{first}'")
+    sales.dev.query(f"{alter} SET (on_error = 'skip')")
+    sales.check()
+
+    sales.dev.query(f"{alter} SET (on_error = 'fail')")
+    with pytest.raises(psycopg.errors.DivisionByZero, match=second):
+        sales.rows()
+    sales.dev.query(f"{alter} SKIP RECORD '{second}'")
+    sales.add(("Bern", 50))
+    sales.check()
+
+    warnings = []
+    with sales.dev.connect() as connection:
+        connection.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
+        connection.execute(f"TABLE {sales.view}")
+    assert first in str(warnings)
+
+
+@pytest.mark.parametrize("kind", ["source", "stream"])
+def test_a_column_widens(sales: Sales, kind: str) -> None:
+    query = "SELECT city, sum(amount * 2), max(amount) FROM {} WHERE amount > 4 GROUP BY city"
+    declare = f"CREATE OR REPLACE SOURCE {sales.name} (city text, amount {{}}) FROM KAFKA"
+    if kind == "stream":
+        sales.dev.query(f"DROP SOURCE {sales.name}")
+        declare = (
+            f"CREATE OR REPLACE STREAM {sales.name} (city STRING, amount {{}}) "
+            f"WITH (KAFKA_TOPIC='{sales.name}', FORMAT='JSON')"
+        )
+    sales.dev.query(declare.format("int"))
+    sales.define(query)
+    sales.age()
+
+    sales.dev.query(declare.format("bigint"))
+    if kind == "stream":
+        sales.define(query)
+    sales.add(("Bern", 2**40))
+    sales.check()
+    with pytest.raises(psycopg.Error, match=r"not upgradeable|offsets are deleted"):
+        sales.dev.query(declare.format("int"))
+
+
+def test_closed_windows_stay(dev: Dev) -> None:
+    dev.command("topic", "create", "ticks", "--partitions", 1)
+    dev.query(
+        "CREATE SOURCE ticks (t timestamp, WATERMARK FOR t AS t - INTERVAL '1 second') FROM KAFKA"
+    )
+    dev.produce("ticks", (json.dumps({"t": f"2020-01-0{day} 12:00:00"}) for day in (1, 2, 3)))
+    define = (
+        "CREATE OR REPLACE MATERIALIZED VIEW daily AS SELECT window_start, {} "
+        "FROM TUMBLE(ticks, t, INTERVAL '1 day') GROUP BY window_start"
+    )
+    dev.query(define.format("count(*)"))
+    expire(dev, "ticks")
+
+    dev.query(define.format("count(*) AS n"))
+    with pytest.raises(psycopg.Error, match="offsets are deleted"):
+        dev.query(define.format("count(*) * 2 AS n"))
+    assert dev.query("SELECT n FROM daily") == [(1,)] * 3
+
+
+def test_a_kill_during_the_change_loses_nothing(
+    dev: Dev, postgres: Server, start_sql_server: Callable[..., SqlServer], dice: random.Random
+) -> None:
+    short = "ksql.streams.session.timeout.ms=6000"
+    first, second = (start_sql_server(dev.addresses["kafka"], short) for _ in range(2))
+    sales = Sales(dev, postgres, first)
+    sales.add(*((f"city {it}", dice.randrange(100)) for it in range(8000)))
+    sales.define(TOTALS, "partitions = 2")
+    sales.age()
+
+    query = TOTALS.replace("AS total", "+ 1 AS raised")
+    with ThreadPoolExecutor() as pool, suppress(psycopg.OperationalError):
+        statement = pool.submit(sales.define, query, "partitions = 2")
+        until(lambda: "raised" in str(second.query(f"DESCRIBE {sales.view}")))
+        for _ in range(dice.randrange(3, 12)):
+            sales.add(("Bern", 1))
+        kill(first.process)
+        statement.result()
+
+    sales.server = second
+    sales.text = query.format(sales.name)
+    sales.check()
+
+
+def test_a_rebuild_does_not_reprice_what_was_looked_up(sales: Sales) -> None:
+    sales.dev.query("CREATE TABLE rates (city text PRIMARY KEY, rate int)")
+    sales.dev.query("INSERT INTO rates VALUES ('Oslo', 2)")
+    query = (
+        "SELECT sum(amount * rate) FROM {} JOIN rates FOR SYSTEM_TIME AS OF PROCTIME() USING (city)"
+    )
+    sales.define(query)
+    sales.dev.query("UPDATE rates SET rate = 3")
+
+    with pytest.raises(psycopg.Error, match="looked up rows of rates"):
+        sales.define(query, "partitions = 2")
+    sales.define(query, "on_error = 'skip'")
+    assert list(sales.rows()) == [(10,)]
