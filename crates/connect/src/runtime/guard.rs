@@ -21,7 +21,7 @@ use std::{
         atomic::{AtomicBool, Ordering::Relaxed},
     },
 };
-use table::manifest::TableGrant;
+use table::manifest::{TOPIC_SUFFIX, TableGrant};
 use web::{AccessRules, Grant, Judgement, Operation, Owner, Owners, Right};
 
 /// Begins each error of a guard.
@@ -49,6 +49,8 @@ pub(crate) struct Authorizer {
     pub(crate) owners: Owners,
     teams: Teams,
     checks_administrators: bool,
+    /// The topics of the manifests whose grants count.
+    trusted_manifests: Vec<String>,
     /// The ACLs that were read last. They stay in force during an outage.
     rules: Mutex<Option<Arc<AccessRules>>>,
 }
@@ -65,6 +67,11 @@ impl Authorizer {
             owners: Owners::new(client.bootstrap, client.tls, client.sasl),
             teams: Teams::new(worker.settings()),
             checks_administrators: worker.boolean("mainstem.connector.check.administrators"),
+            trusted_manifests: worker
+                .list("mainstem.sql.trusted.services")
+                .iter()
+                .map(|id| format!("_confluent-ksql-{id}query_{TOPIC_SUFFIX}"))
+                .collect(),
             rules: Mutex::default(),
         })
     }
@@ -148,6 +155,15 @@ impl Guard {
         ownership.authorizer.refresh().await?;
         Box::pin(ownership.authorizer.owners.present(&ownership.owner)).await;
         Ok(())
+    }
+
+    /// Whoever writes a manifest can name any owner in a grant, so the operator lists those topics.
+    pub(crate) fn trusts_grants_in(&self, manifest_topic: &str) -> bool {
+        let mut trusted = self
+            .0
+            .iter()
+            .flat_map(|it| &it.authorizer.trusted_manifests);
+        trusted.any(|it| it == manifest_topic)
     }
 
     /// Whether a grant lets the owner read the table that has this topic.

@@ -170,6 +170,12 @@ fn standalone() -> ConfigDef {
              read as `env:NAME`, if no configuration provider has the name `env`. Whoever may \
              create a sink can read them.",
         ),
+        keys::list(
+            "mainstem.sql.trusted.services",
+            "",
+            "The `ksql.service.id` of each SQL service whose grants count for its sinks. Whoever \
+             runs such a service can let a sink read every table.",
+        ),
         keys::flag(
             "mainstem.teams.own.work",
             false,

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use table::{
     Directory, Loss, RowCodec, TableState, TopicIdentity,
     feed::RowFormat,
-    manifest::{ManifestReader, Origin, Relation, is_of_service, is_result_log_of},
+    manifest::{ManifestReader, Origin, Relation, is_result_log_of},
 };
 use web::Operation;
 
@@ -72,8 +72,7 @@ impl Inputs {
     /// Begins a pass over the tables. Returns them if they are not those of the last one.
     pub(super) async fn changed_relations(&mut self) -> Result<Option<Vec<Relation>>> {
         self.fresh.clear();
-        // Anybody can write a manifest with grants into a topic of their own.
-        let trusts_grants = is_of_service(self.manifest.topic());
+        let trusts_grants = self.guard.trusts_grants_in(self.manifest.topic());
         let manifest = self.manifest.latest().await.map_err(read_error)?;
         let manifest = manifest.ok_or_else(|| {
             Error::retriable(

@@ -206,6 +206,7 @@ impl Server {
                 );
                 set("schema.registry.ssl.truststore.location", &trusted);
                 set("mainstem.connector.check.administrators", "true");
+                set("mainstem.sql.trusted.services", "default_");
                 set("mainstem.teams.own.work", "true");
             }
             Self::Sql => {
