@@ -1,0 +1,412 @@
+"""A view with event time equals PostgreSQL's result over the rows that were not late."""
+
+import json
+import random
+import time
+from collections.abc import Callable
+from datetime import timedelta
+
+import psycopg
+import pytest
+from subscriber import with_warnings
+from timed_fixtures import Row, TimedSource, assert_same, at, flushed, in_standard_sql, statuses
+
+from suitekit.processes import CommandError, run
+from suitekit.servers import MAINSTEM, Dev, Server, SqlServer, until
+
+NEVER_IDLE = ", idle_timeout = 'unlimited'"
+NEAR = "a.k = b.k AND b.ts BETWEEN a.ts - interval '20 s' AND a.ts + interval '1 min'"
+BOUNDED = [
+    "SELECT window_end, k, count(DISTINCT n) FROM TUMBLE(asks, ts, INTERVAL '1' MINUTE) GROUP BY 1, 2",
+    "SELECT window_start, sum(n) FROM HOP(asks, ts, '20 s', '50 s') GROUP BY 1",
+    "SELECT n, window_start FROM HOP(asks, ts, '1 min', '10 s')",
+    f"SELECT a.n, b.ts FROM asks a FULL JOIN bids b ON {NEAR}",
+    f"SELECT * FROM asks a WHERE NOT EXISTS (SELECT FROM bids b WHERE {NEAR})",
+    "SELECT ts, sum(n / 7::float8) OVER (PARTITION BY k ORDER BY ts RANGE '2 min' PRECEDING) FROM asks",
+    "SELECT ts, n - lag(n) OVER (PARTITION BY k ORDER BY ts) AS rise FROM asks",
+]
+Declare = Callable[..., TimedSource]
+
+
+@pytest.fixture(scope="module")
+def declare(dev: Dev, postgres: Server) -> Declare:
+    def declared(name: str, partitions: int = 1, options: str = "") -> TimedSource:
+        source = TimedSource(dev, postgres, name)
+        source.declare(dev, "k int, n int", partitions, options)
+        return source
+
+    return declared
+
+
+def events(*seconds: float, partition: int = 0) -> list[Row]:
+    return [{"k": 1, "n": 1, "ts": at(it), "partition": partition} for it in seconds]
+
+
+def create(server: Server, name: str, query: str, workers: int = 1) -> str:
+    """Returns the statement's warnings."""
+    statement = f"CREATE MATERIALIZED VIEW {name} WITH (partitions = {workers}) AS {query}"
+    return with_warnings(server, statement)[1]
+
+
+def final_minutes(source: str) -> str:
+    return f"""SELECT window_end, count(*) FROM TUMBLE({source}, ts, '1 min')
+        GROUP BY window_end EMIT ON WINDOW CLOSE"""
+
+
+def status(dev: Dev, view: str) -> Row:
+    return statuses(dev.addresses["sql"])[view]
+
+
+def doctor(dev: Dev) -> str:
+    try:
+        return dev.command("doctor", "--sql", dev.addresses["sql"])
+    except CommandError as error:
+        return str(error)
+
+
+def as_of(kind: str, operator: str, left: str = "asks", right: str = "bids") -> tuple[str, str]:
+    """Returns a query, and its form in standard SQL."""
+    start = f"SELECT a.n, b.ts FROM {left} a"
+    on = f"a.k = b.k AND a.ts {operator} b.ts"
+    order = "DESC" if ">" in operator else "ASC"
+    nearest = f"SELECT * FROM {right} b WHERE {on} ORDER BY b.ts {order} LIMIT 1"
+    return (
+        f"{start} ASOF {kind} JOIN {right} b ON {on}",
+        f"{start} {kind} JOIN LATERAL ({nearest}) b ON true",
+    )
+
+
+def test_views_and_queries_equal_postgres(
+    dev: Dev, postgres: Server, declare: Declare, dice: random.Random
+) -> None:
+    sources = [declare(name, 2, NEVER_IDLE) for name in ["asks", "bids"]]
+    queries = [(query, in_standard_sql(query)) for query in BOUNDED]
+    queries += [as_of("INNER", ">="), as_of("LEFT", ">")]
+    for number, (query, _) in enumerate(queries):
+        assert "grows" not in create(dev, f"bounded{number}", query, 1 + number % 2), query
+
+    for start in range(0, 1200, 300):
+        for source in sources:
+            seconds = dice.sample(range(start, start + 300), 60)
+            source.write(
+                {
+                    "k": dice.choice([None, *range(6)]),
+                    "n": dice.randrange(9),
+                    "ts": at(second),
+                    "partition": dice.randrange(2),
+                }
+                for second in sorted(seconds, key=lambda it: it + dice.uniform(0, 5))
+            )
+
+        for number, (query, standard) in enumerate(queries):
+            expected = postgres.query(standard)
+            assert expected
+            assert_same(flushed(dev, f"bounded{number}"), expected, query)
+            assert_same(dev.query(query), expected, query)
+
+
+def test_an_asof_join_follows_tables(dev: Dev, postgres: Server, dice: random.Random) -> None:
+    def on_both(statement: str) -> None:
+        dev.query(statement)
+        postgres.query(statement)
+
+    for table in ["one", "two"]:
+        on_both(f"CREATE TABLE {table} (n int PRIMARY KEY, k int, ts int)")
+    queries = [as_of("LEFT", operator, "one", "two") for operator in ["<", "<=", ">", ">="]]
+    for number, (query, _) in enumerate(queries):
+        create(dev, f"nearest{number}", query)
+
+    for _ in range(4):
+        for table in ["one", "two"]:
+            keys = dice.sample(range(30), 12)
+            times = ["NULL", *range(12)]
+            rows = (f"({n}, {dice.randrange(2)}, {dice.choice(times)})" for n in keys[4:])
+            on_both(f"DELETE FROM {table} WHERE n IN {tuple(keys)}")
+            on_both(f"INSERT INTO {table} VALUES {', '.join(rows)}")
+        for number, (query, standard) in enumerate(queries):
+            assert_same(flushed(dev, f"nearest{number}"), postgres.query(standard), query)
+            assert_same(dev.query(query), postgres.query(standard), query)
+
+
+def test_a_window_is_sent_once_and_late_rows_are_kept(dev: Dev, declare: Declare) -> None:
+    source = declare("clicks")
+    create(dev, "minutes", final_minutes("clicks"))
+    source.write(events(10, 64.999999))
+    assert flushed(dev, "minutes") == []
+    source.write(events(59.999999, 65))
+    assert flushed(dev, "minutes") == [(at(60), 2)]
+
+    source.write(events(59))
+    dev.produce("clicks", ['{"k": 7}'])
+    assert flushed(dev, "minutes") == [(at(60), 2)]
+    assert len(dev.command("consume", "minutes", "-o", "beginning", "-e").splitlines()) == 1
+
+    assert "2 (rows of clicks were late" in with_warnings(dev, "TABLE minutes")[1]
+    assert status(dev, "minutes")["watermarks"] == {"clicks": "2020-01-01 00:01:00+00"}
+    assert dev.metric('mainstem_sql_materialized_view_late_rows{view="public.minutes"') == 2
+    assert "SHOW LATE ROWS FROM public.minutes" in doctor(dev)
+
+    create(dev, "above", "SELECT sum(count) FROM minutes")
+    assert "were late" in with_warnings(dev, "TABLE above")[1]
+    assert status(dev, "above")["failingRows"] == 0
+
+    # They outlast their source's records.
+    dev.command("topic", "empty", "clicks", "--yes")
+    late, timeless = dev.query("SHOW LATE ROWS FROM minutes")
+    assert late[:5] == ("clicks", "0", "4", "2020-01-01 00:00:59+00", "2020-01-01 00:01:00+00")
+    assert json.loads(timeless[5]) == {"k": "7", "n": None, "ts": None}
+
+    topic = dict(dev.query("DESCRIBE minutes EXTENDED"))["late rows"]
+    dev.query(f"CREATE SOURCE late_clicks (k int, ts timestamptz) FROM KAFKA (topic = '{topic}')")
+    assert dev.query("TABLE late_clicks") == [(1, at(59)), (7, None)]
+
+
+def test_a_longer_lateness_replays_late_rows(dev: Dev, declare: Declare) -> None:
+    declare("strict").write(events(10, 70, 20, 500))
+    create(dev, "replayed", final_minutes("strict"))
+    assert sorted(flushed(dev, "replayed")) == [(at(60), 1), (at(120), 1)]
+
+    dev.query(
+        """CREATE SOURCE lenient (ts timestamptz, WATERMARK FOR ts AS ts - INTERVAL '1 min')
+        FROM KAFKA (topic = 'strict')"""
+    )
+    dev.query(f"CREATE OR REPLACE MATERIALIZED VIEW replayed AS {final_minutes('lenient')}")
+    assert with_warnings(dev, "TABLE replayed") == ([(at(60), 2), (at(120), 1)], "")
+
+
+def test_only_an_idle_partition_is_left_behind(dev: Dev, declare: Declare) -> None:
+    waiting, idling = declare("waiting", 3, NEVER_IDLE), declare("idling", 3)
+    for source in [waiting, idling]:
+        create(dev, f"{source.name}_minutes", final_minutes(source.name), 2)
+        source.write(events(10, 70))
+
+    until(lambda: dev.query("TABLE idling_minutes") == [(at(60), 1)])
+    assert flushed(dev, "waiting_minutes") == []
+
+    for source in [waiting, idling]:
+        source.write(events(20, 70, partition=1) + events(70, partition=2))
+    assert flushed(dev, "waiting_minutes") == [(at(60), 2)]
+    assert flushed(dev, "idling_minutes") == [(at(60), 1)]
+    assert status(dev, "idling_minutes")["lateRows"] == 1
+
+
+def test_a_partition_is_idle_after_retention(dev: Dev, declare: Declare) -> None:
+    source = declare("gaps", 2)
+    source.write(events(1, partition=1))
+    dev.command("topic", "empty", "gaps", "--yes")
+    create(dev, "gap_minutes", final_minutes("gaps"))
+
+    source.write(events(2, 70))
+    until(lambda: dev.query("TABLE gap_minutes") == [(at(60), 1)])
+
+
+def test_a_partition_is_idle_after_a_transaction(dev: Dev) -> None:
+    # A view writes its topic in transactions, so each partition ends with a marker.
+    dev.query("CREATE TABLE marks (k int PRIMARY KEY, ts text)")
+    dev.query(f"INSERT INTO marks SELECT generate_series(1, 20), '{at(1)}'")
+    create(dev, "marked", "TABLE marks", 2)
+    dev.query(
+        "CREATE SOURCE commits (ts timestamptz, WATERMARK FOR ts AS ts) FROM KAFKA (topic = marked)"
+    )
+    create(dev, "committed_minutes", final_minutes("commits"))
+
+    dev.query(f"INSERT INTO marks VALUES (0, '{at(60)}')")
+    until(lambda: dev.query("TABLE committed_minutes") == [(at(60), 20)])
+
+
+def test_a_watermark_prints_back(dev: Dev, declare: Declare) -> None:
+    declare("printed", 1, NEVER_IDLE + ", max_ahead = '2 days'")
+    described = dev.query("DESCRIBE printed EXTENDED")
+    assert {"watermark", "idle_timeout", "max_ahead"} <= dict(described).keys()
+
+    [(*_, statement)] = dev.query("SHOW CREATE SOURCE printed")
+    dev.query("DROP SOURCE printed")
+    dev.query(statement)
+    assert dev.query("DESCRIBE printed EXTENDED") == described
+
+
+def test_a_wrong_year_makes_no_row_late(dev: Dev, declare: Declare) -> None:
+    source = declare("skewed")
+    create(dev, "unmoved", final_minutes("skewed"))
+    dev.produce("skewed", ['{"ts": "2999-01-01"}', '{"ts": "infinity"}'])
+    source.write(events(10, 70))
+
+    assert flushed(dev, "unmoved") == [(at(60), 1)]
+    assert status(dev, "unmoved")["futureRows"] == 2
+    assert dev.query("SELECT count(*) FROM HOP(skewed, ts, '1 s', '2 s')") == [(6,)]
+
+
+def test_a_local_day_closes_at_its_midnight(dev: Dev, declare: Declare) -> None:
+    declare("local")
+    dev.query(
+        """SET TimeZone = 'Europe/Zurich'; CREATE MATERIALIZED VIEW days AS
+        SELECT date_trunc('day', ts) + interval '1 day' AS midnight, count(*) FROM local
+        GROUP BY date_trunc('day', ts) EMIT ON WINDOW CLOSE"""
+    )
+
+    # This day has 25 hours.
+    dev.produce("local", ['{"ts": "2020-10-24 22:00Z"}', '{"ts": "2020-10-25 22:59Z"}'])
+    assert flushed(dev, "days") == []
+    dev.produce("local", ['{"ts": "2020-10-25 23:00:05Z"}'])
+    assert [count for _, count in flushed(dev, "days")] == [2]
+
+
+def test_a_backlog_makes_no_row_late_and_misses_no_lookup(
+    dev: Dev, postgres: Server, start_sql_server: Callable[..., SqlServer]
+) -> None:
+    count = 60_000  # More than an epoch takes.
+    small_fetches = "ksql.streams.consumer.max.partition.fetch.bytes=50000"
+    server = start_sql_server(dev.addresses["kafka"], small_fetches)
+    source = TimedSource(dev, postgres, "backlog", timedelta(0))
+    source.declare(server, "k int, n int", 2, ", idle_timeout = '0'")
+    dev.command("topic", "create", "prices", "--partitions", 1)
+    server.query("CREATE SOURCE prices (k int PRIMARY KEY, price int) FROM KAFKA")
+
+    def write(start: int, price: int) -> None:
+        versions = ['{"k": 1}|{"price": 0}'] * count + [f'{{"k": 1}}|{{"price": {price}}}']
+        dev.produce("prices", versions, "-K", "|")
+        source.write(events(start + count, partition=1) + events(*range(start, start + count, 2)))
+
+    write(0, 3)
+    query = """SELECT price, count(*) FROM backlog
+        LEFT JOIN prices FOR SYSTEM_TIME AS OF PROCTIME() USING (k) GROUP BY price"""
+    assert "grows" not in create(server, "priced", query)
+    server.stop()
+    write(count, 4)
+    server.start()
+
+    assert sorted(flushed(server, "priced")) == [(3, count // 2 + 1), (4, count // 2 + 1)]
+    server.stop()
+
+
+@pytest.mark.parametrize("workers", [1, 2])
+def test_a_lookup_keeps_what_it_found(dev: Dev, declare: Declare, workers: int) -> None:
+    source, table, view = declare(f"sales{workers}"), f"rates{workers}", f"rated{workers}"
+    dev.query(f"CREATE TABLE {table} (k int PRIMARY KEY, rate int)")
+    query = f"""SELECT ts, rate FROM {source.name} s
+        LEFT JOIN {table} FOR SYSTEM_TIME AS OF PROCTIME() r ON r.k = s.k"""
+    create(dev, view, query, workers)
+
+    changes = ["INSERT INTO {} VALUES (1, 5)", "UPDATE {} SET rate = 6", "DELETE FROM {}"]
+    for second, change in enumerate(changes):
+        dev.query(change.format(table))
+        source.write(events(second))
+        dev.query(f"FLUSH {view}")
+    assert sorted(flushed(dev, view)) == [(at(0), 5), (at(1), 6), (at(2), None)]
+    assert sorted(dev.query(query)) == [(at(second), None) for second in range(3)]
+
+
+@pytest.fixture(scope="module")
+def relations(dev: Dev, declare: Declare) -> None:
+    declare("timed")
+    dev.query("CREATE SOURCE untimed (k int, n int, ts timestamptz) FROM KAFKA (topic = 'timed')")
+    dev.query("CREATE TABLE users (k int PRIMARY KEY, name text)")
+
+
+@pytest.mark.usefixtures("relations")
+@pytest.mark.parametrize(
+    ("query", "remedy"),
+    [
+        ("SELECT name, sum(n) FROM timed JOIN users USING (k) GROUP BY 1", "PROCTIME()"),
+        (f"SELECT a.n FROM untimed a JOIN timed b ON {NEAR}", "WATERMARK FOR"),
+        ("SELECT a.n FROM timed a JOIN timed b ON a.k = b.k AND a.ts < b.ts", "interval"),
+        ("SELECT count(DISTINCT n) FROM untimed GROUP BY date_trunc('hour', ts)", "WATERMARK FOR"),
+        ("SELECT sum(n) OVER (ORDER BY ts) FROM timed", "bounded frame"),
+        ("SELECT count(DISTINCT n) FROM timed GROUP BY date_trunc('hour', ts)", None),
+        ("SELECT count(DISTINCT n) FROM untimed WHERE ts > now() - interval '1 day'", None),
+        ("SELECT k, max(n) FROM untimed GROUP BY k", None),
+    ],
+)
+def test_growth_is_announced(dev: Dev, query: str, remedy: str | None) -> None:
+    _, warnings = with_warnings(dev, f"EXPLAIN CREATE MATERIALIZED VIEW planned AS {query}")
+    assert ("grows with every event" in warnings) == (remedy is not None)
+    assert (remedy or "") in warnings
+
+
+def test_a_writer_with_its_own_backlog_is_announced(dev: Dev) -> None:
+    dev.create("STREAM", "raw", "n INT", 1)
+    dev.query("CREATE STREAM copied WITH (KAFKA_TOPIC='copies') AS SELECT * FROM raw")
+    dev.query("CREATE SOURCE copies (n int, WATERMARK FOR rowtime AS rowtime) FROM KAFKA")
+    query = "SELECT count(*) FROM TUMBLE(copies, rowtime, '1 s') GROUP BY window_end"
+    assert "can make rows late" in create(dev, "arrivals", query)
+
+    dev.query("INSERT INTO raw VALUES (1)")
+    assert flushed(dev, "arrivals") == [(1,)]
+
+
+def test_health_says_when_the_disk_is_full(dev: Dev, dice: random.Random) -> None:
+    dev.command("topic", "create", "blobs")
+    dev.query("CREATE SOURCE blobs (body text) FROM KAFKA (format = 'text')")
+    assert "grows with every event of blobs" in create(
+        dev, "hoard", "SELECT count(DISTINCT body) FROM blobs"
+    )
+
+    def is_announced() -> bool:
+        dev.produce("blobs", (dice.randbytes(2000).hex() for _ in range(1000)))
+        time.sleep(2)
+        return "disk will be full in" in doctor(dev)
+
+    until(is_announced)
+    found = status(dev, "hoard")
+    grown = found["growthBytesPerDay"] * found["growthSpanMs"] / 86_400_000
+    assert grown == pytest.approx(found["stateBytes"], rel=0.05)
+
+
+def source_with(rest: str, options: str = "") -> str:
+    return f"CREATE SOURCE bad (k int, ts timestamp, {rest}) FROM KAFKA (topic = 'timed'{options})"
+
+
+@pytest.mark.usefixtures("relations")
+@pytest.mark.parametrize(
+    ("statement", "reason"),
+    [
+        (source_with("WATERMARK FOR k AS k"), "needs a timestamp"),
+        (source_with("WATERMARK FOR t AS t"), "does not exist"),
+        (source_with("WATERMARK FOR ts AS ts + INTERVAL '1 s'"), "minus a constant"),
+        (source_with("WATERMARK FOR ts AS ts - INTERVAL '1 month'"), "without months"),
+        (source_with("WATERMARK FOR ts AS ts, PRIMARY KEY (k)"), "rows can change"),
+        (source_with("n int", NEVER_IDLE), "needs a WATERMARK"),
+        ("CREATE TABLE bad (ts timestamp, WATERMARK FOR ts AS ts)", "CREATE SOURCE"),
+        ("SELECT * FROM TUMBLE(timed, k, '1 s')", "must be a timestamp"),
+        ("SELECT * FROM TUMBLE(timed, ts, '0 s')", "positive"),
+        ("SELECT * FROM TUMBLE(timed, ts, '1 month')", "date_trunc"),
+        ("SELECT * FROM TUMBLE(timed, ts, n * interval '1 s')", "constant"),
+        ("SELECT * FROM HOP(timed, ts, '1 s')", "slide, size"),
+        ("SELECT * FROM HOP(timed, ts, '1 s', '1 day')", "86400 windows"),
+        ("SELECT 1 FROM timed ASOF JOIN untimed USING (k)", "one inequality"),
+        ("SELECT 1 FROM users FOR SYSTEM_TIME AS OF PROCTIME()", "right side"),
+        ("SELECT 1 FROM timed JOIN users FOR SYSTEM_TIME AS OF ts USING (k)", "ASOF JOIN"),
+        (f"CREATE MATERIALIZED VIEW bad AS {final_minutes('untimed')}", "WATERMARK FOR"),
+        (
+            (
+                "CREATE MATERIALIZED VIEW bad AS SELECT k FROM users u "
+                "JOIN users FOR SYSTEM_TIME AS OF PROCTIME() USING (k)"
+            ),
+            "rows that can change",
+        ),
+        ("SHOW LATE ROWS FROM users", "no materialized view"),
+    ],
+)
+def test_a_mistake_is_explained(dev: Dev, statement: str, reason: str) -> None:
+    with pytest.raises(psycopg.Error, match=reason):
+        dev.query(statement)
+
+
+def test_the_new_words_are_still_names(dev: Dev, postgres: Server) -> None:
+    query = """WITH tumble AS (SELECT 1 AS watermark) SELECT asof.watermark
+        FROM tumble asof JOIN tumble emit ON asof.watermark >= emit.watermark"""
+    assert dev.query(query) == postgres.query(query)
+    dev.query("CREATE TABLE hop (watermark int)")
+
+
+@pytest.mark.usefixtures("relations")
+def test_the_prompt_takes_the_same_syntax(dev: Dev) -> None:
+    dev.produce("timed", ['{"ts": "2020-01-01"}'])
+    url = dev.addresses["sql"]
+    assert "00:01:00" in run(MAINSTEM, "sql", "--url", url, "-e", final_minutes("timed"))
+
+
+def test_an_offset_shifts_windows(dev: Dev) -> None:
+    query = f"""SELECT window_start, window_end
+        FROM TUMBLE((SELECT timestamptz '{at(0)}' AS ts), ts, '1 day', '6 hours')"""
+    assert dev.query(query) == [(at(-18 * 3600), at(6 * 3600))]
