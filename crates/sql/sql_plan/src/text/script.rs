@@ -22,35 +22,85 @@ pub fn split(text: &str) -> Script<'_> {
     let mut statements = Vec::new();
     let mut start = 0;
     let mut rest = false;
+    let mut offset = 0;
     let mut follows_as = false;
-    let mut body_end = 0;
-    for token in tokens(text) {
-        // In PostgreSQL's dialect, the body of a function can end with a semicolon of its own.
-        if follows_as
-            && token.start >= body_end
-            && let Some(body) = text[token.start..].strip_prefix("$$")
-        {
-            body_end = body
-                .find("$$")
-                .map_or(text.len(), |length| token.start + length + 4);
-        }
+    while let Some(token) = tokens(&text[offset..])
+        .next()
+        .filter(|it| it.kind != Kind::End)
+    {
+        let (before, from_token) = text.split_at(offset + token.start);
+        let string_length = match token.text {
+            "E" | "e" => escape_string_length(from_token),
+            "$" if follows_as || !(is_within_name(before) || protects_variable(from_token)) => {
+                dollar_string_length(from_token)
+            }
+            _ => None,
+        };
+        offset = before.len() + string_length.unwrap_or(token.text.len());
         follows_as = token.is("AS");
 
-        if token.is(";") && token.start >= body_end {
-            let end = token.start + 1;
+        if token.is(";") {
             if rest {
-                statements.push(text[start..end].trim());
+                statements.push(trimmed(&text[start..offset]));
             }
-            (start, rest) = (end, false);
-        } else if token.kind != Kind::End {
+            (start, rest) = (offset, false);
+        } else {
             rest = true;
         }
     }
 
     Script {
         statements,
-        unfinished: rest.then(|| text[start..].trim()),
+        unfinished: rest.then(|| trimmed(&text[start..])),
     }
+}
+
+/// Editors on Windows begin a file with a byte order mark.
+fn trimmed(piece: &str) -> &str {
+    piece.trim_matches(|it: char| it.is_whitespace() || it == '\u{feff}')
+}
+
+/// Measures PostgreSQL's `E'...'`, in which a backslash protects a quote.
+fn escape_string_length(text: &str) -> Option<usize> {
+    let bytes = text.as_bytes();
+    bytes.get(1).filter(|it| **it == b'\'')?;
+
+    let mut offset = 2;
+    loop {
+        match bytes[offset..] {
+            [b'\\', _, ..] | [b'\'', b'\'', ..] => offset += 2,
+            [b'\'', ..] => return Some(offset + 1),
+            [_, ..] => offset += 1,
+            [] => return Some(offset),
+        }
+    }
+}
+
+/// Measures PostgreSQL's `$tag$...$tag$`.
+fn dollar_string_length(text: &str) -> Option<usize> {
+    let body = text[1..].trim_start_matches(is_in_tag).strip_prefix('$')?;
+    let quote = &text[..text.len() - body.len()];
+    Some(
+        body.find(quote)
+            .map_or(text.len(), |length| length + 2 * quote.len()),
+    )
+}
+
+/// PostgreSQL's names can have dollar signs.
+fn is_within_name(before: &str) -> bool {
+    before.ends_with(|it| is_in_tag(it) || it == '$')
+}
+
+/// Whether a text begins with `$${name}`, other than in the array `$${name}$$`.
+fn protects_variable(text: &str) -> bool {
+    let after_name = text
+        .strip_prefix("$${")
+        .map(|it| it.trim_start_matches(is_in_tag));
+    after_name.is_some_and(|it| it.starts_with('}') && !it.starts_with("}$$"))
+}
+
+fn is_in_tag(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
 }
 
 /// Returns the line of a statement's first word, from 1. The statement is a piece that [`split`]
