@@ -11,6 +11,7 @@
 //! - Only pruning removes an object, and only one that this deployment has declared.
 pub(crate) mod export;
 pub(crate) mod file;
+mod inheritance;
 mod planner;
 mod steps;
 

@@ -152,7 +152,7 @@ impl<'a> Editor<'a> {
             .map(|it| View::clone(it))
     }
 
-    fn require_manager(&self, view: &View) -> Result<()> {
+    pub(super) fn require_manager(&self, view: &View) -> Result<()> {
         if self.roles.manages(&self.objects, view) {
             Ok(())
         } else {

@@ -2,6 +2,7 @@
 use super::{
     Report,
     file::located,
+    inheritance::inherit,
     planner::{label_of, wait, worker},
 };
 use crate::{
@@ -37,6 +38,8 @@ pub(super) enum Action {
     },
     /// Stores the members of the deployment with this name.
     Record(String, Deployment),
+    /// Gives a new view the owner, the grants and the notes of this dropped one.
+    Inherit(Arc<View>),
     /// Commits the edits so far, because the next step needs their effects.
     Commit,
     Ksql(String),
@@ -59,7 +62,10 @@ pub(super) fn run(session: &ViewSession<'_>, steps: &[Step], report: &mut Report
     };
 
     for step in steps {
-        if !matches!(step.action, Action::Edit { .. } | Action::Record(..)) {
+        if !matches!(
+            step.action,
+            Action::Edit { .. } | Action::Record(..) | Action::Inherit(_)
+        ) {
             commit(&mut session, report)?;
         }
         session.client = step.client.clone();
@@ -86,6 +92,7 @@ fn take(session: &mut ViewSession<'_>, action: &Action) -> Result<()> {
                 .deployments
                 .insert(name.clone(), Arc::new(deployment.clone()));
         }),
+        Action::Inherit(old) => edit(session, |objects| inherit(objects, old)),
         Action::Commit => Ok(()),
         Action::Ksql(statement) => session.run_in_ksql(statement),
         Action::AwaitSwap(view) => await_rows(client, view),

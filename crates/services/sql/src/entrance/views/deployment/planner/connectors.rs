@@ -82,12 +82,15 @@ impl Planner<'_> {
             self.edit_by(&format!("DROP SINK {name}"))?;
         }
 
-        let verb = self
-            .committed
-            .objects()
-            .find_sink(&name, &[])
-            .map_or(Verb::Create, |_| Verb::Rebuild);
-        self.edit_as(verb, &label, text, Change::CreateSink(create.clone()))
+        let running = self.committed.objects().find_sink(&name, &[]).cloned();
+        let verb = running.as_ref().map_or(Verb::Create, |_| Verb::Rebuild);
+        self.edit_as(verb, &label, text, Change::CreateSink(create.clone()))?;
+
+        if let Some(owner) = running.and_then(|it| it.privileges.owner()) {
+            let role = quote_identifier(owner.principal());
+            self.edit_by(&format!("ALTER SINK {name} OWNER TO {role}"))?;
+        }
+        Ok(())
     }
 
     fn is_same_sink(&self, old: &ManagedConnector, create: &CreateSink) -> Result<bool> {

@@ -4,6 +4,7 @@ use crate::{
     engine::{Engine, object_changes::Edit, objects::View},
     entrance::views::{
         commit::{define, next_to_define},
+        deployment::inheritance::inherit,
         editor::Editor,
     },
     materialized::creation::{NewView, forecast::Forecast},
@@ -104,6 +105,21 @@ impl Planner<'_> {
             self.engine = engine;
             self.plan.steps.truncate(steps);
         })
+    }
+
+    /// Does nothing unless the plan has dropped this view.
+    pub(super) fn inherit_from(&mut self, old: &Arc<View>) -> Result<()> {
+        if self.engine.objects().views.contains_key(&old.id) {
+            return Ok(());
+        }
+        self.require_manager(old)?;
+
+        let mut objects = self.engine.objects().clone();
+        inherit(&mut objects, old);
+        let edit = Edit::new("", self.engine.objects(), &objects);
+        self.engine = Arc::clone(&self.engine).with_edits(&[edit])?;
+        self.push(Action::Inherit(Arc::clone(old)));
+        Ok(())
     }
 
     fn foresee(&self, engine: &Arc<Engine>, view: View) -> Result<(View, Forecast)> {

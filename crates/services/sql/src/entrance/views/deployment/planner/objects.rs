@@ -2,7 +2,10 @@
 use super::{Planner, Verb, no_declaration};
 use crate::{
     engine::{deployments::Removal, objects::View, sql_functions::signature},
-    entrance::views::deployment::{export::postgres::function_name, file::is_same_sql},
+    entrance::views::{
+        deployment::{export::postgres::function_name, file::is_same_sql},
+        editor::Editor,
+    },
 };
 use postgres_wire::PUBLIC;
 use query::{
@@ -92,6 +95,7 @@ impl Planner<'_> {
         }
 
         let old = scope.visible(name)?;
+        self.require_manager(&old)?;
         if old.kind != kind {
             return Err(Error::new(
                 SqlState::WRONG_OBJECT_TYPE,
@@ -104,6 +108,11 @@ impl Planner<'_> {
             .with_hint("Choose another name, or prune it first."));
         }
         Ok((label, Some(old)))
+    }
+
+    /// Even an unchanged relation needs this, because no other file can prune what this one has.
+    pub(super) fn require_manager(&self, view: &View) -> Result<()> {
+        Editor::new(&self.scope()?)?.require_manager(view)
     }
 
     fn schema(&mut self, text: &str, name: &str, owner: Option<String>) -> Result<()> {
@@ -180,6 +189,7 @@ impl Planner<'_> {
             Some(name.clone())
         };
         let view = self.scope()?.visible(&create.relation)?;
+        self.require_manager(&view)?;
         let in_schema = |name: String| {
             Name {
                 schema: Some(view.schema.clone()),

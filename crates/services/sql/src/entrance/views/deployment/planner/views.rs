@@ -29,6 +29,7 @@ impl Planner<'_> {
             .iter()
             .any(|(_, value)| value.eq_ignore_ascii_case("true"));
 
+        self.keep_skipped_records(&mut create);
         let query = Editor::new(&self.scope()?)?.new_view(&create)?.query;
         match old {
             Some(old) if self.is_unchanged(&old, &query)? => self.finish_swap(&old, &label),
@@ -48,6 +49,34 @@ impl Planner<'_> {
             change.is_loss_accepted |= accepts_loss;
         }
         Ok(())
+    }
+
+    /// The offsets of SKIP RECORD belong to one cluster, so a file need not repeat them.
+    fn keep_skipped_records(&mut self, create: &mut CreateView) {
+        let path = self.client.state.search_path();
+        let Some(running) = self
+            .committed
+            .find_view(&create.name, &path)
+            .filter(|it| it.kind == create.kind)
+        else {
+            return;
+        };
+
+        for (name, value) in &running.query.options {
+            let is_in_file = create
+                .options
+                .iter()
+                .any(|(it, _)| it.eq_ignore_ascii_case(name));
+            match name.as_str() {
+                _ if is_in_file => {}
+                "skip_records" => create.options.push((name.clone(), value.clone())),
+                "on_error" if value.eq_ignore_ascii_case("skip") => self.plan.report.warn(format!(
+                    "the file lacks on_error = 'skip' for {}, so a failing row makes it unreadable",
+                    running.full_name()
+                )),
+                _ => {}
+            }
+        }
     }
 
     fn put_view(
@@ -74,6 +103,10 @@ impl Planner<'_> {
                 create.options.push((TOPIC.to_owned(), topic.to_owned()));
             }
             self.edit(text, Change::CreateView(create))?;
+        }
+
+        if let Some(running) = &running {
+            self.inherit_from(running)?;
         }
 
         match (kind, running) {
