@@ -5,7 +5,7 @@ pub(super) mod postgres;
 
 use super::planner::{wait, worker};
 use crate::{
-    engine::objects::ksql_name,
+    engine::objects::{View, ksql_name},
     entrance::views::{
         scope::{Scope, missing},
         session::ViewSession,
@@ -45,12 +45,15 @@ impl ViewSession<'_> {
     pub(crate) fn export(&self) -> Result<Export> {
         let client = &self.client;
         let scope = client.scope(&[])?;
-        let mut all = postgres::schemas(scope.objects());
+        let roles = scope.execution.roles()?;
+        let mut all = postgres::schemas(scope.objects(), |it| roles.owns(it));
         all.extend(ksql::types(scope.engine()));
         all.extend(in_order(functions(&scope)));
-        all.extend(in_order(relations(&scope)?));
+        all.extend(in_order(relations(&scope, |view| {
+            roles.owns(&view.privileges)
+        })?));
 
-        if scope.execution.roles()?.is_administrator() {
+        if roles.is_administrator() {
             all.extend(ksql::insert_queries(scope.engine()));
             match wait(client, worker(client)?.get("/connectors?expand=info")) {
                 Ok(listed) => all.extend(ksql::connectors(&listed)),
@@ -59,9 +62,7 @@ impl ViewSession<'_> {
                 }
             }
         } else {
-            client.warn(
-                "the export has only what you may see, and no INSERT INTO or plain connector",
-            );
+            client.warn("the export lacks what others own, INSERT INTO and plain connectors");
         }
 
         let script =
@@ -88,7 +89,9 @@ pub(in crate::entrance::views) fn statements_of(
         .or(scope.engine().schema_with(name, &path));
     let wanted = ksql_name(schema.unwrap_or(PUBLIC), &name.name);
 
-    let named = relations(scope)?.into_iter().filter(|it| it.name == wanted);
+    let named = relations(scope, |view| view.ksql_name() == wanted)?
+        .into_iter()
+        .filter(|it| it.name == wanted);
     let statements = Vec::from_iter(named.flat_map(|it| it.statements));
     if statements.is_empty() {
         return Err(missing(name));
@@ -126,7 +129,7 @@ fn functions(scope: &Scope<'_>) -> Vec<Item> {
 }
 
 /// Returns the relations, the database sources and the sinks.
-fn relations(scope: &Scope<'_>) -> Result<Vec<Item>> {
+fn relations(scope: &Scope<'_>, is_wanted: impl Fn(&View) -> bool) -> Result<Vec<Item>> {
     let client = scope.client;
     let objects = scope.objects();
     let roles = scope.execution.roles()?;
@@ -151,7 +154,9 @@ fn relations(scope: &Scope<'_>) -> Result<Vec<Item>> {
             && in_ksql
                 .iter()
                 .any(|it| it.needs.contains(&name) && objects.by_ksql_name(&it.name).is_none());
-        if !stays_in_ksql && scope.execution.may_see(view)? {
+        if !is_wanted(view) {
+            in_ksql.retain(|it| it.name != name);
+        } else if !stays_in_ksql && scope.execution.may_see(view)? {
             in_ksql.retain(|it| it.name != name);
             in_postgres.push(postgres::relation(scope, view));
         }

@@ -24,7 +24,7 @@ use table::{Description, TableColumn};
 
 const DEFAULT_ZONE: &str = "UTC";
 
-pub(super) fn schemas(objects: &Objects) -> Vec<Item> {
+pub(super) fn schemas(objects: &Objects, is_own: impl Fn(&Privileges) -> bool) -> Vec<Item> {
     let mut items = Vec::new();
     let mut public = objects.public_schema();
     let mut statements = Vec::new();
@@ -32,12 +32,13 @@ pub(super) fn schemas(objects: &Objects) -> Vec<Item> {
         statements.push("REVOKE CREATE ON SCHEMA public FROM PUBLIC;".to_owned());
     }
     statements.extend(privileges(Kind::Schema, PUBLIC, &public));
-    items.extend((!statements.is_empty()).then(|| Item::new(PUBLIC, statements)));
+    items
+        .extend((is_own(&public) && !statements.is_empty()).then(|| Item::new(PUBLIC, statements)));
 
     for (name, schema) in objects
         .schemas
         .iter()
-        .filter(|(name, _)| objects.database_source(name).is_none())
+        .filter(|(name, schema)| is_own(schema) && objects.database_source(name).is_none())
     {
         let name = quote_identifier(name);
         // A schema takes its prefix from the ACLs of its first owner.
