@@ -8,16 +8,38 @@ use query::{
 /// Begins the names of the variables that stand for plain secrets.
 pub(crate) const PLACEHOLDER: &str = "env:EXPORTED_";
 
-/// An export also leaves out the values that only may be secret. Their names end so.
-const DOUBTFUL_NAMES: [&str; 8] = [
-    "headers",
-    "token",
-    "secret",
+/// An export also leaves out the values that only may be secret. The letters of their names end so.
+const DOUBTFUL_NAMES: [&str; 19] = [
+    "accesskey",
+    "apikey",
+    "authorization",
+    "connectionstring",
     "credential",
-    "api.key",
-    "private.key",
-    "jaas.config",
-    "user.info",
+    "credentials",
+    "credentialsjson",
+    "headers",
+    "jaasconfig",
+    "keyfile",
+    "keystorekey",
+    "passphrase",
+    "password",
+    "privatekey",
+    "pwd",
+    "secret",
+    "secretkey",
+    "token",
+    "userinfo",
+];
+
+/// The same for the parameters of an address.
+const DOUBTFUL_PARAMETERS: [&str; 7] = [
+    "key=",
+    "password=",
+    "pwd=",
+    "secret=",
+    "sig=",
+    "signature=",
+    "token=",
 ];
 
 pub(crate) fn source_clause(create: &CreateDatabaseSource) -> String {
@@ -53,13 +75,17 @@ pub(crate) fn options_clause(object: &str, options: &[(String, OptionValue)]) ->
 
 /// Returns the reference that stands for a value, if that may be a secret.
 pub(crate) fn placeholder(object: &str, name: &str, value: &str) -> Option<String> {
-    let has_parameters = value.contains("://")
-        && ["token=", "key=", "secret=", "sig="]
-            .iter()
-            .any(|it| value.contains(it));
-    let is_doubtful = has_parameters
-        || name.contains("credentials.json")
-        || DOUBTFUL_NAMES.iter().any(|it| name.ends_with(it));
+    let letters = name.to_ascii_lowercase().replace(['.', '_', '-'], "");
+    let text = value.to_ascii_lowercase();
+    let has_parameters =
+        text.contains("://") && DOUBTFUL_PARAMETERS.iter().any(|it| text.contains(it));
+    let has_oracle_login = text.starts_with("jdbc:oracle:")
+        && text
+            .split_once('@')
+            .is_some_and(|(login, _)| login.contains('/'));
+
+    let is_doubtful =
+        has_parameters || has_oracle_login || DOUBTFUL_NAMES.iter().any(|it| letters.ends_with(it));
     let is_secret = is_plain_secret(name, value)
         || value.contains("[hidden]")
         || (is_doubtful && !value.contains("${"));
