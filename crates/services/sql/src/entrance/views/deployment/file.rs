@@ -38,6 +38,27 @@ pub(crate) fn with_variables(script: &str, mut variables: BTreeMap<String, Strin
     statements
 }
 
+/// Returns the first `${name}` that has no value, and so stays as text.
+pub(super) fn undefined_variable(
+    statement: &str,
+    variables: &BTreeMap<String, String>,
+) -> Option<String> {
+    let is_undefined = |name: &str| {
+        name.chars()
+            .all(|it| it.is_ascii_alphanumeric() || it == '_')
+            && variables.keys().all(|it| !it.eq_ignore_ascii_case(name))
+    };
+
+    tokenize(statement).ok()?.iter().find_map(|token| {
+        let unprotected = token.text.replace("$${", "");
+        let mut names = unprotected
+            .split("${")
+            .skip(1)
+            .filter_map(|it| Some(it.split_once('}')?.0));
+        names.find(|it| is_undefined(it)).map(str::to_owned)
+    })
+}
+
 pub(super) fn parse_ksql(statement: &str) -> Option<Statement> {
     let whole = format!("{}\n;", statement.trim_end().trim_end_matches(';'));
     Some(text::parse(&whole).ok()?.pop()?.statement)
@@ -47,7 +68,9 @@ pub(super) fn parse_ksql(statement: &str) -> Option<Statement> {
 pub(crate) fn zone_of(statement: &str) -> Option<String> {
     let tokens = tokenize(statement).ok()?;
     match Vec::from_iter(tokens.iter().map(|it| it.text.as_str()))[..] {
-        ["set", "time", "zone", zone, ";"] => Some(zone.to_owned()),
+        ["set", "time", "zone", zone, ";"] | ["set", "timezone", "=" | "to", zone, ";"] => {
+            Some(zone.to_owned())
+        }
         _ => None,
     }
 }

@@ -9,7 +9,7 @@ mod views;
 
 use super::{
     PlannedChange, Report, Request, Verb,
-    file::{digest, located, zone_of},
+    file::{digest, located, undefined_variable, zone_of},
     steps::{Action, Step},
 };
 use crate::{
@@ -202,6 +202,13 @@ impl<'a> Planner<'a> {
             },
             Route::Ksql(_) => self.ksql(piece)?,
             Route::Postgres(_) | Route::Query(..) => return Err(no_declaration()),
+        }
+
+        if let Some(name) = undefined_variable(piece, &self.client.session.variables) {
+            self.client.warn(format!(
+                "{}: ${{{name}}} stays as text, because no DEFINE or --define gives it a value",
+                self.place
+            ));
         }
 
         // The warnings of an unchanged statement were given when it was applied.

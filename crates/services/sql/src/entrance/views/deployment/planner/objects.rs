@@ -239,20 +239,24 @@ impl Planner<'_> {
                 } else {
                     Verb::Create
                 };
-                self.declare(
-                    &label,
-                    Removal::Postgres(format!(
-                        "REVOKE ALL ON {object} FROM {}",
-                        quote_identifier(role)
-                    )),
-                )?;
-
+                let removal = Removal::Postgres(format!(
+                    "REVOKE ALL ON {object} FROM {}",
+                    quote_identifier(role)
+                ));
                 let single = Grant {
                     names: vec![name.clone()],
                     roles: vec![role.clone()],
                     ..grant.clone()
                 };
-                self.edit_as(verb, &label, text, Change::Grant(single))?;
+
+                // Lists may overlap, as long as they do not contradict each other.
+                let has_changed = self.edit(text, Change::Grant(single))?;
+                if has_changed || !self.is_declared(&removal) {
+                    self.declare(&label, removal)?;
+                }
+                if has_changed {
+                    self.note(verb, &label, None);
+                }
             }
         }
         Ok(())
