@@ -113,12 +113,18 @@ impl MaterializedViews {
 
         if let Some(revised) = Box::pin(self.revise(&new, loss.is_some())).await? {
             self.register_schemas(&new).await?;
+            if new.dropped_at_ms.is_some() && loss.is_some() {
+                warnings.push("the view keeps the history of the dropped one; to count only the records that \
+                     are left, replace it WITH (accept_loss = true)".to_owned());
+            }
             return Ok((revised, warnings));
         }
 
         if let Some(loss) = loss {
             Box::pin(self.check_loss_is_wanted(&new, &loss)).await?;
             warnings.push(loss);
+        } else {
+            warnings.extend(Box::pin(self.check_abandoned_history(&new)).await?);
         }
         Ok((
             Box::pin(self.next_generation(new, extents)).await?,
@@ -170,6 +176,25 @@ impl MaterializedViews {
         let now = self.context.environment.now();
         new.dropped_at_ms
             .is_none_or(|time| now - time < RESUMPTION_MS)
+    }
+
+    /// Returns a warning if the view no longer reads a source whose history only it has.
+    async fn check_abandoned_history(&self, new: &NewView) -> Result<Option<String>> {
+        let is_read = |old: &ViewSource| new.sources.iter().any(|it| it.topic() == old.topic());
+        let previous = new.previous.as_deref();
+        let Some(previous) = previous.filter(|it| !it.is_frozen && !it.sources.iter().all(is_read))
+        else {
+            return Ok(None);
+        };
+        let Some(history) = self.sole_history(previous).await? else {
+            return Ok(None);
+        };
+
+        let loss = format!("the earlier result is discarded, although {history}");
+        if new.protects_history == Some(true) {
+            self.check_loss_is_wanted(new, &loss).await?;
+        }
+        Ok(Some(loss))
     }
 
     /// Refuses to discard a history unless somebody has asked for that.
