@@ -130,11 +130,11 @@ class TestOneServer:
         assert [json.loads(key) for key, _ in records(unbilled)] == [{"id": 0}]
 
     def test_busy_views_meet_in_a_view_and_in_a_query(self, server: SqlServer) -> None:
-        create_diamond(server, "clicks", partitions=1)
-        with new_rows("clicks"):
-            see_equal_columns(server, "TABLE clicks_all")
-            see_equal_columns(server, "SELECT a, b FROM clicks_count, clicks_sum")
-        check_diamond(server, "clicks")
+        create_diamond(server, "swipes", partitions=1)
+        with new_rows("swipes"):
+            see_equal_columns(server, "TABLE swipes_all")
+            see_equal_columns(server, "SELECT a, b FROM swipes_count, swipes_sum")
+        check_diamond(server, "swipes")
 
     def test_views_of_two_tables_show_whole_transactions(self, server: SqlServer) -> None:
         server.query("CREATE TABLE debits (n int); CREATE TABLE credits (n int)")
