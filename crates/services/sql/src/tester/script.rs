@@ -34,7 +34,7 @@ pub fn script_tests(script: &str) -> Vec<ScriptTest> {
     };
     let mut tests = vec![empty("statements")];
 
-    for line in script.lines() {
+    for line in script.trim_start_matches('\u{feff}').lines() {
         let directive = line
             .trim()
             .strip_prefix("--@")
