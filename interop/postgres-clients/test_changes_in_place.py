@@ -262,3 +262,25 @@ def test_a_rebuild_does_not_reprice_what_was_looked_up(sales: Sales) -> None:
         sales.define(query, "partitions = 2")
     sales.define(query, "on_error = 'skip'")
     assert list(sales.rows()) == [(10,)]
+
+
+def test_a_warning_tells_what_becomes_of_the_history(sales: Sales) -> None:
+    sales.define(TOTALS)
+    sales.age()
+    create = f"CREATE OR REPLACE MATERIALIZED VIEW {sales.view} AS "
+    notices = []
+
+    with sales.dev.connect() as session:
+        session.add_notice_handler(lambda it: notices.append(it.message_primary))
+        session.execute(f"DROP MATERIALIZED VIEW {sales.view}")
+        session.execute(create + TOTALS.replace("AS n", "* 2 AS n").format(sales.name))
+        assert "keeps the history of the dropped one" in str(notices)
+
+        session.execute("CREATE TABLE other_sales (city text, amount int)")
+        session.execute("SET mainstem.sql.views.protect.history = true")
+        with pytest.raises(psycopg.Error, match="earlier result is discarded"):
+            session.execute(create + TOTALS.format("other_sales"))
+
+        session.execute("SET mainstem.sql.views.protect.history = false")
+        session.execute(create + TOTALS.format("other_sales"))
+        assert "earlier result is discarded" in str(notices)

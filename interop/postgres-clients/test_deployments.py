@@ -417,3 +417,70 @@ def test_a_headless_service_keeps_its_queries_when_it_gets_a_view(
     server.start()
     server.query("FLUSH all_seen")
     assert server.query("TABLE all_seen") == [(4,)]
+
+
+class TestEverydayFiles:
+    def test_a_file_from_windows_with_all_kinds_of_strings(self, dev: Dev, tmp_path: Path) -> None:
+        text = r"""CREATE TABLE saved (n int); -- it's; a remark
+        SET timezone = 'Asia/Tokyo';
+        CREATE FUNCTION same(x int) RETURNS int LANGUAGE sql AS $body$ SELECT x; $body$;
+        CREATE VIEW public.texts AS SELECT E'it\'s;' AS a$b$, $$it's;$$ AS b, same(1);
+        GRANT SELECT ON saved TO bob;
+        GRANT SELECT ON saved, texts TO bob;"""
+        saved = "\ufeff" + text.replace("\n", "\r\n")
+        file = Deployment(dev.addresses["sql"], tmp_path / "saved.sql", saved)
+
+        assert len(file.apply()) == 5
+        assert dev.query("TABLE texts") == [("it's;", "it's;", 1)]
+        assert Deployment(file.url, tmp_path / "all.sql").run("plan") == []
+
+    def test_a_forgotten_variable_is_named(self, dev: Dev, tmp_path: Path) -> None:
+        path = tmp_path / "region.sql"
+        path.write_text("CREATE VIEW public.region AS SELECT '${region}' AS name; -- ${other}")
+        plan = [MAINSTEM, "sql", "plan", path, "--url", dev.addresses["sql"], "-o", "json"]
+
+        assert "${region} stays as text" in run(*plan)
+        assert "stays as text" not in run(*plan, "--define", "region=eu")
+
+    def test_what_was_done_at_the_prompt_stays(self, dev: Dev, tmp_path: Path) -> None:
+        file = Deployment(
+            dev.addresses["sql"],
+            tmp_path / "shares.sql",
+            """CREATE SOURCE lots (n int) FROM KAFKA;
+            CREATE MATERIALIZED VIEW shares AS SELECT sum(100 / n) AS total FROM lots;
+            CREATE MATERIALIZED VIEW shown AS SELECT total AS x FROM shares;
+            CREATE INDEX in_file ON shown (x DESC);""",
+        )
+        file.apply()
+        dev.produce("lots", ['{"n": 1}', '{"n": 0}'])
+        additions = [
+            "GRANT SELECT ON public.shown TO bob;",
+            "CREATE INDEX by_x ON public.shown (x);",
+            "COMMENT ON MATERIALIZED VIEW public.shown IS 'Shares';",
+        ]
+        dev.psql("FLUSH shown", "ALTER MATERIALIZED VIEW shares SKIP RECORD 'lots-0@1'", *additions)
+        expire(dev, "lots")
+        assert file.apply() == []
+
+        file.edit("total", "amount")
+        file.apply()
+        assert dev.query("TABLE shown") == [(100,)]
+        assert all(it in dev.psql("SHOW CREATE shown") for it in additions)
+
+        file.edit("shares AS", "shares WITH (skip_records = '') AS")
+        file.apply()
+        with pytest.raises(psycopg.errors.DivisionByZero):
+            dev.query("TABLE shares")
+
+    def test_an_export_has_no_secrets(self, dev: Dev, tmp_path: Path) -> None:
+        dev.query(
+            f"""CREATE SINK CONNECTOR keys WITH ('connector.class' = 'FileStreamSink',
+            'topics' = 'keys', 'file' = '{tmp_path}/keys', 'api_key' = 'hunter2',
+            'a.Authorization' = 'hunter2', 'a.url' = 'http://localhost/?apiKey=hunter2',
+            'b.url' = 'jdbc:sqlserver://localhost;PWD=hunter2',
+            'c.url' = 'jdbc:oracle:thin:ada/hunter2@localhost')"""
+        )
+        exported = run(MAINSTEM, "sql", "export", "--url", dev.addresses["sql"])
+        dev.query("DROP CONNECTOR keys")
+
+        assert "EXPORTED_KEYS_API_KEY" in exported and "hunter2" not in exported
