@@ -13,7 +13,7 @@ from history_fixtures import expire
 from suitekit.processes import CommandError, kill, run, start
 from suitekit.servers import MAINSTEM, Dev, Server, SqlServer, start_postgres, until
 from suitekit.waiting import until_matches
-from suitekit.web import fetch
+from suitekit.web import fetch, http
 
 StartServer = Callable[..., SqlServer]
 
@@ -484,3 +484,24 @@ class TestEverydayFiles:
         dev.query("DROP CONNECTOR keys")
 
         assert "EXPORTED_KEYS_API_KEY" in exported and "hunter2" not in exported
+
+    def test_doctor_names_a_file_that_cannot_be_applied(
+        self, dev: Dev, start_sql_server: StartServer, tmp_path: Path
+    ) -> None:
+        path = tmp_path / "wide.sql"
+        path.write_text(
+            """CREATE TABLE narrow (n int);
+            CREATE MATERIALIZED VIEW wide WITH (replicas = 3) AS TABLE narrow;"""
+        )
+        addresses = dev.addresses
+        server = start_sql_server(addresses["kafka"], f"ksql.queries.file={path}", service="wide")
+        until(lambda: http("GET", f"{server.http}/healthcheck")[0] == 503)
+        others = ["--connect", addresses["connect"], "--registry", addresses["registry"]]
+        with pytest.raises(CommandError, match="cannot apply its file"):
+            dev.command("doctor", "--sql", server.http, *others)
+
+        path.write_text(path.read_text().replace("replicas = 3", "replicas = 1"))
+        restart(server)
+        assert "READY" in fetch(f"{server.http}/healthcheck")
+        assert server.query("TABLE wide") == []
+        server.stop()

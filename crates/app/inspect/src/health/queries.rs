@@ -21,6 +21,9 @@ pub(super) fn server_fault(health: &Value) -> Option<&'static str> {
         _ if health["details"]["kafka"]["isHealthy"] == false => {
             "Kafka does not respond to it, or refuses its login"
         }
+        _ if health["details"]["queriesFile"]["isHealthy"] == false => {
+            "it cannot apply its file of statements"
+        }
         Some("STARTING") => "it still replays its command topic",
         _ => "its command topic is deleted or cannot be read",
     })

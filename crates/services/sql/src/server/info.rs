@@ -6,7 +6,10 @@ use crate::{
 };
 use serde::Serialize;
 use serde_json::{Value, json};
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 use tokio::time::timeout;
 
 /// How long a health check waits for the cluster.
@@ -18,7 +21,7 @@ enum ServerState {
     /// It is still replaying the command topic.
     Starting,
     Ready,
-    /// It cannot learn of new commands.
+    /// It cannot learn of new commands, or apply its file.
     Degraded,
 }
 
@@ -72,7 +75,7 @@ impl ServerInfo {
         let follows_commands = state == ServerState::Ready;
         let is_healthy = reaches_kafka && follows_commands;
 
-        let response = json!({
+        let mut response = json!({
             "isHealthy": is_healthy,
             "details": {
                 "metastore": { "isHealthy": true },
@@ -81,7 +84,15 @@ impl ServerInfo {
             },
             "serverState": state,
         });
+        if self.has_file_failed() {
+            response["details"]["queriesFile"] = json!({ "isHealthy": false });
+        }
         (is_healthy, response)
+    }
+
+    fn has_file_failed(&self) -> bool {
+        let file = self.commands.file.get();
+        file.is_some_and(|it| it.has_failed.load(Relaxed))
     }
 
     /// Whether new queries would fail, because the cluster refuses this server's login.
@@ -95,12 +106,10 @@ impl ServerInfo {
             .zip(self.commands.topic())
             .is_some_and(|(topics, name)| !topics.contains_key(name));
 
-        let lacks_file = self
-            .commands
-            .file
-            .get()
-            .is_some_and(|it| it.has_failed.load(std::sync::atomic::Ordering::Relaxed));
-        if is_topic_deleted || lacks_file || self.commands.check_command_reader().is_err() {
+        if is_topic_deleted
+            || self.has_file_failed()
+            || self.commands.check_command_reader().is_err()
+        {
             ServerState::Degraded
         } else if self.commands.is_ready() {
             ServerState::Ready
