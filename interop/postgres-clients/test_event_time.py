@@ -373,7 +373,7 @@ def source_with(rest: str, options: str = "") -> str:
         ("SELECT * FROM TUMBLE(timed, ts, n * interval '1 s')", "constant"),
         ("SELECT * FROM HOP(timed, ts, '1 s')", "slide, size"),
         ("SELECT * FROM HOP(timed, ts, '1 s', '1 day')", "86400 windows"),
-        ("SELECT 1 FROM timed ASOF JOIN untimed USING (k)", "one inequality"),
+        ("SELECT 1 FROM timed t ASOF JOIN untimed USING (k)", "one inequality"),
         ("SELECT 1 FROM users FOR SYSTEM_TIME AS OF PROCTIME()", "right side"),
         ("SELECT 1 FROM timed JOIN users FOR SYSTEM_TIME AS OF ts USING (k)", "ASOF JOIN"),
         (f"CREATE MATERIALIZED VIEW bad AS {final_minutes('untimed')}", "WATERMARK FOR"),
@@ -410,3 +410,18 @@ def test_an_offset_shifts_windows(dev: Dev) -> None:
     query = f"""SELECT window_start, window_end
         FROM TUMBLE((SELECT timestamptz '{at(0)}' AS ts), ts, '1 day', '6 hours')"""
     assert dev.query(query) == [(at(-18 * 3600), at(6 * 3600))]
+
+
+@pytest.mark.parametrize(
+    "join",
+    [
+        "JOIN u USING (id)",
+        "LEFT JOIN u ON a = b WHERE a < 3",
+        "FULL JOIN u ON (a = b)",
+        "JOIN (SELECT * FROM u WHERE b > 0) u ON a = b JOIN u v ON a >= v.b",
+    ],
+)
+def test_asof_without_an_inequality_is_an_alias(dev: Dev, postgres: Server, join: str) -> None:
+    query = f"""WITH t (id, a) AS (VALUES (1, 1), (2, 2)), u (id, b) AS (TABLE t)
+        SELECT * FROM t asof {join}"""
+    assert_same(dev.query(query), postgres.query(query), query)

@@ -15,6 +15,10 @@ const AS_OF_JOINS: &[(&str, JoinKind)] = &[
     ("asof left outer join", JoinKind::Left),
 ];
 
+/// Outside of parentheses, these end the condition of a join.
+const AFTER_CONDITION: &str = ") , ; on join where group having window order limit offset fetch \
+    union intersect except returning";
+
 impl CreateView {
     /// Whether its query has any of this syntax, which release 0.2.0 lacks.
     pub fn has_time_clauses(&self) -> bool {
@@ -48,10 +52,33 @@ impl Parser<'_> {
         match (self.peek(0), self.peek(1), self.peek(2)) {
             ("emit", "on", "window") => true,
             ("asof", "join" | "inner" | "left" | "right" | "full", _) => {
-                !self.has_qualifier("asof")
+                self.next_join_has_inequality() && !self.has_qualifier("asof")
             }
             _ => false,
         }
+    }
+
+    /// Without one it cannot be an `ASOF JOIN`, so that word is an alias, as in PostgreSQL.
+    fn next_join_has_inequality(&self) -> bool {
+        let mut is_in_condition = false;
+        let mut depth = 0_usize;
+        for ahead in (0..usize::MAX).take_while(|it| self.kind(*it).is_some()) {
+            // After a dot, even a reserved word is a column.
+            if ahead > 0 && self.peek(ahead - 1) == "." {
+                continue;
+            }
+
+            match (self.peek(ahead), depth, is_in_condition) {
+                ("(" | "[", ..) => depth += 1,
+                (")" | "]", 1.., _) => depth -= 1,
+                ("on", 0, false) => is_in_condition = true,
+                ("using", 0, false) => return false,
+                ("<" | "<=" | ">" | ">=", _, true) => return true,
+                (word, 0, true) if AFTER_CONDITION.split(' ').any(|it| it == word) => return false,
+                _ => {}
+            }
+        }
+        false
     }
 
     pub(super) fn as_of_join(&mut self) -> Option<JoinKind> {
