@@ -425,3 +425,12 @@ def test_asof_without_an_inequality_is_an_alias(dev: Dev, postgres: Server, join
     query = f"""WITH t (id, a) AS (VALUES (1, 1), (2, 2)), u (id, b) AS (TABLE t)
         SELECT * FROM t asof {join}"""
     assert_same(dev.query(query), postgres.query(query), query)
+
+
+def test_growth_behind_a_materialized_view_is_announced(dev: Dev, declare: Declare) -> None:
+    declare("layered").write(events(*range(500)))
+    assert "grows" not in create(dev, "bronze", "TABLE layered")
+    assert "make bronze a plain view" in create(dev, "silver", "TABLE bronze")
+    assert "make silver a plain view" in create(dev, "gold", "SELECT sum(n) FROM silver")
+    assert "grows" not in create(dev, "summit", "TABLE gold")
+    assert status(dev, "gold")["stateBytes"] > 10 * status(dev, "summit")["stateBytes"]

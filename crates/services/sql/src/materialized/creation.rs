@@ -5,7 +5,7 @@ mod revision;
 use super::{
     context::{MAX_RECORD_BYTES, SUSPENSION_MS},
     copy::TOMBSTONE_RETENTION_MS,
-    detours::{detour_warning, disorder_warning},
+    detours::running_warnings,
     fencing::delete_topics,
     joining::{FamilyRequest, Relatives},
     losses,
@@ -84,12 +84,8 @@ impl MaterializedViews {
         let mut warnings = new.plan.warnings().to_vec();
         warnings.extend(rounding_warning(&new));
         if !new.is_frozen {
-            warnings.extend(new.plan.growth_warnings());
-            warnings.extend(disorder_warning(
-                &self.context.engine.current(),
-                &new.sources,
-            ));
-            warnings.extend(detour_warning(&self.context.engine.current(), &new.sources));
+            let engine = self.context.engine.current();
+            warnings.extend(running_warnings(&engine, &new.plan, &new.sources));
         }
         let extents = Box::pin(self.extents(&new)).await?;
         let loss = lost_history(&new, &extents);

@@ -1,6 +1,6 @@
-//! Warns of a view whose inputs cannot be brought to one moment.
+//! Warns of what a view loses if its records come through a persistent query or another view.
 //!
-//! A view says which records its rows cover, but a persistent query does not.
+//! A persistent query does not say which records its rows cover, and neither passes a watermark on.
 use crate::{
     engine::{
         Engine,
@@ -8,6 +8,7 @@ use crate::{
     },
     rights::required::sink_topic,
 };
+use incremental::ViewPlan;
 use std::collections::BTreeSet;
 
 /// It names no topic, because the caller may have no right to those behind a view.
@@ -15,8 +16,50 @@ const WARNING: &str = "the view reads the same records in two ways, and one lead
     persistent query, so it can briefly have rows that were never true; use a materialized view in \
     the place of that query";
 
+/// Returns the warnings that apply only to a view that keeps running.
+pub(crate) fn running_warnings(
+    engine: &Engine,
+    plan: &ViewPlan,
+    sources: &[ViewSource],
+) -> Vec<String> {
+    let mut warnings = plan.growth_warnings();
+    for (source, read) in sources.iter().zip(plan.sources()) {
+        if matches!(source, ViewSource::View { .. }) && has_row_per_event(engine, source.topic()) {
+            let name = &read.table.name;
+            warnings.push(format!(
+                "The state grows with every event behind {name}, because a view keeps the rows that \
+                 it reads from a materialized view. To bound it, make {name} a plain view, which \
+                 also passes a watermark on."
+            ));
+        }
+    }
+
+    warnings.extend(disorder_warning(engine, sources));
+    warnings.extend(detour_warning(engine, sources));
+    warnings
+}
+
+/// Whether the events of a stream reach the view with this topic without any grouping.
+fn has_row_per_event(engine: &Engine, topic: &str) -> bool {
+    let unreduced_topics = |topic: &str| {
+        running_view(engine, topic).map_or(Vec::new(), |view| {
+            let sources = view.plan.unreduced_sources().into_iter();
+            sources.map(|it| view.sources[it].topic()).collect()
+        })
+    };
+    let passes_events = |view: &Definition| {
+        let mut sources = view.plan.unreduced_sources().into_iter();
+        sources.any(|it| view.plan.sources()[it].is_append_only)
+    };
+
+    with_origins(vec![topic], unreduced_topics)
+        .into_iter()
+        .filter_map(|it| running_view(engine, it))
+        .any(passes_events)
+}
+
 /// Returns a warning if two topics behind these sources have a common origin.
-pub(crate) fn detour_warning(engine: &Engine, sources: &[ViewSource]) -> Option<String> {
+fn detour_warning(engine: &Engine, sources: &[ViewSource]) -> Option<String> {
     let of_view =
         |topic: &str| running_view(engine, topic).map_or(Vec::new(), Definition::source_topics);
     let of_any_writer = |topic: &str| {
@@ -39,7 +82,7 @@ pub(crate) fn detour_warning(engine: &Engine, sources: &[ViewSource]) -> Option<
 
 /// Returns a warning if a persistent query writes a source with a watermark. A view knows the
 /// backlog of its own partitions, but not that of such a query's tasks.
-pub(crate) fn disorder_warning(engine: &Engine, sources: &[ViewSource]) -> Option<String> {
+fn disorder_warning(engine: &Engine, sources: &[ViewSource]) -> Option<String> {
     let is_derived = |topic: &str| {
         engine
             .queries()

@@ -36,8 +36,11 @@ impl ViewPlan {
 
     /// Returns a warning for each kind of operator that keeps the events of a stream for ever.
     pub fn growth_warnings(&self) -> Vec<String> {
-        // For each step, the streams for each of whose events it has a row.
-        let mut streams = Vec::<Sources>::new();
+        let mut streams = self.unreduced_sources_of_steps();
+        for sources in &mut streams {
+            sources.retain(|it| self.sources()[*it].is_append_only);
+        }
+
         let mut warnings = BTreeSet::new();
         for step in &self.0.layout.steps {
             let kept = union(&streams, &lasting_inputs(step));
@@ -45,18 +48,25 @@ impl ViewPlan {
                 let read = union(&streams, &step.inputs);
                 warnings.insert(self.growth_warning(&kept, read, &growth));
             }
-
-            streams.push(match &step.kind {
-                StepKind::Compute(Operation::Scan(source))
-                    if self.sources()[*source].is_append_only =>
-                {
-                    Sources::from([*source])
-                }
-                StepKind::Compute(operation) if reduces(operation) => Sources::new(),
-                _ => union(&streams, &step.inputs),
-            });
         }
         Vec::from_iter(warnings)
+    }
+
+    /// Returns the sources for each of whose rows the result can have a row.
+    pub fn unreduced_sources(&self) -> BTreeSet<usize> {
+        self.unreduced_sources_of_steps().pop().unwrap_or_default()
+    }
+
+    fn unreduced_sources_of_steps(&self) -> Vec<Sources> {
+        let mut all = Vec::<Sources>::new();
+        for step in &self.0.layout.steps {
+            all.push(match &step.kind {
+                StepKind::Compute(Operation::Scan(source)) => Sources::from([*source]),
+                StepKind::Compute(operation) if reduces(operation) => Sources::new(),
+                _ => union(&all, &step.inputs),
+            });
+        }
+        all
     }
 
     /// `read` has all streams of the step, because the watermark of one side frees the other.

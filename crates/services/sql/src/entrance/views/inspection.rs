@@ -7,7 +7,7 @@ use crate::{
         source::{DeclaredSource, ProofMethod},
         stored_table::StoredTable,
     },
-    materialized::{detours::detour_warning, status::ViewStatus},
+    materialized::{detours::running_warnings, status::ViewStatus},
     rights::roles::role_of,
     sources::options::{ENVELOPES, FORMATS, name_in},
 };
@@ -286,15 +286,8 @@ fn new_plan(scope: &Scope<'_>, create: &CreateView) -> Result<Vec<String>> {
     editor.objects.put(view.clone());
 
     let (compiled, _) = scope.with(&editor.objects)?.compile(&view)?;
-    let detour = detour_warning(scope.engine(), &compiled.sources);
-    let growth = compiled.plan.growth_warnings();
-    for warning in compiled
-        .plan
-        .warnings()
-        .iter()
-        .chain(&growth)
-        .chain(&detour)
-    {
+    let running = running_warnings(scope.engine(), &compiled.plan, &compiled.sources);
+    for warning in compiled.plan.warnings().iter().chain(&running) {
         scope.client.warn(warning);
     }
     Ok(compiled.plan.explain())

@@ -8,6 +8,7 @@ use crate::{
         editor::Editor,
     },
     materialized::creation::{NewView, forecast::Forecast},
+    materialized::detours::running_warnings,
 };
 use postgres_wire::{codes, parse_definition};
 use query::{
@@ -133,7 +134,7 @@ impl Planner<'_> {
             new.previous = previous.and_then(|it| it.definition.clone()).map(Arc::new);
 
             let mut warnings = new.plan.warnings().to_vec();
-            warnings.extend(new.plan.growth_warnings());
+            warnings.extend(running_warnings(engine, &new.plan, &new.sources));
             let (definition, forecast) = self
                 .client
                 .control
