@@ -434,3 +434,24 @@ def test_growth_behind_a_materialized_view_is_announced(dev: Dev, declare: Decla
     assert "make silver a plain view" in create(dev, "gold", "SELECT sum(n) FROM silver")
     assert "grows" not in create(dev, "summit", "TABLE gold")
     assert status(dev, "gold")["stateBytes"] > 10 * status(dev, "summit")["stateBytes"]
+
+
+@pytest.mark.parametrize("operator", ["<", "<=", ">", ">="])
+@pytest.mark.parametrize("kind", ["numeric", "float8", "text", "char(4)"])
+def test_an_asof_query_equals_postgres(
+    dev: Dev, postgres: Server, operator: str, kind: str
+) -> None:
+    sides = f"""WITH asks AS (
+        SELECT n, nullif(n % 12, 3)::{kind} AS k, nullif(n % 31 - 9, 5)::{kind} AS ts
+        FROM generate_series(1, 300) n), bids AS (SELECT * FROM asks WHERE n % 5 < 2)"""
+    for join, rest in [("LEFT", ""), ("INNER", "WHERE b.n % 2 = 0")]:
+        query, standard = (f"{sides} {it} {rest}" for it in as_of(join, operator))
+        assert_same(dev.query(query), postgres.query(standard), query)
+
+
+def test_an_asof_query_searches_a_long_history(dev: Dev) -> None:
+    query = """SELECT count(*), sum(a - b) FROM generate_series(0, 59999) a
+        ASOF JOIN generate_series(0, 59999, 2) b ON a >= b"""
+    with dev.connect() as connection:
+        connection.execute("SET statement_timeout = '1min'")
+        assert connection.execute(query).fetchall() == [(60_000, 30_000)]

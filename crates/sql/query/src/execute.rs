@@ -16,6 +16,7 @@ mod join;
 mod key_ranges;
 mod memo;
 mod memory;
+mod nearest;
 mod newest;
 mod outer_order;
 mod pipeline;
@@ -59,6 +60,8 @@ pub(crate) struct Execution {
     operand_bytes: usize,
     /// The hash table of each [`Step::Index`], once it has been built.
     indexes: Vec<Option<Arc<index::Index>>>,
+    /// The sorted rows of each [`Step::Nearest`] that has run.
+    timelines: BTreeMap<usize, spill::BlockStore>,
     index_reads: index_scan::IndexReads,
     memo: memo::Memo,
     /// By the index of the subquery whose last run has left them.
@@ -84,6 +87,7 @@ impl Execution {
             constant_memory: Reservation::new(&session.memory),
             operand_bytes: 0,
             indexes: vec![None; program.index_count],
+            timelines: BTreeMap::new(),
             index_reads: index_scan::IndexReads::default(),
             memo: memo::Memo::new(program.queries.len()),
             large_sets: BTreeMap::new(),
@@ -144,6 +148,7 @@ impl Execution {
             Step::Join(kind) => self.join(shared(), *kind),
             Step::Index { .. } => self.lookup(plan),
             Step::Aggregate { key_count, sets } => self.aggregate(shared(), *key_count, sets),
+            Step::Nearest { id, comparison } => self.nearest(shared(), *id, *comparison),
             Step::Window => self.window(shared()),
             Step::Sort(order) => self.sort(plan, order, limit),
             Step::Distinct => self.distinct(shared()),

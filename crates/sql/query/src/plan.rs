@@ -13,6 +13,7 @@ mod index_choice;
 mod index_scans;
 pub(crate) mod inference;
 mod joins;
+mod nearest;
 mod pruning;
 mod pushdown;
 mod quantified;
@@ -136,6 +137,13 @@ pub(crate) enum Step {
     Index {
         id: usize,
         outer: Vec<Slot>,
+    },
+    /// Keeps its input sorted, and returns at most one row. The expressions are as for
+    /// [`Step::Index`], but the last of each half is a time. The row is the nearest for which the
+    /// outer time compares so with its own.
+    Nearest {
+        id: usize,
+        comparison: Comparison,
     },
     /// The expressions are the keys and then the aggregates. Each set lists keys.
     Aggregate {

@@ -57,7 +57,9 @@ impl Planner<'_> {
                 let hint = "Join a fixed number of levels, or use a plain view.";
                 return Err(refusal("have a recursive query", hint));
             }
-            Step::Index { .. } => unreachable!("only the planner of ad-hoc queries adds indexes"),
+            Step::Index { .. } | Step::Nearest { .. } => {
+                unreachable!("only the planner of ad-hoc queries adds indexes")
+            }
             Step::Project
             | Step::Expand
             | Step::Sort(_)

@@ -45,6 +45,7 @@ impl Program {
             }
             Step::Index { .. } if plan.exprs.is_empty() => "Materialize",
             Step::Index { .. } => "Hash",
+            Step::Nearest { .. } => "Search for the nearest row",
             Step::Aggregate { .. } => "Aggregate",
             Step::Window => "Window",
             Step::Sort(_) if plan.sorted_keys > 0 => "Incremental sort",

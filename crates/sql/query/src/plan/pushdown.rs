@@ -5,7 +5,7 @@
 //! largest parts that read no outer column go into a [`Step::Index`], whose keys are the equalities
 //! with outer columns. That one rule gives hash joins and hashed subqueries.
 use super::{
-    Expr, Plan, Program, Step, Usage,
+    Expr, Plan, Program, Step, Timing, Usage,
     alternatives::alternatives,
     conditions::{conjuncts, extract, extract_for_input, extract_keys, extract_on_keys, factored},
     index_scans::Reader,
@@ -91,6 +91,14 @@ impl Program {
                 };
             }
             Step::Join(kind) => return self.join(*kind, plan, conditions, frequency),
+            Step::Timed(Timing::AsOf) => {
+                let join = self.search_partners(plan.pop_input());
+                return self.push_down(join, conditions, frequency);
+            }
+            Step::Nearest { .. } => {
+                let rows = self.push_down(plan.pop_input(), Vec::new(), Frequency::Once);
+                return rows.then(plan.step, plan.exprs).filtered(conditions);
+            }
             Step::Timed(_) => return self.push_down(plan.pop_input(), conditions, frequency),
             Step::Filter => {
                 let mut own = conjuncts(take(&mut plan.exprs));

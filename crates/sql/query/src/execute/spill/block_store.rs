@@ -162,6 +162,12 @@ impl BlockStore {
 
     /// Returns the number of the first entry with a key.
     pub(crate) fn find(&self, key: &[u8]) -> Result<Option<usize>> {
+        let (number, is_found) = self.search(key)?;
+        Ok(is_found.then_some(number))
+    }
+
+    /// Returns how many entries are before a key, and whether the next one has it.
+    pub(crate) fn search(&self, key: &[u8]) -> Result<(usize, bool)> {
         let blocks_before = self.count_blocks(&|number| {
             Ok(match self.first_keys.entry(number).key.cmp(prefix(key)) {
                 Ordering::Equal if key.len() > KEY_PREFIX_BYTES => {
@@ -179,10 +185,10 @@ impl BlockStore {
                 partition_point(0..block.count(), |index| Ok(block.entry(index).key < key))?;
             number = self.directory[last].0 + index;
             if index < block.count() {
-                return Ok((block.entry(index).key == key).then_some(number));
+                return Ok((number, block.entry(index).key == key));
             }
         }
-        Ok(self.has_key(number, key)?.then_some(number))
+        Ok((number, self.has_key(number, key)?))
     }
 
     /// Whether there is an entry with this number, and it has this key.
