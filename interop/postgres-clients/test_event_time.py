@@ -455,3 +455,25 @@ def test_an_asof_query_searches_a_long_history(dev: Dev) -> None:
     with dev.connect() as connection:
         connection.execute("SET statement_timeout = '1min'")
         assert connection.execute(query).fetchall() == [(60_000, 30_000)]
+
+
+@pytest.mark.parametrize(
+    ("unit", "factor"),
+    [("seconds", 1), ("milliseconds", 10**3), ("microseconds", 10**6), ("nanoseconds", 10**9)],
+)
+def test_a_number_is_a_time_with_a_unit(dev: Dev, unit: str, factor: int) -> None:
+    start = int(at(0).timestamp())
+    times = [start * factor, (start + 0.25) * factor, 1e30, str(at(1)), str((start + 60) * factor)]
+    dev.command("topic", "create", unit, "--partitions", 1)
+    dev.produce(unit, (json.dumps({"ts": it}) for it in times))
+    dev.query(
+        f"""CREATE SOURCE {unit} (ts timestamptz, WATERMARK FOR ts AS ts)
+        FROM KAFKA (timestamp_unit = '{unit}')"""
+    )
+
+    rows, warnings = with_warnings(dev, f"TABLE {unit}")
+    assert rows == [(at(it),) for it in [0, 0.25, 1, 60]]
+    assert "check timestamp_unit" in warnings
+    assert f"timestamp_unit = '{unit}'" in dev.query(f"SHOW CREATE SOURCE {unit}")[0][0]
+    create(dev, f"from_{unit}", final_minutes(unit))
+    assert flushed(dev, f"from_{unit}") == [(at(60), 3)]

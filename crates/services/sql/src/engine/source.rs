@@ -32,6 +32,19 @@ pub(crate) struct TopicSource {
     pub envelope: Envelope,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watermark: Option<SourceWatermark>,
+    /// Without it, a number is no timestamp.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timestamp_unit: Option<TimestampUnit>,
+}
+
+/// What a number counts since 1970.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum TimestampUnit {
+    Seconds,
+    Milliseconds,
+    Microseconds,
+    Nanoseconds,
 }
 
 /// Who writes the topic of a source.

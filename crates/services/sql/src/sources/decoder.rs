@@ -1,7 +1,7 @@
 //! Says what a record of a source means for its rows.
 use super::{
     avro,
-    values::{Conventions, member, misfit, parse_text, value_of},
+    values::{Conventions, epoch_timestamp, member, misfit, parse_text, value_of},
 };
 use crate::{
     catalogue::{Format, FormatInfo},
@@ -164,7 +164,7 @@ impl SourceDecoder {
         let (text, conventions) = self.text_of(bytes, self.source.key_format)?;
         if self.source.key_format == RecordFormat::Text {
             return Ok(vec![
-                self.cell(self.key[0], |it| parse_text(&text, it.kind))?,
+                self.cell(self.key[0], |it| self.text_value(&text, it.kind))?,
             ]);
         }
 
@@ -188,7 +188,7 @@ impl SourceDecoder {
 
         let read = |column: &Column| match &json {
             Json::Object(_) => self.field(&json, column, conventions),
-            only => value_of(only, column.kind, conventions),
+            only => self.json_value(only, column.kind, conventions),
         };
         self.key.iter().map(|it| self.cell(*it, read)).collect()
     }
@@ -200,7 +200,9 @@ impl SourceDecoder {
         };
         let (text, conventions) = self.text_of(bytes, self.source.format)?;
         if self.source.format == RecordFormat::Text {
-            return self.cells(key, |it| parse_text(&text, it.kind)).map(Some);
+            return self
+                .cells(key, |it| self.text_value(&text, it.kind))
+                .map(Some);
         }
 
         let json = Json::parse(&text).map_err(|error| misfit(format!("it is no JSON: {error}")))?;
@@ -229,8 +231,33 @@ impl SourceDecoder {
             found = spelled(&column.name.replace('_', ""));
         }
         found.map_or(Ok(Value::Null), |json| {
-            value_of(json, column.kind, conventions)
+            self.json_value(json, column.kind, conventions)
         })
+    }
+
+    fn json_value(&self, json: &Json<'_>, kind: Type, conventions: Conventions) -> Result<Value> {
+        let counted = match json {
+            Json::Number(digits) => self.counted_time(digits, kind),
+            // Protobuf writes its long numbers as strings.
+            Json::String(text) => self.counted_time(text, kind),
+            _ => None,
+        };
+        counted.unwrap_or_else(|| value_of(json, kind, conventions))
+    }
+
+    fn text_value(&self, text: &str, kind: Type) -> Result<Value> {
+        self.counted_time(text, kind)
+            .unwrap_or_else(|| parse_text(text, kind))
+    }
+
+    /// Returns `None` unless the source's `timestamp_unit` applies.
+    fn counted_time(&self, text: &str, kind: Type) -> Option<Result<Value>> {
+        match kind {
+            Type::Timestamp | Type::TimestampTz => {
+                epoch_timestamp(text, self.source.timestamp_unit?)
+            }
+            _ => None,
+        }
     }
 
     fn cells(&self, key: &[Value], read: impl Fn(&Column) -> Result<Value>) -> Result<Vec<Value>> {

@@ -1,6 +1,7 @@
 //! Pure: the options after `FROM KAFKA` and `FROM WEBHOOK`.
 use crate::engine::source::{
-    DeclaredSource, Envelope, Proof, ProofMethod, RecordFormat, SourceWriter, TopicSource, Webhook,
+    DeclaredSource, Envelope, Proof, ProofMethod, RecordFormat, SourceWriter, TimestampUnit,
+    TopicSource, Webhook,
 };
 use crate::engine::watermark::{
     DEFAULT_IDLE_TIMEOUT_MICROS, DEFAULT_MAX_AHEAD_MICROS, SourceWatermark, UNLIMITED,
@@ -31,6 +32,23 @@ pub(crate) const ENVELOPES: [(&str, Envelope); 3] = [
     ("debezium", Envelope::Debezium),
 ];
 
+const TIMESTAMP_UNITS: [(&str, TimestampUnit); 4] = [
+    ("seconds", TimestampUnit::Seconds),
+    ("milliseconds", TimestampUnit::Milliseconds),
+    ("microseconds", TimestampUnit::Microseconds),
+    ("nanoseconds", TimestampUnit::Nanoseconds),
+];
+
+impl TopicSource {
+    /// Returns its options about times that differ from their defaults.
+    pub(crate) fn time_options(&self) -> Vec<(&'static str, String)> {
+        let unit = self.timestamp_unit.map(|it| name_in(&TIMESTAMP_UNITS, &it));
+        let mut options = self.watermark_options();
+        options.extend(unit.map(|it| ("timestamp_unit", it.to_owned())));
+        options
+    }
+}
+
 /// Returns what a statement declares. `usual_topic` counts if it names none.
 pub(crate) fn declare(
     create: &CreateSource,
@@ -59,6 +77,7 @@ pub(crate) fn declare(
             .one_of("envelope", &ENVELOPES)?
             .unwrap_or(usual_envelope),
         watermark: options.watermark(create.table.watermark.as_ref())?,
+        timestamp_unit: options.one_of("timestamp_unit", &TIMESTAMP_UNITS)?,
     };
     check_columns(&rows)?;
     check_watermark(&rows)?;
@@ -136,7 +155,10 @@ fn check_watermark(source: &TopicSource) -> Result<()> {
             SqlState::DATATYPE_MISMATCH,
             format!("a watermark needs a timestamp, and \"{column}\" has the type {kind}"),
         )
-        .with_hint("WATERMARK FOR rowtime takes the timestamps of the records.")),
+        .with_hint(
+            "For a number since 1970, declare a timestamp and the option timestamp_unit. \
+             WATERMARK FOR rowtime takes the timestamps of the records.",
+        )),
     }
 }
 
@@ -165,6 +187,7 @@ impl<'a> Options<'a> {
                 "envelope",
                 "idle_timeout",
                 "max_ahead",
+                "timestamp_unit",
             ],
             SourceSystem::Webhook => &[
                 "topic",
@@ -174,6 +197,7 @@ impl<'a> Options<'a> {
                 "max_body_bytes",
                 "idle_timeout",
                 "max_ahead",
+                "timestamp_unit",
             ],
         };
 

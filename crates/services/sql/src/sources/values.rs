@@ -1,5 +1,5 @@
 //! Pure: turns JSON into the value of a column. It guesses no unit and no scale.
-use crate::format::json::Json;
+use crate::{engine::source::TimestampUnit, format::json::Json};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use query::{Error, Result, SqlState, Type, Value, Zone};
 use std::{fmt::Display, ops::RangeInclusive};
@@ -74,11 +74,37 @@ pub(super) fn value_of(json: &Json<'_>, kind: Type, conventions: Conventions) ->
             Ok(Value::Date(days as i32))
         }
         (Json::Number(digits), _) if matches!(kind.category(), 'D' | 'T') => Err(misfit(format!(
-            "the time {digits:.80} has no unit; declare a bigint, and convert it in a view"
+            "the time {digits:.80} has no unit; declare a bigint, and convert it in a view, or \
+             set timestamp_unit for a timestamp"
         ))),
         (Json::Number(digits), _) => parse(digits),
         _ => parse(&json.to_string()),
     }
+}
+
+/// Reads a number of units since 1970. Returns `None` if the text is no finite number.
+pub(super) fn epoch_timestamp(text: &str, unit: TimestampUnit) -> Option<Result<Value>> {
+    const DAY_MICROS: i64 = 86_400_000_000;
+
+    let unit_nanos: i32 = match unit {
+        TimestampUnit::Seconds => 1_000_000_000,
+        TimestampUnit::Milliseconds => 1_000_000,
+        TimestampUnit::Microseconds => 1000,
+        TimestampUnit::Nanoseconds => 1,
+    };
+    let micros = if let Ok(whole) = text.parse::<i64>() {
+        (i128::from(whole) * i128::from(unit_nanos)).div_euclid(1000)
+    } else {
+        let number = text.parse::<f64>().ok().filter(|it| it.is_finite())?;
+        (number * (f64::from(unit_nanos) / 1000.0)).round() as i128
+    };
+
+    Some(match i64::try_from(micros) {
+        Ok(micros) if DAYS.contains(&micros.div_euclid(DAY_MICROS)) => Ok(Value::Timestamp(micros)),
+        _ => Err(misfit(format!(
+            "the time {text:.80} is not in the years 1 to 9999; check timestamp_unit"
+        ))),
+    })
 }
 
 /// Reads PostgreSQL's text of a value. A time without a zone is in UTC.

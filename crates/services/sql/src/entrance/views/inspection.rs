@@ -112,7 +112,7 @@ fn source_details(source: &DeclaredSource) -> Vec<(&'static str, String)> {
     }
 
     properties.extend(source.rows.watermark_clause().map(|it| ("watermark", it)));
-    properties.extend(source.rows.watermark_options());
+    properties.extend(source.rows.time_options());
 
     let Some(webhook) = source.webhook() else {
         return properties;

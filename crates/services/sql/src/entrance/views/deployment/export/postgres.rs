@@ -262,7 +262,7 @@ fn source_options(source: &DeclaredSource) -> Vec<(String, OptionValue)> {
         );
     }
     options.extend(
-        rows.watermark_options()
+        rows.time_options()
             .iter()
             .map(|(name, value)| plain(name, value)),
     );
