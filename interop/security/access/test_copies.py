@@ -1,6 +1,7 @@
 """The servers' own topics, positions and keys give away nothing that their source would not."""
 
 import json
+import signal
 import threading
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -10,9 +11,10 @@ from typing import ClassVar
 import pytest
 from company import MARK, Company
 from entrances import delivered
-from secured import BINARY, FOLDER, wait
+from secured import BINARY, FOLDER, properties, serve, wait
 
-from suitekit.processes import run
+from suitekit.ports import free_port
+from suitekit.processes import run, stop
 
 COMMAND_TOPIC = "_confluent-ksql-default__command_topic"
 KEY = "made-up-key"
@@ -165,3 +167,36 @@ def test_a_key_is_retired(company: Company) -> None:
         assert query_ids() == ids
         assert company.reads("pay", f"pay.after{turn}")
     company.sql("pay", "DROP STREAM pay.turn0; DROP STREAM pay.turn1")
+
+
+def test_a_server_that_is_behind_gets_its_commands_from_the_copies(company: Company) -> None:
+    def grants() -> str:
+        return company.http("admin", "second", "/grants")[1]
+
+    company.ports["second"] = port = free_port()
+    own = {
+        "listeners": f"https://localhost:{port}",
+        "ksql.advertised.listener": f"https://localhost:{port}",
+        "ksql.streams.state.dir": FOLDER / "second",
+        "mainstem.postgres.listeners": f"127.0.0.1:{free_port()}",
+    }
+    settings = Path("second.properties")
+    settings.write_text(Path("secure/sql/server.properties").read_text() + properties(own))
+    second = serve("second", port, BINARY, "sql", "server", settings)
+    try:
+        company.sql("pay", "CREATE VIEW pay.brief AS SELECT 1; GRANT SELECT ON pay.brief TO PUBLIC")
+        wait("it has the grant", lambda: "pay.brief" in grants())
+
+        # Its waiting fetch still gets the first statement.
+        second.send_signal(signal.SIGSTOP)
+        company.sql("pay", "COMMENT ON VIEW pay.brief IS 'fetched'")
+        company.sql("pay", "REVOKE SELECT ON pay.brief FROM PUBLIC")
+        company.command("security secrets reencrypt")
+        second.send_signal(signal.SIGCONT)
+
+        company.sql("pay", "CREATE VIEW pay.last AS SELECT 1; GRANT SELECT ON pay.last TO PUBLIC")
+        wait("it has caught up", lambda: "pay.last" in grants())
+        assert "pay.brief" not in grants()
+    finally:
+        second.send_signal(signal.SIGCONT)
+        stop(second)

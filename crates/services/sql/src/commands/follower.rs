@@ -1,5 +1,5 @@
 //! Follows the command topic, and starts and stops the queries that its commands name.
-use super::{log::CommandLog, rebuilds::Rebuilder, reencryption::next_command, view_swaps};
+use super::{log::CommandLog, rebuilds::Rebuilder, reencryption::CommandSequence, view_swaps};
 use crate::{
     catalogue::DeclaredTiming,
     cluster::interface::{ClusterError, Read, Reader, TopicRecord},
@@ -50,13 +50,13 @@ impl CommandFollower {
     /// Applies commands until the service is terminated, or the reader ends.
     async fn follow_commands(self: Arc<Self>, mut reader: Reader) -> Result<(), ClusterError> {
         let mut last_error = ClusterError("the reader has ended".to_owned());
+        let mut sequence = CommandSequence::default();
         while let Some(read) = reader.recv().await {
             match read {
                 Ok(Read::Record(TopicRecord { record, .. })) => {
                     // Skipping a command would give this server another catalog than the others.
                     let offset = record.offset;
-                    let next_offset = self.engine.current().next_offset();
-                    let Some(record) = next_command(&self.commands, record, next_offset)? else {
+                    let Some(record) = sequence.accept(&self.commands, record)? else {
                         self.pass_copy(offset);
                         continue;
                     };
@@ -123,7 +123,8 @@ impl CommandFollower {
         }
 
         // Last, so that the request that waits for this command sees all its effects.
-        self.commands.mark_applied(record.offset + 1);
+        self.commands
+            .mark_applied(self.engine.current().next_offset());
     }
 
     fn apply_to_engine(&self, record: &InputRecord) -> Vec<Action> {

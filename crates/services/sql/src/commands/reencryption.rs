@@ -20,9 +20,31 @@ use web::KeyId;
 const COPY: &str = "mainstem.copy/";
 const END_OF_COPIES: &str = "mainstem.copy/end";
 
-/// Decrypts the next record of the topic, and gives a copy its first offset and key. Returns
-/// `None` if it is no command for a reader that has come to `next_offset`.
-pub(super) fn next_command(
+/// Gives a reader each command once, from its first record or else from a copy.
+#[derive(Default)]
+pub(super) struct CommandSequence {
+    /// Follows the last command. Skipped copies do not move it, because a reader that was behind
+    /// at the deletion needs the later ones.
+    next_offset: i64,
+}
+
+impl CommandSequence {
+    /// Takes the next record of the topic. Returns `None` if it is no new command.
+    pub(super) fn accept(
+        &mut self,
+        commands: &CommandLog,
+        record: InputRecord,
+    ) -> Result<Option<InputRecord>, ClusterError> {
+        let command = next_command(commands, record, self.next_offset)?;
+        if let Some(command) = &command {
+            self.next_offset = command.offset + 1;
+        }
+        Ok(command)
+    }
+}
+
+/// Decrypts a record, and gives a copy its first offset and key.
+fn next_command(
     commands: &CommandLog,
     mut record: InputRecord,
     next_offset: i64,
@@ -76,7 +98,7 @@ pub(crate) async fn encrypt_again(
     commands.ready().await?;
     commands.check_command_reader()?;
     let _writing = commands.lock_for_writing().await;
-    let (all, end) = read_commands(environment, commands, topic).await?;
+    let (all, end) = read_commands(environment, commands, topic, 0).await?;
 
     let mut writer = CopyWriter {
         environment,
@@ -92,7 +114,12 @@ pub(crate) async fn encrypt_again(
     commands.wait_for(writer.next_offset).await?;
 
     // Without transactions, nothing has kept the other servers from writing in between.
-    if read_commands(environment, commands, topic).await?.0.len() != all.len() {
+    let (remaining, _) = read_commands(environment, commands, topic, end).await?;
+    if remaining
+        .iter()
+        .map(|it| it.offset)
+        .ne(all.iter().map(|it| it.offset))
+    {
         return Err(interrupted());
     }
 
@@ -108,26 +135,29 @@ pub(crate) async fn encrypt_again(
     Ok((active, all.len()))
 }
 
-/// Returns what a server that starts would apply, and the offset after the last record.
+/// Returns what a new server would apply if the topic began at `start`, and the offset after the
+/// last record.
 async fn read_commands(
     environment: &Environment,
     commands: &CommandLog,
     topic: &str,
+    start: i64,
 ) -> Result<(Vec<InputRecord>, i64), ClusterError> {
     let mut reader = environment
         .cluster
         .read(vec![topic.to_owned()], StartAt::Beginning);
     let mut all = Vec::new();
+    let mut sequence = CommandSequence::default();
     let mut next_offset = 0;
 
     while let Some(read) = reader.recv().await {
         let Read::Record(found) = read? else {
             return Ok((all, next_offset));
         };
-        let offset = found.record.offset;
-        let command = next_command(commands, found.record, next_offset)?;
-        next_offset = command.as_ref().map_or(offset, |it| it.offset) + 1;
-        all.extend(command);
+        next_offset = found.record.offset + 1;
+        if found.record.offset >= start {
+            all.extend(sequence.accept(commands, found.record)?);
+        }
     }
     Err(ClusterError(
         "the reader of the command topic has ended".to_owned(),
