@@ -335,8 +335,9 @@ impl Parser<'_> {
         }
         self.eat("privileges");
         self.expect("on")?;
+        let is_for_all = self.eat("all tables in schema");
         self.refuse(&["all", "database", "function"])?;
-        let kind = if self.object_kind() == Some(Kind::Schema) {
+        let kind = if !is_for_all && self.object_kind() == Some(Kind::Schema) {
             Kind::Schema
         } else {
             Kind::Table
@@ -352,7 +353,11 @@ impl Parser<'_> {
             }
         }
 
-        let mut names = self.list(Self::object_name)?;
+        let (mut names, whole_schemas) = if is_for_all {
+            (Vec::new(), self.list(Self::name)?)
+        } else {
+            (self.list(Self::object_name)?, Vec::new())
+        };
         if privileges.iter().all(|privilege| privilege == "usage") {
             names.clear();
         }
@@ -363,6 +368,7 @@ impl Parser<'_> {
             is_revoked,
             kind,
             names,
+            whole_schemas,
             roles,
         })
     }

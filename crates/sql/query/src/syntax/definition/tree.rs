@@ -268,6 +268,8 @@ pub struct Grant {
     pub kind: Kind,
     /// The objects. There are none for `USAGE` on schemas, which everybody has.
     pub names: Vec<Name>,
+    /// The schemas of `ON ALL TABLES IN SCHEMA`.
+    pub whole_schemas: Vec<String>,
     /// The roles, as they are written.
     pub roles: Vec<String>,
 }

@@ -1,7 +1,11 @@
 //! GRANT and REVOKE. A statement that changes less than it seems to gets a warning.
 use super::{Editor, denied, not_owner};
 use crate::{
-    engine::objects::{EVERYBODY, Privileges, View},
+    engine::{
+        Engine,
+        object_changes::missing_schema,
+        objects::{EVERYBODY, Privileges, View},
+    },
     rights::{
         reads::topics_behind,
         roles::{principal_of, role_of},
@@ -40,11 +44,20 @@ impl Editor<'_> {
             });
         }
 
-        for name in &grant.names {
+        let mut names = grant.names.clone();
+        for schema in &grant.whole_schemas {
+            names.extend(self.relations_in(schema)?);
+        }
+
+        for name in &names {
             match grant.kind {
                 Kind::Schema => self.grant_schema(name, grant, &grantees)?,
                 _ => self.grant_view(name, grant, &grantees)?,
             }
+        }
+
+        if grant.is_revoked && grant.kind != Kind::Schema {
+            self.warn_of_remaining_readers(&names, &grantees)?;
         }
         Ok(if grant.is_revoked {
             "Revoked."
@@ -52,6 +65,28 @@ impl Editor<'_> {
             "Granted."
         }
         .to_owned())
+    }
+
+    /// Returns the tables, sources and views of a schema. The caller must own all of them.
+    fn relations_in(&mut self, schema: &str) -> Result<Vec<Name>> {
+        if !self.objects.has_schema(schema) {
+            return Err(missing_schema(schema));
+        }
+
+        let mut names = Vec::new();
+        for view in self.objects.views.values().filter(|it| it.schema == schema) {
+            if !self.roles.owns(&view.privileges) {
+                return Err(denied(format!(
+                    "must be owner of all relations in schema {schema}"
+                )));
+            }
+            names.push(view.full_name());
+        }
+
+        if names.is_empty() {
+            self.warnings.push(format!("nothing has changed in schema {schema}, because it has no relation that can have grants"));
+        }
+        Ok(names)
     }
 
     fn grant_schema(&mut self, name: &Name, grant: &Grant, grantees: &[Grantee]) -> Result<()> {
@@ -89,9 +124,6 @@ impl Editor<'_> {
         if grant.is_revoked {
             for grantee in grantees {
                 self.remove_grantee(name, &mut view.privileges, grantee);
-            }
-            for reader in grantees.iter().filter_map(|it| it.known.as_ref()) {
-                self.warn_if_still_reading(&view, reader);
             }
         } else {
             self.require_lender(name, &view)?;
@@ -188,8 +220,20 @@ impl Editor<'_> {
         self.warnings.push(warning);
     }
 
-    fn warn_if_still_reading(&mut self, view: &View, reader: &Owner) {
-        let Some(reads) = self.roles.allowed_reads(self.scope.engine(), view, reader) else {
+    /// It comes last, because the statement can also have revoked what a view reads.
+    fn warn_of_remaining_readers(&mut self, names: &[Name], grantees: &[Grantee]) -> Result<()> {
+        let edited = self.scope.with(&self.objects)?;
+        for name in names {
+            let view = edited.visible(name)?;
+            for reader in grantees.iter().filter_map(|it| it.known.as_ref()) {
+                self.warn_if_still_reading(edited.engine(), &view, reader);
+            }
+        }
+        Ok(())
+    }
+
+    fn warn_if_still_reading(&mut self, engine: &Engine, view: &View, reader: &Owner) {
+        let Some(reads) = self.roles.allowed_reads(engine, view, reader) else {
             return;
         };
         let way = match reads.grants.first() {

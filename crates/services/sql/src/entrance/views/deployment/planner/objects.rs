@@ -226,6 +226,13 @@ impl Planner<'_> {
 
     /// Each object and role is a member of its own, so that pruning revokes one that leaves a list.
     fn grant(&mut self, text: &str, grant: &Grant) -> Result<()> {
+        if !grant.whole_schemas.is_empty() {
+            let message =
+                "a file cannot have ALL TABLES IN SCHEMA, because these change without it";
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                .with_hint("Name each relation."));
+        }
+
         for name in &grant.names {
             let object = match grant.kind {
                 Kind::Schema => format!("schema {name}"),
