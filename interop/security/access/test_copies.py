@@ -95,6 +95,30 @@ def test_no_topic_gets_around_a_denied_prefix(company: Company) -> None:
     company.sql("pay", "DROP MATERIALIZED VIEW pay.notes")
 
 
+def test_a_dead_letter_queue_has_no_further_readers(company: Company) -> None:
+    def create_query(queue: str) -> tuple[int, str]:
+        body = {
+            "ksql": "CREATE STREAM pay.sound AS SELECT * FROM pay.mixed EMIT CHANGES;",
+            "streamsProperties": {"errors.dead.letter.queue.topic.name": queue},
+        }
+        return company.http("pay", "sql", "/ksql", body)
+
+    company.command("acl allow support read --topic pay-shared")
+    queue = {"errors.tolerance": "all", "errors.deadletterqueue.topic.name": "pay-shared"}
+    with pytest.raises(AssertionError, match="has readers who may not read `pay-wages`"):
+        create_connector(company, "pay-leaking", file_sink("leaking") | queue)
+
+    company.command("topic create pay-shared")
+    company.command("topic create pay-private")
+    company.sql(
+        "pay", "CREATE STREAM pay.mixed (id INT) WITH (kafka_topic='pay-wages', format='JSON')"
+    )
+    status, text = create_query("pay-shared")
+    assert status == 400 and "has readers who may not read" in text, text
+    assert create_query("pay-private")[0] == 200
+    company.sql("pay", "DROP STREAM pay.sound")
+
+
 def test_a_position_has_no_key(company: Company, service: str) -> None:
     def offsets() -> str:
         return company.http("pay", "connect", "/connectors/pay-feed/offsets")[1]

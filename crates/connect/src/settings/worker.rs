@@ -177,6 +177,12 @@ fn standalone() -> ConfigDef {
              runs such a service can let a sink read every table.",
         ),
         keys::flag(
+            "mainstem.protect.dead.letters",
+            false,
+            "Whether a sink is refused if an ACL opens its dead letter queue to somebody who \
+             may not read its `topics`.",
+        ),
+        keys::flag(
             "mainstem.teams.own.work",
             false,
             "Whether a new connector belongs to its creator's group, if that may run it.",

@@ -186,6 +186,8 @@ settings! {
         "How old the rows may be that a pull query reads from a table's topic. With 0, each query first asks the brokers for new records.";
     Session "mainstem.sql.pull.null.groups": Type::Boolean, "",
         "Whether GROUP BY without a window makes a group of NULL in a pull query of ksqlDB's dialect. If empty, only with the dialect `auto`.";
+    File "mainstem.sql.protect.dead.letters": Type::Boolean, "false",
+        "Whether a query is refused if an ACL opens its own dead letter queue to somebody who may not read its sources.";
     File "mainstem.sql.protect.grants": Type::Boolean, "false",
         "Whether a grant needs its owner's Alter on the topics behind the view, yields to each denial of these topics, and ends with its user.";
     File "mainstem.sql.protect.names": Type::Boolean, "false",

@@ -206,6 +206,7 @@ impl Server {
                 );
                 set("schema.registry.ssl.truststore.location", &trusted);
                 set("mainstem.connector.check.administrators", "true");
+                set("mainstem.protect.dead.letters", "true");
                 set("mainstem.sql.trusted.services", "default_");
                 set("mainstem.teams.own.work", "true");
             }
@@ -231,6 +232,7 @@ impl Server {
                 );
                 set("mainstem.sql.connect.checks.rights", "true");
                 set("mainstem.sql.team.budgets", "*=10737418240");
+                set("mainstem.sql.protect.dead.letters", "true");
                 set("mainstem.sql.protect.grants", "true");
                 set("mainstem.sql.protect.names", "true");
                 set("mainstem.sql.protect.queries", "true");
