@@ -100,6 +100,22 @@ def test_psql_and_the_console_list_the_readers(company: Company) -> None:
     assert company.http("shop", "sql", "/grants")[0] == 403
 
 
+@pytest.mark.parametrize("command", ["acl who pay-wages", "load advised.csv"])
+def test_the_advice_of_a_refusal_is_enough(company: Company, command: str) -> None:
+    user = f"new-{command.split()[0]}"
+    company.add_user(user)
+    Path("advised.csv").write_text("id\n1\n")
+    advice = company.attempt(user, command).stderr.split("`mainstem ")[1].split("`")[0]
+    assert "alter" not in advice
+
+    company.command(advice.replace("USER", user))
+    wait("it works", lambda: company.attempt(user, command).returncode == 0)
+
+
+def test_the_list_of_a_mistyped_topic_says_so(company: Company) -> None:
+    assert "does not exist" in company.attempt("admin", "acl who pay-wagez").stderr
+
+
 def test_a_sink_follows_its_grant(company: Company) -> None:
     company.sql("pay", "CREATE TABLE pay.rates (note text PRIMARY KEY)")
     company.sql("pay", f"INSERT INTO pay.rates VALUES ('{MARK}')")

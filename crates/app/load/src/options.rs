@@ -107,6 +107,11 @@ impl Options {
         match option {
             "name" if is_name(value) => self.name = Some(value.to_owned()),
             "schema" if is_name(value) => self.schema = Some(value.to_owned()),
+            "name" if value.contains('.') => {
+                return Err(
+                    "without a dot; to load into a schema, add --table --schema NAME".into(),
+                );
+            }
             "name" | "schema" => {
                 return Err("up to 200 of the characters a-z, A-Z, 0-9, _ and -".into());
             }

@@ -4,7 +4,7 @@
 use super::{CheckError, Part, Platform, Server, server::json_of};
 use crate::acls::{Action, Rules, directory_user, group_names};
 use client::{
-    Admin, Error, TopicPattern,
+    Admin, Error, ErrorCode, TopicPattern,
     admin::{AclOperation, AclResourceType},
 };
 use security::acl::Identity;
@@ -76,6 +76,13 @@ impl Platform {
         search.principals.extend(further.iter().cloned());
         for (name, _) in admin.list_scram_credentials().await? {
             search.principals.insert(format!("User:{name}"));
+        }
+
+        // A mistyped name has no copies and no grants, which would look safe.
+        if let Err(error) = Box::pin(admin.describe_topic(topic)).await
+            && error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+        {
+            search.note(format!("the topic `{topic}` does not exist"));
         }
 
         // SQL comes first, because a connector can read its copies.
