@@ -91,6 +91,7 @@ def test_psql_and_the_console_list_the_readers(company: Company) -> None:
     assert "barred" not in privileges
     assert "viewer" not in run("psql", company.address("shop"), "-XAtc", r"\dp pay.listed")
     assert "|Group:pay" in run("psql", company.address("admin"), "-XAtc", r"\dv pay.listed")
+    assert "|Group:shop" in run("psql", company.address("admin"), "-XAtc", r"\dn shop")
 
     path = "/api/acls/readers?topic=pay-wages"
     assert json.loads(company.http("admin", "console", path)[1])["readers"] == company.who(

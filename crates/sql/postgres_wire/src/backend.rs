@@ -113,6 +113,11 @@ pub trait Database: Send + Sync {
         Ok(None)
     }
 
+    /// Returns the role that owns a schema, if it has one.
+    fn schema_owner(&self, _schema: &str) -> Option<String> {
+        None
+    }
+
     /// Whether the user may create objects in a schema.
     fn may_create_in(&self, _schema: &str) -> Result<bool> {
         Ok(false)

@@ -435,6 +435,10 @@ impl Database for Execution {
         Ok(self.roles()?.may_create_in(self.engine.objects(), schema))
     }
 
+    fn schema_owner(&self, schema: &str) -> Option<String> {
+        self.owner_of_schema(schema)
+    }
+
     fn readers(&self, table: &Table) -> Result<Option<Vec<TableReader>>> {
         self.readers_of(table)
     }

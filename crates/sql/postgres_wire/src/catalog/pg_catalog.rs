@@ -34,9 +34,11 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
                 .add(&[&session.database]);
         }
         "pg_namespace" => {
-            rows.columns("oid nspname nspowner=10");
+            rows.columns("oid nspname nspowner");
             for name in context.schemas() {
-                rows.add(&[&namespace_oid(name), &name]);
+                let owner = context.database.schema_owner(name);
+                let role = context.role_oid(owner.as_deref().unwrap_or(&session.user));
+                rows.add(&[&namespace_oid(name), &name, &role]);
             }
         }
         "pg_opclass" => rows

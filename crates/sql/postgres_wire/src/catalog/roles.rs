@@ -21,9 +21,11 @@ impl Context {
         self.roles.get_or_init(|| {
             // A query that lists the relations reports their error.
             let relations = self.public_relations().unwrap_or_default().iter();
+            let schemas = self.schemas().into_iter();
             relations
                 .filter_map(|it| self.database.view_details(&it.table))
                 .flat_map(|it| it.grantees.into_iter().chain(it.owner))
+                .chain(schemas.filter_map(|it| self.database.schema_owner(it)))
                 .filter(|name| name != EVERYBODY)
                 .chain([self.session.user.clone()])
                 .map(|name| (self.role_oid(&name), name))

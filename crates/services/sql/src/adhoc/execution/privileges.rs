@@ -23,6 +23,11 @@ impl Execution {
         Ok(listed.ok())
     }
 
+    pub(super) fn owner_of_schema(&self, schema: &str) -> Option<String> {
+        let owner = self.engine.objects().schemas.get(schema)?.owner()?;
+        Some(role_of(owner.principal()))
+    }
+
     /// Returns the grantees whose grants work, and the principals that ACLs let read.
     pub(super) fn readers_of(&self, table: &Table) -> Result<Option<Vec<TableReader>>> {
         let (Some(rules), Some(topics)) = (&self.roles()?.rules, self.topics_behind(table)) else {
