@@ -17,7 +17,8 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
     if name == "schemata" {
         rows.columns("catalog_name schema_name schema_owner");
         for schema in context.schemas() {
-            rows.add(&[database, &schema, user]);
+            let owner = context.database.schema_owner(schema);
+            rows.add(&[database, &schema, owner.as_ref().unwrap_or(user)]);
         }
         return Ok(());
     }
