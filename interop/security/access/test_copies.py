@@ -1,7 +1,9 @@
 """The servers' own topics, positions and keys give away nothing that their source would not."""
 
 import json
+import shutil
 import signal
+import subprocess
 import threading
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -193,34 +195,48 @@ def test_a_key_is_retired(company: Company) -> None:
     company.sql("pay", "DROP STREAM pay.turn0; DROP STREAM pay.turn1")
 
 
-def test_a_server_that_is_behind_gets_its_commands_from_the_copies(company: Company) -> None:
-    def grants() -> str:
-        return company.http("admin", "second", "/grants")[1]
-
+@pytest.fixture
+def second(company: Company) -> Iterator[subprocess.Popen[str]]:
+    """A further SQL server, with its own copy of the keys."""
     company.ports["second"] = port = free_port()
     own = {
         "listeners": f"https://localhost:{port}",
         "ksql.advertised.listener": f"https://localhost:{port}",
         "ksql.streams.state.dir": FOLDER / "second",
         "mainstem.postgres.listeners": f"127.0.0.1:{free_port()}",
+        "mainstem.secrets.key.file": shutil.copy("secure/sql/secrets.keys", "second.keys"),
     }
     settings = Path("second.properties")
     settings.write_text(Path("secure/sql/server.properties").read_text() + properties(own))
-    second = serve("second", port, BINARY, "sql", "server", settings)
-    try:
-        company.sql("pay", "CREATE VIEW pay.brief AS SELECT 1; GRANT SELECT ON pay.brief TO PUBLIC")
-        wait("it has the grant", lambda: "pay.brief" in grants())
 
-        # Its waiting fetch still gets the first statement.
-        second.send_signal(signal.SIGSTOP)
-        company.sql("pay", "COMMENT ON VIEW pay.brief IS 'fetched'")
-        company.sql("pay", "REVOKE SELECT ON pay.brief FROM PUBLIC")
-        company.command("security secrets reencrypt")
-        second.send_signal(signal.SIGCONT)
+    process = serve("second", port, BINARY, "sql", "server", settings)
+    yield process
+    process.send_signal(signal.SIGCONT)
+    stop(process)
 
-        company.sql("pay", "CREATE VIEW pay.last AS SELECT 1; GRANT SELECT ON pay.last TO PUBLIC")
-        wait("it has caught up", lambda: "pay.last" in grants())
-        assert "pay.brief" not in grants()
-    finally:
-        second.send_signal(signal.SIGCONT)
-        stop(second)
+
+def test_no_server_keeps_a_revoked_grant(company: Company, second: subprocess.Popen[str]) -> None:
+    def read(view: str) -> str:
+        body = {"sql": f"SELECT * FROM {view};", "properties": {"mainstem.sql.dialect": "postgres"}}
+        return company.http("temp", "second", "/query-stream", body)[1]
+
+    def lend(view: str) -> None:
+        company.sql("pay", f"CREATE VIEW {view} AS TABLE pay.wages; GRANT SELECT ON {view} TO temp")
+        wait("the second server has the grant", lambda: MARK in read(view))
+
+    company.add_user("temp")
+    lend("pay.brief")
+
+    # It gets the comment with its waiting fetch, and the revocation only as a copy.
+    second.send_signal(signal.SIGSTOP)
+    company.sql("pay", "COMMENT ON VIEW pay.brief IS 'fetched'")
+    company.sql("pay", "REVOKE SELECT ON pay.brief FROM temp")
+    company.command("security secrets reencrypt")
+    second.send_signal(signal.SIGCONT)
+    lend("pay.last")
+    assert "does not exist" in read("pay.brief")
+
+    # It lacks the key for this revocation.
+    run(BINARY, "security", "secrets", "rotate", "secure/sql/secrets.keys")
+    company.sql("pay", "REVOKE SELECT ON pay.last FROM temp")
+    wait("it refuses grants", lambda: "must be restarted" in read("pay.last"))

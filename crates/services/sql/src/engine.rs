@@ -232,6 +232,8 @@ pub struct Engine {
     successors: BTreeMap<String, String>,
     /// Whether somebody takes rebuilds from phase to phase.
     pub(crate) can_rebuild: bool,
+    /// Whether the server no longer reads its command topic, and so can have missed a REVOKE.
+    pub(crate) is_outdated: bool,
     /// What the streams and tables say about the times of their rows, by name.
     timings: BTreeMap<String, DeclaredTiming>,
     /// Each topic that a query has read, with the topic that it has written.

@@ -44,6 +44,7 @@ impl CommandFollower {
             "This server no longer reads its command topic, and must be restarted: {reason}"
         );
         tracing::error!("{message}");
+        self.engine.change(|engine| engine.is_outdated = true);
         self.commands.mark_reader_failed(message);
     }
 

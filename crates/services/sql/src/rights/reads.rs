@@ -119,6 +119,11 @@ impl<'a> Decision<'a> {
             is_protected: engine.protects_grants(),
         };
         let grantee = rules.check_grant(reader, grant)?.to_owned();
+        if engine.is_outdated {
+            let reason = "this server no longer reads its command topic, and must be restarted";
+            return Err(GrantRefusal::Unbacked(reason.to_owned()));
+        }
+
         Ok(UsedGrant {
             view: view.full_name().to_string(),
             grantee,
