@@ -39,19 +39,19 @@ def test_revoke_says_what_it_leaves(company: Company) -> None:
 
 
 def test_one_statement_covers_all_tables_of_a_schema(company: Company) -> None:
-    everything = "SELECT ON ALL TABLES IN SCHEMA depot"
-    company.add_team("depot")
-    assert "nothing has changed" in company.warnings("depot", f"GRANT {everything} TO shop")
-    company.sql("depot", "CREATE TABLE depot.stock (note text)")
-    company.sql("depot", f"INSERT INTO depot.stock VALUES ('{MARK}')")
-    company.sql("depot", "CREATE VIEW depot.shown AS TABLE depot.stock")
+    everything = "SELECT ON ALL TABLES IN SCHEMA cellar"
+    company.add_team("cellar")
+    assert "nothing has changed" in company.warnings("cellar", f"GRANT {everything} TO shop")
+    company.sql("cellar", "CREATE TABLE cellar.stock (note text)")
+    company.sql("cellar", f"INSERT INTO cellar.stock VALUES ('{MARK}')")
+    company.sql("cellar", "CREATE VIEW cellar.shown AS TABLE cellar.stock")
     with pytest.raises(InsufficientPrivilege):
         company.sql("shop", f"GRANT {everything} TO shop")
 
-    company.sql("depot", f"GRANT {everything} TO shop")
-    assert company.reads("shop", "depot.stock") and company.reads("shop", "depot.shown")
-    assert company.warnings("depot", f"REVOKE {everything} FROM shop") == ""
-    assert not company.reads("shop", "depot.stock") and not company.reads("shop", "depot.shown")
+    company.sql("cellar", f"GRANT {everything} TO shop")
+    assert company.reads("shop", "cellar.stock") and company.reads("shop", "cellar.shown")
+    assert company.warnings("cellar", f"REVOKE {everything} FROM shop") == ""
+    assert not company.reads("shop", "cellar.stock") and not company.reads("shop", "cellar.shown")
 
 
 def test_a_viewer_cannot_publish_or_hide_a_topic(company: Company) -> None:
