@@ -49,7 +49,7 @@ pub(crate) struct Definition {
 pub(crate) struct Membership {
     /// The same for all members. Its topic is its log.
     pub trunk: Definition,
-    /// With whose rights the trunk runs, in the stored form.
+    /// Whose views may join, in the stored form. The trunk has their rights until one is handed over.
     pub owner: Option<String>,
     #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
     pub branch: ViewPlan,
@@ -68,7 +68,7 @@ impl View {
             .filter_map(|it| it.family.as_deref())
     }
 
-    /// A family has one owner. So the commit builds a member anew that has got another one.
+    /// A family has one owner. So the commit defines a member again that has got another one.
     pub(crate) fn leave_foreign_family(&mut self) {
         if self.families().all(|it| it.owner == self.privileges.owner) {
             return;

@@ -104,6 +104,7 @@ impl MaterializedViews {
                         .to_owned(),
                 );
             }
+            warnings.extend(new.relatives.warnings_for_staying(&resumed));
             return Ok((resumed, warnings));
         }
 
@@ -157,15 +158,18 @@ impl MaterializedViews {
             Difference::UnreadColumns => would_lose && !new.options.accepts_loss,
             Difference::Meaning => false,
         };
+        let is_handed_over = new.relatives.has_other_owner(previous);
+        let keeps_history = would_lose && !new.options.accepts_loss;
         let wants_state = self.known(previous).is_some_and(|it| it.check().is_ok())
             || previous.max_state_bytes != new.options.max_state_bytes
-            || (would_lose && new.dropped_at_ms.is_some() && !new.options.accepts_loss);
-        // A limit must also cover the state of the tables.
-        let family = new
-            .options
-            .family
-            .or(new.options.max_state_bytes.map(|_| false));
-        self.has_state(new) && wants_state && fits && new.relatives.allow(previous, family)
+            || (keeps_history && (new.dropped_at_ms.is_some() || is_handed_over));
+
+        // A family has one owner, and a limit should cover the tables. Neither is worth a history.
+        let is_member = previous.family.is_some();
+        let should_leave = is_handed_over || (is_member && new.options.max_state_bytes.is_some());
+        let changes_family = new.options.family.is_some_and(|it| it != is_member)
+            || (should_leave && !keeps_history);
+        self.has_state(new) && wants_state && fits && !changes_family
     }
 
     fn has_state(&self, new: &NewView) -> bool {
@@ -202,9 +206,14 @@ impl MaterializedViews {
             return Ok(());
         };
         if new.dropped_at_ms.is_none() {
+            let in_place = if previous.family.is_some() {
+                "max_state_bytes or its owner, because it is in a family"
+            } else {
+                "its options other than partitions, or what it computes from its last aggregates"
+            };
             return Err(Error::new(NOT_READY, loss).with_hint(format!(
-                "{ACCEPT}. To keep its history, change only its options other than partitions, or \
-                 what it computes from its last aggregates; or create a second view over it."
+                "{ACCEPT}. To keep its history, change only {in_place}; or create a second view \
+                 over it."
             )));
         }
 

@@ -164,6 +164,12 @@ pub(crate) fn trunks_and_views(engine: &Engine) -> Vec<WantedView> {
             .map(|(one, other)| one.max(other));
         if member.role != ViewRole::Suspended {
             trunk.role = ViewRole::Publishing;
+
+            // A view that was handed over must outlast its earlier owner. Each member also checks
+            // the rights of its own owner.
+            if member.owner != family.owner {
+                trunk.owner.clone_from(&member.owner);
+            }
         }
     }
     trunks.into_values().chain(views).collect()

@@ -56,12 +56,23 @@ impl Relatives {
         }
     }
 
-    /// Whether a generation may go on in its family, or without one. `wanted` is the option `family`.
-    pub(super) fn allow(&self, previous: &Definition, wanted: Option<bool>) -> bool {
-        match &previous.family {
-            Some(family) => family.owner == self.owner && wanted != Some(false),
-            None => wanted != Some(true),
+    /// Whether a generation is in the family of another owner.
+    pub(super) fn has_other_owner(&self, view: &Definition) -> bool {
+        view.family.as_ref().is_some_and(|it| it.owner != self.owner)
+    }
+
+    /// Says what it means if a member stays in its family only to keep its history.
+    pub(super) fn warnings_for_staying(&self, view: &Definition) -> Vec<String> {
+        const STAYS: &str = "the view stays in its family to keep its history";
+
+        let mut warnings = Vec::new();
+        if self.has_other_owner(view) {
+            warnings.push(format!("{STAYS}, so the shared tables are read with a new owner's rights and budget"));
         }
+        if view.family.is_some() && view.max_state_bytes.is_some() {
+            warnings.push(format!("{STAYS}, so max_state_bytes does not limit the shared tables"));
+        }
+        warnings
     }
 }
 
