@@ -206,11 +206,22 @@ fn start_rebuilds(adhoc: &Arc<AdHocQueries>, executor: &Arc<Executor>) {
         },
     );
 
-    for view in objects.running_views() {
-        if is_outdated(objects, view)
-            && !is_being_replaced(objects, view)
-            && !rebuilds.contains_key(&view.id)
-        {
+    // Members of families come last and one by one, so that each finds its relatives' replacements.
+    let is_member = |view: &View| view.families().next().is_some();
+    let mut waiting: Vec<_> = objects
+        .running_views()
+        .filter(|it| is_outdated(objects, it) && !is_being_replaced(objects, it))
+        .collect();
+    waiting.sort_by_key(|it| is_member(it));
+    let mut is_defining = waiting
+        .iter()
+        .filter_map(|view| rebuilds.get(&view.id))
+        .any(|it| it.outcome.is_none());
+
+    for view in waiting {
+        let may_start = !(is_defining && is_member(view));
+        if may_start && !rebuilds.contains_key(&view.id) {
+            is_defining = true;
             rebuilds.insert(
                 view.id,
                 Rebuild {
