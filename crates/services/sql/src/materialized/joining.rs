@@ -2,6 +2,7 @@
 use super::{
     family::{Candidate, Obstacle},
     options::ViewOptions,
+    progress::Progress,
     views::MaterializedViews,
 };
 use crate::{
@@ -58,7 +59,9 @@ impl Relatives {
 
     /// Whether a generation is in the family of another owner.
     pub(super) fn has_other_owner(&self, view: &Definition) -> bool {
-        view.family.as_ref().is_some_and(|it| it.owner != self.owner)
+        view.family
+            .as_ref()
+            .is_some_and(|it| it.owner != self.owner)
     }
 
     /// Says what it means if a member stays in its family only to keep its history.
@@ -67,10 +70,14 @@ impl Relatives {
 
         let mut warnings = Vec::new();
         if self.has_other_owner(view) {
-            warnings.push(format!("{STAYS}, so the shared tables are read with a new owner's rights and budget"));
+            warnings.push(format!(
+                "{STAYS}, so the shared tables are read with a new owner's rights and budget"
+            ));
         }
         if view.family.is_some() && view.max_state_bytes.is_some() {
-            warnings.push(format!("{STAYS}, so max_state_bytes does not limit the shared tables"));
+            warnings.push(format!(
+                "{STAYS}, so max_state_bytes does not limit the shared tables"
+            ));
         }
         warnings
     }
@@ -121,6 +128,12 @@ impl MaterializedViews {
         if sibling.is_none() && wanted.is_none() && !candidate.should_start_family(&related) {
             return Ok(None);
         }
+        if let Some(sibling) = sibling
+            && wanted.is_none()
+            && Box::pin(self.has_skipped_records(&sibling.trunk)).await?
+        {
+            return Ok(None);
+        }
         if let Some(obstacle) = self.obstacle(view, relatives).await? {
             return alone(&obstacle, wanted);
         }
@@ -166,6 +179,12 @@ impl MaterializedViews {
             Some(sibling) if Box::pin(self.is_intact(&sibling.trunk)).await? => latest,
             _ => None,
         })
+    }
+
+    /// Such records may be readable by now, or gone. A new view that runs alone finds that out.
+    async fn has_skipped_records(&self, trunk: &Definition) -> Result<bool> {
+        let progress = Progress::of(&self.context, trunk).await?;
+        Ok(progress.sum(|report| report.skipped_records) > 0)
     }
 
     /// A trunk without running members may have lost its state. An unknown one is not committed yet.
