@@ -11,7 +11,7 @@ use clap::Args;
 use clap_complete::engine::ArgValueCompleter;
 use client::{
     Admin, Error, TopicPartition,
-    admin::{GroupFilter, IsolationLevel, OffsetSpec},
+    admin::{DescribeConfigsOptions, GroupFilter, IsolationLevel, OffsetSpec, Resource},
 };
 use inspect::{
     PartitionSelection,
@@ -132,12 +132,41 @@ async fn count_views(admin: &Admin, topic: &str) -> Option<u64> {
     let listed = admin.list_groups(&GroupFilter::default()).await.ok()?;
     let ids = listed.found.iter().map(|group| &group.group_id);
 
-    let mut count = 0;
+    let mut groups = Vec::new();
     for id in ids.filter(|id| id.starts_with("_confluent-ksql-") && id.contains("query_view.")) {
         let offsets = admin.group_offsets(id).await.unwrap_or_default();
-        count += u64::from(offsets.keys().any(|at| *at.topic == *topic));
+        groups.push((id, offsets));
+    }
+    let readers = |topic: &str| -> Vec<&String> {
+        groups
+            .iter()
+            .filter(|(_, offsets)| offsets.keys().any(|at| *at.topic == *topic))
+            .map(|(id, _)| *id)
+            .collect()
+    };
+
+    let mut count = 0;
+    for id in readers(topic) {
+        count += family_log(admin, id)
+            .await
+            .map_or(1, |log| readers(&log).len() as u64);
     }
     Some(count)
+}
+
+/// Returns the topic that the members of a family read, if this is the group of its trunk. Unlike
+/// the result log of a view, that topic is not compacted.
+async fn family_log(admin: &Admin, group: &str) -> Option<String> {
+    let (prefix, _) = group.rsplit_once('.')?;
+    let log = format!("{prefix}.results");
+
+    let resource = [Resource::Topic(log.clone())];
+    let described = admin
+        .describe_configs(&resource, &DescribeConfigsOptions::default())
+        .await;
+    let settings = described.only().ok()?;
+    let policy = settings.iter().find(|it| it.name == "cleanup.policy")?;
+    (policy.value.as_deref() == Some("delete")).then_some(log)
 }
 
 /// A partition without a record at or after a time is left out.
