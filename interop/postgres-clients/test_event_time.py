@@ -5,6 +5,7 @@ import random
 import time
 from collections.abc import Callable
 from datetime import timedelta
+from pathlib import Path
 
 import psycopg
 import pytest
@@ -477,3 +478,18 @@ def test_a_number_is_a_time_with_a_unit(dev: Dev, unit: str, factor: int) -> Non
     assert f"timestamp_unit = '{unit}'" in dev.query(f"SHOW CREATE SOURCE {unit}")[0][0]
     create(dev, f"from_{unit}", final_minutes(unit))
     assert flushed(dev, f"from_{unit}") == [(at(60), 3)]
+
+
+def test_a_late_row_of_avro_is_listed(dev: Dev, tmp_path: Path) -> None:
+    fields = [{"name": "ts", "type": {"type": "long", "logicalType": "timestamp-millis"}}]
+    schema = tmp_path / "reading.avsc"
+    schema.write_text(json.dumps({"type": "record", "name": "Reading", "fields": fields}))
+    dev.command("topic", "create", "readings", "--partitions", 1)
+    dev.produce("readings", ['{"ts": 9000}', '{"ts": 1000}'], "--schema", str(schema))
+    dev.query(
+        "CREATE SOURCE readings (ts timestamp, WATERMARK FOR ts AS ts) FROM KAFKA (format = 'avro')"
+    )
+
+    create(dev, "punctual", "TABLE readings")
+    [late] = dev.query("SHOW LATE ROWS FROM punctual")
+    assert json.loads(late[5]) == {"ts": "1970-01-01 00:00:01"}
