@@ -493,3 +493,7 @@ def test_a_late_row_of_avro_is_listed(dev: Dev, tmp_path: Path) -> None:
     create(dev, "punctual", "TABLE readings")
     [late] = dev.query("SHOW LATE ROWS FROM punctual")
     assert json.loads(late[5]) == {"ts": "1970-01-01 00:00:01"}
+
+
+def test_count_needs_no_star(dev: Dev) -> None:
+    assert dev.query("SELECT count(), count() OVER () FROM generate_series(1, 3)") == [(3, 1)]

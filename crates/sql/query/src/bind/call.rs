@@ -221,10 +221,6 @@ fn check_clauses(name: &str, call: &Call, bound: &Expr) -> Result<()> {
     }
 
     match function.body {
-        Body::Aggregate(_) if bound.operands.is_empty() && !call.has_star => fail!(
-            WRONG_OBJECT_TYPE,
-            "{name} without arguments is written {name}(*)"
-        ),
         Body::Window(_) if call.window.is_none() => fail!(
             WRONG_OBJECT_TYPE,
             "window function {name} requires an OVER clause"
