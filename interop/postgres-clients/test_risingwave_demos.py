@@ -25,6 +25,19 @@ SOURCE = re.compile(
 KEY = re.compile(r"primary key( ?\([^)]*\))?", FLAGS)
 ROWS = 120
 
+# These demos take the columns of their source from a schema.
+DECLARATIONS = {
+    "debezium-mysql": "orders (product_id int)",
+    "livestream/pb": """live_stream_metrics_pb (client_ip text, user_agent text, user_id text,
+        room_id text, video_bps bigint, video_fps bigint, video_rtt bigint, video_lost_pps bigint,
+        video_longest_freeze_duration bigint, video_total_freeze_duration bigint,
+        report_timestamp bigint, country text)""",
+    "twitter/avro": "twitter (data jsonb)",
+    "twitter-pulsar/pb": "twitter (data jsonb)",
+    "upsert-avro": """items (id text, op_type text,
+        "ID" text, "CLASS_ID" text, "ITEM_ID" text, "ATTR_ID" text)""",
+}
+
 
 @dataclass
 class Demo:
@@ -43,19 +56,26 @@ class Demo:
 
             columns = [it.split(maxsplit=1) for it in re.split(r",(?! ?\d)", text) if it.strip()]
             if columns and re.search(rf"\b{match[1]}\b", queries):
-                found[match[1]] = {name.strip('"').lower(): kind.lower() for name, kind in columns}
+                found[match[1]] = {folded(name): kind.lower() for name, kind in columns}
         return found
+
+
+def folded(name: str) -> str:
+    return name.strip('"') if name.startswith('"') else name.lower()
 
 
 def demos() -> Iterator[Demo]:
     root = Path(os.environ["MAINSTEM_RISINGWAVE"]) / "integration_tests"
-    programs = [[it.with_name("create_source.sql"), it] for it in root.glob("*/create_mv.sql")]
-    programs += [[it] for it in [*root.glob("ecommerce/*.sql"), *root.glob("*/*-start.sql")]]
+    programs = [[it.with_name("create_source.sql"), it] for it in root.rglob("create_mv.sql")]
+    programs += [[it] for it in [*root.glob("ecommerce/*.sql"), *root.glob("feature-*/*.sql")]]
 
     for files in sorted(programs):
         text = ";".join(it.read_text() for it in files if it.exists())
+        name = str(files[0].parent.relative_to(root))
+        if name in DECLARATIONS:
+            text += f"; CREATE SOURCE {DECLARATIONS[name]}"
         statements = [" ".join(it.split()) for it in re.sub(r"--.*", "", text).split(";")]
-        yield Demo(files[0].parent.name, statements)
+        yield Demo(name, statements)
 
 
 def random_value(kind: str, number: int, words: list[str], dice: random.Random) -> object:
@@ -110,7 +130,8 @@ def outcome(view: re.Match[str], ours: psycopg.Connection, theirs: psycopg.Conne
     except psycopg.Error as error:
         return f"is refused: {error.diag.message_primary}"
 
-    # PostgreSQL 15 needs a name for each subquery.
+    # PostgreSQL 15 needs a name for each subquery, and a star to count rows.
+    query = query.replace("COUNT()", "count(*)")
     query = re.sub(r"(\( select \* from tumble\([^()]*\) \))", r"\1 AS windows", query)
     theirs.execute(f"DROP VIEW IF EXISTS {name}; CREATE VIEW {name} AS {in_standard_sql(query)}")
     assert_same(found, theirs.execute(f"TABLE {name}"), name)
@@ -124,9 +145,7 @@ def test_most_views_run_unchanged(dev: Dev, postgres: Server, dice: random.Rando
         views = list(filter(None, map(VIEW.match, demo.statements)))
         if all(view[3].lower() in outcomes for view in views):
             continue
-        if not demo.sources():
-            print(f"{demo.name} is left out, because only a registry has its columns")
-            continue
+        assert demo.sources(), f"{demo.name} needs an entry in DECLARATIONS"
 
         schema = f"demo{number}"
         with dev.connect() as ours, postgres.connect() as theirs:
