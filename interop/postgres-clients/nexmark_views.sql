@@ -1,6 +1,7 @@
 -- The queries of the benchmark Nexmark, apart from q11, which needs sessions.
 -- They follow the questions and the query shapes of github.com/nexmark/nexmark (Apache-2.0).
 -- Windows last hours and not seconds, so that a year of events fills them.
+-- q15 to q17 group by a date and not by its text, because only then does time free their state.
 
 -- q0: All bids.
 SELECT auction, bidder, price, ts FROM bids;
@@ -101,3 +102,6 @@ FROM bids WHERE lower(channel) IN ('web', 'app') OR url ~ '[?&]via=';
 
 -- q22: The folders in each bid's URL.
 SELECT auction, price, split_part(url, '/', 4) AS outer_folder, split_part(url, '/', 5) AS inner_folder FROM bids;
+
+-- q23: Bids with their bidders, and with the auctions in which those sell.
+SELECT price, b.ts, name, a.id FROM bids b JOIN people p ON p.id = bidder JOIN auctions a ON seller = bidder;

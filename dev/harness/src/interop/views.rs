@@ -33,6 +33,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
 pub(super) fn run_event_time(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_event_time.py");
+    check(session, "test_event_time_faults.py");
     Ok(())
 }
 
