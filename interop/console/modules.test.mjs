@@ -139,3 +139,15 @@ test("a line of an import is taken whole, or refused", () => {
     assert.throws(() => fromJson(wrong), wrong);
   }
 });
+
+test("the members of a family have the lag and the rate of their trunk", () => {
+  const group = (name, topic, pace) => ({ id: `_confluent-ksql-query_view.${name}`, pace, topics: [{ name: topic, pace }] });
+  const trunk = group("trunk", "sales", { lag: 40, rate: 7 });
+  const members = [1, 2].map((lag) => group(lag, "log", { lag, rate: 1 }));
+  const queries = members.map(({ id }) => ({ id, state: "RUNNING", sources: ["sales"], sinks: [], viewGroup: id, trunkGroup: trunk.id }));
+
+  const { vertices, edges } = build({ topics: [{ name: "sales" }], groups: [trunk, ...members], connectors: [], queries });
+  const lags = vertices.flatMap(({ pace }) => pace?.lag ?? []);
+  assert.deepEqual(lags, [41, 42]);
+  assert.equal(edges.filter(({ isMoving }) => isMoving).length, 2);
+});

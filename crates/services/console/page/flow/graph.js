@@ -16,8 +16,8 @@
  * @typedef {{ from: string, to: string, isMoving: boolean }} Edge
  * @typedef {{ vertices: Vertex[], edges: Edge[] }} Graph
  * @typedef {{ cluster: string, name: string, isSink: boolean, state: string, delay?: number | null, topics: string[], group: string, queue: string | null }} FlowConnector
- * @typedef {{ id: string, state: string, sources: string[], sinks: string[], viewGroup?: string }} FlowQuery
- * Its sources and sinks are topics. A materialized view names its group.
+ * @typedef {{ id: string, state: string, sources: string[], sinks: string[], viewGroup?: string, trunkGroup?: string }} FlowQuery
+ * Its sources and sinks are topics. A materialized view names its group, and that of its family.
  */
 
 /** @param {{ topics: TopicRow[], groups: GroupRow[], connectors: FlowConnector[], queries: FlowQuery[] }} parts @returns {Graph} */
@@ -60,7 +60,8 @@ export function build({ topics, groups, connectors, queries }) {
       isSink ? unclaimed.get(group) : undefined,
     );
   }
-  for (const { id, state, sources, sinks, viewGroup } of queries) {
+  for (const { id, state, sources, sinks, viewGroup, trunkGroup } of queries) {
+    const trunk = trunkGroup && unclaimed.get(trunkGroup);
     const group = viewGroup
       ? unclaimed.get(viewGroup)
       : groups.find((group) => group.id.startsWith("_confluent-ksql-") && group.id.endsWith(`query_${id}`));
@@ -75,7 +76,7 @@ export function build({ topics, groups, connectors, queries }) {
       },
       sources,
       sinks,
-      group,
+      group && trunk ? withTrunk(group, trunk) : group,
     );
   }
   for (const group of [...unclaimed.values()]) {
@@ -92,6 +93,12 @@ export function build({ topics, groups, connectors, queries }) {
     if (inputs.length > 0) add({ ...vertex, kind: "group" }, inputs, [], group);
   }
   return { vertices: [...vertices.values()], edges: [...edges.values()] };
+}
+
+/** The trunk of a family reads the sources for its members. @param {GroupRow} member @param {GroupRow} trunk @returns {GroupRow} */
+function withTrunk(member, trunk) {
+  const lag = trunk.pace.lag == null ? null : trunk.pace.lag + (member.pace.lag ?? 0);
+  return { ...trunk, id: member.id, pace: { ...trunk.pace, lag } };
 }
 
 /** @template Item, Key @param {Item[]} items @param {(item: Item) => Key} keyOf */

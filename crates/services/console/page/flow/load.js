@@ -48,7 +48,7 @@ async function queries(signal) {
 /** @param {AbortSignal} signal @returns {Promise<FlowQuery[]>} */
 export async function materializedViews(signal) {
   if (!setup.hasSql) return [];
-  /** @type {{ views: { name: string, state: string, sources: string[], topic: string, group: string, isReplacement: boolean }[] }} */
+  /** @type {{ views: { name: string, state: string, sources: string[], topic: string, group: string, family?: { group: string }, isReplacement: boolean }[] }} */
   const { views } = await get("sql/views", signal).catch((/** @type {unknown} */ error) => {
     // ksqlDB and earlier releases lack this route.
     if (error instanceof Failure && error.status === 404) return { views: [] };
@@ -56,7 +56,14 @@ export async function materializedViews(signal) {
   });
   return views
     .filter(({ isReplacement }) => !isReplacement)
-    .map(({ name, state, sources, topic, group }) => ({ id: name, state, sources, sinks: [topic], viewGroup: group }))
+    .map(({ name, state, sources, topic, group, family }) => ({
+      id: name,
+      state,
+      sources,
+      sinks: [topic],
+      viewGroup: group,
+      trunkGroup: family?.group,
+    }))
     .sort((a, b) => a.id.localeCompare(b.id));
 }
 
