@@ -208,6 +208,13 @@ class TestLimits:
         until(lambda: both("error") == {"the topic forms was deleted after the view was created"})
         assert "out of date" in read(server, "TABLE member")[1]
 
+    def test_a_new_view_does_not_inherit_skipped_records(self, server: SqlServer) -> None:
+        accounts(server, "smudged")
+        produce("smudged", ["1|{"])
+        create(server, "family = true", before="TABLE smudged")
+        create(server, afterwards="TABLE smudged")
+        assert "afterwards" not in families(server)
+
     def test_members_meet_each_other_and_a_view_that_runs_alone(self, server: SqlServer) -> None:
         Table("pings", "id INT, n INT").declare(server)
         create(server, loner="SELECT count(*) AS a FROM pings")
@@ -277,6 +284,25 @@ class TestLimits:
         site.query("admin", "ALTER MATERIALIZED VIEW shop.given OWNER TO admin")
         assert trunk_count() == 2
         assert site.query("admin", "TABLE shop.given") == [(1, 7)]
+
+        # A member with a history stays, and outlasts the rights of its earlier owner.
+        site.query("ada", "CREATE MATERIALIZED VIEW shop.third AS TABLE goods")
+        site.run("admin", "topic alter shop-goods --config cleanup.policy=compact,delete")
+        assert "in 3 materialized views" in site.attempt("admin", "topic empty shop-goods").stderr
+        site.query("ada", "ALTER MATERIALIZED VIEW shop.kept SET (max_state_bytes = 999999)")
+
+        def states() -> dict[str, str]:
+            return {
+                it["name"]: it["state"] for it in site.ok("admin", "sql", "GET /views")["views"]
+            }
+
+        site.run("first", "acl deny ada read --topic shop-goods")
+        until(lambda: states()["shop.kept"] == states()["shop.third"] == "ERROR")
+        site.query("admin", "ALTER MATERIALIZED VIEW shop.kept OWNER TO admin")
+        site.query("admin", "INSERT INTO goods VALUES (2, 8)")
+        site.query("admin", "FLUSH shop.kept")
+        assert site.query("admin", "TABLE shop.kept ORDER BY 1") == [(1, 7), (2, 8)]
+        assert states()["shop.third"] == "ERROR"
 
 
 class KeyedTables(Tables):

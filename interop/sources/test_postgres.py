@@ -107,6 +107,19 @@ def test_tables_and_views_follow_rewrites(pg: Source) -> None:
         assert_same(pg.platform.run("TABLE sums"), pg.run(query.format("")))
 
 
+def test_a_family_stays_together_when_it_is_rebuilt(pg: Source) -> None:
+    sql = pg.platform
+    pg.run(ITEMS)
+    pg.create()
+    for number in range(4):
+        sql.run(f"CREATE MATERIALIZED VIEW panel{number} AS SELECT max(qty) FROM {pg.name}.items")
+
+    pg.run("ALTER TABLE items ALTER qty TYPE bigint USING qty * 2")
+    sql.run("FLUSH")
+    assert sql.run("TABLE panel3") == [("100",)]
+    assert "shared by 2" in str(sql.run("EXPLAIN MATERIALIZED VIEW panel3"))
+
+
 def test_views_keep_a_renamed_column_and_fail_for_a_dropped_one(pg: Source) -> None:
     sql = pg.platform
     pg.run(ITEMS)
