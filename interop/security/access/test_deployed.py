@@ -58,7 +58,9 @@ def depot(company: Company) -> None:
     ],
 )
 def test_a_file_has_only_its_users_rights(company: Company, verb: str, script: str) -> None:
-    with pytest.raises(RefusedError, match=r"needs the right|does not exist|permission denied|already exists"):
+    with pytest.raises(
+        RefusedError, match=r"needs the right|does not exist|permission denied|already exists"
+    ):
         post(company, "depot", verb, name="other", script=script)
 
 
