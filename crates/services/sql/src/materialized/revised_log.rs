@@ -27,7 +27,7 @@ pub(super) async fn provide_log(context: &ViewContext, view: &Definition, gate: 
     }
 
     drop(content);
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 /// Returns whether the revision is published.

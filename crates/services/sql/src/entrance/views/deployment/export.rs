@@ -58,7 +58,7 @@ impl ViewSession<'_> {
             match wait(client, worker(client)?.get("/connectors?expand=info")) {
                 Ok(listed) => all.extend(ksql::connectors(&listed)),
                 Err(error) => {
-                    client.warn(format!("the export lacks the plain connectors: {error}"))
+                    client.warn(format!("the export lacks the plain connectors: {error}"));
                 }
             }
         } else {
