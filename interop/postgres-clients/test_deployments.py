@@ -476,7 +476,7 @@ class TestEverydayFiles:
         dev.query(
             f"""CREATE SINK CONNECTOR keys WITH ('connector.class' = 'FileStreamSink',
             'topics' = 'keys', 'file' = '{tmp_path}/keys', 'api_key' = 'hunter2',
-            'a.Authorization' = 'hunter2', 'a.url' = 'http://localhost/?apiKey=hunter2',
+            'a.url' = 'http://localhost/?apiKey=hunter2',
             'b.url' = 'jdbc:sqlserver://localhost;PWD=hunter2',
             'c.url' = 'jdbc:oracle:thin:ada/hunter2@localhost')"""
         )

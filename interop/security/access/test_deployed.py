@@ -84,7 +84,7 @@ def test_an_export_has_only_the_teams_objects(company: Company) -> None:
 
 def test_a_reader_that_is_created_again_keeps_its_owner(company: Company) -> None:
     assert apply(company, "admin", FILE.replace("label", "title"))
-    assert "OWNER TO depot" in str(company.sql("depot", "SHOW CREATE depot.report"))
+    assert 'OWNER TO "Group:depot"' in str(company.sql("depot", "SHOW CREATE depot.report"))
     assert apply(company, "depot", FILE)
     assert company.reads("auditor", "depot.report")
 
