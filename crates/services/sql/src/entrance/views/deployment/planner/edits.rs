@@ -13,7 +13,7 @@ use crate::{
 use postgres_wire::{codes, parse_definition};
 use query::{
     Error, Result, SqlState,
-    definition::{Change, Statement},
+    definition::{Change, Kind, Statement},
 };
 use std::sync::Arc;
 
@@ -36,6 +36,17 @@ impl Planner<'_> {
             let (view, forecast) = self.foresee(&engine, view)?;
             engine = after_swaps(with_view(engine, view.clone())?)?;
             forecasts.push((view, forecast));
+        }
+
+        // Connect can hand a sink to another owner only when its connector exists.
+        if matches!(
+            change,
+            Change::Alter {
+                kind: Kind::Sink,
+                ..
+            }
+        ) {
+            self.push(Action::Commit);
         }
 
         self.engine = engine;
