@@ -116,7 +116,7 @@ impl Selection {
             StepKind::Exchange(_) | StepKind::PartialAggregate(_) => {}
             StepKind::Compute(Operation::Filter(conditions)) => selection.filter(conditions)?,
             StepKind::Compute(Operation::Map(columns)) => {
-                selection.columns = selection.on_slots(columns)?
+                selection.columns = selection.on_slots(columns)?;
             }
             StepKind::Compute(Operation::Join(join)) => {
                 return selection.join(inputs[1].clone(), join);
