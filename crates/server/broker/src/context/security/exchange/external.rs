@@ -58,7 +58,7 @@ pub(super) async fn verify_ticket(
                 if user.principal == identity.principal
                     || !(directory.spells_tickets || has_denial(&user, image)) =>
             {
-                identity.groups = user.groups
+                identity.groups = user.groups;
             }
             Ok(user) => {
                 // Active Directory gives a ticket for any spelling, and a denial has only one.
