@@ -207,8 +207,8 @@ settings! {
     Session "mainstem.sql.skip.failed.rows": Type::Boolean, "false", "Whether a persistent query skips the row of a stream whose filter or projection fails, and sends its record to the dead letter queue. Otherwise the value is NULL.";
     File "mainstem.sql.state.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
         "Memory budget of the state of all queries together.";
-    File "mainstem.sql.state.min.free.bytes": COUNT, "67108864",
-        "Free space that materialized views leave on the disk of `state.dir`. A view that would take it stops.";
+    File "mainstem.sql.state.min.free.bytes": COUNT, "",
+        "Free space that materialized views leave on the disk of `state.dir`. A view that would take it stops. If empty, 64 MiB, or 5% of the disk if that is less.";
     Session "mainstem.sql.state.retention.ms": Type::Limit, "",
         "For how much event time deduplication, OVER, and joins without a time range remember rows. -1 is for ever.";
     File "mainstem.sql.team.budgets": Type::Budgets, "",

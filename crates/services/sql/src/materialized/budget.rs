@@ -24,6 +24,7 @@ use std::{
 };
 
 const MIN_FREE_BYTES: &str = "mainstem.sql.state.min.free.bytes";
+const DEFAULT_MIN_FREE_BYTES: i64 = 64 << 20;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// The state, its changelog, the result log and the topic can all be on one disk.
 const COPIES_ON_DISK: i64 = 4;
@@ -34,7 +35,7 @@ struct ViewAllowance {
     context: Arc<ViewContext>,
     application_id: String,
     workers: i64,
-    min_free_bytes: i64,
+    min_free_bytes: Option<i64>,
     owner: String,
     budget: Option<i64>,
     share: Mutex<Share>,
@@ -64,9 +65,7 @@ pub(super) async fn allowance(
         context: Arc::clone(context),
         application_id: context.application_id(view),
         workers: view.plan.partitions().into(),
-        min_free_bytes: engine
-            .number::<i64>(&Session::default(), MIN_FREE_BYTES)
-            .unwrap_or(0),
+        min_free_bytes: engine.number::<i64>(&Session::default(), MIN_FREE_BYTES),
         budget: Budgets::parse(&budgets).and_then(|it| it.of(&owner)),
         owner,
         share: Mutex::default(),
@@ -124,7 +123,16 @@ impl ViewAllowance {
     fn lack_of_disk(&self, added_bytes: i64) -> Option<Shortage> {
         let free_bytes = i64::try_from(self.context.services.storage.free_bytes()?).ok()?;
         let remaining_bytes = free_bytes - COPIES_ON_DISK * added_bytes;
-        (remaining_bytes < self.min_free_bytes).then_some(Shortage::Disk(free_bytes))
+        let min_free_bytes = self
+            .min_free_bytes
+            .or_else(|| self.default_min_free_bytes())?;
+        (remaining_bytes < min_free_bytes).then_some(Shortage::Disk(free_bytes))
+    }
+
+    /// A container's volume can be smaller than the usual reserve.
+    fn default_min_free_bytes(&self) -> Option<i64> {
+        let disk_bytes = i64::try_from(self.context.services.storage.disk_bytes()?).ok()?;
+        Some(DEFAULT_MIN_FREE_BYTES.min(disk_bytes / 20))
     }
 
     fn lack_of_budget(&self, worker: u32, new_bytes: i64) -> Option<Shortage> {

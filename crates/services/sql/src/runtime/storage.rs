@@ -136,6 +136,11 @@ impl Storage {
         Some(OsFileSystem.space(self.folder.get()?).ok()?.usable_bytes)
     }
 
+    /// The size of that disk.
+    pub(crate) fn disk_bytes(&self) -> Option<u64> {
+        Some(OsFileSystem.space(self.folder.get()?).ok()?.total_bytes)
+    }
+
     fn discard(&self, state: &State, names: Vec<String>) {
         let mut discarded = Vec::new();
         for name in names {
