@@ -473,7 +473,7 @@ def test_a_number_is_a_time_with_a_unit(dev: Dev, unit: str, factor: int) -> Non
     )
 
     rows, warnings = with_warnings(dev, f"TABLE {unit}")
-    assert rows == [(at(it),) for it in [0, 0.25, 1, 60]]
+    assert sorted(rows) == [(at(it),) for it in [0, 0.25, 1, 60]]
     assert "check timestamp_unit" in warnings
     assert f"timestamp_unit = '{unit}'" in dev.query(f"SHOW CREATE SOURCE {unit}")[0][0]
     create(dev, f"from_{unit}", final_minutes(unit))
