@@ -275,6 +275,12 @@ impl KafkaCluster {
         // Commands and results may be parts of transactions.
         let config = || ConsumerConfig {
             isolation: IsolationLevel::ReadCommitted,
+            // Whoever wants all records needs those that a deletion has left.
+            on_out_of_range: if from == StartAt::Beginning {
+                OnOutOfRange::Earliest
+            } else {
+                OnOutOfRange::Latest
+            },
             ..ConsumerConfig::default()
         };
         let mut consumer = Consumer::new(&self.cluster, config());

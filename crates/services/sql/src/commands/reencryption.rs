@@ -35,6 +35,13 @@ impl CommandSequence {
         commands: &CommandLog,
         record: InputRecord,
     ) -> Result<Option<InputRecord>, ClusterError> {
+        if record.offset < self.next_offset {
+            return Err(ClusterError(format!(
+                "the topic has gone back to offset {}, so it was restored or has lost commands",
+                record.offset
+            )));
+        }
+
         let command = next_command(commands, record, self.next_offset)?;
         if let Some(command) = &command {
             self.next_offset = command.offset + 1;
