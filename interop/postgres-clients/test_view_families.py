@@ -296,7 +296,7 @@ class TestLimits:
                 it["name"]: it["state"] for it in site.ok("admin", "sql", "GET /views")["views"]
             }
 
-        site.run("first", "acl deny ada read --topic shop-goods")
+        site.run("first", "acl deny Group:shop read --topic shop-goods")
         until(lambda: states()["shop.kept"] == states()["shop.third"] == "ERROR")
         site.query("admin", "ALTER MATERIALIZED VIEW shop.kept OWNER TO admin")
         site.query("admin", "INSERT INTO goods VALUES (2, 8)")
