@@ -505,3 +505,9 @@ class TestEverydayFiles:
         assert "READY" in fetch(f"{server.http}/healthcheck")
         assert server.query("TABLE wide") == []
         server.stop()
+
+    def test_a_teams_sink_runs_without_logins(self, dev: Dev, tmp_path: Path) -> None:
+        text = f"""CREATE TABLE owned (n int PRIMARY KEY);
+        CREATE SINK owned_copy FROM owned INTO JDBC (url = 'sqlite:{tmp_path}/copy.db');
+        ALTER SINK owned_copy OWNER TO "Group:shop";"""
+        assert len(Deployment(dev.addresses["sql"], tmp_path / "owned.sql", text).apply()) == 3

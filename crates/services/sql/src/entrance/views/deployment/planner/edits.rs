@@ -38,14 +38,15 @@ impl Planner<'_> {
             forecasts.push((view, forecast));
         }
 
-        // Connect can hand a sink to another owner only when its connector exists.
-        if matches!(
+        // With logins, a sink has an owner in Connect too, which only an existing connector can get.
+        let is_handover = matches!(
             change,
             Change::Alter {
                 kind: Kind::Sink,
                 ..
             }
-        ) {
+        );
+        if is_handover && self.scope()?.execution.roles()?.caller.is_some() {
             self.push(Action::Commit);
         }
 
