@@ -10,6 +10,7 @@ import psycopg
 import pytest
 from history_fixtures import expire
 
+from suitekit import waiting
 from suitekit.processes import CommandError, kill, run, start
 from suitekit.servers import MAINSTEM, Dev, Server, SqlServer, start_postgres, until
 from suitekit.waiting import until_matches
@@ -151,7 +152,12 @@ def test_a_pipeline_goes_from_the_prompt_to_two_headless_servers(
 
     sell_and_compare(range(300))
     live.command("topic", "alter", "orders", "--config", "retention.ms=1")
-    until(lambda: first.query("SELECT count(*) FROM shop.orders") == [(0,)])
+    # A scan fails if retention overtakes it.
+    waiting.until(
+        "the orders are deleted",
+        lambda: first.query("SELECT count(*) FROM shop.orders") == [(0,)],
+        ignoring=(psycopg.errors.SystemError,),
+    )
     live.command("topic", "alter", "orders", "--config", "retention.ms=604800000")
 
     # A server does not start with an edit that needs the deleted records.
