@@ -14,13 +14,15 @@ export async function openBrowser(address, options = {}) {
   const page = await context.newPage();
   const complaints = [];
   page.on("request", (request) => {
-    if (new URL(request.url()).origin !== new URL(address).origin) complaints.push(`a request to ${request.url()}`);
+    if (new URL(request.url()).origin !== new URL(address).origin)
+      complaints.push(`a request to ${request.url()}`);
   });
   page.on("pageerror", (error) => complaints.push(error.stack));
   page.on("dialog", (dialog) => complaints.push(`a dialog: ${dialog.message()}`));
   page.on(
     "console",
-    (message) => message.type() === "error" && complaints.push(`${message.text()} ${message.location().url}`),
+    (message) =>
+      message.type() === "error" && complaints.push(`${message.text()} ${message.location().url}`),
   );
 
   const dialog = page.getByRole("dialog");
@@ -31,7 +33,8 @@ export async function openBrowser(address, options = {}) {
     /** @param {string} path */
     visit: (path) => page.goto(`${address}/${path}`),
     /** Waits for a text. @param {string | RegExp} text */
-    seen: (text, within = page) => within.getByText(text).filter({ visible: true }).first().waitFor(),
+    seen: (text, within = page) =>
+      within.getByText(text).filter({ visible: true }).first().waitFor(),
     /** Waits until no view is about to be replaced. */
     settled: () => page.locator("main[aria-busy]").waitFor({ state: "detached" }),
     /** Presses Enter on an element of the current view, and waits for the view that this leads to. */
@@ -41,9 +44,11 @@ export async function openBrowser(address, options = {}) {
       await ui.settled();
     },
     /** Presses a button with the keyboard, as soon as it is enabled. @param {string} name */
-    press: (name, within = page) => ui.enter(within.getByRole("button", { name, exact: true, disabled: false })),
+    press: (name, within = page) =>
+      ui.enter(within.getByRole("button", { name, exact: true, disabled: false })),
     /** Follows a link with the keyboard. @param {string} name */
-    follow: (name, within = page) => ui.enter(within.getByRole("link", { name, exact: true }).first()),
+    follow: (name, within = page) =>
+      ui.enter(within.getByRole("link", { name, exact: true }).first()),
     /** Types into the open dialog, and presses Tab for each tab. @param {string} text */
     async type(text) {
       await dialog.waitFor();
@@ -55,13 +60,17 @@ export async function openBrowser(address, options = {}) {
       await dialog.getByRole("button", { name, exact: true, disabled: false }).press("Enter");
       // A closed dialog has no role, but its fields are found by their labels until it is removed.
       const element = page.locator("dialog");
-      await element.waitFor({ state: "detached" }).catch(async () => assert.fail(await element.innerText()));
+      await element
+        .waitFor({ state: "detached" })
+        .catch(async () => assert.fail(await element.innerText()));
       await ui.settled();
     },
     /** Fails if the browser has complained since the last call. @param {...(RegExp | undefined)} expected */
     assertQuiet(...expected) {
       assert.deepEqual(
-        complaints.splice(0).filter((complaint) => !expected.some((pattern) => pattern?.test(complaint))),
+        complaints
+          .splice(0)
+          .filter((complaint) => !expected.some((pattern) => pattern?.test(complaint))),
         [],
       );
     },
@@ -70,8 +79,12 @@ export async function openBrowser(address, options = {}) {
       const [size, { LONG, SCREENSHOTS }] = [page.viewportSize(), process.env];
       for (const width of [1360, 360]) {
         await page.setViewportSize({ width, height: 900 });
-        if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/${name}-${width}.png`, fullPage: true });
-        assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} at ${width}`);
+        if (SCREENSHOTS)
+          await page.screenshot({ path: `${SCREENSHOTS}/${name}-${width}.png`, fullPage: true });
+        assert.ok(
+          await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
+          `${name} at ${width}`,
+        );
       }
       await page.setViewportSize(size);
       if (LONG) await ui.assertUsable();
@@ -79,7 +92,9 @@ export async function openBrowser(address, options = {}) {
     /** Fails if axe finds something serious, or the page is wider than the screen. */
     async assertUsable() {
       if (await page.evaluate(() => !window.axe)) await page.evaluate(axe);
-      const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ["violations"] }));
+      const { violations } = await page.evaluate(() =>
+        window.axe.run({ resultTypes: ["violations"] }),
+      );
       const serious = violations.filter(({ impact }) => ["serious", "critical"].includes(impact));
       assert.deepEqual(
         serious.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`),

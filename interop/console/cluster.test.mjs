@@ -10,28 +10,48 @@ let server, api;
 before(async () => {
   server = await startConsole(cluster);
   api = new Client(server.console);
-  await api.send("POST", "api/topics", { name: "numbers", partitions: 3, configs: { "retention.ms": "86400000" } });
+  await api.send("POST", "api/topics", {
+    name: "numbers",
+    partitions: 3,
+    configs: { "retention.ms": "86400000" },
+  });
   const lines = Array.from(
     { length: COUNT },
     (_, n) => `k${n} {"n":${n},"city":"${n % 100 ? "Oslo" : "M\\u00fcnchen"}"}\n`,
   );
   await mainstem(
-    ["produce", "numbers", "-f", "%k %v\\n", "-X", "compression.type=lz4", "-X", "batch.size=500", ...cluster],
+    [
+      "produce",
+      "numbers",
+      "-f",
+      "%k %v\\n",
+      "-X",
+      "compression.type=lz4",
+      "-X",
+      "batch.size=500",
+      ...cluster,
+    ],
     lines,
   );
 });
 after(() => server.stop());
 
 const place = ({ partition, offset }) => `${partition} ${offset}`;
-const numbers = (records) => records.map(({ value }) => JSON.parse(value.text).n).sort((a, b) => a - b);
+const numbers = (records) =>
+  records.map(({ value }) => JSON.parse(value.text).n).sort((a, b) => a - b);
 
 test("pages have each record once, from either end", async () => {
-  const expected = (await mainstem(["consume", "numbers", "-n", `${COUNT}`, "-f", "%p %o\\n", ...cluster]))
+  const expected = (
+    await mainstem(["consume", "numbers", "-n", `${COUNT}`, "-f", "%p %o\\n", ...cluster])
+  )
     .trim()
     .split("\n")
     .sort();
   for (const from of ["newest", "oldest"]) {
-    assert.deepEqual((await api.records("numbers", { from, limit: 97 })).map(place).sort(), expected);
+    assert.deepEqual(
+      (await api.records("numbers", { from, limit: 97 })).map(place).sort(),
+      expected,
+    );
   }
 });
 
@@ -51,7 +71,14 @@ test("records are found by offset, time, key, text and condition", async () => {
   assert.deepEqual(await found({ key: "k7" }), [7]);
   assert.deepEqual(await found({ text: "MÜNCHEN", limit: 2 }), [0, 100, 200, 300, 400, 500, 600]);
   assert.deepEqual(await found({ where: "n % 300 = 1 AND city = 'Oslo'" }), [1, 301, 601]);
-  for (const bad of ["where=n+>", "partition=3", "limit=0", "cursor=x", "from=offset&at=x", "form=oldest"]) {
+  for (const bad of [
+    "where=n+>",
+    "partition=3",
+    "limit=0",
+    "cursor=x",
+    "from=offset&at=x",
+    "form=oldest",
+  ]) {
     assert.equal(await api.status("GET", `api/topics/numbers/records?${bad}`), 400, bad);
   }
 });
@@ -64,29 +91,51 @@ test("a reset commits what its preview showed, and the lag follows", async () =>
     value: "10",
   });
   const planned = offsets.map(({ topic, partition, offset }) => ({ topic, partition, offset }));
-  assert.equal(await api.status("POST", `api/group/offsets?${group}`, [{ ...planned[0], offset: "99999" }]), 409);
+  assert.equal(
+    await api.status("POST", `api/group/offsets?${group}`, [{ ...planned[0], offset: "99999" }]),
+    409,
+  );
   await api.send("POST", `api/group/offsets?${group}`, planned);
-  const described = JSON.parse(await mainstem(["group", "describe", "..", "-o", "json", ...cluster]));
+  const described = JSON.parse(
+    await mainstem(["group", "describe", "..", "-o", "json", ...cluster]),
+  );
   assert.deepEqual(
     described.partitions.map((it) => it.current_offset),
     [10, 10, 10],
   );
 
-  const [oldest] = await api.records("numbers", { from: "offset", at: 10, partition: 0, limit: 500 });
+  const [oldest] = await api.records("numbers", {
+    from: "offset",
+    at: 10,
+    partition: 0,
+    limit: 500,
+  });
   const earliest = Date.now();
   const { lagMs } = (await api.get(`api/group?${group}`)).partitions[0];
-  assert.ok(earliest <= +oldest.timestamp + lagMs && +oldest.timestamp + lagMs <= Date.now(), `${lagMs}`);
+  assert.ok(
+    earliest <= +oldest.timestamp + lagMs && +oldest.timestamp + lagMs <= Date.now(),
+    `${lagMs}`,
+  );
   assert.ok(described.partitions[0].lag_ms > 0 && described.partitions[0].lag_ms <= lagMs);
-  await eventually("the list has the lag", async () => (await api.get("api/groups")).groups[0].pace.lag === COUNT - 30);
-  const metric = /^mainstem_consumergroup_lag_seconds\{consumergroup="\.\.",topic="numbers"\} [\d.]+$/m;
-  await eventually("the metric has it", async () => metric.test(await (await api.fetch("GET", "metrics")).text()));
+  await eventually(
+    "the list has the lag",
+    async () => (await api.get("api/groups")).groups[0].pace.lag === COUNT - 30,
+  );
+  const metric =
+    /^mainstem_consumergroup_lag_seconds\{consumergroup="\.\.",topic="numbers"\} [\d.]+$/m;
+  await eventually("the metric has it", async () =>
+    metric.test(await (await api.fetch("GET", "metrics")).text()),
+  );
 });
 
 test("the cluster is described", async () => {
   const [{ brokers, quorum }, overview, { findings }] = await Promise.all(
     ["brokers", "overview", "findings"].map((it) => api.get(`api/${it}`)),
   );
-  assert.deepEqual([brokers.length, brokers[0].dirs.items[0].size > 0, quorum.items[0].role], [1, true, "Leader"]);
+  assert.deepEqual(
+    [brokers.length, brokers[0].dirs.items[0].size > 0, quorum.items[0].role],
+    [1, true, "Leader"],
+  );
   assert.deepEqual([overview.topics, overview.offline, overview.busiest[0].records], [1, 0, COUNT]);
   assert.deepEqual(
     findings.filter(({ severity }) => severity === "broken"),

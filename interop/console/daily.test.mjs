@@ -15,21 +15,41 @@ let dev, staging, ruled, api, ui, page, dialog, visit, seen, press, follow, conf
 
 before(async () => {
   [dev, staging] = await Promise.all([startDev(), startDev()]);
-  writeFileSync(join(scratch, "money.proto"), 'syntax = "proto3"; message Money { int32 cents = 1; }');
+  writeFileSync(
+    join(scratch, "money.proto"),
+    'syntax = "proto3"; message Money { int32 cents = 1; }',
+  );
   const proto = join(scratch, "order.proto");
-  writeFileSync(proto, 'syntax = "proto3"; import "money.proto"; message Order { string id = 1; Money price = 2; }');
+  writeFileSync(
+    proto,
+    'syntax = "proto3"; import "money.proto"; message Order { string id = 1; Money price = 2; }',
+  );
   ruled = await startConsole([
-    ...["-b", dev.kafka, "--sql", dev.sql, "--connect", dev.connect, "--cluster", `staging=${staging.kafka}`],
+    ...[
+      "-b",
+      dev.kafka,
+      "--sql",
+      dev.sql,
+      "--connect",
+      dev.connect,
+      "--cluster",
+      `staging=${staging.kafka}`,
+    ],
     ...["--mask", "people*=email,headers.token", "--proto", `binary*=${proto}`],
   ]);
   api = new Client(dev.console);
-  ({ page, dialog, visit, seen, press, follow, confirm, look } = ui = await openBrowser(dev.console));
+  ({ page, dialog, visit, seen, press, follow, confirm, look } = ui = await openBrowser(
+    dev.console,
+  ));
 });
-afterEach(() => ui.assertQuiet(new RegExp(`^a request to (blob:)?${ruled.console}/`), /status of 40[49]/));
+afterEach(() =>
+  ui.assertQuiet(new RegExp(`^a request to (blob:)?${ruled.console}/`), /status of 40[49]/),
+);
 after(() => Promise.all([ui?.close(), ...[ruled, dev, staging].map((server) => server?.stop())]));
 
 const run = (words, input) => mainstem([...words, "-b", dev.kafka], input);
-const kcat = (words, input) => execFileSync("kcat", ["-q", "-b", dev.kafka, ...words], { input, encoding: "latin1" });
+const kcat = (words, input) =>
+  execFileSync("kcat", ["-q", "-b", dev.kafka, ...words], { input, encoding: "latin1" });
 const rows = () => page.locator("tr.record");
 const open = (text) => rows().filter({ hasText: text }).getByRole("button").press("Enter");
 const text = (text) => ({ format: "text", text });
@@ -74,7 +94,9 @@ scenario("fields are columns, and the link has them and the filter", async (widt
   );
   await visit(`topics/wide${width}`);
   await seen("Oslo");
-  const [row, value] = await Promise.all([rows(), page.locator("td.value")].map((it) => it.first().boundingBox()));
+  const [row, value] = await Promise.all(
+    [rows(), page.locator("td.value")].map((it) => it.first().boundingBox()),
+  );
   assert.ok(value.width > row.width / 2, `${value.width} of ${row.width}`);
   await press("Columns");
   await dialog.getByLabel("The whole value").uncheck();
@@ -129,7 +151,10 @@ scenario("an export is what consume prints, and is imported again", async (width
   await seen("3 records");
   const file = await exported();
   const objects = (lines) => lines.trim().split("\n").map(JSON.parse);
-  assert.deepEqual(objects(readFileSync(file, "utf8")), objects(await run(["consume", from, "-n", "3", "-o", "json"])));
+  assert.deepEqual(
+    objects(readFileSync(file, "utf8")),
+    objects(await run(["consume", from, "-n", "3", "-o", "json"])),
+  );
   await run(["produce", piped, "--json", "--lines", file]);
   await visit(`topics/${to}`);
   await press("Import");
@@ -143,7 +168,10 @@ scenario("an export is what consume prints, and is imported again", async (width
 scenario("masked fields are in no list, search or export", async (width) => {
   const topic = `people${width}`;
   const value = text('{"name":"Ada","contact":{"EMAIL":"private@example.com"}}');
-  await create(topic, [{ value, headers: [["token", "private"]] }, { value: text("private, and no JSON") }]);
+  await create(topic, [
+    { value, headers: [["token", "private"]] },
+    { value: text("private, and no JSON") },
+  ]);
   await page.goto(`${ruled.console}/topics/${topic}`);
   await open("Ada");
   await seen("Masked");
@@ -151,9 +179,16 @@ scenario("masked fields are in no list, search or export", async (width) => {
   assert.equal(await page.getByRole("button", { name: "Produce a copy" }).count(), 0);
   const file = await exported();
   const masked = new Client(ruled.console);
-  assert.doesNotMatch(readFileSync(file, "utf8") + JSON.stringify(await masked.records(topic)), /private|base64/);
+  assert.doesNotMatch(
+    readFileSync(file, "utf8") + JSON.stringify(await masked.records(topic)),
+    /private|base64/,
+  );
   await assert.rejects(run(["produce", topic, "--json", "--lines", file]), /masked/);
-  const conditions = ["contact.email LIKE 'p%'", "value LIKE '%private%'", "headers['token'] = 'private'"];
+  const conditions = [
+    "contact.email LIKE 'p%'",
+    "value LIKE '%private%'",
+    "headers['token'] = 'private'",
+  ];
   for (const search of [{ text: "private" }, ...conditions.map((where) => ({ where }))]) {
     assert.notDeepEqual(await api.records(topic, search), []);
     assert.deepEqual(await masked.records(topic, search), []);
@@ -172,11 +207,18 @@ test("masks hold in dead letters, errors and internal topics", async () => {
       [`${prefix}.errors.message`, "private"],
     ],
   });
-  await create("unlisted", [from("people", "__connect"), from("cars", "__connect"), from("people", "__streams")]);
+  await create("unlisted", [
+    from("people", "__connect"),
+    from("cars", "__connect"),
+    from("people", "__streams"),
+  ]);
   for (const valueFormat of ["auto", "text", "hex"]) {
     const shown = await masked.records("unlisted", { valueFormat });
     const open = shown.filter((record) => /private|70726976/.test(JSON.stringify(record)));
-    for (const records of [open, await masked.records("unlisted", { valueFormat, text: "private" })])
+    for (const records of [
+      open,
+      await masked.records("unlisted", { valueFormat, text: "private" }),
+    ])
       assert.equal(records.map(({ offset }) => offset).join(), "1");
   }
   await create("people-cast", [{ value }]);
@@ -197,7 +239,9 @@ test("masks hold in dead letters, errors and internal topics", async () => {
     (client) => client.send("POST", "sql/ksql", { ksql: "DESCRIBE CONNECTOR `cast`;" }),
     (client) => client.records("_confluent-ksql-other-repartition"),
   ]) {
-    await eventually(`${read} quotes the record`, async () => /private/.test(JSON.stringify(await read(api))));
+    await eventually(`${read} quotes the record`, async () =>
+      /private/.test(JSON.stringify(await read(api))),
+    );
     assert.doesNotMatch(JSON.stringify(await read(masked)), /private/);
   }
   await api.send("DELETE", "connect/default/connectors/cast");
@@ -206,7 +250,11 @@ test("masks hold in dead letters, errors and internal topics", async () => {
 test("a slash in a subject survives a proxy that decodes it", async () => {
   await api.send("POST", "registry/subjects/a%2Fb/versions", { schema: '"int"' });
   const status = async (meant) =>
-    (await fetch(`${dev.console}/registry/subjects/a/b/versions`, { headers: { "Mainstem-Path": meant } })).status;
+    (
+      await fetch(`${dev.console}/registry/subjects/a/b/versions`, {
+        headers: { "Mainstem-Path": meant },
+      })
+    ).status;
   assert.equal(await status("/registry/subjects/a%2Fb/versions"), 200);
   assert.equal(await status("/registry/subjects"), 404);
 });
@@ -216,11 +264,16 @@ scenario("the record format of a new connector is chosen in its form", async (wi
   await visit("connectors/default");
   await ui.enter(page.locator('a.plugin[href*="Datagen"]'));
   await page.getByLabel(/^name \(/).fill(topic);
-  await page.getByLabel("Other settings").fill(`kafka.topic=${topic}\nquickstart=users\niterations=1`);
+  await page
+    .getByLabel("Other settings")
+    .fill(`kafka.topic=${topic}\nquickstart=users\niterations=1`);
   await page.getByLabel("Record format").selectOption("Avro, with a schema registry");
   await press("Create connector");
   await seen("was created");
-  assert.equal(await eventually("a record arrives", async () => (await api.records(topic))[0]?.value.format), "avro");
+  assert.equal(
+    await eventually("a record arrives", async () => (await api.records(topic))[0]?.value.format),
+    "avro",
+  );
 });
 
 scenario("one console shows two clusters", async (width) => {
@@ -234,7 +287,10 @@ scenario("one console shows two clusters", async (width) => {
   await look("clusters");
   await page.getByRole("combobox", { name: "Cluster" }).selectOption("default");
   await page.waitForURL(`${ruled.console}/topics`);
-  assert.equal(await new Client(ruled.console).status("GET", `api/topics/people-staged${width}`), 404);
+  assert.equal(
+    await new Client(ruled.console).status("GET", `api/topics/people-staged${width}`),
+    404,
+  );
 });
 
 scenario("a dead letter is edited and replayed, and no later replay repeats it", async (width) => {
@@ -251,9 +307,13 @@ scenario("a dead letter is edited and replayed, and no later replay repeats it",
       "errors.deadletterqueue.topic.replication.factor": "1",
       "errors.deadletterqueue.context.headers.enable": "true",
     });
-    await eventually("both fail", async () => (await api.records(queue, { connector: name })).length === 2);
+    await eventually(
+      "both fail",
+      async () => (await api.records(queue, { connector: name })).length === 2,
+    );
     await api.send("PUT", `connect/default/connectors/${name}/pause`);
-    const state = async () => (await api.get(`connect/default/connectors/${name}/status`)).tasks[0].state;
+    const state = async () =>
+      (await api.get(`connect/default/connectors/${name}/status`)).tasks[0].state;
     await eventually("it pauses", async () => (await state()) === "PAUSED");
   };
   await Promise.all([other, mine].map(start));
@@ -274,19 +334,29 @@ scenario("a dead letter is edited and replayed, and no later replay repeats it",
   await seen(`This sends 1 record to ${mine}.`, dialog);
   await confirm("Replay");
   assert.deepEqual((await api.send("POST", `api/topics/${queue}/replay`, {})).sent, { [other]: 2 });
-  const values = (await api.records(mine, { from: "offset", at: 2 })).map(({ value }) => value.text);
+  const values = (await api.records(mine, { from: "offset", at: 2 })).map(
+    ({ value }) => value.text,
+  );
   assert.deepEqual(values, ["corrected", "first mistake"]);
 });
 
 scenario("a table of a database becomes a running total, with defaults", async (width) => {
-  const [database, table, topic] = [join(scratch, `shop${width}.db`), `sales${width}`, `db_sales${width}`];
+  const [database, table, topic] = [
+    join(scratch, `shop${width}.db`),
+    `sales${width}`,
+    `db_sales${width}`,
+  ];
   const program = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(sys.argv[2])";
   const execute = (script) => execFileSync("python3", ["-c", program, database, script]);
   execute(`CREATE TABLE ${table} (id INTEGER PRIMARY KEY, name TEXT, amount INTEGER);
     INSERT INTO ${table} VALUES (1, 'Ada', 300), (2, 'Ada', 45), (3, 'Max', 1);`);
   await visit("connectors/default");
   await seen("Polls tables");
-  assert.equal(await page.locator("a.plugin > span:empty").count(), 0, "each plugin has a description");
+  assert.equal(
+    await page.locator("a.plugin > span:empty").count(),
+    0,
+    "each plugin has a description",
+  );
   await page.getByLabel("Find a plugin").fill("sqlite");
   await look("plugins");
   await ui.enter(page.locator('a.plugin[href*="confluent.connect.jdbc.JdbcSource"]'));
@@ -299,7 +369,11 @@ scenario("a table of a database becomes a running total, with defaults", async (
   await visit(`topics/${topic}?where=name='Ada'`);
   await seen("2 records · 3 searched");
   assert.match((await api.records(topic))[0].value.text, /^\{"schema"/);
-  await assertFinds(topic, ["name = 'Ada'", "payload.name = 'Ada'", "payload.id IS NOT NULL AND amount > 1"], 2);
+  await assertFinds(
+    topic,
+    ["name = 'Ada'", "payload.name = 'Ada'", "payload.id IS NOT NULL AND amount > 1"],
+    2,
+  );
   await follow("Query");
   await seen("Max", page.getByRole("grid"));
   await look("query");
@@ -343,17 +417,22 @@ scenario("dates are readable, and a refused schema says only why", async (width)
   await look("refused-schema");
 });
 
-scenario("a group with a slash has none in its path, and its commits are readable", async (width) => {
-  await create(`read${width}`, []);
-  await api.send("POST", `api/group/offsets?id=team/${width}`, [{ topic: `read${width}`, partition: 0, offset: "0" }]);
-  await visit("groups");
-  await follow(`team/${width}`);
-  await page.reload();
-  await seen(`read${width}`);
-  assert.equal(new URL(page.url()).pathname, "/groups/-");
-  await visit(`topics/__consumer_offsets?where=key.topic='read${width}'`);
-  await seen("commitTimestamp");
-});
+scenario(
+  "a group with a slash has none in its path, and its commits are readable",
+  async (width) => {
+    await create(`read${width}`, []);
+    await api.send("POST", `api/group/offsets?id=team/${width}`, [
+      { topic: `read${width}`, partition: 0, offset: "0" },
+    ]);
+    await visit("groups");
+    await follow(`team/${width}`);
+    await page.reload();
+    await seen(`read${width}`);
+    assert.equal(new URL(page.url()).pathname, "/groups/-");
+    await visit(`topics/__consumer_offsets?where=key.topic='read${width}'`);
+    await seen("commitTimestamp");
+  },
+);
 
 test("a deleted topic and removed records come back, or are purged", async () => {
   await create("mistake", [{ value: text("still here") }]);

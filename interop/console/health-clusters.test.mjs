@@ -25,7 +25,10 @@ test("of three nodes, one is in maintenance, one is killed, and then two", async
   ]) {
     const killed = Date.now();
     process.kill(nodes[left].pid, "SIGKILL");
-    for (const shown of [own.page.locator(".figures").getByText(`${left} of 3`), own.page.getByText("Brokers: broken")])
+    for (const shown of [
+      own.page.locator(".figures").getByText(`${left} of 3`),
+      own.page.getByText("Brokers: broken"),
+    ])
       await timeUntil(`the overview shows ${shown}`, killed, () => shown.first().isVisible());
     t.diagnostic(`the overview has shown ${left} of 3 brokers after ${Date.now() - killed} ms`);
     await own.shows(name, cause);
@@ -42,7 +45,8 @@ test("a mirror is killed, and then stopped for good", async (t) => {
   t.after(() => Promise.all([source.stop(), target.stop()]));
   const site = await ownSite(t, target.kafka);
   const words = ["mirror", "--from", source.kafka, "--to", target.kafka, "--topics", "moved"];
-  const has = (all) => async () => (await run("consume moved -e -X isolation.level=read_committed", target.kafka)) === all;
+  const has = (all) => async () =>
+    (await run("consume moved -e -X isolation.level=read_committed", target.kafka)) === all;
   await run("produce moved a", source.kafka);
   let mirror = await start(words);
   t.after(() => mirror.stop());

@@ -36,24 +36,35 @@ async function expect(view, read, isRight) {
 
 /** Opens all views of a cluster: the overview on a phone, the flow on a laptop, two commands, and the metrics. */
 export async function openSite(kafka, address, options = []) {
-  const [api, browser] = [new Client(address), await openBrowser(address, { viewport: { width: 360, height: 800 } })];
+  const [api, browser] = [
+    new Client(address),
+    await openBrowser(address, { viewport: { width: 360, height: 800 } }),
+  ];
   const flow = await browser.page.context().newPage();
   await flow.setViewportSize({ width: 1360, height: 900 });
   await Promise.all([browser.visit(""), flow.goto(`${address}/flow`)]);
   const command = (name) => async () => (await outcome([name, "-b", kafka, ...options])).said;
   const pageText = (page) => () => page.locator(".health").textContent();
-  const metrics = async () => (await (await api.fetch("GET", "metrics")).text()).match(/^mainstem_health.* 1$/gm).join();
+  const metrics = async () =>
+    (await (await api.fetch("GET", "metrics")).text()).match(/^mainstem_health.* 1$/gm).join();
   const pages = { overview: pageText(browser.page), flow: pageText(flow) };
-  const views = Object.entries({ ...pages, doctor: command("doctor"), top: command("top"), metrics });
+  const views = Object.entries({
+    ...pages,
+    doctor: command("doctor"),
+    top: command("top"),
+    metrics,
+  });
   const findings = async () => (await api.get("api/findings")).findings;
-  const expectAll = (isRight) => Promise.all(views.map(([view, read]) => expect(view, read, isRight)));
+  const expectAll = (isRight) =>
+    Promise.all(views.map(([view, read]) => expect(view, read, isRight)));
   return {
     ...browser,
     api,
     flow,
     /** Waits until each view has the cause, and returns the finding. */
     async shows(name, cause) {
-      const isIt = (it) => it.subject.includes(name) && it.what.includes(cause) && it.status !== "healthy";
+      const isIt = (it) =>
+        it.subject.includes(name) && it.what.includes(cause) && it.status !== "healthy";
       let finding;
       await expect("the API", findings, (all) => (finding = all.find(isIt)));
       await expectAll((shown) => shown.includes(name) && shown.includes(cause));
@@ -61,7 +72,11 @@ export async function openSite(kafka, address, options = []) {
     },
     async turnsGreen() {
       await expect("the API", findings, (all) => all.every(({ status }) => status === "healthy"));
-      await expectAll((shown, view) => !/\b(broken|warning|unknown)\b/.test(shown) && shown.includes(view in pages ? GREEN : "healthy"));
+      await expectAll(
+        (shown, view) =>
+          !/\b(broken|warning|unknown)\b/.test(shown) &&
+          shown.includes(view in pages ? GREEN : "healthy"),
+      );
     },
   };
 }

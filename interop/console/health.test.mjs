@@ -31,7 +31,10 @@ before(async () => {
 after(() => Promise.all([prometheus?.stop(), site?.close(), dev?.stop(), tlsBroker?.stop()]));
 
 function run(line) {
-  return mainstem([...line.split(" "), ...(/^connect (?!dlq)/.test(line) ? ["--url", dev.connect] : ["-b", dev.kafka])]);
+  return mainstem([
+    ...line.split(" "),
+    ...(/^connect (?!dlq)/.test(line) ? ["--url", dev.connect] : ["-b", dev.kafka]),
+  ]);
 }
 
 const follow = (finding) => run(advice(finding));
@@ -48,7 +51,9 @@ async function alerts(...names) {
 
 function sink(name, config = {}) {
   return new Client(dev.connect).send("PUT", `connectors/${name}/config`, {
-    ...(config["connector.class"] ? {} : { "connector.class": "FileStreamSink", file: join(scratch, name) }),
+    ...(config["connector.class"]
+      ? {}
+      : { "connector.class": "FileStreamSink", file: join(scratch, name) }),
     "value.converter": "org.apache.kafka.connect.storage.StringConverter",
     topics: name,
     ...config,
@@ -72,8 +77,17 @@ async function commit(group, topic, offset) {
 
 function deleteRecords(topic, offset) {
   const file = join(scratch, "delete.json");
-  writeFileSync(file, JSON.stringify({ version: 1, partitions: [{ topic, partition: 0, offset }] }));
-  return mainstem(["kafka-delete-records", "--bootstrap-server", dev.kafka, "--offset-json-file", file]);
+  writeFileSync(
+    file,
+    JSON.stringify({ version: 1, partitions: [{ topic, partition: 0, offset }] }),
+  );
+  return mainstem([
+    "kafka-delete-records",
+    "--bootstrap-server",
+    dev.kafka,
+    "--offset-json-file",
+    file,
+  ]);
 }
 
 fault("a new platform raises no alert", async () => {
@@ -96,8 +110,18 @@ for (const [topic, setting, cause] of [
 
 for (const [name, cause, prepare, rest] of [
   ["idle", "has no members", () => {}, "b\nc\n"],
-  ["overtaken", "has missed records", () => run("produce overtaken d").then(() => deleteRecords("overtaken", 3)), "d\n"],
-  ["ahead", "beyond the end", () => commit("ahead", "ahead", 500).then(() => alerts("OffsetIsBeyondTheEnd")), "a\nb\nc\n"],
+  [
+    "overtaken",
+    "has missed records",
+    () => run("produce overtaken d").then(() => deleteRecords("overtaken", 3)),
+    "d\n",
+  ],
+  [
+    "ahead",
+    "beyond the end",
+    () => commit("ahead", "ahead", 500).then(() => alerts("OffsetIsBeyondTheEnd")),
+    "a\nb\nc\n",
+  ],
 ]) {
   fault(`a group that is ${name}`, async () => {
     await run(`produce ${name} a b c`);
@@ -116,25 +140,36 @@ fault("committed offsets that are deleted by age", async () => {
 
 for (const [what, name, config, repair] of [
   ["a record that it cannot read", "unreadable", JSON_VALUES, () => sink("unreadable")],
-  ["no folder", "homeless", { file: join(scratch, "new/out") }, () => mkdirSync(join(scratch, "new"))],
+  [
+    "no folder",
+    "homeless",
+    { file: join(scratch, "new/out") },
+    () => mkdirSync(join(scratch, "new")),
+  ],
 ]) {
   fault(`a sink with ${what}`, async () => {
     await run(`produce ${name} a b`);
     await sink(name, config);
     const finding = await site.shows(name, "has failed");
     // The worker restarts the task after a delay, and a single look can fall into that moment.
-    await eventually("the list shows the failure", async () => /FAILED/.test(await run("connect list")));
+    await eventually("the list shows the failure", async () =>
+      /FAILED/.test(await run("connect list")),
+    );
     await site.flow.locator(".node.connector.bad").waitFor();
     await site.assertUsable();
     await alerts("PartIsBroken", "ConnectorIsUnhealthy");
     await repair();
     await follow(finding);
-    await eventually("each record is there once", () => lines(config.file ? "new/out" : name) === "a\nb\n");
+    await eventually(
+      "each record is there once",
+      () => lines(config.file ? "new/out" : name) === "a\nb\n",
+    );
   });
 }
 
 fault("a source whose file is missing, beside one that only detects its format", async () => {
-  const create = (name, config) => new Client(dev.connect).send("PUT", `connectors/${name}/config`, { topic: name, ...config });
+  const create = (name, config) =>
+    new Client(dev.connect).send("PUT", `connectors/${name}/config`, { topic: name, ...config });
   mkdirSync(join(scratch, "tables"));
   writeFileSync(join(scratch, "tables/a.csv"), "id;name\n1;Ada\n2;Alan\n");
   utimesSync(join(scratch, "tables/a.csv"), 1e9, 1e9);
@@ -147,9 +182,14 @@ fault("a source whose file is missing, beside one that only detects its format",
   await create("early", { "connector.class": "FileStreamSource", file: join(scratch, "early") });
   await site.shows("early", "cannot read all of its input");
   await alerts("ConnectorIsBlocked");
-  await eventually("the guess is a note", async () => /note +connector `tables`/.test(await run("doctor")));
+  await eventually("the guess is a note", async () =>
+    /note +connector `tables`/.test(await run("doctor")),
+  );
   writeFileSync(join(scratch, "early"), "once\n");
-  assert.equal((await eventually("it is read", () => run("consume early -e"))).match(/once/g).length, 1);
+  assert.equal(
+    (await eventually("it is read", () => run("consume early -e"))).match(/once/g).length,
+    1,
+  );
 });
 
 fault("a sink whose service is down", async (t) => {
@@ -179,7 +219,9 @@ fault("a sink whose records were deleted", async () => {
   await sink("gap", { "errors.deleted.records": "fail" });
   await eventually("it has begun", () => lines("gap") === "a\n");
   await run("connect stop gap");
-  await eventually("it has left", async () => (await run("group describe connect-gap")).includes("Empty"));
+  await eventually("it has left", async () =>
+    (await run("group describe connect-gap")).includes("Empty"),
+  );
   await run("produce gap b c");
   assert.doesNotMatch(await run("doctor"), /group delete/);
   await deleteRecords("gap", 2);
@@ -203,7 +245,10 @@ fault("dead letters", async () => {
   await site.shows("letters", "has skipped records");
   await alerts("ConnectorSkipsRecords");
   await run("connect dlq replay dlq");
-  await eventually("it has failed again", async () => (await run("consume dlq -e")) === "bad\nbad\n");
+  await eventually(
+    "it has failed again",
+    async () => (await run("consume dlq -e")) === "bad\nbad\n",
+  );
   assert.doesNotMatch(await run("doctor"), /mainstem-dlq-replay/);
   await run("connect delete letters");
 });
@@ -212,7 +257,9 @@ async function copyingQuery(name) {
   await run(`topic create ${name} ${name}_copy`);
   await sql(`CREATE STREAM ${name} (a STRING) WITH (KAFKA_TOPIC='${name}', VALUE_FORMAT='JSON');
     CREATE STREAM ${name}_copy WITH (KAFKA_TOPIC='${name}_copy') AS SELECT * FROM ${name};`);
-  await prometheus.has(`mainstem_streams_health{application_id=~"(?i).*${name}.*", health="RUNNING"} == 1`);
+  await prometheus.has(
+    `mainstem_streams_health{application_id=~"(?i).*${name}.*", health="RUNNING"} == 1`,
+  );
 }
 
 fault("a query whose result is refused", async () => {
@@ -237,7 +284,8 @@ fault("a query that skips records", async () => {
 });
 
 test("a certificate is near its end", async () => {
-  const request = "req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=localhost -keyout tls.key -out tls.crt";
+  const request =
+    "req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=localhost -keyout tls.key -out tls.crt";
   execFileSync("openssl", request.split(" "), { cwd: scratch, stdio: "pipe" });
   writeFileSync(join(scratch, "tls.pem"), lines("tls.key") + lines("tls.crt"));
 
@@ -250,18 +298,29 @@ test("a certificate is near its end", async () => {
     "ssl.keystore.type=PEM",
   ];
   // It outlives this test, because a later one waits until all targets of Prometheus are up.
-  tlsBroker = await start(["server", ...settings.flatMap((it) => ["--override", it])], /Kafka Server started/);
+  tlsBroker = await start(
+    ["server", ...settings.flatMap((it) => ["--override", it])],
+    /Kafka Server started/,
+  );
   await prometheus.add(`http://${admin}`);
   await alerts("CertificateExpires");
 });
 
 test("a platform that is frozen is not called healthy", async (t) => {
-  const own = await ownSite(t, dev.kafka, ["--connect", dev.connect, "--sql", dev.sql, "--registry", dev.registry]);
+  const own = await ownSite(t, dev.kafka, [
+    "--connect",
+    dev.connect,
+    "--sql",
+    dev.sql,
+    "--registry",
+    dev.registry,
+  ]);
   await prometheus.add(own.api.address);
   process.kill(dev.pid, "SIGSTOP");
   try {
     const frozen = Date.now();
-    const doubts = ({ page }) => timeUntil("the overview is not green", frozen, () => page.getByText(GREEN).isHidden());
+    const doubts = ({ page }) =>
+      timeUntil("the overview is not green", frozen, () => page.getByText(GREEN).isHidden());
     t.diagnostic(`the overviews stayed green for ${await Promise.all([own, site].map(doubts))} ms`);
     await alerts("HealthIsUnknown", "Down");
   } finally {
@@ -292,7 +351,11 @@ test("each rule was raised, and each panel has had data", async () => {
     const filled = expr.replaceAll("$instance", ".*").replaceAll("$__rate_interval", "1m");
     await prometheus.has(`count_over_time((${filled})[30m:1s])`);
   }
-  await prometheus.has("ksql_ksql_engine_query_stats_liveness_indicator and on () kafka_schema_registry_schemas");
+  await prometheus.has(
+    "ksql_ksql_engine_query_stats_liveness_indicator and on () kafka_schema_registry_schemas",
+  );
   await prometheus.has("kafka_schema_registry_jersey_metrics_request_latency_99 > 0");
-  await prometheus.has("kafka_connect_connector_status * on (connector) kafka_connect_connector_connector_class");
+  await prometheus.has(
+    "kafka_connect_connector_status * on (connector) kafka_connect_connector_connector_class",
+  );
 });

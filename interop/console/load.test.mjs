@@ -18,14 +18,16 @@ afterEach(() => ui.assertQuiet(/^a request to blob:/));
 after(() => Promise.all([ui?.close(), dev?.stop()]));
 
 /** Waits until the chart has this point. @param {string} point */
-const drawn = (point) => page.locator(`figure[aria-label*="${point}"] :is(rect, circle, strong)`).first().waitFor();
+const drawn = (point) =>
+  page.locator(`figure[aria-label*="${point}"] :is(rect, circle, strong)`).first().waitFor();
 /** @param {string} query @param {string} chart */
 const follow = (query, chart) => ui.visit(`sql?${new URLSearchParams({ query, chart })}`);
 
 /** @param {string} ksql */
 const sql = (ksql) => new Client(dev.console).send("POST", "sql/ksql", { ksql });
 /** Waits until a chart has just these points, in this order. @param {string[]} points */
-const drawnOnly = (...points) => page.locator(`figure[aria-label="${points.join(", ")}"]`).waitFor();
+const drawnOnly = (...points) =>
+  page.locator(`figure[aria-label="${points.join(", ")}"]`).waitFor();
 
 /** @param {string} name @param {string} text */
 async function drop(name, text) {
@@ -57,7 +59,9 @@ for (const width of [1360, 360]) {
     await ui.confirm("Load");
 
     await drawn("East · total: 1299.99");
-    const [east, west] = await page.$$eval("figure rect", (bars) => bars.map((bar) => bar.getAttribute("height")));
+    const [east, west] = await page.$$eval("figure rect", (bars) =>
+      bars.map((bar) => bar.getAttribute("height")),
+    );
     assert.equal((east / west).toFixed(3), (1299.99 / 805).toFixed(3));
     assert.equal(await downloaded("CSV"), '"region","total"\r\n"East",1299.99\r\n"West",805\r\n');
     assert.deepEqual(JSON.parse(await downloaded("JSON"))[1], { region: "West", total: 805 });
@@ -108,7 +112,12 @@ test("a row that leaves a view leaves its chart and its table", async () => {
   await page.locator("select[name=kind]").selectOption("table");
   await sql("DELETE FROM takings WHERE shop = 'Porto';");
   await ui.seen("10.50");
-  assert.deepEqual(await page.locator(".grid td").allTextContents(), ["Oslo", "20", "Bern", "10.50"]);
+  assert.deepEqual(await page.locator(".grid td").allTextContents(), [
+    "Oslo",
+    "20",
+    "Bern",
+    "10.50",
+  ]);
   assert.equal(await downloaded("CSV"), '"shop","amount"\r\n"Oslo",20\r\n"Bern",10.50\r\n');
 });
 
@@ -123,7 +132,9 @@ test("several statements make a page, which its link restores", async () => {
   assert.deepEqual(kinds, ["figure", "table", "bars"]);
   assert.equal(await page.locator("figure text", { hasText: "Shop" }).count(), 20);
 
-  await sql("ALTER TABLE takings ADD note text; INSERT INTO takings VALUES ('Rome', 50, 'just opened');");
+  await sql(
+    "ALTER TABLE takings ADD note text; INSERT INTO takings VALUES ('Rome', 50, 'just opened');",
+  );
   await drawnOnly("Rome · amount: 50", "Oslo · amount: 20");
   await ui.seen("just opened");
   await ui.look("live-page");
@@ -131,8 +142,13 @@ test("several statements make a page, which its link restores", async () => {
 
 test("the catalogue offers subscriptions, and the overview names views", async () => {
   const catalogue = page.locator("#catalogue");
-  for (const [heading, name] of [[/^Materialized views/, "best"], [/^Tables/, "takings"]]) {
-    const section = catalogue.locator("section", { has: page.getByRole("heading", { name: heading }) });
+  for (const [heading, name] of [
+    [/^Materialized views/, "best"],
+    [/^Tables/, "takings"],
+  ]) {
+    const section = catalogue.locator("section", {
+      has: page.getByRole("heading", { name: heading }),
+    });
     await section.locator("summary", { hasText: name }).click();
     await ui.seen(`SUBSCRIBE ${name};`, section);
   }
@@ -141,7 +157,9 @@ test("the catalogue offers subscriptions, and the overview names views", async (
 });
 
 test("a live result shows the error of its view until that is mended", async () => {
-  await sql("CREATE MATERIALIZED VIEW shares AS SELECT 100 / min(amount)::int AS share FROM takings;");
+  await sql(
+    "CREATE MATERIALIZED VIEW shares AS SELECT 100 / min(amount)::int AS share FROM takings;",
+  );
   await follow("SUBSCRIBE shares;", "figure");
   await drawnOnly("share: 11");
   await sql("UPDATE takings SET amount = 0 WHERE shop = 'Lyon';");
@@ -169,7 +187,8 @@ test("a result says what it leaves out, and which dialect answers", async () => 
   await ui.seen(/^Warning: rows that the materialized view lacks/);
   await follow("SELECT sold, region, amount FROM events OFFSET 0;", "line");
   await drawn("2026-02-03 · East: 99.49");
-  for (const text of [/skipped 1 record/, /PostgreSQL's dialect answers/, /Rows left out: 1/]) await ui.seen(text);
+  for (const text of [/skipped 1 record/, /PostgreSQL's dialect answers/, /Rows left out: 1/])
+    await ui.seen(text);
   await ui.look("load-lines");
 
   await page.getByLabel("Dialect").selectOption("ksql");
@@ -178,7 +197,15 @@ test("a result says what it leaves out, and which dialect answers", async () => 
 });
 
 test("a live table sorts intervals by their length", async () => {
-  const waits = ["-02:00:00", "1 day -03:00:00", "22:00:00", "2 days", "100:00:00", "10 days", "1 mon"];
+  const waits = [
+    "-02:00:00",
+    "1 day -03:00:00",
+    "22:00:00",
+    "2 days",
+    "100:00:00",
+    "10 days",
+    "1 mon",
+  ];
   await sql(`CREATE TABLE waits (wait interval);
     INSERT INTO waits VALUES ${waits.map((wait) => `('${wait}')`).join(", ")};
     CREATE MATERIALIZED VIEW shortest AS SELECT wait FROM waits ORDER BY wait;`);
@@ -198,7 +225,10 @@ test("a file whose stream exists can still be added to it", async () => {
 });
 
 test("a link changes nothing", async () => {
-  await Promise.all([page.waitForResponse(/console\/check/), follow("DROP MATERIALIZED VIEW kept_360;", "bars")]);
+  await Promise.all([
+    page.waitForResponse(/console\/check/),
+    follow("DROP MATERIALIZED VIEW kept_360;", "bars"),
+  ]);
   await page.locator('.answers[aria-busy="false"]').waitFor();
   await new Client(dev.console).send("POST", "sql/ksql", { ksql: "DESCRIBE kept_360;" });
 });
@@ -219,7 +249,9 @@ test("the websocket passes warnings on", async () => {
 
 if (process.env.LONG) {
   test("the form for a database makes a source, whose tables show with their delay", async (context) => {
-    const database = await startPostgres("CREATE TABLE loans (id int PRIMARY KEY); INSERT INTO loans VALUES (1)");
+    const database = await startPostgres(
+      "CREATE TABLE loans (id int PRIMARY KEY); INSERT INTO loans VALUES (1)",
+    );
     context.after(database.stop);
 
     await ui.visit("connectors");
@@ -249,8 +281,14 @@ if (process.env.LONG) {
     context.after(database.stop);
 
     await ui.visit("connectors");
-    await page.getByText(/Create connector|New connector/).first().click();
-    await page.getByText(/^JdbcSource/).first().click();
+    await page
+      .getByText(/Create connector|New connector/)
+      .first()
+      .click();
+    await page
+      .getByText(/^JdbcSource/)
+      .first()
+      .click();
     await page.getByLabel("PostgreSQL URL").fill("localhost");
     await ui.press("List the tables");
     await ui.seen(/write the URL as/i);
@@ -263,6 +301,8 @@ if (process.env.LONG) {
     await page.getByLabel("name (required)").fill("books");
     await ui.press("Create connector");
     await ui.seen(/was created/);
-    await eventually("the table is a topic", async () => /invoices/.test(await mainstem(["topic", "list", "-b", dev.kafka])));
+    await eventually("the table is a topic", async () =>
+      /invoices/.test(await mainstem(["topic", "list", "-b", dev.kafka])),
+    );
   });
 }

@@ -23,12 +23,16 @@ test("JSON keeps its digits, its order and its duplicates", () => {
   const text = '{"b":9007199254740993,"1":[1.10,-0,1e400,{}],"b":"\\"]\\\\","":[]}';
   assert.equal(print(parse(pretty(text))), text);
   assert.equal(pretty('{ "a" : [ 1 ] }'), '{\n  "a": [\n    1\n  ]\n}');
-  for (const other of ["", "{", "[1,]", "tea", "[".repeat(5000) + "]".repeat(5000)]) assert.equal(parse(other), null);
+  for (const other of ["", "{", "[1,]", "tea", "[".repeat(5000) + "]".repeat(5000)])
+    assert.equal(parse(other), null);
 });
 
 test("a cell of a CSV file is never a formula", () => {
   const cells = ["=1+1", "@a", " +1", "-a", "\t1", -1.5, "9007199254740993", 'a,"b"\nc', null];
-  assert.equal(csvLine(cells), `"'=1+1","'@a","' +1","'-a","'\t1",-1.5,9007199254740993,"a,""b""\nc",\r\n`);
+  assert.equal(
+    csvLine(cells),
+    `"'=1+1","'@a","' +1","'-a","'\t1",-1.5,9007199254740993,"a,""b""\nc",\r\n`,
+  );
 });
 
 test("values are in the units that people use", () => {
@@ -55,13 +59,29 @@ test("a difference has only the lines that changed", () => {
 });
 
 test("a flow has a place for each vertex, also with a cycle", () => {
-  const topics = ["in", "out", "other", "unused"].map((name) => ({ name, isInternal: false, rate: 1 }));
-  const group = (id, name) => ({ id, state: "Stable", pace: { lag: 7 }, topics: [{ name, pace: { rate: 0 } }] });
+  const topics = ["in", "out", "other", "unused"].map((name) => ({
+    name,
+    isInternal: false,
+    rate: 1,
+  }));
+  const group = (id, name) => ({
+    id,
+    state: "Stable",
+    pace: { lag: 7 },
+    topics: [{ name, pace: { rate: 0 } }],
+  });
   const graph = build({
     topics,
     groups: [group("_confluent-ksql-a_query_Q", "in"), group("reader", "other")],
     connectors: [
-      { cluster: "c", name: "source", isSink: false, state: "RUNNING", topics: ["in", "deleted"], queue: null },
+      {
+        cluster: "c",
+        name: "source",
+        isSink: false,
+        state: "RUNNING",
+        topics: ["in", "deleted"],
+        queue: null,
+      },
     ],
     queries: [
       { id: "Q", state: "RUNNING", sources: ["in"], sinks: ["out"] },
@@ -73,7 +93,10 @@ test("a flow has a place for each vertex, also with a cycle", () => {
   assert.equal(graph.vertices.find(({ name }) => name === "Q").pace.lag, 7);
   assert.deepEqual(names(lineage(graph, "READER")), ["other", "reader"]);
   const { places, omitted } = layOut(graph, 100);
-  assert.equal(new Set(Array.from(places.values(), ({ column, row }) => `${column} ${row}`)).size, 7);
+  assert.equal(
+    new Set(Array.from(places.values(), ({ column, row }) => `${column} ${row}`)).size,
+    7,
+  );
   assert.deepEqual([omitted, layOut(graph, 3).omitted], [0, 4]);
 });
 
@@ -120,7 +143,11 @@ test("pasted settings of a connector are taken whole, or refused", () => {
 });
 
 test("a name at the start of a message keeps its case", () => {
-  assert.deepEqual(["crc-0: no", "orders: no", "it fails"].map(explain), ["crc-0: no.", "orders: no.", "It fails."]);
+  assert.deepEqual(["crc-0: no", "orders: no", "it fails"].map(explain), [
+    "crc-0: no.",
+    "orders: no.",
+    "It fails.",
+  ]);
 });
 
 test("a path finds its field", () => {
@@ -128,25 +155,52 @@ test("a path finds its field", () => {
   const record = { key: null, value, headers: [{ key: "x.y", value: { text: "h" } }] };
   const texts = (paths) => paths.map((path) => fieldText(record, path));
   assert.deepEqual(texts(pathsOf([record])), ["1.10", "2", "k", '[{"N":null}]', "h"]);
-  assert.deepEqual(texts(["items[1].n", "items[2]", "a", "key.id"]), ["null", undefined, undefined, undefined]);
+  assert.deepEqual(texts(["items[1].n", "items[2]", "a", "key.id"]), [
+    "null",
+    undefined,
+    undefined,
+    undefined,
+  ]);
 });
 
 test("a line of an import is taken whole, or refused", () => {
   const { value, headers } = fromJson('{"value":{"n":9007199254740993},"headers":{"a":null}}\r');
   assert.deepEqual([value.text, headers], ['{"n":9007199254740993}', [["a", null]]]);
-  const extras = ['"masked":true', '"kye":1', '"key_base64":"a"', '"partition":1.5', '"headers":[1]'];
+  const extras = [
+    '"masked":true',
+    '"kye":1',
+    '"key_base64":"a"',
+    '"partition":1.5',
+    '"headers":[1]',
+  ];
   for (const wrong of ["[]", '{"key":"a"}', ...extras.map((it) => `{"value":1,${it}}`)]) {
     assert.throws(() => fromJson(wrong), wrong);
   }
 });
 
 test("the members of a family have the lag and the rate of their trunk", () => {
-  const group = (name, topic, pace) => ({ id: `_confluent-ksql-query_view.${name}`, pace, topics: [{ name: topic, pace }] });
+  const group = (name, topic, pace) => ({
+    id: `_confluent-ksql-query_view.${name}`,
+    pace,
+    topics: [{ name: topic, pace }],
+  });
   const trunk = group("trunk", "sales", { lag: 40, rate: 7 });
   const members = [1, 2].map((lag) => group(lag, "log", { lag, rate: 1 }));
-  const queries = members.map(({ id }) => ({ id, state: "RUNNING", sources: ["sales"], sinks: [], viewGroup: id, trunkGroup: trunk.id }));
+  const queries = members.map(({ id }) => ({
+    id,
+    state: "RUNNING",
+    sources: ["sales"],
+    sinks: [],
+    viewGroup: id,
+    trunkGroup: trunk.id,
+  }));
 
-  const { vertices, edges } = build({ topics: [{ name: "sales" }], groups: [trunk, ...members], connectors: [], queries });
+  const { vertices, edges } = build({
+    topics: [{ name: "sales" }],
+    groups: [trunk, ...members],
+    connectors: [],
+    queries,
+  });
   const lags = vertices.flatMap(({ pace }) => pace?.lag ?? []);
   assert.deepEqual(lags, [41, 42]);
   assert.equal(edges.filter(({ isMoving }) => isMoving).length, 2);

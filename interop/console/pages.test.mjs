@@ -62,8 +62,12 @@ test("the catalogue queries a topic, and is never above the editor", async () =>
   await section("SQL");
   const catalogue = page.locator("#catalogue");
   // A connector has the same name, and can appear first.
-  const topics = catalogue.locator("section", { has: page.getByRole("heading", { name: /^Topics/ }) });
-  await topics.locator("summary", { has: page.getByText("demo_orders", { exact: true }) }).press("Enter");
+  const topics = catalogue.locator("section", {
+    has: page.getByRole("heading", { name: /^Topics/ }),
+  });
+  await topics
+    .locator("summary", { has: page.getByText("demo_orders", { exact: true }) })
+    .press("Enter");
   await press("Query this topic");
   await seen(/^[1-9]\d* rows?/);
   const usual = page.viewportSize();
@@ -77,16 +81,21 @@ test("the catalogue queries a topic, and is never above the editor", async () =>
 
 test("SQL runs through the console", async () => {
   await section("SQL");
-  await page.getByRole("textbox", { name: "SQL statements" }).fill("PRINT demo_totals FROM BEGINNING LIMIT 1;");
+  await page
+    .getByRole("textbox", { name: "SQL statements" })
+    .fill("PRINT demo_totals FROM BEGINNING LIMIT 1;");
   await page.keyboard.press("Control+Enter");
   await seen(/ORDERS/, page.getByRole("grid"));
-  await page.getByRole("textbox", { name: "SQL statements" }).fill("SELECT city FROM demo_sales EMIT CHANGES;");
+  await page
+    .getByRole("textbox", { name: "SQL statements" })
+    .fill("SELECT city FROM demo_sales EMIT CHANGES;");
   await page.keyboard.press("Control+Enter");
   await seen(/^\d+ rows/);
   await section("Brokers");
   await eventually(
     "leaving ends the query",
-    async () => (await api.send("POST", "sql/ksql", { ksql: "LIST QUERIES;" }))[0].queries.length === 2,
+    async () =>
+      (await api.send("POST", "sql/ksql", { ksql: "LIST QUERIES;" }))[0].queries.length === 2,
   );
 });
 
@@ -140,10 +149,16 @@ test("records are filtered and exported", async () => {
   await seen("1 record · 3 searched");
   await press("Export");
   await dialog.getByLabel("Records").selectOption("all");
-  assert.equal(JSON.parse(await downloaded(() => confirm("Export"))).value, `{"id": ${BIG}, "note": "${SCRIPT}"}`);
+  assert.equal(
+    JSON.parse(await downloaded(() => confirm("Export"))).value,
+    `{"id": ${BIG}, "note": "${SCRIPT}"}`,
+  );
   await press("Export");
   await dialog.getByLabel("File format").selectOption("decoded");
-  assert.match(await downloaded(() => confirm("Export")), new RegExp(`^\\{.*"value":\\{"id":${BIG},.*\\}\\n$`));
+  assert.match(
+    await downloaded(() => confirm("Export")),
+    new RegExp(`^\\{.*"value":\\{"id":${BIG},.*\\}\\n$`),
+  );
 });
 
 test("a record of 1 MiB opens whole", async () => {
@@ -193,11 +208,22 @@ test("a copy keeps the bytes of what was not edited", async () => {
 
 test("the page says what an open transaction hides, and follows new partitions", async (context) => {
   await api.send("POST", "api/topics", { name: "pending" });
-  const producer = spawn("kcat", ["-P", "-b", dev.kafka, "-t", "pending", "-X", "transactional.id=open"]);
+  const producer = spawn("kcat", [
+    "-P",
+    "-b",
+    dev.kafka,
+    "-t",
+    "pending",
+    "-X",
+    "transactional.id=open",
+  ]);
   context.after(() => producer.kill());
   // kcat reads in blocks, and commits at the end of its input.
   producer.stdin.write(`not yet\n${".".repeat(5000)}`);
-  await eventually("it is written", async () => (await api.records("pending", { uncommitted: true })).length === 1);
+  await eventually(
+    "it is written",
+    async () => (await api.records("pending", { uncommitted: true })).length === 1,
+  );
   await visit("topics/pending");
   await seen("An open transaction holds back newer records.");
   producer.stdin.end();
@@ -205,13 +231,18 @@ test("the page says what an open transaction hides, and follows new partitions",
   assert.equal(await page.getByText("open transaction").count(), 0);
   await api.send("POST", "api/topics/pending/partitions", 2);
   await eventually("it has grown", () =>
-    api.send("POST", "api/topics/pending/records", { partition: 1, value: { format: "text", text: "beside" } }),
+    api.send("POST", "api/topics/pending/records", {
+      partition: 1,
+      value: { format: "text", text: "beside" },
+    }),
   );
   await seen("beside");
 });
 
 test("a group says which of its records are gone", async () => {
-  await api.send("POST", "api/group/offsets?id=late", [{ topic: "copies", partition: 0, offset: "1" }]);
+  await api.send("POST", "api/group/offsets?id=late", [
+    { topic: "copies", partition: 0, offset: "1" },
+  ]);
   await api.send("POST", "api/topics/copies/empty", { 0: "3" });
   await visit("groups/late");
   await seen("The lag includes 2 records that the topic no longer has");
@@ -256,7 +287,10 @@ test("a connector is validated, previewed and created, and its dead letters are 
   await page.getByLabel("tasks.max", { exact: true }).fill("many");
   await press("Validate");
   await seen("Correct these settings");
-  assert.equal(await page.getByLabel("tasks.max", { exact: true }).getAttribute("aria-invalid"), "true");
+  assert.equal(
+    await page.getByLabel("tasks.max", { exact: true }).getAttribute("aria-invalid"),
+    "true",
+  );
   await page.getByLabel("tasks.max", { exact: true }).fill("1");
   await run(["produce", "feed"], '{"good":1}\nno JSON\n');
   await page.getByLabel("topics", { exact: true }).fill("feed");
@@ -270,7 +304,10 @@ test("a connector is validated, previewed and created, and its dead letters are 
   refusals = /status of 404/;
   await press("Create connector");
   await seen("1 of 1");
-  await eventually("there is a dead letter", async () => (await api.records("feed-dlq")).length === 1);
+  await eventually(
+    "there is a dead letter",
+    async () => (await api.records("feed-dlq")).length === 1,
+  );
   await press("Pause");
   await seen("Paused");
   await tab("Dead letters");
@@ -284,14 +321,20 @@ test("a connector is validated, previewed and created, and its dead letters are 
   await page.getByLabel("errors.tolerance").fill("none");
   await press("Save and restart");
   await seen("was changed");
-  assert.equal((await api.get("connect/default/connectors/%3Cscript%3E/config"))["errors.tolerance"], "none");
+  assert.equal(
+    (await api.get("connect/default/connectors/%3Cscript%3E/config"))["errors.tolerance"],
+    "none",
+  );
   await press("Resume");
   await run(["produce", "feed", "no JSON again"]);
   await seen("Task 0 has failed.");
   await press("Restart task 0");
   await press("Delete");
   await confirm("Delete connector");
-  assert.deepEqual((await api.get("connect/default/connectors")).sort(), ["demo_customers", "demo_orders"]);
+  assert.deepEqual((await api.get("connect/default/connectors")).sort(), [
+    "demo_customers",
+    "demo_orders",
+  ]);
 });
 
 test("the JSON of a connector fills the form", async () => {
@@ -330,7 +373,12 @@ test("a button keeps a topic as an Iceberg table", async () => {
 
 test("schemas are registered, checked, compared and used", async () => {
   const schema = (...more) =>
-    JSON.stringify({ type: "record", name: "Note", doc: SCRIPT, fields: [{ name: "id", type: "long" }, ...more] });
+    JSON.stringify({
+      type: "record",
+      name: "Note",
+      doc: SCRIPT,
+      fields: [{ name: "id", type: "long" }, ...more],
+    });
   await section("Schemas");
   await press("Register schema");
   await dialog.getByLabel("Subject").fill("notes-value");
@@ -419,7 +467,9 @@ test("a section that loads late takes the focus only if nobody has moved it", as
 
 test("a link keeps the focus when a refresh changes its text or its place", async () => {
   const focused = await page.evaluate(async () => {
-    const { arrange, fill, h } = await import(new URL("files/console/page/ui/dom.js", document.baseURI));
+    const { arrange, fill, h } = await import(
+      new URL("files/console/page/ui/dom.js", document.baseURI)
+    );
     const links = (lag) => ["a", "b"].map((name) => h("a", { href: name }, name, lag));
     const list = document.body.appendChild(h("div", {}, links(1)));
     list.lastChild.focus();
@@ -476,8 +526,13 @@ test("it works below a path of a proxy", async (context) => {
   const proxy = createServer((incoming, outgoing) => {
     if (!incoming.url.startsWith("/tools/kafka/")) return outgoing.writeHead(404).end();
     const { method, headers } = incoming;
-    const passed = request(dev.console + incoming.url.slice("/tools/kafka".length), { method, headers });
-    passed.on("response", (answer) => answer.pipe(outgoing.writeHead(answer.statusCode, answer.headers)));
+    const passed = request(dev.console + incoming.url.slice("/tools/kafka".length), {
+      method,
+      headers,
+    });
+    passed.on("response", (answer) =>
+      answer.pipe(outgoing.writeHead(answer.statusCode, answer.headers)),
+    );
     incoming.pipe(passed.on("error", () => outgoing.destroy()));
   });
   await once(proxy.listen(0, "127.0.0.1"), "listening");
@@ -496,6 +551,9 @@ test("one click removes the demo", async () => {
   refusals = /status of 404/;
   await confirm("Remove the demo");
   for (const path of ["api/topics", "connect/default/connectors", "registry/subjects"]) {
-    await eventually(`${path} has nothing of it`, async () => !/demo_/i.test(JSON.stringify(await api.get(path))));
+    await eventually(
+      `${path} has nothing of it`,
+      async () => !/demo_/i.test(JSON.stringify(await api.get(path))),
+    );
   }
 });

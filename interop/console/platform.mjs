@@ -50,8 +50,14 @@ export async function start(words, ready) {
 
 /** Starts `mainstem dev` on free ports. */
 export async function startDev() {
-  const ports = ["kafka", "admin", "registry", "connect", "sql", "console"].flatMap((name) => [`--${name}-port`, "0"]);
-  const server = await start(["dev", "--json", "--data-dir", mkdtempSync(join(scratch, "dev-")), ...ports], /\n/);
+  const ports = ["kafka", "admin", "registry", "connect", "sql", "console"].flatMap((name) => [
+    `--${name}-port`,
+    "0",
+  ]);
+  const server = await start(
+    ["dev", "--json", "--data-dir", mkdtempSync(join(scratch, "dev-")), ...ports],
+    /\n/,
+  );
   return { ...server, ...JSON.parse(server.said) };
 }
 
@@ -115,12 +121,19 @@ export class Client {
   /** @param {string} address @param {string} [login] `USER:PASSWORD` */
   constructor(address, login) {
     this.address = address;
-    this.headers = { "Content-Type": "application/json", ...(login && { Authorization: `Basic ${btoa(login)}` }) };
+    this.headers = {
+      "Content-Type": "application/json",
+      ...(login && { Authorization: `Basic ${btoa(login)}` }),
+    };
   }
 
   /** @param {string} method @param {string} path @param {unknown} [body] */
   fetch(method, path, body) {
-    return fetch(`${this.address}/${path}`, { method, headers: this.headers, body: JSON.stringify(body) });
+    return fetch(`${this.address}/${path}`, {
+      method,
+      headers: this.headers,
+      body: JSON.stringify(body),
+    });
   }
 
   /** @param {string} method @param {string} path @param {unknown} [body] */
@@ -148,7 +161,9 @@ export class Client {
     const found = [];
     for (let cursor; cursor !== "";) {
       const query = new URLSearchParams({ ...search, ...(cursor && { cursor }) });
-      const lines = (await (await this.fetch("GET", `api/topics/${topic}/records?${query}`)).text()).trim().split("\n");
+      const lines = (await (await this.fetch("GET", `api/topics/${topic}/records?${query}`)).text())
+        .trim()
+        .split("\n");
       const events = lines.map((line) => JSON.parse(line));
       assert.ok(events.at(-1).end, lines.at(-1));
       found.push(...events.flatMap(({ record }) => record ?? []));

@@ -17,9 +17,19 @@ export async function startPostgres(statements) {
   const isRoot = process.getuid() === 0;
   if (isRoot) execFileSync("chown", ["postgres", data]);
   const user = isRoot ? ["--reuid=postgres", "--regid=postgres", "--clear-groups"] : [];
-  const program = (/** @type {string} */ name) => [...user, "--pdeathsig=QUIT", `${PROGRAMS}/${name}`, "-D", data];
+  const program = (/** @type {string} */ name) => [
+    ...user,
+    "--pdeathsig=QUIT",
+    `${PROGRAMS}/${name}`,
+    "-D",
+    data,
+  ];
 
-  execFileSync("setpriv", [...program("initdb"), "--no-sync", "--locale=C", "--auth=trust", "-Uada"], { cwd: data });
+  execFileSync(
+    "setpriv",
+    [...program("initdb"), "--no-sync", "--locale=C", "--auth=trust", "-Uada"],
+    { cwd: data },
+  );
   const options = ["-F", "--wal_level=logical", "-k", data, "-h", "127.0.0.1", "-p", port];
   const server = spawn("setpriv", [...program("postgres"), ...options], {
     cwd: data,
@@ -28,7 +38,9 @@ export async function startPostgres(statements) {
   const ended = once(server, "exit");
 
   const url = `postgresql://ada@127.0.0.1:${port}/postgres`;
-  await eventually("PostgreSQL is ready", () => execFileSync(`${PROGRAMS}/pg_isready`, ["-d", url]));
+  await eventually("PostgreSQL is ready", () =>
+    execFileSync(`${PROGRAMS}/pg_isready`, ["-d", url]),
+  );
   execFileSync(`${PROGRAMS}/psql`, ["-X", url, "-c", statements]);
 
   const stop = async () => {

@@ -21,13 +21,23 @@ export async function startPrometheus(urls) {
     scrape_configs: [{ job_name: "mainstem", static_configs: [{ targets }, slow] }],
   };
   writeFileSync(file, JSON.stringify(config));
-  const options = [`--config.file=${file}`, `--storage.tsdb.path=${scratch}/tsdb`, `--web.listen-address=${address}`];
-  const child = spawn("setpriv", ["--pdeathsig", "KILL", "--", "prometheus", ...options, "--log.level=warn"], {
-    stdio: ["ignore", "ignore", "inherit"],
-  });
+  const options = [
+    `--config.file=${file}`,
+    `--storage.tsdb.path=${scratch}/tsdb`,
+    `--web.listen-address=${address}`,
+  ];
+  const child = spawn(
+    "setpriv",
+    ["--pdeathsig", "KILL", "--", "prometheus", ...options, "--log.level=warn"],
+    {
+      stdio: ["ignore", "ignore", "inherit"],
+    },
+  );
   const api = new Client(`http://${address}/api/v1`);
-  const query = async (text) => (await api.get(`query?${new URLSearchParams({ query: text })}`)).data.result;
-  const has = (text) => eventually(`Prometheus has ${text}`, async () => (await query(text)).length > 0);
+  const query = async (text) =>
+    (await api.get(`query?${new URLSearchParams({ query: text })}`)).data.result;
+  const has = (text) =>
+    eventually(`Prometheus has ${text}`, async () => (await query(text)).length > 0);
   await has(`sum(up) == ${urls.length}`).catch((error) => (child.kill(), assert.fail(error)));
   const add = (url) => {
     slow.targets.push(new URL(url).host);
@@ -35,5 +45,10 @@ export async function startPrometheus(urls) {
     child.kill("SIGHUP");
     return has(`sum(up) == ${targets.length + slow.targets.length}`);
   };
-  return { has, add, groups: async () => (await api.get("rules")).data.groups, stop: () => child.kill() };
+  return {
+    has,
+    add,
+    groups: async () => (await api.get("rules")).data.groups,
+    stop: () => child.kill(),
+  };
 }

@@ -5,7 +5,9 @@ import { createServer } from "node:http";
 import { createRequire } from "node:module";
 import { text } from "node:stream/consumers";
 
-const { default: Provider } = await import(createRequire(`${process.env.PACKAGES}/`).resolve("oidc-provider"));
+const { default: Provider } = await import(
+  createRequire(`${process.env.PACKAGES}/`).resolve("oidc-provider")
+);
 
 /** It has the characters that must be encoded twice in `Authorization`. */
 export const SECRET = "s3cret: +%&=";
@@ -14,7 +16,8 @@ export const RESOURCE = "urn:kafka";
 const DAY = 86_400;
 
 /** @param {string} body */
-const html = (body) => `<!doctype html><title>Provider</title><link rel="icon" href="data:,">${body}`;
+const html = (body) =>
+  `<!doctype html><title>Provider</title><link rel="icon" href="data:,">${body}`;
 
 /**
  * Starts a provider with the clients `console`, which has a secret, and `public`. Everybody who types a name is let in.
@@ -42,17 +45,27 @@ export async function startProvider(consoles) {
   const grants = ["authorization_code", "refresh_token"];
   const provider = new Provider(state.issuer, {
     clients: [
-      { ...client("console"), client_secret: SECRET, grant_types: [...grants, "client_credentials"] },
+      {
+        ...client("console"),
+        client_secret: SECRET,
+        grant_types: [...grants, "client_credentials"],
+      },
       { ...client("public"), token_endpoint_auth_method: "none", grant_types: grants },
     ],
-    jwks: { keys: [generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" })] },
+    jwks: {
+      keys: [
+        generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" }),
+      ],
+    },
     cookies: { keys: ["test"] },
     pkce: { required: () => true },
     claims: { openid: ["sub"], profile: ["preferred_username"] },
     issueRefreshToken: () => true,
     rotateRefreshToken: true,
     ttl: {
-      ...Object.fromEntries(["Grant", "IdToken", "Interaction", "RefreshToken", "Session"].map((name) => [name, DAY])),
+      ...Object.fromEntries(
+        ["Grant", "IdToken", "Interaction", "RefreshToken", "Session"].map((name) => [name, DAY]),
+      ),
       AccessToken: () => state.lifetime,
       ClientCredentials: 600,
     },
@@ -60,7 +73,8 @@ export async function startProvider(consoles) {
       state.disabled.has(sub)
         ? undefined
         : { accountId: sub, claims: () => ({ sub, preferred_username: `${sub}@example` }) },
-    renderError: (/** @type {any} */ context, /** @type {object} */ error) => (context.body = JSON.stringify(error)),
+    renderError: (/** @type {any} */ context, /** @type {object} */ error) =>
+      (context.body = JSON.stringify(error)),
     features: {
       devInteractions: { enabled: false },
       clientCredentials: { enabled: true },
@@ -73,7 +87,9 @@ export async function startProvider(consoles) {
       },
       rpInitiatedLogout: {
         logoutSource: (/** @type {any} */ context, /** @type {string} */ form) =>
-          (context.body = html(`${form}<button form="op.logoutForm" name="logout" value="yes">Leave</button>`)),
+          (context.body = html(
+            `${form}<button form="op.logoutForm" name="logout" value="yes">Leave</button>`,
+          )),
       },
     },
   });

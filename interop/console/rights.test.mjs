@@ -7,14 +7,23 @@ import { createServer as createSecureServer } from "node:https";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { openBrowser } from "./browser.mjs";
-import { Client, eventually, freePort, mainstem, scratch, start, startConsole } from "./platform.mjs";
+import {
+  Client,
+  eventually,
+  freePort,
+  mainstem,
+  scratch,
+  start,
+  startConsole,
+} from "./platform.mjs";
 
 const settings = join(scratch, "server.properties");
 /** Stands for a Connect worker, with or without a login, and notes the requests that pass it. */
 const requests = [];
 const worker = createServer((request, response) => {
   const isRefused = request.url.startsWith("/closed") && !request.headers.authorization;
-  if (request.method !== "GET") requests.push([request.method, request.url, request.headers.authorization]);
+  if (request.method !== "GET")
+    requests.push([request.method, request.url, request.headers.authorization]);
   response.writeHead(isRefused ? 401 : 200, { "Content-Type": "text/html" }).end("{}");
 });
 let broker, server, cluster, workers, admin, ui;
@@ -46,7 +55,10 @@ before(async () => {
     "sasl.password=secret",
   ];
   cluster = ["-b", `127.0.0.1:${port}`, ...login.flatMap((setting) => ["-X", setting])];
-  await eventually("the broker serves", async () => (await mainstem(["topic", "list", ...cluster])) !== undefined);
+  await eventually(
+    "the broker serves",
+    async () => (await mainstem(["topic", "list", ...cluster])) !== undefined,
+  );
   await once(worker.listen(0, "127.0.0.1"), "listening");
   workers = ["open", "closed"].flatMap((name) => [
     "--connect",
@@ -56,10 +68,17 @@ before(async () => {
   admin = new Client(server.console, "admin:secret");
   for (const name of ["shop-orders", "salaries"]) {
     await admin.send("POST", "api/topics", { name });
-    await admin.send("POST", `api/topics/${name}/records`, { value: { format: "text", text: `in ${name}` } });
+    await admin.send("POST", `api/topics/${name}/records`, {
+      value: { format: "text", text: `in ${name}` },
+    });
   }
-  const offsets = ["shop-orders", "salaries"].map((topic) => ({ topic, partition: 0, offset: "0" }));
-  for (const id of ["shop", "payroll"]) await admin.send("POST", `api/group/offsets?id=${id}`, offsets);
+  const offsets = ["shop-orders", "salaries"].map((topic) => ({
+    topic,
+    partition: 0,
+    offset: "0",
+  }));
+  for (const id of ["shop", "payroll"])
+    await admin.send("POST", `api/group/offsets?id=${id}`, offsets);
   ui = await openBrowser(server.console);
 });
 
@@ -76,7 +95,10 @@ after(async () => {
 });
 
 test("each cluster of a console has its own login", async (context) => {
-  const settings = [`bootstrap.servers=${cluster[1]}`, ...cluster.filter((word) => word.includes("="))];
+  const settings = [
+    `bootstrap.servers=${cluster[1]}`,
+    ...cluster.filter((word) => word.includes("=")),
+  ];
   const second = settings.flatMap((setting) => ["-X", `mainstem.console.cluster.b.${setting}`]);
   const both = await startConsole([...cluster, ...second]);
   context.after(() => both.stop());
@@ -85,13 +107,20 @@ test("each cluster of a console has its own login", async (context) => {
     const { headers } = await new Client(root, "admin:secret").fetch("POST", "login");
     const [cookie] = headers.get("set-cookie").split(";");
     for (const other of roots) {
-      assert.equal((await fetch(`${other}/api/topics`, { headers: { cookie } })).status, other === root ? 200 : 401);
+      assert.equal(
+        (await fetch(`${other}/api/topics`, { headers: { cookie } })).status,
+        other === root ? 200 : 401,
+      );
     }
   }
 });
 
 test("a password begins a session, and signing out ends it with its live tail", async () => {
-  await admin.send("POST", "api/users", { name: "zoë", password: "ü:1", mechanisms: ["SCRAM-SHA-512"] });
+  await admin.send("POST", "api/users", {
+    name: "zoë",
+    password: "ü:1",
+    mechanisms: ["SCRAM-SHA-512"],
+  });
   await ui.visit("topics/salaries");
   await signIn("admin", "wrong");
   await ui.seen("The user name or the password is wrong.");
@@ -146,11 +175,17 @@ test("an administrator creates a user, ACLs and a quota", async () => {
   await confirm("Save");
   await seen("Produce 1 MiB/s");
   assert.match(await mainstem(["quota", "list", ...cluster]), /alice.*producer_byte_rate.*1048576/);
-  await eventually("it is logged", async () => (await admin.get("api/audit?text=PREFIXED:shop-")).matches > 0);
+  await eventually(
+    "it is logged",
+    async () => (await admin.get("api/audit?text=PREFIXED:shop-")).matches > 0,
+  );
   await follow("Audit");
   await page.getByLabel("Contains").fill("CreateAcls");
   await press("Search");
-  await page.getByRole("cell", { name: /TOPIC:PREFIXED:shop-; ALLOW User:alice/ }).first().waitFor();
+  await page
+    .getByRole("cell", { name: /TOPIC:PREFIXED:shop-; ALLOW User:alice/ })
+    .first()
+    .waitFor();
   await ui.look("audit");
   await ui.assertUsable();
   ui.assertQuiet();
@@ -184,7 +219,14 @@ test("a user sees and does only what the ACLs allow", async () => {
   );
   assert.equal((await alice.get("api/groups")).groups[0].pace.lag, 1);
   assert.equal((await alice.records("shop-orders"))[0].value.text, "in shop-orders");
-  for (const path of ["overview", "groups", "group?id=shop", "topics/shop-orders", "findings", "brokers"]) {
+  for (const path of [
+    "overview",
+    "groups",
+    "group?id=shop",
+    "topics/shop-orders",
+    "findings",
+    "brokers",
+  ]) {
     assert.doesNotMatch(JSON.stringify(await alice.get(`api/${path}`)), /salaries|payroll/, path);
   }
   for (const [method, path, body] of [
@@ -246,15 +288,29 @@ test("a server with a private issuer is reached with a trust store, and not with
   await once(secure.listen(0, "localhost"), "listening");
   context.after(() => secure.close());
   const url = `https://localhost:${secure.address().port}`;
-  const trust = (/** @type {string} */ prefix) => ["-X", `${prefix}.ssl.truststore.location=${join(folder, "ca.pem")}`];
+  const trust = (/** @type {string} */ prefix) => [
+    "-X",
+    `${prefix}.ssl.truststore.location=${join(folder, "ca.pem")}`,
+  ];
   for (const [prefix, expected] of [
     ["mainstem.console", [200, 200]],
     ["schema.registry", [200, 503]],
   ]) {
-    const other = await startConsole([...cluster, "--registry", url, "--connect", url, ...trust(prefix)]);
+    const other = await startConsole([
+      ...cluster,
+      "--registry",
+      url,
+      "--connect",
+      url,
+      ...trust(prefix),
+    ]);
     context.after(() => other.stop());
-    const status = (/** @type {string} */ path) => new Client(other.console, "admin:secret").status("GET", path);
-    assert.deepEqual([await status("registry/subjects"), await status("connect/default/connectors")], expected);
+    const status = (/** @type {string} */ path) =>
+      new Client(other.console, "admin:secret").status("GET", path);
+    assert.deepEqual(
+      [await status("registry/subjects"), await status("connect/default/connectors")],
+      expected,
+    );
   }
 });
 
@@ -277,19 +333,51 @@ test("an administrator deletes an ACL and a user", async () => {
 });
 
 test("an administrator hands a connector over", async (context) => {
-  const [file, address] = [join(scratch, "worker.properties"), `http://127.0.0.1:${await freePort()}`];
+  const [file, address] = [
+    join(scratch, "worker.properties"),
+    `http://127.0.0.1:${await freePort()}`,
+  ];
   const login = cluster.filter((word) => word.includes("="));
-  const lines = ["", "producer.", "consumer.", "admin."].flatMap((prefix) => login.map((it) => prefix + it));
-  lines.push(`bootstrap.servers=${cluster[1]}`, `listeners=${address}`, "mainstem.http.authentication=cluster");
+  const lines = ["", "producer.", "consumer.", "admin."].flatMap((prefix) =>
+    login.map((it) => prefix + it),
+  );
+  lines.push(
+    `bootstrap.servers=${cluster[1]}`,
+    `listeners=${address}`,
+    "mainstem.http.authentication=cluster",
+  );
   lines.push(`offset.storage.file.filename=${file}.offsets`);
-  lines.push(...["key", "value"].map((side) => `${side}.converter=org.apache.kafka.connect.json.JsonConverter`));
+  lines.push(
+    ...["key", "value"].map(
+      (side) => `${side}.converter=org.apache.kafka.connect.json.JsonConverter`,
+    ),
+  );
   writeFileSync(file, lines.join("\n"));
-  await mainstem(["acl", "allow", "bob", "all", "--topic", "shop-*", "--group", "connect-shop-*", ...cluster]);
-  const servers = [await start(["connect", "run", file]), await startConsole([...cluster, "--connect", address])];
+  await mainstem([
+    "acl",
+    "allow",
+    "bob",
+    "all",
+    "--topic",
+    "shop-*",
+    "--group",
+    "connect-shop-*",
+    ...cluster,
+  ]);
+  const servers = [
+    await start(["connect", "run", file]),
+    await startConsole([...cluster, "--connect", address]),
+  ];
   context.after(() => Promise.all(servers.map((it) => it.stop())));
-  const config = { "connector.class": "Datagen", "kafka.topic": "shop-orders", quickstart: "users" };
+  const config = {
+    "connector.class": "Datagen",
+    "kafka.topic": "shop-orders",
+    quickstart: "users",
+  };
   const connector = { name: "shop-users", config, initial_state: "STOPPED" };
-  await eventually("it is created", () => new Client(address, "admin:secret").send("POST", "connectors", connector));
+  await eventually("it is created", () =>
+    new Client(address, "admin:secret").send("POST", "connectors", connector),
+  );
   const previous = ui.page.url();
   await ui.page.goto(`${servers[1].console}/connectors/default/shop-users`);
   await signIn("admin", "secret");

@@ -16,8 +16,10 @@ const servers = {};
 const proxy = createServer((request, response) => {
   const [, name, path] = /^\/([^/]*)(.*)/.exec(request.url);
   if (!servers[name]) return response.writeHead(204).end();
-  const inner = send(servers[name].console + path, { method: request.method, headers: request.headers }, (answer) =>
-    pipeline(answer, response.writeHead(answer.statusCode, answer.headers), () => {}),
+  const inner = send(
+    servers[name].console + path,
+    { method: request.method, headers: request.headers },
+    (answer) => pipeline(answer, response.writeHead(answer.statusCode, answer.headers), () => {}),
   );
   request.pipe(inner.on("error", () => response.destroy()));
 });
@@ -27,7 +29,10 @@ let provider, broker, sql, admin, tokens, origin, ui;
 /** @param {"console" | "public"} id @param {string[]} more */
 async function startBehindProxy(id, more) {
   const own = [`issuer=${provider.issuer}`, `client.id=${id}`, `console.url=${origin}/${id}/`];
-  servers[id] = await startConsole([...words(own.map((setting) => `mainstem.console.oidc.${setting}`)), ...more]);
+  servers[id] = await startConsole([
+    ...words(own.map((setting) => `mainstem.console.oidc.${setting}`)),
+    ...more,
+  ]);
 }
 
 /** Presses the button of the login page, and types a name at the provider. @param {string} name */
@@ -91,7 +96,10 @@ before(async () => {
     ...words([sasl, "sasl.mechanism=PLAIN", "sasl.username=admin", "sasl.password=secret"]),
   ];
   tokens = ["-b", `127.0.0.1:${outside}`, ...words([sasl, "sasl.mechanism=OAUTHBEARER"])];
-  await eventually("the broker serves", async () => (await mainstem(["topic", "list", ...admin])) !== undefined);
+  await eventually(
+    "the broker serves",
+    async () => (await mainstem(["topic", "list", ...admin])) !== undefined,
+  );
   await mainstem(["topic", "create", "orders", "salaries", ...admin]);
   await mainstem(["produce", "orders", "the first order", ...admin]);
   await mainstem(["acl", "allow", "alice", "read", "--topic", "orders", ...admin]);
@@ -99,11 +107,22 @@ before(async () => {
   const file = join(scratch, "console.properties");
   const oidc = (setting) => `mainstem.console.oidc.${setting}`;
   const second = [
-    ...[...own, `issuer=${provider.issuer}`, "client.id=console", `console.url=${origin}/console/clusters/b`].map(oidc),
+    ...[
+      ...own,
+      `issuer=${provider.issuer}`,
+      "client.id=console",
+      `console.url=${origin}/console/clusters/b`,
+    ].map(oidc),
     ...[`bootstrap.servers=${tokens[1]}`, sasl, "sasl.mechanism=OAUTHBEARER"],
   ];
-  writeFileSync(file, [...own.map(oidc), ...second.map((it) => `mainstem.console.cluster.b.${it}`)].join("\r\n"));
-  const [sqlUrl, sqlFile] = [`http://127.0.0.1:${await freePort()}`, join(scratch, "sql.properties")];
+  writeFileSync(
+    file,
+    [...own.map(oidc), ...second.map((it) => `mainstem.console.cluster.b.${it}`)].join("\r\n"),
+  );
+  const [sqlUrl, sqlFile] = [
+    `http://127.0.0.1:${await freePort()}`,
+    join(scratch, "sql.properties"),
+  ];
   const login = admin.filter((word) => word.includes("=")).join("\n");
   writeFileSync(
     sqlFile,
@@ -118,7 +137,10 @@ before(async () => {
 });
 
 after(async () => {
-  await Promise.all([ui?.close(), ...[sql, broker, ...Object.values(servers)].map((server) => server?.stop())]);
+  await Promise.all([
+    ui?.close(),
+    ...[sql, broker, ...Object.values(servers)].map((server) => server?.stop()),
+  ]);
   provider?.stop();
   proxy.close().closeAllConnections();
 });
@@ -139,7 +161,10 @@ test("single sign-on leads to the view that was asked for, with the rights of th
   );
   const alice = await copyOfSession();
   const topics = async () => (await (await alice("api/topics")).json()).topics;
-  await eventually("the console samples with a token of its own", async () => (await topics())[0].records === 1);
+  await eventually(
+    "the console samples with a token of its own",
+    async () => (await topics())[0].records === 1,
+  );
   assert.deepEqual(
     (await topics()).map(({ name }) => name),
     ["orders"],
@@ -176,10 +201,18 @@ test("a callback counts only in the browser that began the sign-in", async () =>
   const Cookie = headers.get("Set-Cookie").split(";")[0];
   for (const [query, headers, status, reason] of [
     [`state=${state}&code=a`, {}, 400, "began in another browser"],
-    [`state=${state}&code=a&iss=http://other.localhost`, { Cookie }, 400, "from another identity provider"],
+    [
+      `state=${state}&code=a&iss=http://other.localhost`,
+      { Cookie },
+      400,
+      "from another identity provider",
+    ],
     [`state=${state}&code=a`, { Cookie }, 403, "invalid_grant"],
   ]) {
-    const response = await fetch(`${origin}/console/oidc-callback?${query}`, { headers, redirect: "manual" });
+    const response = await fetch(`${origin}/console/oidc-callback?${query}`, {
+      headers,
+      redirect: "manual",
+    });
     assert.equal(response.status, status, query);
     assert.match(decodeURIComponent(await response.text()), new RegExp(reason));
     assert.doesNotMatch(response.headers.get("Set-Cookie") ?? "", /session/);
@@ -193,7 +226,9 @@ test("a push query outlives its token", { skip: !LONG }, async () => {
   await ui.seen("the first order");
   const alice = await copyOfSession();
   const body = JSON.stringify({ sql: "PRINT 'orders' FROM BEGINNING LIMIT 2;" });
-  const rows = (await alice("sql/query-stream", "POST", { "Content-Type": "application/json" }, body)).text();
+  const rows = (
+    await alice("sql/query-stream", "POST", { "Content-Type": "application/json" }, body)
+  ).text();
   // By then, the SQL server has checked the login again, and the broker's allowance for clocks has passed.
   const end = Date.now() + 75_000;
   for (let count = provider.renewals; Date.now() < end; count++) {
@@ -236,7 +271,11 @@ test("a session outlives its tokens and an outage of the provider, and ends with
 test("a client without a secret signs on, and a token for another audience is explained", async () => {
   provider.lifetime = 600;
   await ui.page.context().clearCookies();
-  await startBehindProxy("public", [...admin, "-X", "mainstem.console.oidc.parameter.resource=urn:other"]);
+  await startBehindProxy("public", [
+    ...admin,
+    "-X",
+    "mainstem.console.oidc.parameter.resource=urn:other",
+  ]);
   await ui.page.goto(`${origin}/public/`);
   await ui.page.getByLabel("Password").waitFor();
   await signOn("bob");

@@ -25,5 +25,9 @@ function call(name, text, convert, ...before) {
   return reply === undefined ? convert(number) : reply;
 }
 
-const results = (text) => [call("luhn", text, Boolean), call("initials", text), call("add_digits", text, Number, 5n)];
+const results = (text) => [
+  call("luhn", text, Boolean),
+  call("initials", text),
+  call("add_digits", text, Number, 5n),
+];
 console.log(JSON.stringify(JSON.parse(readFileSync(0, "utf8")).map(results)));

@@ -71,23 +71,42 @@ test("text that is never closed is a token", () => {
 });
 
 test("names are quoted where they must be", () => {
-  assert.deepEqual(["ORDERS", "orders", "GROUP", "a`b"].map(quoted), ["ORDERS", "`orders`", "`GROUP`", "`a``b`"]);
+  assert.deepEqual(["ORDERS", "orders", "GROUP", "a`b"].map(quoted), [
+    "ORDERS",
+    "`orders`",
+    "`GROUP`",
+    "`a``b`",
+  ]);
   assert.equal(literal("it's"), "'it''s'");
 });
 
 test("answers without a form of their own are tables", () => {
-  const { table } = described({ "@type": "function_names", functions: [{ name: "ABS", isNew: true }], warnings: [] });
+  const { table } = described({
+    "@type": "function_names",
+    functions: [{ name: "ABS", isNew: true }],
+    warnings: [],
+  });
   assert.deepEqual(table, { heading: ["name", "is new"], rows: [["ABS", "yes"]] });
-  const list = { type: "ARRAY", memberSchema: { type: "DECIMAL", parameters: { precision: 4, scale: 2 } } };
-  assert.equal(typeText({ type: "STRUCT", fields: [{ name: "A", schema: list }] }), "STRUCT<A ARRAY<DECIMAL(4, 2)>>");
+  const list = {
+    type: "ARRAY",
+    memberSchema: { type: "DECIMAL", parameters: { precision: 4, scale: 2 } },
+  };
+  assert.equal(
+    typeText({ type: "STRUCT", fields: [{ name: "A", schema: list }] }),
+    "STRUCT<A ARRAY<DECIMAL(4, 2)>>",
+  );
 });
 
 test("live rows change only at a commit, and sort by all their digits", () => {
-  const rows = new LiveRows([{ name: "n", type: "DECIMAL" }], [{ column: 3, descending: true, nullsFirst: true }]);
+  const rows = new LiveRows(
+    [{ name: "n", type: "DECIMAL" }],
+    [{ column: 3, descending: true, nullsFirst: true }],
+  );
   const take = (...change) => rows.add(JSON.stringify(["moment", ...change]));
   const shown = () => Array.from({ length: rows.length }, (_, place) => rows.at(place)).join("");
 
-  for (const number of ["9.50", "9007199254740992", null, "9007199254740993"]) take("upsert", `${number}`, number);
+  for (const number of ["9.50", "9007199254740992", null, "9007199254740993"])
+    take("upsert", `${number}`, number);
   assert.equal(shown(), "");
   take("commit");
   assert.equal(shown(), "[null][9007199254740993][9007199254740992][9.50]");

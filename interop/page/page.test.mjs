@@ -33,7 +33,10 @@ async function open(options) {
   const page = await context.newPage();
   page.on("request", (request) => origins.add(new URL(request.url()).origin));
   page.on("pageerror", (error) => complaints.push(error.stack));
-  page.on("console", (message) => /Security|Trusted/.test(message.text()) && complaints.push(message.text()));
+  page.on(
+    "console",
+    (message) => /Security|Trusted/.test(message.text()) && complaints.push(message.text()),
+  );
   page.on("dialog", (dialog) => complaints.push(`a dialog: ${dialog.message()}`));
   await page.goto(server.address);
   return page;
@@ -89,7 +92,12 @@ test("a mistake is marked at its place, with advice", async () => {
     return startContainer.data.slice(startOffset, endOffset);
   });
   assert.equal(marked, "ordesr");
-  assert.equal(await editor().evaluate((field) => field.value.slice(field.selectionStart, field.selectionStart + 6)), "ordesr");
+  assert.equal(
+    await editor().evaluate((field) =>
+      field.value.slice(field.selectionStart, field.selectionStart + 6),
+    ),
+    "ordesr",
+  );
 });
 
 test("words are completed from the catalogue", async () => {
@@ -106,11 +114,15 @@ test("words are completed from the catalogue", async () => {
 test("the catalogue describes a stream, and offers a statement", async () => {
   await run("CREATE STREAM copied AS SELECT * FROM orders;");
   // Its topic has the same name, and can appear first.
-  const streams = catalogue().locator("section", { has: page.getByRole("heading", { name: /^Streams/ }) });
+  const streams = catalogue().locator("section", {
+    has: page.getByRole("heading", { name: /^Streams/ }),
+  });
   const copied = streams.locator("summary", { hasText: "COPIED" });
   await copied.press("Enter");
   await catalogue().getByRole("rowheader", { name: "ITEM" }).waitFor();
-  await catalogue().getByRole("button", { name: "SELECT * FROM COPIED EMIT CHANGES;" }).press("Enter");
+  await catalogue()
+    .getByRole("button", { name: "SELECT * FROM COPIED EMIT CHANGES;" })
+    .press("Enter");
   assert.match(await editor().inputValue(), /\n\nSELECT \* FROM COPIED EMIT CHANGES;$/);
   await catalogue().getByText("RUNNING").waitFor();
 });
@@ -127,7 +139,10 @@ test("settings last as long as the page", async () => {
 test("many rows do not freeze the page", async () => {
   await run("SELECT * FROM many EMIT CHANGES;");
   await seen("Running.");
-  const produced = server.produce("many", Array.from({ length: 30_000 }, (_, number) => `{"number":${number}}`));
+  const produced = server.produce(
+    "many",
+    Array.from({ length: 30_000 }, (_, number) => `{"number":${number}}`),
+  );
   await answers().getByText("a second").waitFor();
   // It still takes what is typed while rows come.
   await editor().pressSequentially(" -- typed");
@@ -149,7 +164,10 @@ test("what was typed and what ran survive a reload", async () => {
   await page.reload();
   assert.equal(await editor().inputValue(), "-- a draft");
   await page.getByRole("button", { name: "History" }).press("Enter");
-  await page.getByRole("dialog").getByRole("button", { name: "LIST TOPICS;", exact: true }).press("Enter");
+  await page
+    .getByRole("dialog")
+    .getByRole("button", { name: "LIST TOPICS;", exact: true })
+    .press("Enter");
   // The statement is written when the dialog goes, a moment after it has lost its role.
   await page.locator("dialog").waitFor({ state: "detached" });
   assert.equal(await editor().inputValue(), "-- a draft\n\nLIST TOPICS;");
@@ -182,12 +200,19 @@ for (const [width, colorScheme] of [
     page = await open({ viewport: { width, height: 800 }, colorScheme, bypassCSP: true });
     await run("SELECT * FROM orders;");
     await seen("Complete.");
-    if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/sql-${width}.png`, fullPage: true });
+    if (SCREENSHOTS)
+      await page.screenshot({ path: `${SCREENSHOTS}/sql-${width}.png`, fullPage: true });
     assert.ok((await editor().boundingBox()).y < 200, "the editor comes first");
     await page.evaluate(axe);
     const { violations } = await page.evaluate(() => globalThis.axe.run());
-    assert.deepEqual(violations.map(({ help, nodes }) => [help, nodes[0].html]), []);
-    const [needed, given] = await page.evaluate(() => [document.documentElement.scrollWidth, innerWidth]);
+    assert.deepEqual(
+      violations.map(({ help, nodes }) => [help, nodes[0].html]),
+      [],
+    );
+    const [needed, given] = await page.evaluate(() => [
+      document.documentElement.scrollWidth,
+      innerWidth,
+    ]);
     assert.ok(needed <= given, `the page is ${needed} pixels wide`);
     await page.context().close();
     page = shown;

@@ -20,7 +20,9 @@ export class Server {
   #process;
   #port = 0;
   /** A Connect worker without connectors. The default address may belong to another program. */
-  #worker = createServer(({ url }, response) => response.end(url.includes("expand") ? "{}" : "[]")).unref();
+  #worker = createServer(({ url }, response) =>
+    response.end(url.includes("expand") ? "{}" : "[]"),
+  ).unref();
 
   async start() {
     if (!this.#worker.listening) await once(this.#worker.listen(0, "127.0.0.1"), "listening");
@@ -53,7 +55,10 @@ export class Server {
   /** Writes lines into a topic, each as a record. */
   async produce(topic, lines) {
     const environment = { ...process.env, MAINSTEM_BOOTSTRAP_SERVER: BOOTSTRAP };
-    const producer = spawn(MAINSTEM, ["produce", topic], { env: environment, stdio: ["pipe", "ignore", "inherit"] });
+    const producer = spawn(MAINSTEM, ["produce", topic], {
+      env: environment,
+      stdio: ["pipe", "ignore", "inherit"],
+    });
     producer.stdin.end(lines.join("\n"));
     const [status] = await once(producer, "exit");
     assert.equal(status, 0);
@@ -70,7 +75,14 @@ export class Server {
 }
 
 /** Without what Chromium asks its makers at each start. */
-const QUIET = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
+const QUIET = [
+  "--disable-gpu",
+  "--disable-quic",
+  "--no-first-run",
+  "--disable-background-networking",
+  "--disable-component-update",
+  "--disable-sync",
+];
 
 export function browser() {
   return chromium.launch({ executablePath: CHROMIUM, args: QUIET });

@@ -13,23 +13,24 @@ const VALUE = "x".repeat(100_000);
  * @returns {import("kafkajs").KafkaConfig}
  */
 const settings = (folder, [address, protocol, mechanism, user, secret]) => {
-    /** @type {(name: string) => Buffer} */
-    const read = (name) => readFileSync(`${folder}/${name}`);
-    const own = mechanism === "CERTIFICATE" ? { cert: read(`${user}.pem`), key: read(`${user}.key`) } : {};
-    const sasl = /** @type {import("kafkajs").SASLOptions} */ ({
-        mechanism: mechanism.toLowerCase(),
-        username: user,
-        password: secret,
-        oauthBearerProvider: async () => ({ value: secret }),
-    });
-    return {
-        brokers: [address],
-        ssl: protocol.endsWith("SSL") && { ca: read("ca.pem"), ...own },
-        sasl: protocol.startsWith("SASL") ? sasl : undefined,
-        connectionTimeout: 10_000,
-        reauthenticationThreshold: 500,
-        logLevel: logLevel.NOTHING,
-    };
+  /** @type {(name: string) => Buffer} */
+  const read = (name) => readFileSync(`${folder}/${name}`);
+  const own =
+    mechanism === "CERTIFICATE" ? { cert: read(`${user}.pem`), key: read(`${user}.key`) } : {};
+  const sasl = /** @type {import("kafkajs").SASLOptions} */ ({
+    mechanism: mechanism.toLowerCase(),
+    username: user,
+    password: secret,
+    oauthBearerProvider: async () => ({ value: secret }),
+  });
+  return {
+    brokers: [address],
+    ssl: protocol.endsWith("SSL") && { ca: read("ca.pem"), ...own },
+    sasl: protocol.startsWith("SASL") ? sasl : undefined,
+    connectionTimeout: 10_000,
+    reauthenticationThreshold: 500,
+    logLevel: logLevel.NOTHING,
+  };
 };
 
 /**
@@ -39,37 +40,41 @@ const settings = (folder, [address, protocol, mechanism, user, secret]) => {
  * @returns {Promise<void>}
  */
 const exchange = async (kafka, topic, pauseMs) => {
-    const producer = kafka.producer();
-    await producer.connect();
-    for (const pause of [0, pauseMs]) {
-        await sleep(pause);
-        await producer.send({ topic, messages: [{ partition: 0, value: VALUE }] });
-    }
-    await producer.disconnect();
-    const consumer = kafka.consumer({ groupId: topic, maxWaitTimeInMs: 100 });
-    await consumer.subscribe({ topic, fromBeginning: true });
-    /** @type {string[]} */
-    const values = [];
-    await consumer.run({ eachMessage: async ({ message }) => void values.push(String(message.value)) });
-    while (values.length < 2) {
-        await sleep(20);
-    }
-    await consumer.disconnect();
-    assert.ok(values.every((value) => value === VALUE));
+  const producer = kafka.producer();
+  await producer.connect();
+  for (const pause of [0, pauseMs]) {
+    await sleep(pause);
+    await producer.send({ topic, messages: [{ partition: 0, value: VALUE }] });
+  }
+  await producer.disconnect();
+  const consumer = kafka.consumer({ groupId: topic, maxWaitTimeInMs: 100 });
+  await consumer.subscribe({ topic, fromBeginning: true });
+  /** @type {string[]} */
+  const values = [];
+  await consumer.run({
+    eachMessage: async ({ message }) => void values.push(String(message.value)),
+  });
+  while (values.length < 2) {
+    await sleep(20);
+  }
+  await consumer.disconnect();
+  assert.ok(values.every((value) => value === VALUE));
 };
 
 /** @returns {Promise<void>} */
 const main = async () => {
-    const [folder, ...logins] = process.argv.slice(2);
-    for (const login of logins.map((text) => text.split(","))) {
-        try {
-            await exchange(new Kafka(settings(folder, login)), login[5], Number(login[6]));
-            console.log("ok");
-        } catch (error) {
-            console.log(`${/authentication failed/i.test(String(error)) ? "refused" : "failed"}: ${error}`);
-        }
+  const [folder, ...logins] = process.argv.slice(2);
+  for (const login of logins.map((text) => text.split(","))) {
+    try {
+      await exchange(new Kafka(settings(folder, login)), login[5], Number(login[6]));
+      console.log("ok");
+    } catch (error) {
+      console.log(
+        `${/authentication failed/i.test(String(error)) ? "refused" : "failed"}: ${error}`,
+      );
     }
-    process.exit(0);
+  }
+  process.exit(0);
 };
 
 void main();

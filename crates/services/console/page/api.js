@@ -51,7 +51,11 @@ async function respond(path, options) {
   } catch {
     // A proxy in between has answered with text.
   }
-  throw new Failure(response.status, body.message || `The server answered with status ${response.status}.`, body);
+  throw new Failure(
+    response.status,
+    body.message || `The server answered with status ${response.status}.`,
+    body,
+  );
 }
 
 /** @param {Error} error @returns {never} */
@@ -62,14 +66,20 @@ function broken(error) {
 /** @param {string} method @param {string} path @param {unknown} [body] @param {AbortSignal} [signal] @returns {Promise<any>} */
 export async function send(method, path, body, signal) {
   const json =
-    body === undefined ? {} : { body: JSON.stringify(body), headers: { "Content-Type": "application/json" } };
+    body === undefined
+      ? {}
+      : { body: JSON.stringify(body), headers: { "Content-Type": "application/json" } };
   const text = await (await respond(path, { method, signal, ...json })).text().catch(broken);
   return text ? JSON.parse(text) : null;
 }
 
 /** @param {string} path @param {Blob} body */
 export async function sendBytes(path, body) {
-  await respond(path, { method: "POST", body, headers: { "Content-Type": "application/octet-stream" } });
+  await respond(path, {
+    method: "POST",
+    body,
+    headers: { "Content-Type": "application/octet-stream" },
+  });
 }
 
 /** For JSON whose numbers must not be rounded. @param {string} path @param {AbortSignal} signal */
@@ -90,7 +100,12 @@ export async function logIn(user, password) {
 
 /** Runs SQL statements that have no rows. @param {string} ksql @param {AbortSignal} [signal] @returns {Promise<any[]>} */
 export function runSql(ksql, signal) {
-  return send("POST", "sql/ksql", { ksql, streamsProperties: { "auto.offset.reset": "earliest" } }, signal);
+  return send(
+    "POST",
+    "sql/ksql",
+    { ksql, streamsProperties: { "auto.offset.reset": "earliest" } },
+    signal,
+  );
 }
 
 /** Yields the lines of JSON of a response as they arrive. @param {string} path @param {AbortSignal} signal */
@@ -111,5 +126,8 @@ export async function* lines(path, signal) {
 /** Returns the message of an error as a sentence. A name at its start, such as `orders-0:`, keeps its case. @param {unknown} error */
 export function explain(error) {
   const text = error instanceof Error ? error.message : String(error);
-  return text.replace(/^[a-z](?=[a-z]*(,? |$))/, (first) => first.toUpperCase()) + (/[.!?]$/.test(text) ? "" : ".");
+  return (
+    text.replace(/^[a-z](?=[a-z]*(,? |$))/, (first) => first.toUpperCase()) +
+    (/[.!?]$/.test(text) ? "" : ".")
+  );
 }

@@ -17,10 +17,20 @@ const SECTIONS = [
   { path: "topics", name: "Topics", icon: "topic", load: () => import("./topics/view.js") },
   { path: "groups", name: "Groups", icon: "group", load: () => import("./groups/view.js") },
   { path: "sql", name: "SQL", icon: "query", load: () => import("./sql.js") },
-  { path: "connectors", name: "Connectors", icon: "connector", load: () => import("./connectors/view.js") },
+  {
+    path: "connectors",
+    name: "Connectors",
+    icon: "connector",
+    load: () => import("./connectors/view.js"),
+  },
   { path: "schemas", name: "Schemas", icon: "schema", load: () => import("./schemas/view.js") },
   { path: "brokers", name: "Brokers", icon: "broker", load: () => import("./brokers/view.js") },
-  { path: "security", name: "Security", icon: "security", load: () => import("./security/view.js") },
+  {
+    path: "security",
+    name: "Security",
+    icon: "security",
+    load: () => import("./security/view.js"),
+  },
 ];
 
 /** @type {Section} */
@@ -29,7 +39,12 @@ const NOT_FOUND = {
   name: "Not found",
   icon: "search",
   load: async () => ({
-    view: () => page(["Not found"], [], emptyState("search", "The console has no such page", location.pathname)),
+    view: () =>
+      page(
+        ["Not found"],
+        [],
+        emptyState("search", "The console has no such page", location.pathname),
+      ),
   }),
 };
 
@@ -39,7 +54,12 @@ const nav = h("nav", { id: "sections", "aria-label": "Sections" });
 /** @type {HTMLButtonElement} */
 const menu = h(
   "button",
-  { type: "button", class: "menu", "aria-controls": nav.id, onclick: () => openMenu(menu.ariaExpanded !== "true") },
+  {
+    type: "button",
+    class: "menu",
+    "aria-controls": nav.id,
+    onclick: () => openMenu(menu.ariaExpanded !== "true"),
+  },
   icon("menu"),
   "Menu",
 );
@@ -54,7 +74,11 @@ function sideBar() {
   return h(
     "header",
     { class: "side" },
-    h("button", { type: "button", class: "skip", onclick: () => focusTitle() }, "Skip to the content"),
+    h(
+      "button",
+      { type: "button", class: "skip", onclick: () => focusTitle() },
+      "Skip to the content",
+    ),
     h("a", { class: "logo", href: address([]) }, logo, "Mainstem"),
     clusterChoice(setup),
     menu,
@@ -64,7 +88,8 @@ function sideBar() {
       { class: "about" },
       setup.isReadOnly && h("p", { class: "mode" }, "Read-only"),
       setup.user !== null && h("p", {}, "Signed in as ", h("strong", {}, setup.user)),
-      setup.hasSession && h("button", { type: "button", onclick: () => signOut(endSession) }, "Sign out"),
+      setup.hasSession &&
+        h("button", { type: "button", onclick: () => signOut(endSession) }, "Sign out"),
       h("p", { title: "Bootstrap servers" }, setup.bootstrap),
       h("p", {}, `Version ${setup.version}`),
     ),
@@ -80,11 +105,17 @@ function focusTitle() {
 /** @param {string} path @param {Visit} visit */
 async function show(path, visit) {
   const section = SECTIONS.find((known) => known.path === path) ?? NOT_FOUND;
-  const [isFirst, wasOnTab] = [nav.childElementCount === 0, document.activeElement?.closest(".tabs")];
+  const [isFirst, wasOnTab] = [
+    nav.childElementCount === 0,
+    document.activeElement?.closest(".tabs"),
+  ];
   const link = (/** @type {Section} */ other) =>
     h(
       "a",
-      { href: address(other.path ? [other.path] : []), "aria-current": other === section ? "page" : null },
+      {
+        href: address(other.path ? [other.path] : []),
+        "aria-current": other === section ? "page" : null,
+      },
       icon(other.icon),
       other.name,
     );
@@ -102,7 +133,12 @@ async function show(path, visit) {
     : page(
         [section.name],
         [],
-        emptyState("warning", "This page could not be loaded", "The console's server does not answer.", reload),
+        emptyState(
+          "warning",
+          "This page could not be loaded",
+          "The console's server does not answer.",
+          reload,
+        ),
       );
   main.replaceWith(next);
   main = next;
@@ -148,12 +184,17 @@ async function start() {
   // If the reload has shown that the login is good, one broker refuses it, and more reloads would not end.
   if (!hasEnded) addEventListener("unauthorized", endSession, { once: true });
   // The back button can show a page as it was before somebody signed out.
-  addEventListener("pageshow", ({ persisted }) => persisted && setup.hasSession && location.reload());
+  addEventListener(
+    "pageshow",
+    ({ persisted }) => persisted && setup.hasSession && location.reload(),
+  );
   document.body.append(sideBar(), main, h("div", { id: "toasts", role: "status" }));
   startRouter(show);
   if (!setup.isReadOnly) acceptDroppedFiles();
 }
 
 await start().catch((error) =>
-  document.body.append(page(["Mainstem"], [], emptyState("warning", "The console cannot start", explain(error)))),
+  document.body.append(
+    page(["Mainstem"], [], emptyState("warning", "The console cannot start", explain(error))),
+  ),
 );

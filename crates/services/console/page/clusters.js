@@ -9,7 +9,9 @@ export function clusterChoice({ cluster, clusters }) {
   const onchange = () => {
     const root = new URL(cluster === clusters[0] ? "./" : "../../", base);
     const [section] = location.pathname.slice(base.pathname.length).split("/");
-    location.assign(`${root}${choice.selectedIndex === 0 ? "" : `clusters/${choice.value}/`}${section}`);
+    location.assign(
+      `${root}${choice.selectedIndex === 0 ? "" : `clusters/${choice.value}/`}${section}`,
+    );
     // The back button may show this page as it was left.
     choice.value = cluster;
   };

@@ -8,7 +8,12 @@ import { live } from "./ui/live.js";
 
 const INTERVAL = 1000;
 const [FIRST_FINDINGS, MAX_FINDINGS] = [4, 200];
-export const TONES = /** @type {const} */ ({ broken: "bad", unknown: "warning", warning: "warning", healthy: "good" });
+export const TONES = /** @type {const} */ ({
+  broken: "bad",
+  unknown: "warning",
+  warning: "warning",
+  healthy: "good",
+});
 
 /** Returns the parts of the address of what a finding is about. @param {Finding} finding */
 function pathOfSubject({ subject, server }) {
@@ -19,8 +24,15 @@ function pathOfSubject({ subject, server }) {
 
 /** @param {AbortSignal} signal @param {(health: Health) => void} onchange */
 export function healthView(signal, onchange) {
-  const [urgent, rest, summary] = [h("div", { class: "findings" }), h("div", { class: "findings" }), h("summary")];
-  const [parts, more] = [h("div", { class: "chips" }), h("details", { class: "fold" }, summary, rest)];
+  const [urgent, rest, summary] = [
+    h("div", { class: "findings" }),
+    h("div", { class: "findings" }),
+    h("summary"),
+  ];
+  const [parts, more] = [
+    h("div", { class: "chips" }),
+    h("details", { class: "fold" }, summary, rest),
+  ];
   const draw = (/** @type {Health} */ health) => {
     const { findings } = health;
     const statuses = Object.entries(health.parts);
@@ -29,7 +41,12 @@ export function healthView(signal, onchange) {
       statuses.map(([part, status]) => badge(`${words(part)}: ${status}`, TONES[status])),
     );
     const first = findings.filter(({ status }) => status !== "healthy").slice(0, FIRST_FINDINGS);
-    fill(urgent, first.length > 0 ? first.map(findingView) : callout("good", h("strong", {}, "All parts are healthy.")));
+    fill(
+      urgent,
+      first.length > 0
+        ? first.map(findingView)
+        : callout("good", h("strong", {}, "All parts are healthy.")),
+    );
     const others = findings.filter((finding) => !first.includes(finding));
     more.hidden = others.length === 0;
     fill(summary, counted(others.length, first.length > 0 ? "more finding" : "note"));
@@ -40,13 +57,18 @@ export function healthView(signal, onchange) {
     );
     onchange(health);
   };
-  return h("section", { class: "health", "aria-label": "Health" }, watch(signal, draw, [parts, urgent, more]));
+  return h(
+    "section",
+    { class: "health", "aria-label": "Health" },
+    watch(signal, draw, [parts, urgent, more]),
+  );
 }
 
 /** Shows the findings about one connector. @param {AbortSignal} signal @param {string} cluster @param {string} name */
 export function connectorFindings(signal, cluster, name) {
   const list = h("div", { class: "findings" });
-  const isOwn = (/** @type {Finding} */ { server, subject }) => server === cluster && subject === `connector \`${name}\``;
+  const isOwn = (/** @type {Finding} */ { server, subject }) =>
+    server === cluster && subject === `connector \`${name}\``;
   return watch(signal, ({ findings }) => fill(list, findings.filter(isOwn).map(findingView)), list);
 }
 
@@ -55,7 +77,9 @@ export function connectorFindings(signal, cluster, name) {
  * @param {AbortSignal} signal @param {(health: Health) => void} draw @param {import("./ui/dom.js").Content} content
  */
 function watch(signal, draw, content) {
-  return live(signal, () => get("api/findings", signal), draw, content, INTERVAL, { isLongPoll: true });
+  return live(signal, () => get("api/findings", signal), draw, content, INTERVAL, {
+    isLongPoll: true,
+  });
 }
 
 /** @param {Finding} finding */

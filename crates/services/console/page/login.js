@@ -23,7 +23,9 @@ export async function loginPage(problem, hasEnded) {
     problem && callout("bad", withCode(explain(problem))),
     hasEnded && callout("plain", "Your session has ended. Sign in again."),
   );
-  const next = new URLSearchParams({ next: location.pathname.slice(base.length) + location.search });
+  const next = new URLSearchParams({
+    next: location.pathname.slice(base.length) + location.search,
+  });
   document.title = "Sign in · Mainstem";
   return h(
     "main",
@@ -35,7 +37,12 @@ export async function loginPage(problem, hasEnded) {
       h("h1", {}, "Sign in to Mainstem"),
       clusterChoice(clusters),
       verdict,
-      singleSignOn && h("a", { class: "button main", href: `${singleSignOn}?${next}` }, "Sign in with single sign-on"),
+      singleSignOn &&
+        h(
+          "a",
+          { class: "button main", href: `${singleSignOn}?${next}` },
+          "Sign in with single sign-on",
+        ),
       singleSignOn && hasPasswords && h("p", { class: "quiet" }, "or as a user of the cluster"),
       hasPasswords && passwordForm(verdict, !singleSignOn),
     ),
@@ -44,8 +51,18 @@ export async function loginPage(problem, hasEnded) {
 
 /** @param {HTMLElement} verdict @param {boolean} isOnlyWay */
 function passwordForm(verdict, isOnlyWay) {
-  const user = input({ required: true, name: "username", autocomplete: "username", autofocus: isOnlyWay });
-  const password = input({ required: true, name: "password", type: "password", autocomplete: "current-password" });
+  const user = input({
+    required: true,
+    name: "username",
+    autocomplete: "username",
+    autofocus: isOnlyWay,
+  });
+  const password = input({
+    required: true,
+    name: "password",
+    type: "password",
+    autocomplete: "current-password",
+  });
   const submit = h("button", { class: isOnlyWay ? "main" : null }, "Sign in");
   const onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault();
@@ -58,18 +75,29 @@ function passwordForm(verdict, isOnlyWay) {
       location.reload();
     } catch (error) {
       const isWrong = error instanceof Failure && error.status === 401;
-      fill(verdict, callout("bad", isWrong ? "The user name or the password is wrong." : explain(error)));
+      fill(
+        verdict,
+        callout("bad", isWrong ? "The user name or the password is wrong." : explain(error)),
+      );
       password.select();
       submit.ariaBusy = null;
     }
   };
-  return h("form", { class: "stack", onsubmit }, field("User name", user), field("Password", password), submit);
+  return h(
+    "form",
+    { class: "stack", onsubmit },
+    field("User name", user),
+    field("Password", password),
+    submit,
+  );
 }
 
 /** @param {unknown} error @returns {never} */
 function withoutCookie(error) {
   const isDropped = error instanceof Failure && error.status === 401;
-  throw isDropped ? new Error("the password is right, but the browser or a proxy drops the console's cookie") : error;
+  throw isDropped
+    ? new Error("the password is right, but the browser or a proxy drops the console's cookie")
+    : error;
 }
 
 /** @param {() => void} onEnd The listener for the end of the session, whose reload would stop the way to the provider. */

@@ -13,7 +13,9 @@ const root = new URL(document.baseURI).pathname;
  * @param {Record<string, string | number>} [parameters]
  */
 export function address(parts, parameters = {}) {
-  const query = new URLSearchParams(Object.entries(parameters).map(([name, value]) => [name, String(value)]));
+  const query = new URLSearchParams(
+    Object.entries(parameters).map(([name, value]) => [name, String(value)]),
+  );
   const encoded = parts.map((part) => {
     if (!/^\.{0,2}$|\//.test(part)) return encodeURIComponent(part);
     // A browser would resolve dots, which are valid ids of groups, and a proxy may decode a slash.
@@ -45,7 +47,11 @@ export function visit() {
   leaving.abort();
   leaving = new AbortController();
   const query = new URLSearchParams(location.search);
-  const [section, ...names] = location.pathname.slice(root.length).replace(/\/$/, "").split("/").map(decoded);
+  const [section, ...names] = location.pathname
+    .slice(root.length)
+    .replace(/\/$/, "")
+    .split("/")
+    .map(decoded);
   if (names.at(-1) === "-") names[names.length - 1] = query.get("name") ?? "-";
   show(section, { names, query, signal: leaving.signal });
 }

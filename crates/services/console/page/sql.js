@@ -19,7 +19,8 @@ export function view({ query, signal }) {
   shown.dispatchEvent(new Event("enter"));
   const topic = query.get("topic");
   // The frame adds the page to the document when this function returns.
-  if (topic) queueMicrotask(() => shown.dispatchEvent(new CustomEvent("query-topic", { detail: topic })));
+  if (topic)
+    queueMicrotask(() => shown.dispatchEvent(new CustomEvent("query-topic", { detail: topic })));
   signal.addEventListener("abort", () => shown.dispatchEvent(new Event("leave")));
   return shown;
 }

@@ -23,7 +23,13 @@ export type Visit = { names: string[]; query: URLSearchParams; signal: AbortSign
 
 export type Maybe = number | null;
 export type Sampling = { time: Maybe; problem: string | null };
-export type Chart = { times: number[]; written: Maybe[]; read: Maybe[]; lag: number[]; size: number[] | null };
+export type Chart = {
+  times: number[];
+  written: Maybe[];
+  read: Maybe[];
+  lag: number[];
+  size: number[] | null;
+};
 export type Pace = { lag: Maybe; lagMs: Maybe; rate: Maybe; trend: Maybe; catchUpMs: Maybe };
 export type Part<T> = { items: T[]; problem: string | null };
 
@@ -51,7 +57,11 @@ export type Finding = {
   server: string | null;
   is_stale: boolean;
 };
-export type Health = { parts: Record<string, Status>; findings: Finding[]; counts: Record<string, number | undefined> };
+export type Health = {
+  parts: Record<string, Status>;
+  findings: Finding[];
+  counts: Record<string, number | undefined>;
+};
 
 export type TopicRow = {
   name: string;
@@ -140,10 +150,18 @@ export type RecordEvent = {
   end?: "limit" | "time" | "complete";
   error?: string;
 };
-export type ReplayReport = { sent: Record<string, number>; skipped: number; problem: string | null };
+export type ReplayReport = {
+  sent: Record<string, number>;
+  skipped: number;
+  problem: string | null;
+};
 
 export type GroupSummary = { id: string; state: string | null; members: Maybe; pace: Pace };
-export type GroupRow = GroupSummary & { type: string | null; protocol: string; topics: { name: string; pace: Pace }[] };
+export type GroupRow = GroupSummary & {
+  type: string | null;
+  protocol: string;
+  topics: { name: string; pace: Pace }[];
+};
 export type Groups = { groups: GroupRow[]; problem: string | null; sampling: Sampling };
 export type Member = {
   id: string;
@@ -183,7 +201,13 @@ export type NewOffset = {
   note: string | null;
 };
 
-export type LogDir = { path: string; problem: string | null; size: number; total: Maybe; usable: Maybe };
+export type LogDir = {
+  path: string;
+  problem: string | null;
+  size: number;
+  total: Maybe;
+  usable: Maybe;
+};
 export type Broker = {
   id: number;
   address: string;
@@ -194,9 +218,26 @@ export type Broker = {
   replicas: number;
   dirs: Part<LogDir> | null;
 };
-export type Voter = { id: number; role: string; logEndOffset: string | null; lag: Maybe; lastFetch: Maybe };
-export type Move = { topic: string; partition: number; replicas: number[]; adding: number[]; removing: number[] };
-export type Brokers = { clusterId: string | null; brokers: Broker[]; quorum: Part<Voter>; moves: Part<Move> };
+export type Voter = {
+  id: number;
+  role: string;
+  logEndOffset: string | null;
+  lag: Maybe;
+  lastFetch: Maybe;
+};
+export type Move = {
+  topic: string;
+  partition: number;
+  replicas: number[];
+  adding: number[];
+  removing: number[];
+};
+export type Brokers = {
+  clusterId: string | null;
+  brokers: Broker[];
+  quorum: Part<Voter>;
+  moves: Part<Move>;
+};
 
 export type User = { name: string; mechanisms: string[] };
 export type Acl = {
@@ -221,7 +262,13 @@ export type TaskStatus = {
   warnings?: string[];
   tables?: TableStatus[];
 };
-export type TableStatus = { name: string; topic: string; phase: string; rows: Maybe; delay_ms: Maybe };
+export type TableStatus = {
+  name: string;
+  topic: string;
+  phase: string;
+  rows: Maybe;
+  delay_ms: Maybe;
+};
 export type ConnectorStatus = {
   /** Its name in statements, if it is a source or a sink of SQL. */
   sql_name?: string;
@@ -231,7 +278,12 @@ export type ConnectorStatus = {
   connector: Omit<TaskStatus, "id">;
   tasks: TaskStatus[];
 };
-export type Connector = { cluster: string; name: string; status: ConnectorStatus; config: Record<string, string> };
+export type Connector = {
+  cluster: string;
+  name: string;
+  status: ConnectorStatus;
+  config: Record<string, string>;
+};
 export type Plugin = { class: string; type: string };
 export type Definition = {
   name: string;
@@ -241,8 +293,14 @@ export type Definition = {
   importance: string;
   documentation: string | null;
 };
-export type Validation = { error_count: number; configs: { value: { name: string; errors: string[] } | null }[] };
-export type Preview = { records: { topic: string; key: string | null; value: string | null }[]; warnings: string[] };
+export type Validation = {
+  error_count: number;
+  configs: { value: { name: string; errors: string[] } | null }[];
+};
+export type Preview = {
+  records: { topic: string; key: string | null; value: string | null }[];
+  warnings: string[];
+};
 
 export type SchemaReference = { name: string; subject: string; version: number };
 export type SchemaVersion = {

@@ -37,5 +37,6 @@ export function arrange(parent, children) {
     if (child === next) next = child.nextElementSibling;
     else parent.insertBefore(child, next);
   }
-  if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
+  if (focused instanceof HTMLElement && focused !== document.activeElement)
+    focused.focus({ preventScroll: true });
 }

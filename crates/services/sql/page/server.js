@@ -33,7 +33,9 @@ export async function ask(path, body, signal) {
     if (error.name === "AbortError") throw error;
     lose();
     const isLate = error.name === "TimeoutError";
-    throw new Unreachable(isLate ? "The server takes too long to answer." : "The server cannot be reached.");
+    throw new Unreachable(
+      isLate ? "The server takes too long to answer." : "The server cannot be reached.",
+    );
   }
   if (response.ok) return response;
   const answer = await response.json().catch(() => ({}));
@@ -45,7 +47,9 @@ export async function ask(path, body, signal) {
 
 /** Returns the materialized views, or none if the server does not tell. */
 export async function materializedViews(signal) {
-  const answer = await fetch(`${ROOT}/views`, { signal }).then((response) => response.json()).catch(() => ({}));
+  const answer = await fetch(`${ROOT}/views`, { signal })
+    .then((response) => response.json())
+    .catch(() => ({}));
   return (answer.views ?? []).filter(({ isReplacement }) => !isReplacement);
 }
 

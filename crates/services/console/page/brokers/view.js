@@ -11,7 +11,8 @@ import { live } from "../ui/live.js";
 import { Table, numberColumn } from "../ui/table.js";
 
 /** @param {Broker} broker */
-const sizeOf = ({ dirs }) => (dirs && !dirs.problem ? dirs.items.reduce((sum, { size }) => sum + size, 0) : null);
+const sizeOf = ({ dirs }) =>
+  dirs && !dirs.problem ? dirs.items.reduce((sum, { size }) => sum + size, 0) : null;
 
 /** @param {Broker | undefined} broker @returns {[text: string, tone: Tone]} */
 function stateOf(broker) {
@@ -36,7 +37,11 @@ function diskView({ total, usable, problem }) {
 
 /** @type {Column<Broker>[]} */
 const BROKERS = [
-  { title: "Broker", value: ({ id }) => id, cell: ({ id }) => link(["brokers", String(id)], {}, `Broker ${id}`) },
+  {
+    title: "Broker",
+    value: ({ id }) => id,
+    cell: ({ id }) => link(["brokers", String(id)], {}, `Broker ${id}`),
+  },
   { title: "State", cell: (broker) => badge(...stateOf(broker)) },
   { title: "Address", value: ({ address }) => address, kind: "minor" },
   { title: "Rack", value: ({ rack }) => rack, kind: "minor" },
@@ -45,7 +50,8 @@ const BROKERS = [
   numberColumn("Size", sizeOf, bytes, "minor"),
   {
     title: "Disks",
-    cell: ({ dirs }) => (dirs?.items.length ? dirs.items.map(diskView) : h("span", { title: dirs?.problem }, UNKNOWN)),
+    cell: ({ dirs }) =>
+      dirs?.items.length ? dirs.items.map(diskView) : h("span", { title: dirs?.problem }, UNKNOWN),
     kind: "minor",
   },
 ];
@@ -53,23 +59,40 @@ const BROKERS = [
 /** @type {Column<Voter>[]} */
 const VOTERS = [
   { title: "Node", value: ({ id }) => id },
-  { title: "Role", value: ({ role }) => role, cell: ({ role }) => badge(role, role === "Leader" ? "good" : "plain") },
+  {
+    title: "Role",
+    value: ({ role }) => role,
+    cell: ({ role }) => badge(role, role === "Leader" ? "good" : "plain"),
+  },
   { title: "Log end offset", value: ({ logEndOffset }) => logEndOffset, kind: "number minor" },
   numberColumn("Lag", ({ lag }) => lag),
   numberColumn(
     "Last fetch",
     ({ lastFetch }) => lastFetch,
-    (ms) => (ms === null ? UNKNOWN : `${duration(Math.max(0, Math.round((Date.now() - ms) / 1000) * 1000))} ago`),
+    (ms) =>
+      ms === null
+        ? UNKNOWN
+        : `${duration(Math.max(0, Math.round((Date.now() - ms) / 1000) * 1000))} ago`,
     "minor",
   ),
 ];
 
 /** @type {Column<Move>[]} */
 const MOVES = [
-  { title: "Topic", value: ({ topic }) => topic, cell: ({ topic }) => link(["topics", topic], { tab: "partitions" }) },
+  {
+    title: "Topic",
+    value: ({ topic }) => topic,
+    cell: ({ topic }) => link(["topics", topic], { tab: "partitions" }),
+  },
   numberColumn("Partition", ({ partition }) => partition, String),
-  { title: "From brokers", cell: ({ replicas, adding }) => replicas.filter((id) => !adding.includes(id)).join(", ") },
-  { title: "To brokers", cell: ({ replicas, removing }) => replicas.filter((id) => !removing.includes(id)).join(", ") },
+  {
+    title: "From brokers",
+    cell: ({ replicas, adding }) => replicas.filter((id) => !adding.includes(id)).join(", "),
+  },
+  {
+    title: "To brokers",
+    cell: ({ replicas, removing }) => replicas.filter((id) => !removing.includes(id)).join(", "),
+  },
 ];
 
 /** @type {Column<LogDir>[]} */
@@ -113,7 +136,12 @@ export function view(visit) {
   if (visit.names.length > 0) return brokerView(visit);
   const numbers = figures();
   const table = new Table({ label: "Brokers", columns: BROKERS, key: ({ id }) => id });
-  const voters = partCard("Controller quorum", VOTERS, ({ id, role }) => `${id} ${role}`, "The cluster has no quorum.");
+  const voters = partCard(
+    "Controller quorum",
+    VOTERS,
+    ({ id, role }) => `${id} ${role}`,
+    "The cluster has no quorum.",
+  );
   const moving = partCard(
     "Moves in progress",
     MOVES,

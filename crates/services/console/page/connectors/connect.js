@@ -27,7 +27,9 @@ export async function allConnectors(signal) {
     }
   };
   const results = await Promise.allSettled(setup.connect.map(load));
-  const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
+  const failures = results.flatMap((result) =>
+    result.status === "rejected" ? [result.reason] : [],
+  );
   if (failures.length > 0 && failures.length === results.length) throw failures[0];
   connectors.sort((a, b) => a.name.localeCompare(b.name));
   return { connectors, problems: [...failures, ...outages].map(explain) };
@@ -37,10 +39,12 @@ export async function allConnectors(signal) {
 export async function withTables(connector, signal) {
   if (!connector.status.sql_name || tablesOf(connector.status).length > 0) return connector;
 
-  const status = await get(`${pathOf(connector.cluster, connector.name)}/tables`, signal).catch((error) => {
-    if (!(error instanceof Failure)) throw error;
-    return connector.status;
-  });
+  const status = await get(`${pathOf(connector.cluster, connector.name)}/tables`, signal).catch(
+    (error) => {
+      if (!(error instanceof Failure)) throw error;
+      return connector.status;
+    },
+  );
   return { ...connector, status };
 }
 
@@ -66,7 +70,9 @@ export async function topicsOf({ cluster, name, status, config }, signal) {
   });
   /** @type {string[]} */
   const used = tracked?.[name]?.topics ?? [];
-  const named = (config.topics ?? config["kafka.topic"] ?? config.topic ?? "").split(",").map((topic) => topic.trim());
+  const named = (config.topics ?? config["kafka.topic"] ?? config.topic ?? "")
+    .split(",")
+    .map((topic) => topic.trim());
   return used.length > 0 ? used.toSorted() : named.filter(Boolean);
 }
 
@@ -75,7 +81,8 @@ export function stateOf({ connector, tasks }) {
   if (tasks.some(({ state }) => state === "FAILED")) return "FAILED";
   if (connector.state !== "RUNNING") return connector.state;
   if (tasks.some(({ health }) => health === "unhealthy")) return "UNHEALTHY";
-  if (tasks.some(({ waits_for }) => /^(another attempt|the database(:|$))/.test(waits_for ?? ""))) return "RETRYING";
+  if (tasks.some(({ waits_for }) => /^(another attempt|the database(:|$))/.test(waits_for ?? "")))
+    return "RETRYING";
   if (tasks.some(({ state }) => state === "UNASSIGNED")) return "UNASSIGNED";
   return tasks.some(({ state }) => state === "RESTARTING") ? "RESTARTING" : "RUNNING";
 }

@@ -24,7 +24,15 @@ import {
 } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table } from "../ui/table.js";
-import { deadLetterQueue, pathOf, pluginName, progressOf, stateOf, topicsOf, withTables } from "./connect.js";
+import {
+  deadLetterQueue,
+  pathOf,
+  pluginName,
+  progressOf,
+  stateOf,
+  topicsOf,
+  withTables,
+} from "./connect.js";
 import { deadLettersView } from "./dead-letters.js";
 import { connectorForm } from "./form.js";
 import { dropManaged, isManaged, tablesCard } from "./managed.js";
@@ -45,8 +53,10 @@ export function connectorView(visit) {
     "Dead letters",
   ]);
   const [numbers, tab, status] = [figures(), h("div", { class: "stack" }), statusView(path)];
-  const operate = (/** @type {string} */ method, /** @type {string} */ verb, /** @type {string} */ outcome) => () =>
-    attempt(() => send(method, `${path}/${verb}`).then(() => `${name} ${outcome}.`));
+  const operate =
+    (/** @type {string} */ method, /** @type {string} */ verb, /** @type {string} */ outcome) =>
+    () =>
+      attempt(() => send(method, `${path}/${verb}`).then(() => `${name} ${outcome}.`));
   const owner = h("span", { class: "quiet wraps" });
   const handOver = action("Hand over", () => changeOwner(path, name), { hidden: true });
   let isPaused = false;
@@ -78,7 +88,10 @@ export function connectorView(visit) {
       ["State", words(state), stateTone(state)],
       ["Type", words(type)],
       ["Plugin", pluginName(config["connector.class"]) || UNKNOWN],
-      ["Running tasks", `${tasks.filter((task) => task.state === "RUNNING").length} of ${tasks.length}`],
+      [
+        "Running tasks",
+        `${tasks.filter((task) => task.state === "RUNNING").length} of ${tasks.length}`,
+      ],
     ]);
     isPaused = ["PAUSED", "STOPPED"].includes(connector.state);
     if (toggle) fill(toggle, isPaused ? "Resume" : "Pause");
@@ -94,14 +107,24 @@ export function connectorView(visit) {
         progressView(() => latest, signal),
       );
     else if (!config["connector.class"])
-      fill(tab, emptyState("security", "You may not see the settings", "They need the right DescribeConfigs."));
+      fill(
+        tab,
+        emptyState(
+          "security",
+          "You may not see the settings",
+          "They need the right DescribeConfigs.",
+        ),
+      );
     else
       fill(
         tab,
-        current === "Settings" ? connectorForm(cluster, config, false, signal) : deadLettersView(config, visit),
+        current === "Settings"
+          ? connectorForm(cluster, config, false, signal)
+          : deadLettersView(config, visit),
       );
   };
-  const remove = () => (latest && isManaged(latest.status) ? dropManaged(latest.status) : deleteConnector(path, name));
+  const remove = () =>
+    latest && isManaged(latest.status) ? dropManaged(latest.status) : deleteConnector(path, name);
   const actions = [
     owner,
     handOver,
@@ -123,14 +146,18 @@ function changeOwner(path, name) {
     title: `Hand over ${name}`,
     body: field("New owner", owner, "The connector then runs with the rights of this principal."),
     confirm: "Hand over",
-    run: () => send("PUT", `${path}/owner`, { owner: owner.value.trim() }).then(() => `${name} has a new owner.`),
+    run: () =>
+      send("PUT", `${path}/owner`, { owner: owner.value.trim() }).then(
+        () => `${name} has a new owner.`,
+      ),
   });
 }
 
 /** Lag, rate, dead letters and offsets. They need the brokers, so the status does not wait for them. @param {() => Details} details @param {AbortSignal} signal */
 function progressView(details, signal) {
   const [numbers, positions] = [figures(), codeBlock("Offsets")];
-  const missing = (/** @type {unknown} */ error) => (error instanceof Failure ? null : Promise.reject(error));
+  const missing = (/** @type {unknown} */ error) =>
+    error instanceof Failure ? null : Promise.reject(error);
   const load = async () => {
     const [topics, groups, offsets] = await Promise.all([
       /** @type {Promise<Topics>} */ (get("api/topics", signal)).catch(missing),
@@ -141,15 +168,21 @@ function progressView(details, signal) {
   };
   const draw = (/** @type {Awaited<ReturnType<typeof load>>} */ { topics, groups, offsets }) => {
     const { name, config, status, topics: used } = details();
-    const pace = groups.find(({ id }) => id === (config["consumer.override.group.id"] ?? `connect-${name}`))?.pace;
-    const written = topics.filter((topic) => used.includes(topic.name)).flatMap((topic) => topic.rate ?? []);
+    const pace = groups.find(
+      ({ id }) => id === (config["consumer.override.group.id"] ?? `connect-${name}`),
+    )?.pace;
+    const written = topics
+      .filter((topic) => used.includes(topic.name))
+      .flatMap((topic) => topic.rate ?? []);
     /** @type {Maybe} */
     const total = written.length > 0 ? written.reduce((sum, each) => sum + each) : null;
     const letters = topics.find((topic) => topic.name === deadLetterQueue(config))?.records;
     const skipped = progressOf(status, "dropped_records");
     numbers.update([
       ["Lag", count(progressOf(status, "lag_records") ?? pace?.lag)],
-      status.type === "sink" ? ["Committed", rate(pace?.rate)] : ["Written to its topics", rate(total)],
+      status.type === "sink"
+        ? ["Committed", rate(pace?.rate)]
+        : ["Written to its topics", rate(total)],
       ["Skipped", count(skipped), Boolean(skipped) && "warning"],
       ["Dead letters in queue", count(letters), Boolean(letters) && "warning"],
     ]);
@@ -157,23 +190,37 @@ function progressView(details, signal) {
     const lines = typeof list === "object" && list.entries.map(({ value }) => print(value));
     fill(positions, lines ? lines.join("\n") || "None so far." : "They cannot be read now.");
   };
-  return live(signal, load, draw, [numbers.element, card("Offsets", [], h("div", { class: "card-body" }, positions))]);
+  return live(signal, load, draw, [
+    numbers.element,
+    card("Offsets", [], h("div", { class: "card-body" }, positions)),
+  ]);
 }
 
 /** @param {string} path */
 function statusView(path) {
   const restart = (/** @type {number} */ id) =>
-    attempt(() => send("POST", `${path}/tasks/${id}/restart`).then(() => `Task ${id} is restarting.`));
+    attempt(() =>
+      send("POST", `${path}/tasks/${id}/restart`).then(() => `Task ${id} is restarting.`),
+    );
   /** @type {Column<TaskStatus>[]} */
   const columns = [
     { title: "Task", value: ({ id }) => id },
-    { title: "State", value: ({ state }) => state, cell: (task) => stateBadge(stateOf({ connector: task, tasks: [task] })) },
-    { title: "Last contact", cell: ({ progress }) => duration(progress?.last_contact_age_ms), kind: "minor" },
+    {
+      title: "State",
+      value: ({ state }) => state,
+      cell: (task) => stateBadge(stateOf({ connector: task, tasks: [task] })),
+    },
+    {
+      title: "Last contact",
+      cell: ({ progress }) => duration(progress?.last_contact_age_ms),
+      kind: "minor",
+    },
     { title: "Waits for", value: (task) => task.waits_for ?? "", kind: "minor" },
     { title: "Worker", value: (task) => task.worker_id, kind: "minor" },
     {
       title: "Actions",
-      cell: ({ id }) => action("Restart", () => restart(id), { "aria-label": `Restart task ${id}` }),
+      cell: ({ id }) =>
+        action("Restart", () => restart(id), { "aria-label": `Restart task ${id}` }),
       kind: "buttons",
     },
   ];
@@ -194,11 +241,16 @@ function statusView(path) {
       tasks.update(status.tasks);
       fill(
         topics,
-        names.length > 0 ? names.map((name) => link(["topics", name])) : h("span", { class: "quiet" }, "None so far."),
+        names.length > 0
+          ? names.map((name) => link(["topics", name]))
+          : h("span", { class: "quiet" }, "None so far."),
       );
       const traces = [
         ["The connector has failed. ", status.connector.trace],
-        ...status.tasks.map(({ id, state, trace }) => [`Task ${id} has failed. `, state === "FAILED" ? trace : ""]),
+        ...status.tasks.map(({ id, state, trace }) => [
+          `Task ${id} has failed. `,
+          state === "FAILED" ? trace : "",
+        ]),
       ];
       // An open trace differs from a new one, and would be closed.
       if (shownErrors === (shownErrors = JSON.stringify(traces))) return;
@@ -216,8 +268,18 @@ function errorView(title, trace) {
   const cause = rest.findLast((line) => line.startsWith("Caused by"));
   const whole =
     rest.length > 0 &&
-    h("details", { class: "fold" }, h("summary", {}, "Whole error"), codeBlock("Whole error", trace));
-  return callout("bad", h("p", {}, h("strong", {}, title), first), cause && h("p", {}, cause), whole);
+    h(
+      "details",
+      { class: "fold" },
+      h("summary", {}, "Whole error"),
+      codeBlock("Whole error", trace),
+    );
+  return callout(
+    "bad",
+    h("p", {}, h("strong", {}, title), first),
+    cause && h("p", {}, cause),
+    whole,
+  );
 }
 
 /** @param {string} path @param {string} name */

@@ -45,16 +45,20 @@ function settingsOf(text) {
  */
 async function tablesOf(cluster, connection) {
   /** @type {Preview} */
-  const { records, warnings } = await send("PUT", url`connect/${cluster}/connector-plugins/${JDBC_SOURCE}/config/preview`, {
-    ...connection,
-    name: "table-list",
-    "connector.class": JDBC_SOURCE,
-    mode: "bulk",
-    query: TABLES,
-    "topic.prefix": "table-list",
-    "value.converter": "org.apache.kafka.connect.json.JsonConverter",
-    "value.converter.schemas.enable": "false",
-  });
+  const { records, warnings } = await send(
+    "PUT",
+    url`connect/${cluster}/connector-plugins/${JDBC_SOURCE}/config/preview`,
+    {
+      ...connection,
+      name: "table-list",
+      "connector.class": JDBC_SOURCE,
+      mode: "bulk",
+      query: TABLES,
+      "topic.prefix": "table-list",
+      "value.converter": "org.apache.kafka.connect.json.JsonConverter",
+      "value.converter.schemas.enable": "false",
+    },
+  );
   if (!records[0]?.value) throw new Error(warnings[0] ?? "the database has not answered");
   return JSON.parse(JSON.parse(records[0].value).list);
 }
@@ -68,18 +72,28 @@ export function databaseChoice(cluster, plugin, set) {
   const outcome = h("div", { class: "table-choices" });
   const apply = () => {
     const settings = settingsOf(address.value);
-    for (const [name, value] of Object.entries(isDebezium ? settings.debezium : settings.jdbc)) set(name, value);
+    for (const [name, value] of Object.entries(isDebezium ? settings.debezium : settings.jdbc))
+      set(name, value);
     return settings.jdbc;
   };
   const choose = () => {
-    const names = [...outcome.querySelectorAll("input")].filter((box) => box.checked).map((box) => box.value);
+    const names = [...outcome.querySelectorAll("input")]
+      .filter((box) => box.checked)
+      .map((box) => box.value);
     const patterns = names.map((name) => name.replace(/[$()*+.?[\\\]^{|}]/g, "\\$&"));
-    set(isDebezium ? "table.include.list" : "table.whitelist", (isDebezium ? patterns : names).join(","));
+    set(
+      isDebezium ? "table.include.list" : "table.whitelist",
+      (isDebezium ? patterns : names).join(","),
+    );
   };
   const list = async () => {
     const boxes = (await tablesOf(cluster, apply())).map(([name, isNumbered]) => {
       const checked = isNumbered || isDebezium;
-      return checkbox(checked ? name : `${name} (needs a mode)`, { value: name, checked, onchange: choose }).element;
+      return checkbox(checked ? name : `${name} (needs a mode)`, {
+        value: name,
+        checked,
+        onchange: choose,
+      }).element;
     });
     fill(outcome, boxes.length > 0 ? boxes : "This user sees no tables.");
     choose();

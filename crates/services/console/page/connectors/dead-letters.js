@@ -12,7 +12,8 @@ import { deadLetterQueue } from "./connect.js";
 export function deadLettersView(config, visit) {
   const queue = deadLetterQueue(config);
   if (!queue) {
-    const advice = "Set `errors.tolerance=all` and `errors.deadletterqueue.topic.name` to keep the records that fail.";
+    const advice =
+      "Set `errors.tolerance=all` and `errors.deadletterqueue.topic.name` to keep the records that fail.";
     return h(
       "div",
       { class: "card" },
@@ -24,7 +25,10 @@ export function deadLettersView(config, visit) {
   const setting = "errors.deadletterqueue.context.headers.enable";
   const advice =
     config[setting]?.trim().toLowerCase() !== "true" &&
-    callout("warning", withCode(`Set \`${setting}=true\`, so that records have their error and can be replayed.`));
+    callout(
+      "warning",
+      withCode(`Set \`${setting}=true\`, so that records have their error and can be replayed.`),
+    );
   const about = h(
     "p",
     {},
@@ -39,5 +43,11 @@ export function deadLettersView(config, visit) {
     action("Replay", () => replayConnector(queue, connector), { class: "main" }),
   );
   const draw = (/** @type {Topic} */ topic) => browser.setPartitions(topic.partitions.length);
-  return live(visit.signal, url`api/topics/${queue}`, draw, [head, advice, browser.element], 15_000);
+  return live(
+    visit.signal,
+    url`api/topics/${queue}`,
+    draw,
+    [head, advice, browser.element],
+    15_000,
+  );
 }

@@ -52,10 +52,16 @@ function setting({ name, type, required, default_value, documentation }, value) 
           value,
           placeholder: type === "PASSWORD" ? null : default_value,
           ...(type === "PASSWORD" &&
-            !/^\$\{[^}]*\}$/.test(value ?? "") && { type: "password", autocomplete: "new-password" }),
+            !/^\$\{[^}]*\}$/.test(value ?? "") && {
+              type: "password",
+              autocomplete: "new-password",
+            }),
         });
   const mistake = h("span", { class: "mistake below" });
-  const element = field(required ? `${name} (required)` : name, control, [mistake, withCode(documentation ?? "")]);
+  const element = field(required ? `${name} (required)` : name, control, [
+    mistake,
+    withCode(documentation ?? ""),
+  ]);
   return { name, control, mistake, element };
 }
 
@@ -72,9 +78,11 @@ export function connectorForm(cluster, config, isNew, signal) {
 function form(cluster, plugin, own, config, isNew) {
   const fixed = ["connector.class", ...(isNew ? [] : ["name"])];
   const definitions = [COMMON[0], ...own, COMMON[1]].filter(
-    ({ name }, index, all) => !fixed.includes(name) && all.findIndex((it) => it.name === name) === index,
+    ({ name }, index, all) =>
+      !fixed.includes(name) && all.findIndex((it) => it.name === name) === index,
   );
-  const isFirst = (/** @type {Definition} */ it) => it.required || it.importance === "HIGH" || it.name in config;
+  const isFirst = (/** @type {Definition} */ it) =>
+    it.required || it.importance === "HIGH" || it.name in config;
   const [first, others] = [true, false].map((wanted) =>
     definitions.filter((it) => isFirst(it) === wanted).map((it) => setting(it, config[it.name])),
   );
@@ -111,10 +119,13 @@ function form(cluster, plugin, own, config, isNew) {
     extra.value = [...kept, !own && value && `${name}=${value}`].filter(Boolean).join("\n");
   };
   // Mirrors copy bytes.
-  const asksForFormat = isNew && !config["value.converter"] && !config["connector.class"].includes("Mirror");
+  const asksForFormat =
+    isNew && !config["value.converter"] && !config["connector.class"].includes("Mirror");
   const values = () => {
     // An empty value that the connector already has is not its default.
-    const given = settings.filter(({ name, control }) => control.value !== "" || config[name] === "");
+    const given = settings.filter(
+      ({ name, control }) => control.value !== "" || config[name] === "",
+    );
     return Object.fromEntries([
       ...fixed.map((name) => [name, config[name]]),
       ...given.map(({ name, control }) => [name, control.value]),
@@ -126,7 +137,9 @@ function form(cluster, plugin, own, config, isNew) {
     /** @type {Validation} */
     const { configs } = await send("PUT", `${plugin}/validate`, values());
     const mistakes = new Map(
-      configs.flatMap(({ value }) => (value?.errors.length ? [[value.name, value.errors.map(explain).join(" ")]] : [])),
+      configs.flatMap(({ value }) =>
+        value?.errors.length ? [[value.name, value.errors.map(explain).join(" ")]] : [],
+      ),
     );
     for (const { name, control, mistake } of settings) {
       fill(mistake, withCode(mistakes.get(name) ?? ""));
@@ -147,7 +160,10 @@ function form(cluster, plugin, own, config, isNew) {
           ? new Error("only Mainstem's workers can preview records")
           : error,
       );
-    fill(preview, previewView(await send("PUT", `${plugin}/preview`, values()).catch(missing))).scrollIntoView({
+    fill(
+      preview,
+      previewView(await send("PUT", `${plugin}/preview`, values()).catch(missing)),
+    ).scrollIntoView({
       block: "nearest",
     });
   };
@@ -172,7 +188,9 @@ function form(cluster, plugin, own, config, isNew) {
     return element;
   };
   if (setup.isReadOnly)
-    [extra, ...settings.map(({ control }) => control)].forEach((control) => (control.disabled = true));
+    [extra, ...settings.map(({ control }) => control)].forEach(
+      (control) => (control.disabled = true),
+    );
   const body = h(
     "div",
     { class: "card-body" },
@@ -184,13 +202,19 @@ function form(cluster, plugin, own, config, isNew) {
       asksForFormat && formatChoice(set),
     ),
     others.length > 0 && more,
-    field("Other settings", extra, "Those of converters and transformations, one name=value on each line."),
+    field(
+      "Other settings",
+      extra,
+      "Those of converters and transformations, one name=value on each line.",
+    ),
     verdict,
     h(
       "div",
       { class: "actions" },
       step(isNew ? "Create connector" : "Save and restart", save, "main"),
-      step("Validate", () => validate().then(() => fill(verdict, callout("good", "The settings are valid.")))),
+      step("Validate", () =>
+        validate().then(() => fill(verdict, callout("good", "The settings are valid."))),
+      ),
       !setup.refusesUnmasked && step("Preview records", showPreview),
     ),
   );
@@ -203,7 +227,11 @@ function previewView({ records, warnings }) {
     h(
       "span",
       { class: "mono wraps" },
-      value === null ? "null" : /^[[{]/.test(value) ? colouredLine(value.slice(0, 1000)) : value.slice(0, 1000),
+      value === null
+        ? "null"
+        : /^[[{]/.test(value)
+          ? colouredLine(value.slice(0, 1000))
+          : value.slice(0, 1000),
     );
   /** @type {Table<Preview["records"][0] & { index: number }>} */
   const table = new Table({

@@ -30,5 +30,9 @@ export function formatChoice(set) {
     null,
     { onchange },
   );
-  return field("Record format", choice, "The format of values in the topic. Sinks for databases need a schema.");
+  return field(
+    "Record format",
+    choice,
+    "The format of values in the topic. Sinks for databases need a schema.",
+  );
 }

@@ -17,8 +17,18 @@ const SQL_NAME = /^([a-z\d_]+|(?:"[^"]*")+)(?:\.([a-z\d_]+|(?:"[^"]*")+))?$/;
 const COLUMNS = [
   { title: "Table", value: ({ name }) => name },
   { title: "State", value: ({ phase }) => phase, cell: ({ phase }) => stateBadge(phase) },
-  { title: "Rows", value: ({ rows }) => rows ?? null, cell: ({ rows }) => count(rows), kind: "number" },
-  { title: "Delay", value: (it) => it.delay_ms ?? null, cell: (it) => duration(it.delay_ms), kind: "number" },
+  {
+    title: "Rows",
+    value: ({ rows }) => rows ?? null,
+    cell: ({ rows }) => count(rows),
+    kind: "number",
+  },
+  {
+    title: "Delay",
+    value: (it) => it.delay_ms ?? null,
+    cell: (it) => duration(it.delay_ms),
+    kind: "number",
+  },
 ];
 
 /** Any connector's settings can claim a name, so only its own goes into a statement. @param {ConnectorStatus} status */
@@ -47,7 +57,10 @@ export function followDatabase() {
     ],
     "POSTGRES",
   );
-  const location = input({ required: true, placeholder: "postgresql://user:password@host/database" });
+  const location = input({
+    required: true,
+    placeholder: "postgresql://user:password@host/database",
+  });
   const tables = input({ placeholder: "orders, sales.customers" });
 
   ask({
@@ -55,12 +68,19 @@ export function followDatabase() {
     body: [
       field("Schema", name, "The database's tables appear in SQL under this name."),
       field("System", system),
-      field("URL", location, "To keep a password out of the catalog, name a secret, such as env:SHOP_URL."),
+      field(
+        "URL",
+        location,
+        "To keep a password out of the catalog, name a secret, such as env:SHOP_URL.",
+      ),
       field("Tables", tables, "Leave it empty for all tables, also later ones."),
     ],
     confirm: "Create source",
     run: async (signal) => {
-      await runSql(createSource(name.value, system.value, location.value.trim(), tables.value), signal);
+      await runSql(
+        createSource(name.value, system.value, location.value.trim(), tables.value),
+        signal,
+      );
       return `Source ${name.value} was created.`;
     },
   });

@@ -2,10 +2,16 @@
 
 /** The first that matches counts. @type {[RegExp, string][]} */
 const DESCRIPTIONS = [
-  [/JdbcSource/, "Polls tables or a query of a database such as PostgreSQL, MySQL or SQLite. It does not see deletes."],
+  [
+    /JdbcSource/,
+    "Polls tables or a query of a database such as PostgreSQL, MySQL or SQLite. It does not see deletes.",
+  ],
   [/debezium.*JdbcSink/, "Applies change events to database tables, with Debezium's settings."],
   [/aiven.*JdbcSink/, "Writes rows to database tables, with Aiven's settings."],
-  [/JdbcSink/, "Writes rows to a database such as PostgreSQL, MySQL or SQLite, with Confluent's settings."],
+  [
+    /JdbcSink/,
+    "Writes rows to a database such as PostgreSQL, MySQL or SQLite, with Confluent's settings.",
+  ],
   [/PostgresConnector/, "Captures each insert, update and delete of a PostgreSQL database (CDC)."],
   [/MySqlConnector/, "Captures each insert, update and delete of a MySQL database (CDC)."],
   [/MariaDbConnector/, "Captures each insert, update and delete of a MariaDB database (CDC)."],
@@ -49,7 +55,12 @@ const DESCRIPTIONS = [
 /** Returns what the form of a new connector begins with. Empty settings are shown first. @param {string} className */
 export function suggestedSettings(className) {
   // `mode` has no default, and `bulk` would repeat all rows with each poll.
-  const jdbc = { mode: "incrementing", "incrementing.column.name": "", "table.whitelist": "", "topic.prefix": "db_" };
+  const jdbc = {
+    mode: "incrementing",
+    "incrementing.column.name": "",
+    "table.whitelist": "",
+    "topic.prefix": "db_",
+  };
   return className.includes("JdbcSource") ? jdbc : undefined;
 }
 

@@ -7,7 +7,17 @@ import { ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
 import { field, input, select, textArea } from "../ui/form.js";
 import { count, words } from "../ui/format.js";
-import { action, callout, card, emptyState, figures, link, notConnected, page, stateBadge } from "../ui/layout.js";
+import {
+  action,
+  callout,
+  card,
+  emptyState,
+  figures,
+  link,
+  notConnected,
+  page,
+  stateBadge,
+} from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table } from "../ui/table.js";
 import { allConnectors, pluginName, stateOf } from "./connect.js";
@@ -19,13 +29,22 @@ import { describePlugin, suggestedSettings } from "./plugins.js";
 
 /** @type {Column<Connector>[]} */
 const COLUMNS = [
-  { title: "Connector", value: ({ name }) => name, cell: ({ cluster, name }) => link(["connectors", cluster, name]) },
-  { title: "State", value: ({ status }) => stateOf(status), cell: ({ status }) => stateBadge(stateOf(status)) },
+  {
+    title: "Connector",
+    value: ({ name }) => name,
+    cell: ({ cluster, name }) => link(["connectors", cluster, name]),
+  },
+  {
+    title: "State",
+    value: ({ status }) => stateOf(status),
+    cell: ({ status }) => stateBadge(stateOf(status)),
+  },
   { title: "Type", value: ({ status }) => words(status.type), kind: "minor" },
   { title: "Plugin", value: ({ config }) => pluginName(config["connector.class"]), kind: "minor" },
   {
     title: "Running tasks",
-    cell: ({ status: { tasks } }) => `${tasks.filter(({ state }) => state === "RUNNING").length} of ${tasks.length}`,
+    cell: ({ status: { tasks } }) =>
+      `${tasks.filter(({ state }) => state === "RUNNING").length} of ${tasks.length}`,
     kind: "number minor",
   },
 ];
@@ -38,16 +57,24 @@ export function view(visit) {
   if (visit.names.length === 1) return newConnectorView(visit);
   /** @type {Column<Connector>[]} */
   const columns = [...COLUMNS];
-  if (setup.user !== null) columns.push({ title: "Owner", value: ({ status }) => status.owner ?? null, kind: "minor" });
+  if (setup.user !== null)
+    columns.push({ title: "Owner", value: ({ status }) => status.owner ?? null, kind: "minor" });
   if (setup.connect.length > 1) columns.push({ title: "Cluster", value: ({ cluster }) => cluster });
   const empty = emptyState(
     "connector",
     "No connectors yet",
     "A connector moves records between topics and a database, files or a service.",
   );
-  const table = new Table({ label: "Connectors", columns, key: ({ cluster, name }) => `${cluster} ${name}`, empty });
+  const table = new Table({
+    label: "Connectors",
+    columns,
+    key: ({ cluster, name }) => `${cluster} ${name}`,
+    empty,
+  });
   const [numbers, notices] = [figures(), h("div", { class: "findings" })];
-  const draw = (/** @type {{ connectors: Connector[], problems: string[] }} */ { connectors, problems }) => {
+  const draw = (
+    /** @type {{ connectors: Connector[], problems: string[] }} */ { connectors, problems },
+  ) => {
     const within = (/** @type {string[]} */ ...states) =>
       connectors.filter(({ status }) => states.includes(stateOf(status))).length;
     const stuck = connectors.length - within("RUNNING", "PAUSED", "STOPPED");
@@ -73,7 +100,10 @@ export function view(visit) {
     ["Connectors"],
     [
       setup.hasSql && action("Follow a database", followDatabase),
-      action("Create connector", () => go(address(["connectors", setup.connect[0]])), { class: "main", icon: "plus" }),
+      action("Create connector", () => go(address(["connectors", setup.connect[0]])), {
+        class: "main",
+        icon: "plus",
+      }),
     ],
     live(visit.signal, () => allConnectors(visit.signal), draw, [notices, numbers.element, list]),
   );
@@ -103,7 +133,11 @@ function newConnectorView({ names: [cluster], query, signal }) {
   if (chosen) {
     const config = { ...(pasted ?? suggestedSettings(chosen)), "connector.class": chosen };
     pasted = undefined;
-    const back = h("a", { class: "button", href: address(["connectors", cluster]) }, "Choose another plugin");
+    const back = h(
+      "a",
+      { class: "button", href: address(["connectors", cluster]) },
+      "Choose another plugin",
+    );
     return page(
       [`New ${pluginName(chosen)} connector`, ["Connectors", "connectors"]],
       back,
@@ -123,11 +157,19 @@ function newConnectorView({ names: [cluster], query, signal }) {
   /** @type {Plugin[]} */
   let known = [];
   /** @type {HTMLInputElement} */
-  const filter = input({ type: "search", placeholder: "PostgreSQL, S3, CSV", oninput: () => draw(known) });
+  const filter = input({
+    type: "search",
+    placeholder: "PostgreSQL, S3, CSV",
+    oninput: () => draw(known),
+  });
   const draw = (/** @type {Plugin[]} */ plugins) => {
     known = plugins;
     const sorted = plugins
-      .filter((it) => `${it.class} ${describePlugin(it.class)}`.toLowerCase().includes(filter.value.toLowerCase()))
+      .filter((it) =>
+        `${it.class} ${describePlugin(it.class)}`
+          .toLowerCase()
+          .includes(filter.value.toLowerCase()),
+      )
       .sort((a, b) => pluginName(a.class).localeCompare(pluginName(b.class)));
     fill(sources, sorted.filter(({ type }) => type === "source").map(tile));
     fill(sinks, sorted.filter(({ type }) => type === "sink").map(tile));

@@ -32,8 +32,13 @@ export function build({ topics, groups, connectors, queries }) {
   /** @param {Vertex} vertex @param {string[]} inputs @param {string[]} outputs @param {GroupRow | undefined} group */
   const add = (vertex, inputs, outputs, group) => {
     // A query reads each record again from its repartition topic, which is not drawn.
-    const rates = group?.topics.filter(({ name }) => inputs.includes(name)).flatMap(({ pace }) => pace.rate ?? []);
-    const pace = group && rates?.length ? { ...group.pace, rate: rates.reduce((sum, it) => sum + it) } : group?.pace;
+    const rates = group?.topics
+      .filter(({ name }) => inputs.includes(name))
+      .flatMap(({ pace }) => pace.rate ?? []);
+    const pace =
+      group && rates?.length
+        ? { ...group.pace, rate: rates.reduce((sum, it) => sum + it) }
+        : group?.pace;
     vertices.set(vertex.id, { ...vertex, pace });
     if (group) unclaimed.delete(group.id);
     const isRunning = vertex.kind === "group" || vertex.state === "RUNNING";
@@ -42,7 +47,8 @@ export function build({ topics, groups, connectors, queries }) {
       if (!topic) return;
       const id = `topic ${name}`;
       vertices.set(id, { id, kind: "topic", name, label: "Topic", path: ["topics", name], topic });
-      const rate = isInput && group ? group.topics.find((read) => read.name === name)?.pace.rate : topic.rate;
+      const rate =
+        isInput && group ? group.topics.find((read) => read.name === name)?.pace.rate : topic.rate;
       const [from, to] = isInput ? [id, vertex.id] : [vertex.id, id];
       edges.set(JSON.stringify([from, to]), { from, to, isMoving: isRunning && Boolean(rate) });
     };
@@ -51,7 +57,13 @@ export function build({ topics, groups, connectors, queries }) {
   };
 
   for (const { cluster, name, isSink, state, delay, topics, group, queue } of connectors) {
-    const vertex = { id: `connector ${cluster} ${name}`, name, state, delay, path: ["connectors", cluster, name] };
+    const vertex = {
+      id: `connector ${cluster} ${name}`,
+      name,
+      state,
+      delay,
+      path: ["connectors", cluster, name],
+    };
     const outputs = [...(isSink ? [] : topics), ...(queue ? [queue] : [])];
     add(
       { ...vertex, kind: "connector", label: isSink ? "Sink" : "Source" },
@@ -64,7 +76,9 @@ export function build({ topics, groups, connectors, queries }) {
     const trunk = trunkGroup && unclaimed.get(trunkGroup);
     const group = viewGroup
       ? unclaimed.get(viewGroup)
-      : groups.find((group) => group.id.startsWith("_confluent-ksql-") && group.id.endsWith(`query_${id}`));
+      : groups.find(
+          (group) => group.id.startsWith("_confluent-ksql-") && group.id.endsWith(`query_${id}`),
+        );
     add(
       {
         id: `query ${id}`,
@@ -82,7 +96,9 @@ export function build({ topics, groups, connectors, queries }) {
   for (const group of [...unclaimed.values()]) {
     // A dropped view keeps its group for a day.
     if (/^_confluent-ksql-.*query_view\./.test(group.id)) continue;
-    const inputs = group.topics.map(({ name }) => name).filter((name) => known.get(name)?.isInternal === false);
+    const inputs = group.topics
+      .map(({ name }) => name)
+      .filter((name) => known.get(name)?.isInternal === false);
     const vertex = {
       id: `group ${group.id}`,
       name: group.id,
@@ -138,8 +154,13 @@ export function lineage(graph, text) {
   const wanted = text.trim().toLowerCase();
   const exact = graph.vertices.filter(({ name }) => name.toLowerCase() === wanted);
   const first = (
-    exact.length > 0 ? exact : graph.vertices.filter(({ name }) => name.toLowerCase().includes(wanted))
+    exact.length > 0
+      ? exact
+      : graph.vertices.filter(({ name }) => name.toLowerCase().includes(wanted))
   ).map(({ id }) => id);
-  const [downstream, upstream] = [neighbours(graph.edges, "from", "to"), neighbours(graph.edges, "to", "from")];
+  const [downstream, upstream] = [
+    neighbours(graph.edges, "from", "to"),
+    neighbours(graph.edges, "to", "from"),
+  ];
   return subgraph(graph, new Set([...reachable(first, downstream), ...reachable(first, upstream)]));
 }

@@ -10,7 +10,10 @@ const PART_GAP = 0.25;
 
 /** @param {Graph} graph @param {number} limit The maximum number of vertices. @returns {Layout} */
 export function layOut(graph, limit) {
-  const [after, before] = [neighbours(graph.edges, "from", "to"), neighbours(graph.edges, "to", "from")];
+  const [after, before] = [
+    neighbours(graph.edges, "from", "to"),
+    neighbours(graph.edges, "to", "from"),
+  ];
   /** @type {Layout} */
   const layout = { places: new Map(), routes: new Map(), columns: 0, rows: 0, omitted: 0 };
   for (const { id } of graph.vertices) {
@@ -37,7 +40,8 @@ function columnsOf({ vertices, edges }) {
   vertices.forEach(({ id }) => column(id));
   // What only feeds others stands right before them.
   for (const { id } of vertices.toSorted((a, b) => column(b.id) - column(a.id))) {
-    if (after(id).length > 0) columns.set(id, Math.max(column(id), Math.min(...after(id).map(column)) - 1));
+    if (after(id).length > 0)
+      columns.set(id, Math.max(column(id), Math.min(...after(id).map(column)) - 1));
   }
   return column;
 }
@@ -46,7 +50,9 @@ function columnsOf({ vertices, edges }) {
 function addPart(layout, part) {
   const column = columnsOf(part);
   /** @type {Map<string, Place & { inputs: Place[] }>} */
-  const own = new Map(part.vertices.map(({ id }) => [id, { column: column(id), row: 0, inputs: [] }]));
+  const own = new Map(
+    part.vertices.map(({ id }) => [id, { column: column(id), row: 0, inputs: [] }]),
+  );
   const slots = [...own.values()];
   for (const edge of part.edges) {
     const [from, to] = [own.get(edge.from), own.get(edge.to)];
@@ -67,7 +73,9 @@ function addPart(layout, part) {
   const top = layout.rows + (layout.rows > 0 ? PART_GAP : 0);
   for (const [index, members] of byColumn) {
     const wanted = (/** @type {(typeof slots)[0]} */ { inputs }) =>
-      inputs.length > 0 ? inputs.reduce((sum, { row }) => sum + row, 0) / inputs.length : top + height;
+      inputs.length > 0
+        ? inputs.reduce((sum, { row }) => sum + row, 0) / inputs.length
+        : top + height;
     members.sort((a, b) => wanted(a) - wanted(b));
     members.forEach((slot, place) => (slot.row = top + (height - members.length) / 2 + place));
     layout.columns = Math.max(layout.columns, index + 1);

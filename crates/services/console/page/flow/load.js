@@ -2,7 +2,14 @@
 /** @import { FlowConnector, FlowQuery } from "./graph.js" */
 /** @import { Groups, Topics } from "../types.js" */
 import { Failure, explain, get, runSql, setup } from "../api.js";
-import { allConnectors, deadLetterQueue, delayOf, stateOf, topicsOf, withTables } from "../connectors/connect.js";
+import {
+  allConnectors,
+  deadLetterQueue,
+  delayOf,
+  stateOf,
+  topicsOf,
+  withTables,
+} from "../connectors/connect.js";
 import { build } from "./graph.js";
 
 /** @param {AbortSignal} signal @param {string[]} problems @returns {Promise<FlowConnector[]>} */
@@ -38,9 +45,16 @@ async function queries(signal) {
   );
   const topics = new Map([...streams, ...tables].map(({ name, topic }) => [name, topic]));
   const topicOf = (/** @type {string} */ source) => topics.get(source) ?? source;
-  const persistent = /** @type {FlowQuery[]} */ (queryDescriptions).filter(({ sinks }) => sinks.length > 0);
+  const persistent = /** @type {FlowQuery[]} */ (queryDescriptions).filter(
+    ({ sinks }) => sinks.length > 0,
+  );
   const found = persistent
-    .map(({ id, state, sources, sinks }) => ({ id, state, sources: sources.map(topicOf), sinks: sinks.map(topicOf) }))
+    .map(({ id, state, sources, sinks }) => ({
+      id,
+      state,
+      sources: sources.map(topicOf),
+      sinks: sinks.map(topicOf),
+    }))
     .sort((a, b) => a.id.localeCompare(b.id));
   return [...found, ...(await materializedViews(signal))];
 }
@@ -83,5 +97,9 @@ export async function loadFlow(signal) {
     queries(signal).catch(missing("Queries")),
   ]);
   if (problem) problems.push(explain(problem));
-  return { graph: build({ topics, groups, connectors: rest[0], queries: rest[1] }), problems, sampling };
+  return {
+    graph: build({ topics, groups, connectors: rest[0], queries: rest[1] }),
+    problems,
+    sampling,
+  };
 }

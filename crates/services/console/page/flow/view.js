@@ -27,7 +27,8 @@ function facts({ topic, pace, state, delay }) {
     return topic.rate ? `${rate(topic.rate)} · ${records}` : records;
   }
   const isWell = !state || stateTone(state) === "good";
-  const activity = isWell && pace?.rate ? rate(pace.rate) : state === "Empty" ? "No members" : words(state ?? "");
+  const activity =
+    isWell && pace?.rate ? rate(pace.rate) : state === "Empty" ? "No members" : words(state ?? "");
   const lag = pace?.lag != null && `lag ${short(pace.lag)}`;
   return [activity, delay == null ? lag : `delay ${duration(delay)}`].filter(Boolean).join(" · ");
 }
@@ -54,7 +55,13 @@ export function view({ query, signal }) {
     draw();
   };
   const label = "Follow a topic, group or connector";
-  const filter = input({ type: "search", placeholder: label, "aria-label": label, value: query.get("q"), oninput });
+  const filter = input({
+    type: "search",
+    placeholder: label,
+    "aria-label": label,
+    value: query.get("q"),
+    oninput,
+  });
 
   function draw() {
     const shown = filter.value.trim() ? lineage(graph, filter.value) : graph;
@@ -62,8 +69,13 @@ export function view({ query, signal }) {
     const room = (board.clientWidth - 32 + GAP) / columns - GAP;
     // A graph that scrolls anyway need not cut its names.
     const scrolls = room + GAP < (MIN_WIDTH + GAP) * MIN_ZOOM;
-    const width = scrolls ? (MIN_WIDTH + MAX_WIDTH) / 2 : Math.floor(Math.min(MAX_WIDTH, Math.max(MIN_WIDTH, room)));
-    const point = (/** @type {Place} */ { column, row }) => ({ x: column * (width + GAP), y: row * ROW });
+    const width = scrolls
+      ? (MIN_WIDTH + MAX_WIDTH) / 2
+      : Math.floor(Math.min(MAX_WIDTH, Math.max(MIN_WIDTH, room)));
+    const point = (/** @type {Place} */ { column, row }) => ({
+      x: column * (width + GAP),
+      y: row * ROW,
+    });
     const fit = (board.clientWidth - 32) / (columns * (width + GAP) - GAP);
     Object.assign(canvas.style, {
       width: `${columns * (width + GAP) - GAP}px`,
@@ -84,7 +96,9 @@ export function view({ query, signal }) {
     links = new Map(
       placed.map(({ vertex, place }) => {
         const link = links.get(vertex.id) ?? h("a");
-        const targets = [...routes.keys()].filter(({ from }) => from === vertex.id).map(({ to }) => names.get(to));
+        const targets = [...routes.keys()]
+          .filter(({ from }) => from === vertex.id)
+          .map(({ to }) => names.get(to));
         const finding = findings.find((finding) => isAbout(finding, vertex));
         const own = vertex.topic?.offline ? "bad" : stateTone(vertex.state ?? "running");
         const tone = finding && own !== "bad" ? TONES[finding.status] : own;
@@ -94,11 +108,20 @@ export function view({ query, signal }) {
           className: `node ${vertex.kind} ${tone}`,
         });
         const { x, y } = point(place);
-        Object.assign(link.style, { left: `${x}px`, top: `${y}px`, width: `${width}px`, height: `${HEIGHT}px` });
+        Object.assign(link.style, {
+          left: `${x}px`,
+          top: `${y}px`,
+          width: `${width}px`,
+          height: `${HEIGHT}px`,
+        });
         fill(
           link,
           h("span", { class: "kind" }, icon(vertex.kind), vertex.label),
-          h("strong", {}, vertex.kind === "query" ? vertex.name.replace(/^C[ST]AS_(.*)_\d+$/, "$1") : vertex.name),
+          h(
+            "strong",
+            {},
+            vertex.kind === "query" ? vertex.name.replace(/^C[ST]AS_(.*)_\d+$/, "$1") : vertex.name,
+          ),
           h("span", { class: "quiet" }, facts(vertex)),
           targets.length > 0 && h("span", { class: "unseen" }, `flows to ${targets.join(", ")}`),
         );
@@ -109,12 +132,23 @@ export function view({ query, signal }) {
     board.hidden = places.size === 0;
     const title = filter.value.trim() ? "Nothing with this name is in a flow" : "Nothing flows yet";
     if (board.hidden)
-      fill(footer, emptyState("flow", title, "A topic appears here when a connector, a query or a group uses it."));
+      fill(
+        footer,
+        emptyState(
+          "flow",
+          title,
+          "A topic appears here when a connector, a query or a group uses it.",
+        ),
+      );
     else
       fill(
         footer,
         omitted > 0 &&
-          h("p", { class: "none" }, `${count(omitted)} more are not shown. Enter a name to follow its data.`),
+          h(
+            "p",
+            { class: "none" },
+            `${count(omitted)} more are not shown. Enter a name to follow its data.`,
+          ),
       );
   }
 
@@ -143,7 +177,10 @@ export function view({ query, signal }) {
     ["Flow"],
     [],
     health,
-    live(signal, () => loadFlow(signal), receive, [notices, h("div", { class: "card" }, bar, board, footer)]),
+    live(signal, () => loadFlow(signal), receive, [
+      notices,
+      h("div", { class: "card" }, bar, board, footer),
+    ]),
   );
 }
 
@@ -158,5 +195,10 @@ function wire([first, ...rest], width, isMoving) {
     [x, y] = [isLast ? toX : toX + width, toY];
   });
   const head = svg("path", { d: `M${x - 5} ${y - 4}l5 4l-5 4` });
-  return svg("g", { class: isMoving ? "edge moving" : "edge" }, svg("path", { class: "wire", d: path }), head);
+  return svg(
+    "g",
+    { class: isMoving ? "edge moving" : "edge" },
+    svg("path", { class: "wire", d: path }),
+    head,
+  );
 }

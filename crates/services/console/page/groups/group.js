@@ -21,7 +21,9 @@ const POSITIONS = [
     title: "Committed offset",
     value: ({ offset }) => offset,
     cell: ({ topic, partition, offset }) =>
-      offset === null ? UNKNOWN : link(["topics", topic], { from: "offset", at: offset, partition }, offset),
+      offset === null
+        ? UNKNOWN
+        : link(["topics", topic], { from: "offset", at: offset, partition }, offset),
     kind: "number minor",
   },
   { title: "Log end offset", value: ({ end }) => end, kind: "number minor" },
@@ -47,7 +49,9 @@ const MEMBERS = [
       const topics = Object.entries(assignment);
       return topics.length === 0
         ? "None"
-        : topics.map(([topic, indexes]) => h("div", {}, link(["topics", topic]), ` ${indexes.join(", ")}`));
+        : topics.map(([topic, indexes]) =>
+            h("div", {}, link(["topics", topic]), ` ${indexes.join(", ")}`),
+          );
     },
   },
 ];
@@ -63,13 +67,21 @@ export function groupView({ names: [id], query, signal }) {
     empty: emptyState("group", "No offsets", "The group has not committed an offset yet."),
   });
   const empty = emptyState("group", "No members", "No consumer of this group is running.");
-  const members = new Table({ label: "Members", columns: MEMBERS, key: (member) => member.id, empty });
+  const members = new Table({
+    label: "Members",
+    columns: MEMBERS,
+    key: (member) => member.id,
+    empty,
+  });
   /** @type {Group | undefined} */
   let latest;
   const draw = (/** @type {Group} */ group) => {
     latest = group;
     const committed = group.partitions.filter(({ offset }) => offset !== null);
-    const total = (/** @type {"lag" | "lagMs"} */ key, /** @type {(a: number, b: number) => number} */ combine) =>
+    const total = (
+      /** @type {"lag" | "lagMs"} */ key,
+      /** @type {(a: number, b: number) => number} */ combine,
+    ) =>
       committed.length > 0 && committed.every((it) => it[key] !== null)
         ? committed.reduce((sum, it) => combine(sum, it[key] ?? 0), 0)
         : null;
@@ -95,7 +107,11 @@ export function groupView({ names: [id], query, signal }) {
     positions.filterField("Filter by topic or client", query),
     positions.exportButton("lag"),
   );
-  const tab = h("div", { class: "card" }, current === "Members" ? members.element : [bar, positions.element]);
+  const tab = h(
+    "div",
+    { class: "card" },
+    current === "Members" ? members.element : [bar, positions.element],
+  );
   const actions = [
     action("Delete", () => latest && deleteGroup(latest), { class: "danger" }),
     action("Reset offsets", () => latest && resetOffsets(latest), { class: "main" }),
@@ -103,7 +119,13 @@ export function groupView({ names: [id], query, signal }) {
   return page(
     [id, ["Groups", "groups"]],
     actions,
-    live(signal, url`api/group?id=${id}`, draw, [numbers.element, notice, charts.element, tabBar, tab]),
+    live(signal, url`api/group?id=${id}`, draw, [
+      numbers.element,
+      notice,
+      charts.element,
+      tabBar,
+      tab,
+    ]),
   );
 }
 
@@ -118,7 +140,10 @@ function deleteGroup({ id, partitions, members }) {
         `This deletes the group and its offsets in ${counted(partitions.length, "partition")}. Its consumers will start as those of a new group do.`,
       ),
       members.length > 0 &&
-        callout("warning", `The group has ${counted(members.length, "member")}. Stop its consumers first.`),
+        callout(
+          "warning",
+          `The group has ${counted(members.length, "member")}. Stop its consumers first.`,
+        ),
     ],
     confirm: "Delete group",
     isDestructive: true,

@@ -23,14 +23,21 @@ function effect(current, offset) {
   if (current === null) return "Starts here";
   const change = BigInt(offset) - BigInt(current);
   if (change === 0n) return "No change";
-  return change > 0n ? `Skips ${change.toLocaleString("en")}` : `Reads ${(-change).toLocaleString("en")} again`;
+  return change > 0n
+    ? `Skips ${change.toLocaleString("en")}`
+    : `Reads ${(-change).toLocaleString("en")} again`;
 }
 
 /** @param {NewOffset[]} offsets @param {() => void} onedit */
 function previewTable(offsets, onedit) {
   const row = (/** @type {NewOffset} */ planned) => {
     const { topic, partition, current, note } = planned;
-    const outcome = h("td", {}, effect(current, planned.offset), note && h("small", { class: "below" }, explain(note)));
+    const outcome = h(
+      "td",
+      {},
+      effect(current, planned.offset),
+      note && h("small", { class: "below" }, explain(note)),
+    );
     const oninput = () => {
       planned.offset = control.value;
       fill(outcome, effect(current, control.value));
@@ -97,9 +104,13 @@ export function resetOffsets({ id, partitions }) {
   let [latest, isEdited] = [0, false];
 
   const value = () =>
-    ({ time: String(new Date(when.value).getTime()), offset: offset.value, shift: shift.value })[to.value] ?? "";
+    ({ time: String(new Date(when.value).getTime()), offset: offset.value, shift: shift.value })[
+      to.value
+    ] ?? "";
   const plan = async () => {
-    Object.entries({ time: when, offset, shift }).forEach(([name, control]) => showField(control, to.value === name));
+    Object.entries({ time: when, offset, shift }).forEach(([name, control]) =>
+      showField(control, to.value === name),
+    );
     const attempt = ++latest;
     [planned, isEdited] = [null, false];
     if (![when, offset, shift].every((control) => control.disabled || control.validity.valid))
@@ -110,10 +121,12 @@ export function resetOffsets({ id, partitions }) {
         to: to.value,
         value: value(),
       });
-      if (attempt === latest) preview.replaceChildren(previewTable((planned = offsets), () => (isEdited = true)));
+      if (attempt === latest)
+        preview.replaceChildren(previewTable((planned = offsets), () => (isEdited = true)));
     } catch (error) {
       const isInUse = error instanceof Failure && error.kind === "group_in_use";
-      const advice = isInUse && " Stop its consumers first, or they would overwrite the new offsets.";
+      const advice =
+        isInUse && " Stop its consumers first, or they would overwrite the new offsets.";
       if (attempt === latest) fill(preview, callout("bad", withCode(explain(error)), advice));
     }
   };

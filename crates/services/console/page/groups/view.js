@@ -38,15 +38,26 @@ export function view(visit) {
     "No groups yet",
     "A group appears when a consumer, a sink connector or a query starts reading.",
   );
-  const table = new Table({ label: "Groups", columns: groupColumns([TOPICS]), key: ({ id }) => id, empty });
+  const table = new Table({
+    label: "Groups",
+    columns: groupColumns([TOPICS]),
+    key: ({ id }) => id,
+    empty,
+  });
   const [numbers, notice] = [figures(), h("div")];
   const draw = (/** @type {Groups} */ { groups, problem, sampling }) => {
     const known = (/** @type {number} */ value) => (sampling.time === null ? null : value);
     numbers.update([
       ["Groups", count(groups.length)],
-      ["With members", count(groups.filter(({ state }) => state !== "Empty" && state !== "Dead").length)],
+      [
+        "With members",
+        count(groups.filter(({ state }) => state !== "Empty" && state !== "Dead").length),
+      ],
       ["Total lag", count(known(groups.reduce((sum, { pace }) => sum + (pace.lag ?? 0), 0)))],
-      ["Furthest behind", duration(known(groups.reduce((most, { pace }) => Math.max(most, pace.lagMs ?? 0), 0)))],
+      [
+        "Furthest behind",
+        duration(known(groups.reduce((most, { pace }) => Math.max(most, pace.lagMs ?? 0), 0))),
+      ],
     ]);
     fill(notice, problem && callout("warning", explain(problem)));
     table.update(groups);
@@ -60,6 +71,10 @@ export function view(visit) {
   return page(
     ["Groups"],
     [],
-    live(visit.signal, "api/groups", draw, [notice, numbers.element, h("div", { class: "card" }, bar, table.element)]),
+    live(visit.signal, "api/groups", draw, [
+      notice,
+      numbers.element,
+      h("div", { class: "card" }, bar, table.element),
+    ]),
   );
 }

@@ -64,7 +64,9 @@ async function create() {
   }
   await awaitSchemas();
   await runSql(
-    SOURCES.map(([kind, name, definition]) => `CREATE ${kind} IF NOT EXISTS ${name} ${definition};`).join("\n"),
+    SOURCES.map(
+      ([kind, name, definition]) => `CREATE ${kind} IF NOT EXISTS ${name} ${definition};`,
+    ).join("\n"),
   );
 }
 
@@ -132,7 +134,13 @@ export function demoOffer() {
     `This deletes ${SOURCES.map(([, name]) => name).join(", ")}: the topics with their records, and their connectors, schemas and queries.`,
   );
   const askToRemove = () =>
-    ask({ title: "Remove the demo", body, confirm: "Remove the demo", isDestructive: true, run: remove });
+    ask({
+      title: "Remove the demo",
+      body,
+      confirm: "Remove the demo",
+      isDestructive: true,
+      run: remove,
+    });
   const removal = button("Remove the demo", askToRemove, { hidden: true });
   return {
     element,

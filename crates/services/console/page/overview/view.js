@@ -20,7 +20,10 @@ export function view({ signal }) {
   const topicColumns = [
     { title: "Topic", cell: ({ name }) => link(["topics", name]) },
     numberColumn("Written", (topic) => topic.rate, rate),
-    { ...numberColumn("Records", (topic) => topic.records), cell: (topic) => recordCount(topic.records, [topic]) },
+    {
+      ...numberColumn("Records", (topic) => topic.records),
+      cell: (topic) => recordCount(topic.records, [topic]),
+    },
   ];
   /** @type {Column<Overview["slowest"][0] & { view?: string }>[]} */
   const groupColumns = [
@@ -28,8 +31,16 @@ export function view({ signal }) {
     numberColumn("Lag", (group) => group.pace.lag),
     numberColumn("Behind by", (group) => group.pace.lagMs, duration),
   ];
-  const busiest = new Table({ label: "Busiest topics", columns: topicColumns, key: (topic) => topic.name });
-  const slowest = new Table({ label: "Groups with the most lag", columns: groupColumns, key: (group) => group.id });
+  const busiest = new Table({
+    label: "Busiest topics",
+    columns: topicColumns,
+    key: (topic) => topic.name,
+  });
+  const slowest = new Table({
+    label: "Groups with the most lag",
+    columns: groupColumns,
+    key: (group) => group.id,
+  });
   const cluster = h("span", { class: "quiet" });
 
   /** @type {Overview | undefined} */
@@ -38,9 +49,14 @@ export function view({ signal }) {
   let counts = {};
   const drawNumbers = () => {
     const { brokers, running_brokers: running, under_replicated: behind, offline } = counts;
-    const known = (/** @type {number | undefined} */ number) => (number === undefined ? UNKNOWN : count(number));
+    const known = (/** @type {number | undefined} */ number) =>
+      number === undefined ? UNKNOWN : count(number);
     numbers.update([
-      ["Brokers", running === brokers ? known(brokers) : `${running} of ${brokers}`, running !== brokers && "bad"],
+      [
+        "Brokers",
+        running === brokers ? known(brokers) : `${running} of ${brokers}`,
+        running !== brokers && "bad",
+      ],
       ["Topics", known(latest?.topics)],
       ["Groups", known(latest?.groups)],
       ["Written", rate(latest?.chart.written.at(-1))],
@@ -56,14 +72,18 @@ export function view({ signal }) {
 
   /** By group. It has every group that the server was asked about. @type {Map<string | undefined, string>} */
   const viewNames = new Map();
-  const drawGroups = () => slowest.update((latest?.slowest ?? []).map((group) => ({ ...group, view: viewNames.get(group.id) })));
+  const drawGroups = () =>
+    slowest.update(
+      (latest?.slowest ?? []).map((group) => ({ ...group, view: viewNames.get(group.id) })),
+    );
   const nameViews = async (/** @type {string[]} */ groups) => {
     const unknown = groups.filter((id) => id.includes("query_view.") && !viewNames.has(id));
     if (unknown.length === 0) return;
 
     for (const id of unknown) viewNames.set(id, "");
     // Without the SQL server, whose outage the health shows, groups keep their ids.
-    for (const { id, viewGroup } of await materializedViews(signal).catch(() => [])) viewNames.set(viewGroup, id);
+    for (const { id, viewGroup } of await materializedViews(signal).catch(() => []))
+      viewNames.set(viewGroup, id);
     drawGroups();
   };
   const draw = (/** @type {Overview} */ overview) => {
@@ -76,7 +96,8 @@ export function view({ signal }) {
     nameViews(overview.slowest.map(({ id }) => id));
     demo.update(overview);
   };
-  const all = (/** @type {string} */ section) => h("a", { href: address([section]) }, `All ${section}`);
+  const all = (/** @type {string} */ section) =>
+    h("a", { href: address([section]) }, `All ${section}`);
   const lists = h(
     "div",
     { class: "halves" },
@@ -84,5 +105,9 @@ export function view({ signal }) {
     card("Groups with the most lag", all("groups"), slowest.element),
   );
   const activity = live(signal, "api/overview", draw, [demo.element, charts.element, lists]);
-  return page(["Overview"], [cluster, demo.removal], h("div", { class: "stack" }, numbers.element, health, activity));
+  return page(
+    ["Overview"],
+    [cluster, demo.removal],
+    h("div", { class: "stack" }, numbers.element, health, activity),
+  );
 }

@@ -36,7 +36,10 @@ export function recordBrowser(topic, { query, signal }, connector) {
   let columns = [];
   const setColumns = (/** @type {string[]} */ chosen) => {
     columns = chosen.length > 0 ? chosen : connector ? ["value", ERROR_COLUMN] : ["value"];
-    const all = [...headings, ...columns.map((path) => [columnTitle(path), path === "value" ? "value" : "chosen"])];
+    const all = [
+      ...headings,
+      ...columns.map((path) => [columnTitle(path), path === "value" ? "value" : "chosen"]),
+    ];
     const cells = all.map(([title, kind]) => h("th", { scope: "col", class: kind, title }, title));
     fill(head, h("tr", {}, cells));
     table.style.setProperty("--columns", String(columns.length));
@@ -53,12 +56,18 @@ export function recordBrowser(topic, { query, signal }, connector) {
     head,
     body,
   );
-  const [status, notices, footer] = [h("p", { class: "quiet grow" }), h("div", { class: "notices" }), h("div")];
+  const [status, notices, footer] = [
+    h("p", { class: "quiet grow" }),
+    h("div", { class: "notices" }),
+    h("div"),
+  ];
   const progress = h("progress", { "aria-label": "Search" });
   const stop = button("Stop", () => search.stop());
   const liveButton = button("Live", () => toggleLive(), { class: "live" });
   const exportButton = button("Export", () => exportRecords(search, columns), { icon: "download" });
-  const linkButton = button("Share", () => copy(location.href), { title: "Copy a link with the filter and columns" });
+  const linkButton = button("Share", () => copy(location.href), {
+    title: "Copy a link with the filter and columns",
+  });
   const columnsButton = button("Columns", () =>
     chooseColumns(search.records, columns, (chosen) => {
       remember({ columns: chosen.join() });
@@ -69,7 +78,8 @@ export function recordBrowser(topic, { query, signal }, connector) {
   const more = button("Load more", () => load());
 
   const canFollow = () => !search.parameters.from;
-  const follow = () => wantsLive && canFollow() && !document.hidden && search.state === "idle" && search.follow();
+  const follow = () =>
+    wantsLive && canFollow() && !document.hidden && search.state === "idle" && search.follow();
   const load = async () => (await search.loadPage()) && follow();
   const begin = () => {
     search.stop();
@@ -96,7 +106,10 @@ export function recordBrowser(topic, { query, signal }, connector) {
     const held = isHeld();
     if (!held) {
       rows = new Map(
-        search.records.map((record) => [record, rows.get(record) ?? new RecordRow(search, record, signal, columns)]),
+        search.records.map((record) => [
+          record,
+          rows.get(record) ?? new RecordRow(search, record, signal, columns),
+        ]),
       );
       arrange(
         body,
@@ -125,7 +138,11 @@ export function recordBrowser(topic, { query, signal }, connector) {
     else if (search.hasDropped)
       fill(
         footer,
-        h("p", { class: "none" }, "Older records have left the list. Turn Live off and search again to see them."),
+        h(
+          "p",
+          { class: "none" },
+          "Older records have left the list. Turn Live off and search again to see them.",
+        ),
       );
     else if (!isSearching && search.cursor !== "" && (!search.failure || search.failure.isOutage))
       fill(footer, moreRow);
@@ -139,9 +156,13 @@ export function recordBrowser(topic, { query, signal }, connector) {
     () => (document.hidden ? search.state === "live" && search.stop() : follow()),
     { signal },
   );
-  changes.addEventListener("change", () => search.state === "idle" && canFollow() && !hasFilter(search) && begin(), {
-    signal,
-  });
+  changes.addEventListener(
+    "change",
+    () => search.state === "idle" && canFollow() && !hasFilter(search) && begin(),
+    {
+      signal,
+    },
+  );
   if (connector) changes.addEventListener("replay", begin, { signal });
   signal.addEventListener("abort", () => search.stop());
   setColumns(columnsOf(query.get("columns") ?? ""));
@@ -185,7 +206,11 @@ function summary(search, isHeld) {
 function noticesOf({ failure, warning, notes, state }) {
   return [
     failure &&
-      callout("bad", withCode(explain(failure)), state === "live" && " The list continues when the cluster is back."),
+      callout(
+        "bad",
+        withCode(explain(failure)),
+        state === "live" && " The list continues when the cluster is back.",
+      ),
     [warning, ...notes].filter(Boolean).map((note) => callout("warning", withCode(explain(note)))),
   ];
 }
@@ -195,6 +220,10 @@ function nothingFound(search) {
   const next = search.state === "live" ? " New records appear here as they arrive." : "";
   if (search.isHeldBack) return emptyState("search", "No committed record was found", HELD_BACK);
   if (hasFilter(search))
-    return emptyState("search", "No record matches", `The search has reached the end of the topic.${next}`);
+    return emptyState(
+      "search",
+      "No record matches",
+      `The search has reached the end of the topic.${next}`,
+    );
   return emptyState("topic", "No records", `There is nothing to read from this position.${next}`);
 }

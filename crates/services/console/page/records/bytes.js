@@ -6,7 +6,9 @@ const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** Returns what makes the server write the same bytes. @param {Field | null} field @returns {Input | null} */
 export function exactCopy(field) {
   if (!field) return null;
-  return field.base64 === undefined ? { format: "text", text: field.text } : { format: "base64", text: field.base64 };
+  return field.base64 === undefined
+    ? { format: "text", text: field.text }
+    : { format: "base64", text: field.base64 };
 }
 
 /** Returns the bytes as text, or `null` if they are not UTF-8. @param {Field} field */

@@ -23,7 +23,10 @@ export function columnTitle(path) {
 export function chooseColumns(records, chosen, apply) {
   const offered = new Set([...chosen, "value", ...pathsOf(records).slice(0, MAX_OFFERED)]);
   const boxes = Array.from(offered, (path) =>
-    checkbox(path === "value" ? "The whole value" : path, { value: path, checked: chosen.includes(path) }),
+    checkbox(path === "value" ? "The whole value" : path, {
+      value: path,
+      checked: chosen.includes(path),
+    }),
   );
   const others = input({ placeholder: "items[1].price, headers.trace-id" });
   const choices = boxes.map(({ element }) => element);
@@ -32,7 +35,9 @@ export function chooseColumns(records, chosen, apply) {
     body: [h("div", { class: "choices" }, choices), field("Other fields", others)],
     confirm: "Show columns",
     run: async () => {
-      const checked = boxes.filter(({ control }) => control.checked).map(({ control }) => control.value);
+      const checked = boxes
+        .filter(({ control }) => control.checked)
+        .map(({ control }) => control.value);
       apply(columnsOf([...checked, others.value].join()));
       return "The columns are part of this page's link.";
     },

@@ -32,9 +32,20 @@ export function searchControls(query, onsearch) {
     query.get("from"),
   );
   const at = (/** @type {string} */ kind) => (from.value === kind && query.get("at")) || null;
-  const offset = input({ inputmode: "numeric", pattern: "\\d+", required: true, size: 10, value: at("offset") ?? "0" });
+  const offset = input({
+    inputmode: "numeric",
+    pattern: "\\d+",
+    required: true,
+    size: 10,
+    value: at("offset") ?? "0",
+  });
   const moment = at("time") ?? Math.floor(Date.now() / 60_000 - 60) * 60_000;
-  const when = input({ type: "datetime-local", step: "any", required: true, value: time(moment).replace(" ", "T") });
+  const when = input({
+    type: "datetime-local",
+    step: "any",
+    required: true,
+    value: time(moment).replace(" ", "T"),
+  });
   const chosen = query.get("partition");
   const partition = select([["", "All"]]);
   if (chosen) partition.append(h("option", { value: chosen, selected: true }, chosen));
@@ -49,8 +60,12 @@ export function searchControls(query, onsearch) {
   const filter = input({ type: "search", value: query.get(mode.value) });
   const keyFormat = select(FORMATS, query.get("keyFormat"));
   const valueFormat = select(FORMATS, query.get("valueFormat"));
-  const uncommitted = checkbox("Include open and aborted transactions", { checked: query.has("uncommitted") });
-  const stored = checkbox("Show dates and envelopes as stored", { checked: query.get("form") === "stored" });
+  const uncommitted = checkbox("Include open and aborted transactions", {
+    checked: query.has("uncommitted"),
+  });
+  const stored = checkbox("Show dates and envelopes as stored", {
+    checked: query.get("form") === "stored",
+  });
 
   /** Defaults are empty. */
   const state = () => ({
@@ -76,12 +91,15 @@ export function searchControls(query, onsearch) {
   };
   const onchange = (/** @type {Event} */ { target }) => {
     adapt();
-    if (![filter, offset, when, mode].some((control) => control === target)) element.requestSubmit();
+    if (![filter, offset, when, mode].some((control) => control === target))
+      element.requestSubmit();
   };
   // The cross in the field empties it.
   filter.addEventListener("input", () => filter.value === "" && element.requestSubmit());
 
-  const hasOptions = ["keyFormat", "valueFormat", "form", "uncommitted"].some((name) => query.has(name));
+  const hasOptions = ["keyFormat", "valueFormat", "form", "uncommitted"].some((name) =>
+    query.has(name),
+  );
   const options = h(
     "div",
     { class: "controls", id: "record-options", hidden: !hasOptions },
@@ -93,7 +111,12 @@ export function searchControls(query, onsearch) {
   const toggle = () => (toggler.ariaExpanded = String(!options.toggleAttribute("hidden")));
   const toggler = h(
     "button",
-    { type: "button", "aria-expanded": String(hasOptions), "aria-controls": options.id, onclick: toggle },
+    {
+      type: "button",
+      "aria-expanded": String(hasOptions),
+      "aria-controls": options.id,
+      onclick: toggle,
+    },
     "Options",
   );
   const wide = field("Filter", filter);
@@ -104,7 +127,12 @@ export function searchControls(query, onsearch) {
     h(
       "div",
       { class: "controls" },
-      [field("Start at", from), field("Offset", offset), field("Time", when), field("Partition", partition)],
+      [
+        field("Start at", from),
+        field("Offset", offset),
+        field("Time", when),
+        field("Partition", partition),
+      ],
       [field("Filter by", mode), wide, h("button", {}, "Search"), toggler],
     ),
     options,
@@ -121,7 +149,11 @@ export function searchControls(query, onsearch) {
       const selected = partition.value;
       const option = (/** @type {string} */ value) =>
         h("option", { value, selected: value === selected }, value || "All");
-      const values = new Set(["", ...Array.from({ length: count }, (_, index) => String(index)), selected]);
+      const values = new Set([
+        "",
+        ...Array.from({ length: count }, (_, index) => String(index)),
+        selected,
+      ]);
       partition.replaceChildren(...Array.from(values, option));
     },
   };

@@ -47,28 +47,49 @@ export function exportRecords(search, columns) {
     ["decoded", "JSON as in the list"],
     ["csv", "CSV"],
   ]);
-  const progress = h("p", { class: "quiet" }, "Exact bytes are saved oldest first, and can be imported again.");
+  const progress = h(
+    "p",
+    { class: "quiet" },
+    "Exact bytes are saved oldest first, and can be imported again.",
+  );
   ask({
     title: "Export records",
     body: [fieldRow(field("Records", scope), field("File format", format)), progress],
     confirm: "Export",
     run: async (signal) => {
-      const [isExact, extension] = [format.value === "ndjson", format.value === "csv" ? "csv" : "ndjson"];
+      const [isExact, extension] = [
+        format.value === "ndjson",
+        format.value === "csv" ? "csv" : "ndjson",
+      ];
       const write = (/** @type {KafkaRecord} */ record) =>
-        isExact ? asJson(search.topic, record) : extension === "csv" ? asCsv(record, fields) : asDecodedJson(record);
+        isExact
+          ? asJson(search.topic, record)
+          : extension === "csv"
+            ? asCsv(record, fields)
+            : asDecodedJson(record);
       const [lines, notes] = [/** @type {string[]} */ ([]), new Set()];
       let length = 0;
-      for await (const record of scope.value === "all" ? allMatches(search, signal, notes) : shown) {
+      for await (const record of scope.value === "all"
+        ? allMatches(search, signal, notes)
+        : shown) {
         const line = write(await search.whole(record, signal));
         length += line.length;
         if (length > MAX_LENGTH)
-          throw new Error(`the file would exceed ${bytes(MAX_LENGTH)}; narrow the search, or use \`mainstem consume\``);
-        if (lines.push(line) % 500 === 0) fill(progress, `${counted(lines.length, "record")} so far.`);
+          throw new Error(
+            `the file would exceed ${bytes(MAX_LENGTH)}; narrow the search, or use \`mainstem consume\``,
+          );
+        if (lines.push(line) % 500 === 0)
+          fill(progress, `${counted(lines.length, "record")} so far.`);
       }
       // A search without a start runs from the newest record backwards.
       if (isExact && !search.parameters.from) lines.reverse();
-      download(`${search.topic}.${extension}`, extension === "csv" ? [csvHead(fields)].concat(lines) : lines);
-      return [`Exported ${counted(lines.length, "record")}`, ...[...notes].slice(0, 2)].map(explain).join(" ");
+      download(
+        `${search.topic}.${extension}`,
+        extension === "csv" ? [csvHead(fields)].concat(lines) : lines,
+      );
+      return [`Exported ${counted(lines.length, "record")}`, ...[...notes].slice(0, 2)]
+        .map(explain)
+        .join(" ");
     },
   });
 }

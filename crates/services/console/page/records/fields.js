@@ -28,9 +28,13 @@ export function fieldText(record, path) {
   const field = side === "key" ? record.key : record.value;
   if (rest === "" || field?.format === "masked") return field?.text;
   if (field?.isCut && field.isJson && treeOf(field) === null) return "(open the record)";
-  const found = descend(treeOf(field), rest, (name) => name) ?? descend(treeOf(field), rest, (it) => it.toLowerCase());
+  const found =
+    descend(treeOf(field), rest, (name) => name) ??
+    descend(treeOf(field), rest, (it) => it.toLowerCase());
   if (found === null) return undefined;
-  return typeof found === "string" && found.startsWith('"') ? String(JSON.parse(found)) : print(found);
+  return typeof found === "string" && found.startsWith('"')
+    ? String(JSON.parse(found))
+    : print(found);
 }
 
 /** Names may have dots. @param {Tree | null} tree @param {string} path @param {(name: string) => string} fold @returns {Tree | null} */
@@ -39,7 +43,9 @@ function descend(tree, path, fold) {
   if (tree === null || typeof tree === "string") return null;
   for (const [index, { name, value }] of [...tree.entries.entries()].reverse()) {
     const step = name === null ? `[${index + 1}]` : `.${JSON.parse(name)}`;
-    const found = fold(path).startsWith(fold(step)) ? descend(value, path.slice(step.length), fold) : null;
+    const found = fold(path).startsWith(fold(step))
+      ? descend(value, path.slice(step.length), fold)
+      : null;
     if (found !== null) return found;
   }
   return null;
@@ -51,9 +57,13 @@ export function pathsOf(records) {
   const leaves = (tree, path) =>
     tree === null || typeof tree === "string" || tree.open === "["
       ? [path]
-      : tree.entries.flatMap(({ name, value }) => leaves(value, `${path}.${JSON.parse(name ?? "")}`));
+      : tree.entries.flatMap(({ name, value }) =>
+          leaves(value, `${path}.${JSON.parse(name ?? "")}`),
+        );
   const paths = records.flatMap(({ key, value, headers }) => [
-    ...leaves(treeOf(value), "value").map((path) => path.replace(/^value\.(?!(key|value|headers)($|\.))/, "")),
+    ...leaves(treeOf(value), "value").map((path) =>
+      path.replace(/^value\.(?!(key|value|headers)($|\.))/, ""),
+    ),
     ...leaves(treeOf(key), "key"),
     ...headers.map((header) => `headers.${header.key}`),
   ]);

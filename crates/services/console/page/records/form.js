@@ -51,7 +51,10 @@ function part(name, ofSchemas, original) {
   const encodings = [...ofSchemas, ...ENCODINGS];
   const [wanted, initial] = original === undefined ? [encodings[0][0], ""] : editable(original);
   const noun = name.toLowerCase();
-  const misfit = callout("warning", `The topic's ${noun}s have a schema. Its readers may fail on this format.`);
+  const misfit = callout(
+    "warning",
+    `The topic's ${noun}s have a schema. Its readers may fail on this format.`,
+  );
   const adapt = () => {
     showField(text, format.value !== "null");
     misfit.hidden = ofSchemas.length === 0 || ["schema", "protobuf", "null"].includes(format.value);
@@ -77,11 +80,15 @@ function part(name, ofSchemas, original) {
       element,
       misfit,
       format.value !== wanted &&
-        callout("warning", `The original ${noun} is ${original?.format}, which this form can copy but not write.`),
+        callout(
+          "warning",
+          `The original ${noun} is ${original?.format}, which this form can copy but not write.`,
+        ),
     ],
     /** Begins with an example that has a schema, because people rarely know one by heart. @param {Field} example */
     suggest(example) {
-      const hasSchema = example.schemaId !== null || ["protobuf", "connect-json"].includes(example.format);
+      const hasSchema =
+        example.schemaId !== null || ["protobuf", "connect-json"].includes(example.format);
       if (hasSchema && !example.isCut && !example.isMasked) text.value = editable(example)[1];
     },
     read() {
@@ -98,7 +105,10 @@ function part(name, ofSchemas, original) {
  */
 export async function recordForm(topic, original, newest) {
   const formats = await formatsOf(topic);
-  const [key, value] = [part("Key", formats.key, original?.key), part("Value", formats.value, original?.value)];
+  const [key, value] = [
+    part("Key", formats.key, original?.key),
+    part("Value", formats.value, original?.value),
+  ];
   if (!original && newest?.value) value.suggest(newest.value);
   const all = original?.headers ?? [];
   const lines = all.filter(
@@ -107,14 +117,21 @@ export async function recordForm(topic, original, newest) {
       ["text", "json"].includes(value?.format ?? "") &&
       !/[\r\n]|^\s|\s$/.test(value?.text ?? ""),
   );
-  const headers = textArea(lines.map(({ key, value }) => `${key}=${value?.text}`).join("\n"), { rows: 2 });
+  const headers = textArea(lines.map(({ key, value }) => `${key}=${value?.text}`).join("\n"), {
+    rows: 2,
+  });
   const others = all.filter((header) => !lines.includes(header));
   const hasEditedHeaders = () => headers.value !== headers.defaultValue;
   const readHeaders = () => {
     // An edited key or value begins with the id of its schema, and the old id would contradict it.
     const stale = [!key.isCopy() && "__key_schema_id", !value.isCopy() && "__value_schema_id"];
-    const kept = (hasEditedHeaders() ? others : all).filter((header) => !stale.includes(header.key));
-    return [...(hasEditedHeaders() ? pairs(headers.value) : []), ...kept.map((it) => [it.key, exactCopy(it.value)])];
+    const kept = (hasEditedHeaders() ? others : all).filter(
+      (header) => !stale.includes(header.key),
+    );
+    return [
+      ...(hasEditedHeaders() ? pairs(headers.value) : []),
+      ...kept.map((it) => [it.key, exactCopy(it.value)]),
+    ];
   };
   const names = others.map(({ key }) => key).join(", ");
   return {
@@ -123,7 +140,10 @@ export async function recordForm(topic, original, newest) {
       ...value.elements,
       field("Headers", headers, "One name=value on each line."),
       others.length > 0 &&
-        callout("plain", `These headers are not one line of text, and are copied as they are: ${names}`),
+        callout(
+          "plain",
+          `These headers are not one line of text, and are copied as they are: ${names}`,
+        ),
     ],
     keepsKey: key.isCopy,
     isEdited: () => !key.isCopy() || !value.isCopy() || hasEditedHeaders(),

@@ -18,13 +18,19 @@ const BATCH_LENGTH = 2 ** 19;
 /** @param {File | undefined} file @returns {Promise<Line[]>} */
 async function readLines(file) {
   if (!file) throw new Error("choose a file");
-  if (file.size > MAX_LENGTH) throw new Error(`the file exceeds ${bytes(MAX_LENGTH)}; use \`mainstem produce --json\``);
+  if (file.size > MAX_LENGTH)
+    throw new Error(`the file exceeds ${bytes(MAX_LENGTH)}; use \`mainstem produce --json\``);
   const text = new TextDecoder("utf-8", { fatal: true }).decode(await file.arrayBuffer());
   return text.split("\n").flatMap((line, index) => {
     try {
-      return line.trim() ? [{ number: index + 1, length: line.length, record: fromJson(line) }] : [];
+      return line.trim()
+        ? [{ number: index + 1, length: line.length, record: fromJson(line) }]
+        : [];
     } catch (cause) {
-      throw new Error(`nothing was written, because line ${index + 1} is no record. ${explain(cause)}`, { cause });
+      throw new Error(
+        `nothing was written, because line ${index + 1} is no record. ${explain(cause)}`,
+        { cause },
+      );
     }
   });
 }
@@ -41,9 +47,15 @@ export async function importRecords({ name, partitions }) {
   /** What is left of the file, so that a second attempt repeats nothing that was acknowledged. @type {Line[] | undefined} */
   let left;
   let written = 0;
-  const file = input({ type: "file", required: true, onchange: () => ([left, written] = [undefined, 0]) });
+  const file = input({
+    type: "file",
+    required: true,
+    onchange: () => ([left, written] = [undefined, 0]),
+  });
   const keepPartitions = checkbox("Keep the partitions", { checked: true });
-  const keepTimestamps = checkbox("Keep the timestamps, by which retention deletes records", { checked: true });
+  const keepTimestamps = checkbox("Keep the timestamps, by which retention deletes records", {
+    checked: true,
+  });
   const progress = h("p", { class: "quiet" });
 
   /** Removes what the brokers have acknowledged from the lines. @param {Line[]} lines */
@@ -64,9 +76,18 @@ export async function importRecords({ name, partitions }) {
   ask({
     title: `Import into ${name}`,
     body: [
-      field("File", file, withCode("JSON lines from Export, or from `mainstem consume -o json`. For other files, use “Load a file” in Topics.")),
+      field(
+        "File",
+        file,
+        withCode(
+          "JSON lines from Export, or from `mainstem consume -o json`. For other files, use “Load a file” in Topics.",
+        ),
+      ),
       (await formatsOf(name)).value.length > 0 &&
-        callout("warning", "This topic has a schema. The file's bytes are written as they are, and are not checked."),
+        callout(
+          "warning",
+          "This topic has a schema. The file's bytes are written as they are, and are not checked.",
+        ),
       keepPartitions.element,
       keepTimestamps.element,
       progress,
@@ -76,13 +97,17 @@ export async function importRecords({ name, partitions }) {
       const lines = (left ??= await readLines(file.files?.[0]));
       const beyond = lines.find(({ record }) => (record.partition ?? 0) >= partitions.length);
       if (beyond && keepPartitions.control.checked)
-        throw new Error(`the topic lacks partition ${beyond.record.partition}; add partitions, or do not keep them`);
+        throw new Error(
+          `the topic lacks partition ${beyond.record.partition}; add partitions, or do not keep them`,
+        );
       try {
         while (lines.length > 0 && !signal.aborted) await writeBatch(lines);
         if (lines.length > 0) throw new Error("the import was cancelled");
       } catch (cause) {
         const rest = `${count(lines.length)} not acknowledged, the first on line ${lines[0].number}`;
-        throw new Error(`${explain(cause)} ${counted(written, "record")} written, ${rest}`, { cause });
+        throw new Error(`${explain(cause)} ${counted(written, "record")} written, ${rest}`, {
+          cause,
+        });
       }
       return `Imported ${counted(written, "record")}.`;
     },

@@ -13,9 +13,11 @@ export async function produceRecord(topic, original, newest) {
   const inherited = () => (original && form.keepsKey() ? original.partition : null);
   const partition = input({ type: "number", min: 0 });
   const oninput = () =>
-    (partition.placeholder = inherited() === null ? "Chosen by the key" : `${inherited()}, as the original`);
+    (partition.placeholder =
+      inherited() === null ? "Chosen by the key" : `${inherited()}, as the original`);
   oninput();
-  const hint = "A new key is hashed as Java clients do it. To replace or delete a record, produce a copy of it.";
+  const hint =
+    "A new key is hashed as Java clients do it. To replace or delete a record, produce a copy of it.";
   ask({
     title: `Produce to ${topic}`,
     body: h("div", { class: "stack", oninput }, form.elements, field("Partition", partition, hint)),

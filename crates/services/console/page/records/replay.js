@@ -15,7 +15,9 @@ const CONTEXTS = [ERROR_CONTEXT, "mainstem.errors."];
 
 /** @param {ReplayReport} report */
 function inWords({ sent, skipped }) {
-  const parts = Object.entries(sent).map(([topic, count]) => `${counted(count, "record")} to ${topic}`);
+  const parts = Object.entries(sent).map(
+    ([topic, count]) => `${counted(count, "record")} to ${topic}`,
+  );
   return (parts.join(", ") || "no records") + (skipped > 0 ? `, and ${skipped} skipped` : "");
 }
 
@@ -58,7 +60,8 @@ function rehearsal(queue, option, selection) {
     async run() {
       const report = await request(false);
       changes.dispatchEvent(new Event("replay"));
-      if (report.problem) throw new Error(`the replay sent ${inWords(report)}, and stopped: ${report.problem}`);
+      if (report.problem)
+        throw new Error(`the replay sent ${inWords(report)}, and stopped: ${report.problem}`);
       return `Sent ${inWords(report)}.`;
     },
   };
@@ -76,7 +79,9 @@ export function replayConnector(queue, connector) {
 /** @param {string} queue @param {KafkaRecord} record @param {string} origin The topic that it came from. */
 export async function replayRecord(queue, record, origin) {
   const { partition, offset } = record;
-  const headers = record.headers.filter(({ key }) => !CONTEXTS.some((prefix) => key.startsWith(prefix)));
+  const headers = record.headers.filter(
+    ({ key }) => !CONTEXTS.some((prefix) => key.startsWith(prefix)),
+  );
   const content = { ...record, headers };
   const form = isMasked(content) ? null : await recordForm(origin, content);
   const again = checkbox("Send it even if it was replayed before");
@@ -84,6 +89,7 @@ export async function replayRecord(queue, record, origin) {
     const edit = !isDryRun && form?.isEdited() ? [origin, form.read()] : null;
     return { record: { partition, offset, sendsAgain: again.control.checked, edit } };
   });
-  const editor = form?.elements ?? h("p", {}, "The record has masked fields, so it can only be sent as it is.");
+  const editor =
+    form?.elements ?? h("p", {}, "The record has masked fields, so it can only be sent as it is.");
   ask({ title: `Replay to ${origin}`, body: [element, editor], confirm: "Replay", run });
 }

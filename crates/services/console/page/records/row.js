@@ -46,7 +46,12 @@ export class RecordRow {
     const [day, clock] = time(record.timestamp).split(" ");
     const text = clock ? [h("span", { class: "minor quiet" }, day), clock] : day;
     const title = `Partition ${record.partition}, offset ${record.offset}`;
-    this.#toggler = h("button", { type: "button", "aria-expanded": "false", title }, icon("chevron"), text);
+    this.#toggler = h(
+      "button",
+      { type: "button", "aria-expanded": "false", title },
+      icon("chevron"),
+      text,
+    );
     // Who selects text does not want the row to open.
     const onclick = (/** @type {MouseEvent} */ event) =>
       (event.detail === 0 || getSelection()?.isCollapsed) && this.toggle();
@@ -91,17 +96,33 @@ function cell(record, path, isFirst) {
 function preview(field) {
   if (!field?.text) return h("span", { class: "null" }, field ? "empty" : "null");
   const text = field.text.slice(0, PREVIEW_LENGTH).replace(/\r?\n\s*/g, field.isJson ? " " : "↵");
-  if (field.format === "binary") return [badge("Binary", field.problem ? "warning" : "plain"), ` ${text}`];
+  if (field.format === "binary")
+    return [badge("Binary", field.problem ? "warning" : "plain"), ` ${text}`];
   return field.isJson ? colouredLine(text) : text;
 }
 
 /** @param {Search} search @param {KafkaRecord} record */
 function detailsView({ topic, parameters }, record) {
-  const [origin, error] = ["topic", "exception.message"].map((name) => headerText(record, ERROR_CONTEXT + name));
-  const options = Object.fromEntries(Object.entries(parameters).filter(([name]) => /form|uncommitted/i.test(name)));
+  const [origin, error] = ["topic", "exception.message"].map((name) =>
+    headerText(record, ERROR_CONTEXT + name),
+  );
+  const options = Object.fromEntries(
+    Object.entries(parameters).filter(([name]) => /form|uncommitted/i.test(name)),
+  );
   const { partition, offset, timestamp, compression, headers } = record;
-  const own = address(["topics", topic], { from: "offset", at: offset, partition, open: "true", ...options });
-  const facts = [`Partition ${partition}`, `Offset ${offset}`, `Timestamp ${timestamp}`, `Compression ${compression}`];
+  const own = address(["topics", topic], {
+    from: "offset",
+    at: offset,
+    partition,
+    open: "true",
+    ...options,
+  });
+  const facts = [
+    `Partition ${partition}`,
+    `Offset ${offset}`,
+    `Timestamp ${timestamp}`,
+    `Compression ${compression}`,
+  ];
   const header = (/** @type {KafkaRecord["headers"][0]} */ { key, value }) => [
     h("dt", {}, key),
     h(
@@ -156,7 +177,12 @@ function fieldView(name, field) {
       h("strong", {}, name),
       badge(FORMATS[field.format] ?? field.format),
       field.isMasked && badge("Masked", "warning"),
-      h("span", { class: "quiet grow" }, size, field.schemaId !== null && ` · schema ${field.schemaId}`),
+      h(
+        "span",
+        { class: "quiet grow" },
+        size,
+        field.schemaId !== null && ` · schema ${field.schemaId}`,
+      ),
       button("Copy", () => copy(field.text), { "aria-label": `Copy the ${name.toLowerCase()}` }),
     ),
     field.problem && callout("warning", withCode(explain(field.problem))),
@@ -168,10 +194,14 @@ function fieldView(name, field) {
 function hexDump(digits) {
   const lines = (digits.slice(0, 2 * DUMP_BYTES).match(/.{1,32}/g) ?? []).map((line, index) => {
     const pairs = line.match(/../g) ?? [];
-    const letters = String.fromCharCode(...pairs.map((pair) => parseInt(pair, 16))).replace(/[^ -~]/g, ".");
+    const letters = String.fromCharCode(...pairs.map((pair) => parseInt(pair, 16))).replace(
+      /[^ -~]/g,
+      ".",
+    );
     return `${(index * 16).toString(16).padStart(4, "0")}  ${pairs.join(" ").padEnd(47)}  ${letters}`;
   });
   return (
-    lines.join("\n") + (digits.length > 2 * DUMP_BYTES ? `\n… and ${bytes(digits.length / 2 - DUMP_BYTES)} more` : "")
+    lines.join("\n") +
+    (digits.length > 2 * DUMP_BYTES ? `\n… and ${bytes(digits.length / 2 - DUMP_BYTES)} more` : "")
   );
 }

@@ -23,7 +23,10 @@ export const HELD_BACK =
 
 /** Whether the list has only a part of the record. @param {KafkaRecord} record */
 export function isCut({ key, value, headers, hasMoreHeaders }) {
-  return hasMoreHeaders || [key, value, ...headers.map((header) => header.value)].some((field) => field?.isCut);
+  return (
+    hasMoreHeaders ||
+    [key, value, ...headers.map((header) => header.value)].some((field) => field?.isCut)
+  );
 }
 
 export class Search {
@@ -96,12 +99,16 @@ export class Search {
     if (!this.#tail) return;
     const signal = this.#begin("live");
     while (!signal.aborted) {
-      await this.#read({ ...this.parameters, from: "live", cursor: this.#tail }, signal, (records, cursor) => {
-        const limit = Math.max(MAX_LIVE_RECORDS, this.records.length);
-        this.hasDropped ||= records.length + this.records.length > limit;
-        this.records = [...records, ...this.records].slice(0, limit);
-        this.#tail = cursor;
-      });
+      await this.#read(
+        { ...this.parameters, from: "live", cursor: this.#tail },
+        signal,
+        (records, cursor) => {
+          const limit = Math.max(MAX_LIVE_RECORDS, this.records.length);
+          this.hasDropped ||= records.length + this.records.length > limit;
+          this.records = [...records, ...this.records].slice(0, limit);
+          this.#tail = cursor;
+        },
+      );
       if (this.failure && !this.failure.isOutage) return this.stop();
       await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
@@ -111,7 +118,12 @@ export class Search {
   async whole(record, signal) {
     if (!isCut(record)) return record;
     const { keyFormat = "auto", valueFormat = "auto", form = "readable" } = this.parameters;
-    const position = { from: "offset", at: record.offset, partition: String(record.partition), limit: "1" };
+    const position = {
+      from: "offset",
+      at: record.offset,
+      partition: String(record.partition),
+      limit: "1",
+    };
     for await (const event of events(
       this.topic,
       { ...position, keyFormat, valueFormat, form, uncommitted: "true", whole: "true" },
@@ -141,7 +153,11 @@ export class Search {
     /** @type {KafkaRecord[]} */
     const records = [];
     try {
-      for await (const { start, record, cursor, progress, warning } of events(this.topic, parameters, signal)) {
+      for await (const { start, record, cursor, progress, warning } of events(
+        this.topic,
+        parameters,
+        signal,
+      )) {
         if (signal.aborted) return;
         this.failure = undefined;
         if (start) [this.#tail, this.#held] = [start.tail, start.held];

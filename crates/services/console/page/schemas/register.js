@@ -27,10 +27,13 @@ function reason(message) {
 
 /** Leaves the old schema out of a registry's refusal, and keeps its reasons. @param {unknown} error @returns {never} */
 function shortened(error) {
-  const details = error instanceof Failure && error.status === 409 && /details: \[([^]*)\]/.exec(error.message);
+  const details =
+    error instanceof Failure && error.status === 409 && /details: \[([^]*)\]/.exec(error.message);
   if (!details) throw error;
   const reasons = details[1].split(/, (?=\{\w+:)/).map(reason);
-  throw new Error(["the schema is not compatible", ...reasons.filter(Boolean)].map(explain).join(" "));
+  throw new Error(
+    ["the schema is not compatible", ...reasons.filter(Boolean)].map(explain).join(" "),
+  );
 }
 
 /** @param {SchemaVersion} [latest] The version that the new one begins as. */
@@ -49,7 +52,11 @@ export function registerSchema(latest) {
     autofocus: latest !== undefined,
     oninput: () => fill(verdict),
   });
-  const schema = () => ({ schemaType: format.value, schema: text.value, references: latest?.references ?? [] });
+  const schema = () => ({
+    schemaType: format.value,
+    schema: text.value,
+    references: latest?.references ?? [],
+  });
 
   const check = async () => {
     if (!text.form?.reportValidity()) return;
@@ -83,14 +90,21 @@ export function registerSchema(latest) {
   ask({
     title: latest ? `New version of ${latest.subject}` : "Register a schema",
     body: [
-      fieldRow(field("Subject", subject, !latest && "TOPIC-value or TOPIC-key"), field("Format", format)),
+      fieldRow(
+        field("Subject", subject, !latest && "TOPIC-value or TOPIC-key"),
+        field("Format", format),
+      ),
       field("Schema", text),
       verdict,
     ],
     confirm: "Register",
     buttons: button("Check compatibility", check),
     run: async () => {
-      const { id } = await send("POST", url`registry/subjects/${subject.value}/versions`, schema()).catch(shortened);
+      const { id } = await send(
+        "POST",
+        url`registry/subjects/${subject.value}/versions`,
+        schema(),
+      ).catch(shortened);
       go(address(["schemas", subject.value]));
       return `The schema has the id ${id}.`;
     },

@@ -42,9 +42,12 @@ export function subjectView({ names: [subject], query, signal }) {
   let current;
 
   const load = async () => {
-    const one = (/** @type {string} */ number) => get(`${path}/versions/${encodeURIComponent(number)}`, signal);
+    const one = (/** @type {string} */ number) =>
+      get(`${path}/versions/${encodeURIComponent(number)}`, signal);
     const global = (/** @type {unknown} */ error) =>
-      error instanceof Failure && error.status === 404 ? get("registry/config", signal) : Promise.reject(error);
+      error instanceof Failure && error.status === 404
+        ? get("registry/config", signal)
+        : Promise.reject(error);
     const [versions, latest, shown, base, config] = await Promise.all([
       get(`${path}/versions`, signal),
       one("latest"),
@@ -52,7 +55,13 @@ export function subjectView({ names: [subject], query, signal }) {
       chosen.compare ? one(chosen.compare) : null,
       get(url`registry/config/${subject}?defaultToGlobal=true`, signal).catch(global),
     ]);
-    return { versions, latest, shown: shown ?? latest, base, level: config.compatibilityLevel ?? "BACKWARD" };
+    return {
+      versions,
+      latest,
+      shown: shown ?? latest,
+      base,
+      level: config.compatibilityLevel ?? "BACKWARD",
+    };
   };
   const draw = (/** @type {Subject} */ loaded) => {
     const { versions, shown, base, level } = (current = loaded);
@@ -66,12 +75,18 @@ export function subjectView({ names: [subject], query, signal }) {
       h("option", { value: "" }, first),
       ...versions
         .toReversed()
-        .map((number) => h("option", { value: number, selected: String(number) === value }, `Version ${number}`)),
+        .map((number) =>
+          h("option", { value: number, selected: String(number) === value }, `Version ${number}`),
+        ),
     ];
     fill(version, options("Latest", chosen.version));
     fill(compare, options("Nothing", chosen.compare));
     const references = (shown.references ?? []).map((it) =>
-      link(["schemas", it.subject], { version: it.version }, `${it.subject}, version ${it.version}`),
+      link(
+        ["schemas", it.subject],
+        { version: it.version },
+        `${it.subject}, version ${it.version}`,
+      ),
     );
     fill(
       text,
@@ -83,8 +98,13 @@ export function subjectView({ names: [subject], query, signal }) {
   const actions = [
     topic && h("a", { class: "button", href: address(["topics", topic]) }, "Show topic"),
     action("Compatibility", () => current && changeLevel(subject, current.level)),
-    action("Delete", () => current && deleteSubject(subject, current.versions), { class: "danger" }),
-    action("New version", () => current && registerSchema(current.latest), { class: "main", icon: "plus" }),
+    action("Delete", () => current && deleteSubject(subject, current.versions), {
+      class: "danger",
+    }),
+    action("New version", () => current && registerSchema(current.latest), {
+      class: "main",
+      icon: "plus",
+    }),
   ];
   const controls = h(
     "div",
@@ -110,20 +130,30 @@ export function subjectView({ names: [subject], query, signal }) {
 /** @param {SchemaVersion} version */
 function schemaView({ schema, schemaType }) {
   const text = pretty(schema);
-  return codeBlock("Schema", schemaType === "PROTOBUF" || text.length > MAX_COLOURED ? text : colouredLine(text));
+  return codeBlock(
+    "Schema",
+    schemaType === "PROTOBUF" || text.length > MAX_COLOURED ? text : colouredLine(text),
+  );
 }
 
 /** @param {SchemaVersion} base @param {SchemaVersion} shown */
 function diffView(base, shown) {
   const lines = diff(pretty(base.schema), pretty(shown.schema));
-  const amount = (/** @type {string} */ wanted) => counted(lines.filter(([sign]) => sign === wanted).length, "line");
+  const amount = (/** @type {string} */ wanted) =>
+    counted(lines.filter(([sign]) => sign === wanted).length, "line");
   const block = codeBlock(
     "Differences",
-    lines.map(([sign, line]) => h(sign === "+" ? "ins" : sign === "-" ? "del" : "span", {}, `${sign} ${line}`)),
+    lines.map(([sign, line]) =>
+      h(sign === "+" ? "ins" : sign === "-" ? "del" : "span", {}, `${sign} ${line}`),
+    ),
   );
   block.classList.add("diff");
   return [
-    h("p", {}, `From version ${base.version} to ${shown.version}: ${amount("+")} added, ${amount("-")} removed.`),
+    h(
+      "p",
+      {},
+      `From version ${base.version} to ${shown.version}: ${amount("+")} added, ${amount("-")} removed.`,
+    ),
     block,
   ];
 }
@@ -133,7 +163,11 @@ function changeLevel(subject, level) {
   const choice = select(LEVELS, level);
   ask({
     title: `Compatibility of ${subject}`,
-    body: field("Level", choice, "The registry refuses a new version that does not meet it. Existing versions stay."),
+    body: field(
+      "Level",
+      choice,
+      "The registry refuses a new version that does not meet it. Existing versions stay.",
+    ),
     confirm: "Save",
     run: async () => {
       await send("PUT", url`registry/config/${subject}`, { compatibility: choice.value });

@@ -15,7 +15,11 @@ import { subjectView } from "./subject.js";
 
 /** @type {Column<Row>[]} */
 const COLUMNS = [
-  { title: "Subject", value: ({ subject }) => subject, cell: ({ subject }) => link(["schemas", subject]) },
+  {
+    title: "Subject",
+    value: ({ subject }) => subject,
+    cell: ({ subject }) => link(["schemas", subject]),
+  },
   { title: "Format", value: ({ format }) => format },
   { title: "Latest version", value: ({ version }) => version, kind: "number" },
   { title: "Schema id", value: ({ id }) => id, kind: "number minor" },
@@ -45,25 +49,36 @@ async function load(signal) {
 
 /** @param {Visit} visit */
 export function view(visit) {
-  if (!setup.hasRegistry) return notConnected("Schemas", "schema", "schema registry", "--registry http://HOST:8081");
+  if (!setup.hasRegistry)
+    return notConnected("Schemas", "schema", "schema registry", "--registry http://HOST:8081");
   if (visit.names.length > 0) return subjectView(visit);
   const empty = emptyState(
     "schema",
     "No schemas yet",
     "Producers and connectors register theirs when they first write.",
   );
-  const table = new Table({ label: "Subjects", columns: COLUMNS, key: ({ subject }) => subject, empty });
+  const table = new Table({
+    label: "Subjects",
+    columns: COLUMNS,
+    key: ({ subject }) => subject,
+    empty,
+  });
   /** @type {Row[]} */
   let all = [];
   const draw = (rows = all) => {
     all = rows;
-    table.update(rows.filter(({ subject }) => internal.control.checked || !subject.startsWith("_confluent-")));
+    table.update(
+      rows.filter(({ subject }) => internal.control.checked || !subject.startsWith("_confluent-")),
+    );
   };
   const onchange = () => {
     remember({ internal: internal.control.checked ? "true" : "" });
     draw();
   };
-  const internal = checkbox("Show the subjects of queries", { checked: visit.query.has("internal"), onchange });
+  const internal = checkbox("Show the subjects of queries", {
+    checked: visit.query.has("internal"),
+    onchange,
+  });
   const list = h(
     "div",
     { class: "card" },

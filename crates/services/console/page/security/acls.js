@@ -34,8 +34,11 @@ const principalOf = (text) => (text.includes(":") ? text.trim() : `User:${text.t
 /** @param {Acl} acl */
 function resourceOf({ resourceType, patternType, name }) {
   if (resourceType === "CLUSTER") return "Cluster";
-  if (patternType === "PREFIXED") return `Each ${words(resourceType).toLowerCase()} that begins with ${name}`;
-  return name === "*" ? `Each ${words(resourceType).toLowerCase()}` : `${words(resourceType)} ${name}`;
+  if (patternType === "PREFIXED")
+    return `Each ${words(resourceType).toLowerCase()} that begins with ${name}`;
+  return name === "*"
+    ? `Each ${words(resourceType).toLowerCase()}`
+    : `${words(resourceType)} ${name}`;
 }
 
 /** @param {Acl} acl */
@@ -62,7 +65,10 @@ const COLUMNS = [
   {
     title: "Actions",
     cell: (acl) =>
-      action("Delete", () => deleteAcl(acl), { class: "danger", "aria-label": `Delete: ${sentence(acl)}` }),
+      action("Delete", () => deleteAcl(acl), {
+        class: "danger",
+        "aria-label": `Delete: ${sentence(acl)}`,
+      }),
     kind: "buttons",
   },
 ];
@@ -70,16 +76,35 @@ const COLUMNS = [
 /** @param {Visit} visit */
 export function aclsTab({ query, signal }) {
   const table = new Table({ label: "ACLs", columns: COLUMNS, key: (acl) => JSON.stringify(acl) });
-  const bar = h("div", { class: "bar" }, table.filterField("Filter ACLs", query), table.exportButton("acls"));
-  const list = h("div", { class: "stack" }, h("div", { class: "card" }, bar, table.element), checkView(), readersView());
-  const advice = withCode("Everybody may do everything. Set `authorizer.class.name` on the brokers to use ACLs.");
-  const open = h("div", { class: "card" }, emptyState("security", "The cluster has no authorizer", advice));
+  const bar = h(
+    "div",
+    { class: "bar" },
+    table.filterField("Filter ACLs", query),
+    table.exportButton("acls"),
+  );
+  const list = h(
+    "div",
+    { class: "stack" },
+    h("div", { class: "card" }, bar, table.element),
+    checkView(),
+    readersView(),
+  );
+  const advice = withCode(
+    "Everybody may do everything. Set `authorizer.class.name` on the brokers to use ACLs.",
+  );
+  const open = h(
+    "div",
+    { class: "card" },
+    emptyState("security", "The cluster has no authorizer", advice),
+  );
   const create = action("Create ACLs", createAcls, { class: "main", icon: "plus", hidden: true });
   const draw = (/** @type {{ hasAuthorizer: boolean, acls: Acl[] }} */ { hasAuthorizer, acls }) => {
     [list.hidden, open.hidden] = [!hasAuthorizer, hasAuthorizer];
     if (create) create.hidden = !hasAuthorizer;
     table.update(
-      acls.toSorted((a, b) => a.principal.localeCompare(b.principal) || sentence(a).localeCompare(sentence(b))),
+      acls.toSorted(
+        (a, b) => a.principal.localeCompare(b.principal) || sentence(a).localeCompare(sentence(b)),
+      ),
     );
   };
   return { actions: [create], content: live(signal, "api/acls", draw, [open, list], 10_000) };
@@ -90,19 +115,31 @@ const READER_COLUMNS = [
   { title: "Principal", value: ({ principal }) => principal },
   { title: "Way", value: ({ way }) => way },
   { title: "Object", value: ({ object }) => object },
-  { title: "Reason", value: ({ reason }) => reason, cell: ({ reason }) => h("span", {}, withCode(reason)) },
+  {
+    title: "Reason",
+    value: ({ reason }) => reason,
+    cell: ({ reason }) => h("span", {}, withCode(reason)),
+  },
 ];
 
 function readersView() {
   const topic = input({ required: true });
-  const table = new Table({ label: "Readers", columns: READER_COLUMNS, key: (reader) => JSON.stringify(reader) });
+  const table = new Table({
+    label: "Readers",
+    columns: READER_COLUMNS,
+    key: (reader) => JSON.stringify(reader),
+  });
   const result = h("div", { class: "stack", "aria-live": "polite" });
 
   const onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault();
     try {
-      const { readers, notes } = await get(`api/acls/readers?${new URLSearchParams({ topic: topic.value.trim() })}`);
-      const remarks = notes.map((/** @type {string} */ note) => callout("plain", withCode(explain(note))));
+      const { readers, notes } = await get(
+        `api/acls/readers?${new URLSearchParams({ topic: topic.value.trim() })}`,
+      );
+      const remarks = notes.map((/** @type {string} */ note) =>
+        callout("plain", withCode(explain(note))),
+      );
       fill(result, table.element, ...remarks);
       table.update(readers);
     } catch (error) {
@@ -111,14 +148,22 @@ function readersView() {
   };
 
   const actions = h("div", { class: "actions" }, h("button", {}, "List readers"));
-  const form = h("form", { class: "card-body", onsubmit }, fieldRow(field("Readers of", topic)), actions, result);
+  const form = h(
+    "form",
+    { class: "card-body", onsubmit },
+    fieldRow(field("Readers of", topic)),
+    actions,
+    result,
+  );
   return card("Who can read a topic", [], form);
 }
 
 function checkView() {
   const [user, name] = [input({ required: true }), input({ required: true })];
   const operation = select(OPERATIONS.slice(0, -1));
-  const resource = select(RESOURCES, null, { onchange: () => showField(name, resource.value !== "CLUSTER") });
+  const resource = select(RESOURCES, null, {
+    onchange: () => showField(name, resource.value !== "CLUSTER"),
+  });
   const verdict = h("div", { "aria-live": "polite" });
   const onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault();
@@ -129,7 +174,9 @@ function checkView() {
       name: name.disabled ? CLUSTER : name.value,
     };
     try {
-      const { isAllowed, reason, caveats } = await get(`api/acls/check?${new URLSearchParams(question)}`);
+      const { isAllowed, reason, caveats } = await get(
+        `api/acls/check?${new URLSearchParams(question)}`,
+      );
       fill(
         verdict,
         callout(
@@ -168,8 +215,8 @@ function createAcls() {
     ["produce", "Produce to topics"],
     ["other", "Something else"],
   ]);
-  const [permission, operation, resource] = [choices(["ALLOW", "DENY"]), OPERATIONS, RESOURCES].map((options) =>
-    select(options),
+  const [permission, operation, resource] = [choices(["ALLOW", "DENY"]), OPERATIONS, RESOURCES].map(
+    (options) => select(options),
   );
   const host = input({ value: "*", required: true });
   const preview = h("div");
@@ -189,7 +236,8 @@ function createAcls() {
   };
   const acls = () => {
     if (role.value === "produce") return [acl("WRITE", "TOPIC", topic.value)];
-    if (role.value === "consume") return [acl("READ", "TOPIC", topic.value), acl("READ", "GROUP", group.value)];
+    if (role.value === "consume")
+      return [acl("READ", "TOPIC", topic.value), acl("READ", "GROUP", group.value)];
     return [acl(operation.value, resource.value, name.disabled ? CLUSTER : name.value)];
   };
   const update = () => {

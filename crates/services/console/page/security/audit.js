@@ -39,7 +39,9 @@ const EVENTS = {
 
 /** @param {Entry} entry */
 function details({ resource, operation, detail, reason, outcome }) {
-  return [resource, operation, detail, reason, outcome === "unknown" && "outcome unknown"].filter(Boolean).join("; ");
+  return [resource, operation, detail, reason, outcome === "unknown" && "outcome unknown"]
+    .filter(Boolean)
+    .join("; ");
 }
 
 /** @type {Column<Entry>[]} */
@@ -49,7 +51,10 @@ const COLUMNS = [
     title: "Event",
     value: ({ event }) => event,
     cell: (entry) => [
-      badge(EVENTS[entry.event] ?? entry.event, ["denial", "failed_login"].includes(entry.event) ? "bad" : "plain"),
+      badge(
+        EVENTS[entry.event] ?? entry.event,
+        ["denial", "failed_login"].includes(entry.event) ? "bad" : "plain",
+      ),
       h("strong", { class: "wraps" }, " ", entry.action ?? entry.mechanism),
       entry.principal && h("span", { class: "wraps" }, ` by ${entry.principal}`),
       h("span", { class: "quiet below" }, details(entry)),
@@ -67,7 +72,8 @@ export function auditTab({ query, signal }) {
     user: input({ value: query.get("user") ?? "" }),
     text: input({ value: query.get("text") ?? "", placeholder: "Topic, action or address" }),
   };
-  const values = () => Object.fromEntries(Object.entries(controls).map(([name, { value }]) => [name, value.trim()]));
+  const values = () =>
+    Object.fromEntries(Object.entries(controls).map(([name, { value }]) => [name, value.trim()]));
   const onsubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
     go(address(["security"], { ...Object.fromEntries(query), ...values() }));
@@ -96,11 +102,21 @@ export function auditTab({ query, signal }) {
   const draw = (/** @type {Report} */ { entries, matches, gaps }) => {
     table.update([...entries].reverse());
     fill(notes, [
-      ...gaps.slice(-MAX_SHOWN_GAPS).map(({ message }) => callout("warning", h("strong", {}, "Gap: "), message)),
-      gaps.length > MAX_SHOWN_GAPS && callout("warning", `These are the latest of ${count(gaps.length)} gaps.`),
-      matches > entries.length && h("p", {}, `The latest ${count(entries.length)} of ${count(matches)} entries.`),
+      ...gaps
+        .slice(-MAX_SHOWN_GAPS)
+        .map(({ message }) => callout("warning", h("strong", {}, "Gap: "), message)),
+      gaps.length > MAX_SHOWN_GAPS &&
+        callout("warning", `These are the latest of ${count(gaps.length)} gaps.`),
+      matches > entries.length &&
+        h("p", {}, `The latest ${count(entries.length)} of ${count(matches)} entries.`),
     ]);
   };
-  const results = live(signal, load, draw, [notes, h("div", { class: "card" }, table.element)], REFRESH_INTERVAL);
+  const results = live(
+    signal,
+    load,
+    draw,
+    [notes, h("div", { class: "card" }, table.element)],
+    REFRESH_INTERVAL,
+  );
   return { actions: [], content: h("div", { class: "stack" }, form, results) };
 }

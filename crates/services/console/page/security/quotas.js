@@ -15,9 +15,21 @@ const ENTITIES = { user: "User", "client-id": "Client id", ip: "IP address" };
 
 /** @type {Record<string, { name: string, unit: string, format: (value: number) => string }>} */
 const LIMITS = {
-  producer_byte_rate: { name: "Produce", unit: "bytes a second", format: (value) => `${bytes(value)}/s` },
-  consumer_byte_rate: { name: "Consume", unit: "bytes a second", format: (value) => `${bytes(value)}/s` },
-  request_percentage: { name: "Request time", unit: "percent of a thread", format: (value) => `${value}%` },
+  producer_byte_rate: {
+    name: "Produce",
+    unit: "bytes a second",
+    format: (value) => `${bytes(value)}/s`,
+  },
+  consumer_byte_rate: {
+    name: "Consume",
+    unit: "bytes a second",
+    format: (value) => `${bytes(value)}/s`,
+  },
+  request_percentage: {
+    name: "Request time",
+    unit: "percent of a thread",
+    format: (value) => `${value}%`,
+  },
   controller_mutation_rate: { name: "Partition changes", unit: "a second", format: rate },
   connection_creation_rate: { name: "New connections", unit: "a second", format: rate },
 };
@@ -31,7 +43,11 @@ function nameOf({ entity }) {
 
 /** @type {Column<Quota>[]} */
 const COLUMNS = [
-  { title: "Applies to", value: nameOf, cell: (quota) => h("span", { class: "name" }, nameOf(quota)) },
+  {
+    title: "Applies to",
+    value: nameOf,
+    cell: (quota) => h("span", { class: "name" }, nameOf(quota)),
+  },
   {
     title: "Limits on each broker",
     cell: ({ values }) =>
@@ -41,7 +57,8 @@ const COLUMNS = [
   },
   {
     title: "Actions",
-    cell: (quota) => action("Edit", () => setQuota(quota), { "aria-label": `Edit ${nameOf(quota)}` }),
+    cell: (quota) =>
+      action("Edit", () => setQuota(quota), { "aria-label": `Edit ${nameOf(quota)}` }),
     kind: "buttons",
   },
 ];
@@ -53,7 +70,12 @@ export function quotasTab({ query, signal }) {
     "No quotas",
     "A quota slows down clients that send or fetch more than their share.",
   );
-  const table = new Table({ label: "Quotas", columns: COLUMNS, key: ({ entity }) => JSON.stringify(entity), empty });
+  const table = new Table({
+    label: "Quotas",
+    columns: COLUMNS,
+    key: ({ entity }) => JSON.stringify(entity),
+    empty,
+  });
   const list = h(
     "div",
     { class: "card" },
@@ -78,11 +100,19 @@ function setQuota(quota) {
   const name = input({ placeholder: "Empty for the default" });
   const entity = () => quota?.entity ?? { [kind.value]: name.value || null };
   const limits = Object.entries(LIMITS).map(([key, { name, unit }]) => {
-    const control = input({ type: "number", min: 0, step: "any", value: quota?.values[key], placeholder: "No limit" });
+    const control = input({
+      type: "number",
+      min: 0,
+      step: "any",
+      value: quota?.values[key],
+      placeholder: "No limit",
+    });
     return { key, control, element: field(`${name}, ${unit}`, control) };
   });
   const adapt = () =>
-    limits.forEach(({ key, control }) => showField(control, "ip" in entity() === (key === "connection_creation_rate")));
+    limits.forEach(({ key, control }) =>
+      showField(control, "ip" in entity() === (key === "connection_creation_rate")),
+    );
   adapt();
   ask({
     title: quota ? `Quota of ${nameOf(quota)}` : "Set a quota",
@@ -93,7 +123,8 @@ function setQuota(quota) {
     confirm: "Save",
     run: async () => {
       const changed = limits.filter(
-        ({ key, control }) => !control.disabled && (control.value || quota?.values[key] !== undefined),
+        ({ key, control }) =>
+          !control.disabled && (control.value || quota?.values[key] !== undefined),
       );
       if (changed.length === 0) throw new Error("enter at least one limit");
       const values = Object.fromEntries(

@@ -18,12 +18,19 @@ const COLUMNS = [
     value: ({ name }) => name,
     cell: ({ name }) => link(["security"], { tab: "acls", q: `User:${name}` }, name),
   },
-  { title: "Mechanisms", cell: ({ mechanisms }) => mechanisms.map((name) => badge(name)), kind: "minor" },
+  {
+    title: "Mechanisms",
+    cell: ({ mechanisms }) => mechanisms.map((name) => badge(name)),
+    kind: "minor",
+  },
   {
     title: "Actions",
     cell: (user) => [
       action("Password", () => changePassword(user), { "aria-label": `Password of ${user.name}` }),
-      action("Delete", () => deleteUser(user), { class: "danger", "aria-label": `Delete ${user.name}` }),
+      action("Delete", () => deleteUser(user), {
+        class: "danger",
+        "aria-label": `Delete ${user.name}`,
+      }),
     ],
     kind: "buttons",
   },
@@ -57,7 +64,8 @@ export function usersTab({ query, signal }) {
   };
 }
 
-const passwordInput = () => input({ type: "password", required: true, autocomplete: "new-password" });
+const passwordInput = () =>
+  input({ type: "password", required: true, autocomplete: "new-password" });
 
 /** @param {User[]} users */
 function createUser(users) {
@@ -66,13 +74,22 @@ function createUser(users) {
     title: "Create a user",
     body: [
       field("Name", name),
-      field("Password", password, `It works with ${MECHANISMS.join(" and ")}. ACLs say what the user may do.`),
+      field(
+        "Password",
+        password,
+        `It works with ${MECHANISMS.join(" and ")}. ACLs say what the user may do.`,
+      ),
     ],
     confirm: "Create user",
     command: () => ["user", "create", name.value || "NAME"],
     run: async () => {
-      if (users.some((user) => user.name === name.value)) throw new Error(`user ${name.value} exists already`);
-      await send("POST", "api/users", { name: name.value, password: password.value, mechanisms: MECHANISMS });
+      if (users.some((user) => user.name === name.value))
+        throw new Error(`user ${name.value} exists already`);
+      await send("POST", "api/users", {
+        name: name.value,
+        password: password.value,
+        mechanisms: MECHANISMS,
+      });
       return `User ${name.value} was created.`;
     },
   });
@@ -83,7 +100,11 @@ function changePassword({ name, mechanisms }) {
   const password = passwordInput();
   ask({
     title: `Change the password of ${name}`,
-    body: field("New password", password, "Clients with the old one fail when they connect the next time."),
+    body: field(
+      "New password",
+      password,
+      "Clients with the old one fail when they connect the next time.",
+    ),
     confirm: "Change password",
     command: () => ["user", "alter", name],
     run: async () => {

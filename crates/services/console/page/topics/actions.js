@@ -21,11 +21,14 @@ const RETENTIONS = [
 
 export function createTopic() {
   const name = input({ required: true, maxlength: 249 });
-  const [partitions, replicas] = [0, 1].map(() => input({ type: "number", min: 1, placeholder: "Default" }));
+  const [partitions, replicas] = [0, 1].map(() =>
+    input({ type: "number", min: 1, placeholder: "Default" }),
+  );
   const retention = select(RETENTIONS);
   const more = textArea("", { rows: 2, placeholder: "min.insync.replicas=2" });
   const configs = () => pairs(`${retention.value}\n${more.value}`);
-  const number = (/** @type {HTMLInputElement} */ control) => (control.value ? control.valueAsNumber : null);
+  const number = (/** @type {HTMLInputElement} */ control) =>
+    control.value ? control.valueAsNumber : null;
   ask({
     title: "Create a topic",
     body: [
@@ -42,7 +45,11 @@ export function createTopic() {
       ...configs().flatMap((pair) => ["--config", pair.join("=")]),
     ],
     run: async () => {
-      const topic = { name: name.value.trim(), partitions: number(partitions), replicas: number(replicas) };
+      const topic = {
+        name: name.value.trim(),
+        partitions: number(partitions),
+        replicas: number(replicas),
+      };
       await send("POST", "api/topics", { ...topic, configs: Object.fromEntries(configs()) });
       go(address(["topics", topic.name]));
       return `Topic ${topic.name} was created.`;
@@ -52,11 +59,20 @@ export function createTopic() {
 
 /** @param {Topic} topic */
 export function addPartitions({ name, partitions }) {
-  const total = input({ type: "number", required: true, min: partitions.length + 1, value: partitions.length + 1 });
+  const total = input({
+    type: "number",
+    required: true,
+    min: partitions.length + 1,
+    value: partitions.length + 1,
+  });
   ask({
     title: "Add partitions",
     body: [
-      field("New number of partitions", total, `${name} has ${counted(partitions.length, "partition")}.`),
+      field(
+        "New number of partitions",
+        total,
+        `${name} has ${counted(partitions.length, "partition")}.`,
+      ),
       callout(
         "warning",
         "Partitions cannot be removed again. New records of a key may go to another partition than its earlier ones.",
@@ -89,15 +105,22 @@ function losses({ partitions, groups, isInternal }, what) {
       h("strong", {}, amount),
       ` in ${counted(partitions.length, "partition")}. This cannot be undone, unless the brokers keep it.`,
     ),
-    groups.length > 0 && callout("warning", `It is read by ${counted(groups.length, "group")}: ${names}`),
-    isInternal && callout("warning", "This topic is internal. The program that keeps its state here will lose it."),
+    groups.length > 0 &&
+      callout("warning", `It is read by ${counted(groups.length, "group")}: ${names}`),
+    isInternal &&
+      callout(
+        "warning",
+        "This topic is internal. The program that keeps its state here will lose it.",
+      ),
   ];
 }
 
 /** Deletes exactly the records that the dialog has counted. @param {string} name */
 export async function emptyTopic(name) {
   /** @type {Topic | undefined} */
-  const topic = await get(url`api/topics/${name}`).catch((error) => toast(explain(error), "warning"));
+  const topic = await get(url`api/topics/${name}`).catch((error) =>
+    toast(explain(error), "warning"),
+  );
   if (!topic) return;
   ask({
     title: `Empty ${name}`,
@@ -107,7 +130,8 @@ export async function emptyTopic(name) {
     typed: name,
     run: async () => {
       const offline = topic.partitions.find(({ end }) => end === null);
-      if (offline) throw new Error(`partition ${offline.index} has no leader, so nothing was deleted`);
+      if (offline)
+        throw new Error(`partition ${offline.index} has no leader, so nothing was deleted`);
       await send(
         "POST",
         url`api/topics/${name}/empty`,

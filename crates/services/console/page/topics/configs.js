@@ -13,7 +13,13 @@ import { Table } from "../ui/table.js";
 const OF_TOPIC = "DYNAMIC_TOPIC_CONFIG";
 
 /** What people look for most often comes right after what was changed. */
-const COMMON = ["cleanup.policy", "max.message.bytes", "min.insync.replicas", "retention.bytes", "retention.ms"];
+const COMMON = [
+  "cleanup.policy",
+  "max.message.bytes",
+  "min.insync.replicas",
+  "retention.bytes",
+  "retention.ms",
+];
 
 /** @type {Record<string, string>} */
 const SOURCES = {
@@ -27,7 +33,11 @@ const SOURCES = {
 export function configsView({ signal, query }, path, topic) {
   /** @type {Column<Config>[]} */
   const columns = [
-    { title: "Setting", value: ({ name }) => name, cell: ({ name }) => h("span", { class: "name" }, name) },
+    {
+      title: "Setting",
+      value: ({ name }) => name,
+      cell: ({ name }) => h("span", { class: "name" }, name),
+    },
     { title: "Value", value: ({ value }) => value, cell: valueView },
     {
       title: "Set by",
@@ -41,12 +51,19 @@ export function configsView({ signal, query }, path, topic) {
   ];
   if (topic !== undefined) {
     const cell = (/** @type {Config} */ config) =>
-      !config.isReadOnly && action("Edit", () => edit(topic, path, config), { "aria-label": `Edit ${config.name}` });
+      !config.isReadOnly &&
+      action("Edit", () => edit(topic, path, config), { "aria-label": `Edit ${config.name}` });
     columns.push({ title: "Actions", cell, kind: "buttons" });
   }
   const table = new Table({ label: "Settings", columns, key: ({ name }) => name });
   const rank = (/** @type {Config} */ { name, source }) =>
-    source === OF_TOPIC ? 0 : topic !== undefined && COMMON.includes(name) ? 1 : SOURCES[source] ? 2 : 3;
+    source === OF_TOPIC
+      ? 0
+      : topic !== undefined && COMMON.includes(name)
+        ? 1
+        : SOURCES[source]
+          ? 2
+          : 3;
   const draw = (/** @type {{ configs: Config[] }} */ { configs }) =>
     table.update(configs.toSorted((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name)));
   const bar = h("div", { class: "bar" }, table.filterField("Filter settings", query));
@@ -64,12 +81,14 @@ function valueView({ name, value, isSensitive }) {
 
 /** @param {string} topic @param {string} path @param {Config} config */
 function edit(topic, path, { name, value, source, inherited, documentation }) {
-  const describe = (/** @type {string | null} */ text) => settingInWords(name, text) || text || "empty";
+  const describe = (/** @type {string | null} */ text) =>
+    settingInWords(name, text) || text || "empty";
   const change = h("span");
   const entered = () => settingFromWords(name, control.value);
-  const example = { ms: " You can also write 12 h or 7 days.", bytes: " You can also write 10 MiB." }[
-    name.split(".").at(-1) ?? ""
-  ];
+  const example = {
+    ms: " You can also write 12 h or 7 days.",
+    bytes: " You can also write 10 MiB.",
+  }[name.split(".").at(-1) ?? ""];
   const update = () => {
     control.disabled = useDefault.control.checked;
     fill(
@@ -79,15 +98,22 @@ function edit(topic, path, { name, value, source, inherited, documentation }) {
     );
   };
   const control = input({ value, oninput: update });
-  const useDefault = checkbox(inherited === null ? "Use the default" : `Use the default: ${describe(inherited)}`, {
-    oninput: update,
-  });
+  const useDefault = checkbox(
+    inherited === null ? "Use the default" : `Use the default: ${describe(inherited)}`,
+    {
+      oninput: update,
+    },
+  );
   update();
   ask({
     title: `Edit ${name}`,
     body: [
       documentation &&
-        h("p", { class: "quiet" }, withCode(documentation.replace(/<\/?code>/g, "`").replace(/<\/?[a-z][^>]*>/g, " "))),
+        h(
+          "p",
+          { class: "quiet" },
+          withCode(documentation.replace(/<\/?code>/g, "`").replace(/<\/?[a-z][^>]*>/g, " ")),
+        ),
       field("Value", control, change),
       source === OF_TOPIC && useDefault.element,
       /^(retention\.|cleanup\.policy)/.test(name) &&

@@ -35,11 +35,19 @@ const COLUMNS = [
       missingPartitions > 0 && badge(`${counted(missingPartitions, "partition")} missing`, "bad"),
     ],
   },
-  { title: "What", value: (item) => (item.kind === "topic" ? "The whole topic" : "Its oldest records") },
+  {
+    title: "What",
+    value: (item) => (item.kind === "topic" ? "The whole topic" : "Its oldest records"),
+  },
   numberColumn("Offsets", (item) => item.offsets),
   numberColumn("Size", (item) => item.size, bytes, "minor"),
   { title: "Deleted", value: (item) => item.deleted, cell: (item) => time(item.deleted) },
-  { title: "Kept until", kind: "minor", value: (item) => item.until, cell: (item) => time(item.until) },
+  {
+    title: "Kept until",
+    kind: "minor",
+    value: (item) => item.until,
+    cell: (item) => time(item.until),
+  },
   {
     title: "Actions",
     kind: "buttons",
@@ -52,8 +60,17 @@ const COLUMNS = [
 
 /** @param {Visit} visit */
 export function deletedView(visit) {
-  const empty = emptyState("topic", "Nothing is kept", "Deleted topics and records that can come back are listed here.");
-  const table = new Table({ label: "Recently deleted", columns: COLUMNS, key: (item) => item.kind + item.id, empty });
+  const empty = emptyState(
+    "topic",
+    "Nothing is kept",
+    "Deleted topics and records that can come back are listed here.",
+  );
+  const table = new Table({
+    label: "Recently deleted",
+    columns: COLUMNS,
+    key: (item) => item.kind + item.id,
+    empty,
+  });
   const policy = h("p");
 
   const draw = (/** @type {{ retention: number, items: Item[] }} */ { retention, items }) => {
@@ -66,7 +83,11 @@ export function deletedView(visit) {
 
   const bar = h("div", { class: "bar" }, table.filterField("Filter topics", visit.query));
   const content = [policy, h("div", { class: "card" }, bar, table.element)];
-  return page(["Recently deleted", ["Topics", "topics"]], [], live(visit.signal, "api/undo", draw, content));
+  return page(
+    ["Recently deleted", ["Topics", "topics"]],
+    [],
+    live(visit.signal, "api/undo", draw, content),
+  );
 }
 
 /** @param {Item} item */
@@ -75,11 +96,22 @@ function returnTopic({ topic, id }) {
   ask({
     title: `Bring back ${topic}`,
     body: [
-      h("p", {}, "The topic comes back with its records, offsets and settings, and with the positions of its groups."),
+      h(
+        "p",
+        {},
+        "The topic comes back with its records, offsets and settings, and with the positions of its groups.",
+      ),
       replace.element,
     ],
     confirm: "Bring back",
-    command: () => ["undo", "topic", topic, "--id", id, ...(replace.control.checked ? ["--replace"] : [])],
+    command: () => [
+      "undo",
+      "topic",
+      topic,
+      "--id",
+      id,
+      ...(replace.control.checked ? ["--replace"] : []),
+    ],
     run: async () => {
       const request = { id, replace: replace.control.checked };
       return showOutcome(topic, await send("POST", url`api/undo/${topic}/topic`, request));
@@ -91,7 +123,11 @@ function returnTopic({ topic, id }) {
 function returnRecords({ topic }) {
   ask({
     title: `Bring back records of ${topic}`,
-    body: h("p", {}, "The records come back at their offsets. If the topic's retention was too low, raise it first."),
+    body: h(
+      "p",
+      {},
+      "The records come back at their offsets. If the topic's retention was too low, raise it first.",
+    ),
     confirm: "Bring back",
     command: () => ["undo", "records", topic],
     run: async () => showOutcome(topic, await send("POST", url`api/undo/${topic}/records`, {})),
@@ -108,7 +144,11 @@ function showOutcome(topic, { offsets, warnings }) {
 function purge({ topic, id, offsets }) {
   ask({
     title: `Purge ${topic}`,
-    body: h("p", {}, `This deletes ${counted(offsets, "kept offset")} from the disks. This cannot be undone.`),
+    body: h(
+      "p",
+      {},
+      `This deletes ${counted(offsets, "kept offset")} from the disks. This cannot be undone.`,
+    ),
     confirm: "Purge",
     isDestructive: true,
     typed: topic,

@@ -8,7 +8,12 @@ import { pairs } from "../ui/format.js";
 /** For each format its title, its converter, and a setting of that with its value. @type {Record<string, string[]>} */
 const FORMATS = {
   json: ["Plain JSON", "JsonConverter", "schemas.enable", "false"],
-  "connect-json": ["JSON with schema and payload", "JsonConverter", "replace.null.with.default", "false"],
+  "connect-json": [
+    "JSON with schema and payload",
+    "JsonConverter",
+    "replace.null.with.default",
+    "false",
+  ],
   avro: ["Avro", "AvroConverter", "ignore.default.for.nullables", "true"],
   protobuf: ["Protobuf", "ProtobufConverter", "ignore.default.for.nullables", "true"],
   "json-schema": ["JSON Schema", "JsonSchemaConverter", "ignore.default.for.nullables", "true"],
@@ -27,7 +32,10 @@ export function createIcebergTable(topic) {
   const target = input({ required: true, placeholder: "s3://lake/tables" });
   const format = select(Object.entries(FORMATS).map(([name, [title]]) => [name, title]));
   const upsert = checkbox("Keep one row for each key, and apply deletes");
-  const more = textArea("", { rows: 2, placeholder: "iceberg.tables.default-partition-by=day(at)" });
+  const more = textArea("", {
+    rows: 2,
+    placeholder: "iceberg.tables.default-partition-by=day(at)",
+  });
   const isCatalog = () => /^\s*https?:/.test(target.value);
   const settings = () => ({
     name: `iceberg-${topic}`,
@@ -40,7 +48,9 @@ export function createIcebergTable(topic) {
     "iceberg.tables.replace-null-with-default": "false",
     "iceberg.tables.upsert-mode-enabled": String(upsert.control.checked),
     "iceberg.control.commit.interval-ms": "30000",
-    ...(upsert.control.checked ? converter("key.converter", format.value) : { "key.converter": "StringConverter" }),
+    ...(upsert.control.checked
+      ? converter("key.converter", format.value)
+      : { "key.converter": "StringConverter" }),
     ...converter("value.converter", format.value),
     ...Object.fromEntries(pairs(more.value)),
   });

@@ -63,7 +63,12 @@ class LoadDialog {
     };
     const target = setup.hasSql ? [field("Load into", this.#target)] : [];
     const hint = withCode("Those of `mainstem load`, one name=value on each line.");
-    const more = h("details", { class: "fold" }, h("summary", {}, "More options"), field("Options", this.#more, hint));
+    const more = h(
+      "details",
+      { class: "fold" },
+      h("summary", {}, "More options"),
+      field("Options", this.#more, hint),
+    );
     ask({
       title: `Load ${this.file.name}`,
       body: [field("Name", name), ...target, this.#status, this.#outcome, more],
@@ -89,7 +94,8 @@ class LoadDialog {
   }
 
   #changeTarget() {
-    for (const option of ["time", "existing", "deletions", "rejections"]) this.#chosen.delete(option);
+    for (const option of ["time", "existing", "deletions", "rejections"])
+      this.#chosen.delete(option);
     this.#review();
   }
 
@@ -113,13 +119,24 @@ class LoadDialog {
       const path = await this.path;
       if (this.#isClosed) return undefined;
       const line = h("span", {}, "Reading the file.");
-      const showProgress = () => get(path).then(({ rows }) => fill(line, `Reading row ${count(rows)}.`), () => {});
+      const showProgress = () =>
+        get(path).then(
+          ({ rows }) => fill(line, `Reading row ${count(rows)}.`),
+          () => {},
+        );
       const timer = setInterval(showProgress, PROGRESS_INTERVAL);
       this.#status.replaceChildren(line);
       try {
-        const reply = await send("POST", `${path}/load`, { options: this.#options, isDryRun, prefersTable: this.#prefersTable });
+        const reply = await send("POST", `${path}/load`, {
+          options: this.#options,
+          isDryRun,
+          prefersTable: this.#prefersTable,
+        });
         this.#outcome.replaceChildren();
-        fill(this.#outcome, reply.question ? this.#questionView(reply.question) : this.#planView(reply));
+        fill(
+          this.#outcome,
+          reply.question ? this.#questionView(reply.question) : this.#planView(reply),
+        );
         this.#isReviewed = !reply.question;
         return reply.question ? undefined : reply;
       } finally {
@@ -143,7 +160,8 @@ class LoadDialog {
       this.#target.value = "stream";
       this.#changeTarget();
     };
-    const offer = this.#prefersTable && h("div", { class: "actions" }, button("Use a stream", chooseStream));
+    const offer =
+      this.#prefersTable && h("div", { class: "actions" }, button("Use a stream", chooseStream));
 
     this.#failure?.remove();
     this.#failure = h("div", { class: "stack" }, callout("bad", withCode(explain(error))), offer);
@@ -154,7 +172,8 @@ class LoadDialog {
   async #load(signal) {
     await this.#queue;
     const plan = this.#isReviewed ? await this.#request(false) : undefined;
-    if (!plan) throw new Error("nothing is loaded yet; look at the question or the columns above first");
+    if (!plan)
+      throw new Error("nothing is loaded yet; look at the question or the columns above first");
 
     const { name, query, counts } = plan;
     const next = query
@@ -175,8 +194,13 @@ class LoadDialog {
 
   /** @param {Question} question */
   #questionView({ message, option, choices }) {
-    const answers = choices.map(({ value, label }) => button(label, () => this.#choose(option, value)));
-    return [callout("warning", withCode(explain(message))), h("div", { class: "actions" }, answers)];
+    const answers = choices.map(({ value, label }) =>
+      button(label, () => this.#choose(option, value)),
+    );
+    return [
+      callout("warning", withCode(explain(message))),
+      h("div", { class: "actions" }, answers),
+    ];
   }
 
   /** @param {Plan} plan */
@@ -187,7 +211,11 @@ class LoadDialog {
         onchange: ({ target }) => this.#choose(option, target.value),
       });
     const columnField = (/** @type {Column} */ column) => {
-      const types = choice("type", column.type, TYPES.map((type) => [`${column.field}=${type}`, type]));
+      const types = choice(
+        "type",
+        column.type,
+        TYPES.map((type) => [`${column.field}=${type}`, type]),
+      );
       return field(column.field, types, column.notes.join("; "));
     };
     /** @type {[string, string][]} */
@@ -195,12 +223,20 @@ class LoadDialog {
     const key = field("Key", choice("key", "None", names));
 
     return [
-      h("p", {}, `${name} gets ${counted(columns.length, "column")}. `, notes.map(explain).join(" ")),
-      counts.rejected > 0 && callout("warning", `${counted(counts.rejected, "row")} will be left out.`),
+      h(
+        "p",
+        {},
+        `${name} gets ${counted(columns.length, "column")}. `,
+        notes.map(explain).join(" "),
+      ),
+      counts.rejected > 0 &&
+        callout("warning", `${counted(counts.rejected, "row")} will be left out.`),
       rejections.length > 0 && codeBlock("Rows and cells that do not fit", rejections.join("\n")),
       h("div", { class: "load-columns" }, columns.map(columnField)),
       codeBlock("First rows", preview.join("\n")),
-      isTable ? key : fieldRow(key, field("Time of a row", choice("time", "When it is loaded", names))),
+      isTable
+        ? key
+        : fieldRow(key, field("Time of a row", choice("time", "When it is loaded", names))),
     ];
   }
 }

@@ -28,17 +28,26 @@ const partitionColumns = (topic) => [
     title: "Leader",
     value: ({ leader }) => leader,
     cell: ({ leader }) =>
-      leader === null ? badge("Offline", "bad") : link(["brokers", String(leader)], {}, `Broker ${leader}`),
+      leader === null
+        ? badge("Offline", "bad")
+        : link(["brokers", String(leader)], {}, `Broker ${leader}`),
     kind: "minor",
   },
   {
     title: "Replicas",
     cell: ({ replicas, isr }) =>
-      replicas.map((id) => (isr.includes(id) ? badge(String(id), "good") : badge(`${id} not in sync`, "warning"))),
+      replicas.map((id) =>
+        isr.includes(id) ? badge(String(id), "good") : badge(`${id} not in sync`, "warning"),
+      ),
   },
   { title: "Log start offset", value: ({ start }) => start, kind: "number minor" },
   { title: "Log end offset", value: ({ end }) => end, kind: "number minor" },
-  { title: "Records", kind: "number", value: (row) => row.records, cell: (row) => recordCount(row.records, [row]) },
+  {
+    title: "Records",
+    kind: "number",
+    value: (row) => row.records,
+    cell: (row) => recordCount(row.records, [row]),
+  },
 ];
 
 /** @param {Visit} visit */
@@ -97,22 +106,39 @@ export function topicView(visit) {
  */
 function tabView(tab, name, visit, grow) {
   if (tab === "Partitions") {
-    const table = new Table({ label: "Partitions", columns: partitionColumns(name), key: ({ index }) => index });
+    const table = new Table({
+      label: "Partitions",
+      columns: partitionColumns(name),
+      key: ({ index }) => index,
+    });
     return {
       element: card("Partitions", action("Add partitions", grow), table.element),
       update: (topic) => table.update(topic.partitions),
     };
   }
   if (tab === "Groups") {
-    const empty = emptyState("group", "No group reads this topic", "A group appears when it has committed an offset.");
-    const table = new Table({ label: "Groups", columns: groupColumns(), key: ({ id }) => id, empty });
-    return { element: h("div", { class: "card" }, table.element), update: (topic) => table.update(topic.groups) };
+    const empty = emptyState(
+      "group",
+      "No group reads this topic",
+      "A group appears when it has committed an offset.",
+    );
+    const table = new Table({
+      label: "Groups",
+      columns: groupColumns(),
+      key: ({ id }) => id,
+      empty,
+    });
+    return {
+      element: h("div", { class: "card" }, table.element),
+      update: (topic) => table.update(topic.groups),
+    };
   }
   if (tab === "Charts") {
     const charts = activityCharts();
     return { element: charts.element, update: (topic) => charts.update(topic.chart) };
   }
-  if (tab === "Settings") return { element: configsView(visit, url`api/topics/${name}/configs`, name) };
+  if (tab === "Settings")
+    return { element: configsView(visit, url`api/topics/${name}/configs`, name) };
   const browser = recordBrowser(name, visit);
   return { ...browser, update: (topic) => browser.setPartitions(topic.partitions.length) };
 }

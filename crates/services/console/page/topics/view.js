@@ -21,12 +21,19 @@ const COLUMNS = [
     cell: ({ name, isInternal, offline, underReplicated }) => [
       link(["topics", name]),
       isInternal && badge("Internal"),
-      offline > 0 ? badge(`${offline} offline`, "bad") : underReplicated > 0 && badge("Under-replicated", "warning"),
+      offline > 0
+        ? badge(`${offline} offline`, "bad")
+        : underReplicated > 0 && badge("Under-replicated", "warning"),
     ],
   },
   numberColumn("Partitions", (topic) => topic.partitions, count, "minor"),
   numberColumn("Replicas", (topic) => topic.replicas, count, "minor"),
-  { title: "Records", kind: "number", value: (row) => row.records, cell: (row) => recordCount(row.records, [row]) },
+  {
+    title: "Records",
+    kind: "number",
+    value: (row) => row.records,
+    cell: (row) => recordCount(row.records, [row]),
+  },
   numberColumn("Size", (topic) => topic.size, bytes, "minor"),
   numberColumn("Written", (topic) => topic.rate, rate),
   numberColumn("Groups", (topic) => topic.groups, count, "minor"),
@@ -37,7 +44,11 @@ const COLUMNS = [
 export function view(visit) {
   if (visit.names.length > 0) return topicView(visit);
   if (visit.query.has("deleted")) return deletedView(visit);
-  const empty = emptyState("topic", "No topics yet", "Create one, drop a file here, or let a producer or a connector do it.");
+  const empty = emptyState(
+    "topic",
+    "No topics yet",
+    "Create one, drop a file here, or let a producer or a connector do it.",
+  );
   const table = new Table({ label: "Topics", columns: COLUMNS, key: (topic) => topic.name, empty });
   const numbers = figures();
   /** @type {TopicRow[]} */
@@ -61,7 +72,10 @@ export function view(visit) {
     remember({ internal: internal.control.checked ? "true" : "" });
     draw();
   };
-  const internal = checkbox("Show internal topics", { checked: visit.query.has("internal"), onchange });
+  const internal = checkbox("Show internal topics", {
+    checked: visit.query.has("internal"),
+    onchange,
+  });
   const bar = h(
     "div",
     { class: "bar" },
@@ -80,6 +94,9 @@ export function view(visit) {
       action("Load a file", chooseFile),
       action("Create topic", createTopic, { class: "main", icon: "plus" }),
     ],
-    live(visit.signal, "api/topics", receive, [numbers.element, h("div", { class: "card" }, bar, table.element)]),
+    live(visit.signal, "api/topics", receive, [
+      numbers.element,
+      h("div", { class: "card" }, bar, table.element),
+    ]),
   );
 }

@@ -9,14 +9,23 @@ const MAX_GAP = 150_000;
 /** Returns a round number that is not below the value. @param {number} value @param {number} base 1000 or 1024. */
 function ceiling(value, base) {
   const unit = base ** Math.floor(Math.log(Math.max(1, value)) / Math.log(base));
-  return unit * ([2, 4, 6, 10, 20, 40, 60, 100, 200, 400, 600].find((step) => step * unit >= value) ?? base);
+  return (
+    unit *
+    ([2, 4, 6, 10, 20, 40, 60, 100, 200, 400, 600].find((step) => step * unit >= value) ?? base)
+  );
 }
 
 /** @param {string} title @param {string[]} names One for each line. @param {(value: Maybe) => string} format @param {(value: Maybe) => string} tick */
 function lineChart(title, names, format, tick) {
   const legend = h("div", { class: "legend" });
-  const drawing = svg("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" });
-  const [scale, span, cursor] = ["scale", "span", "cursor"].map((name) => h("div", { class: name }));
+  const drawing = svg("svg", {
+    viewBox: "0 0 100 100",
+    preserveAspectRatio: "none",
+    "aria-hidden": "true",
+  });
+  const [scale, span, cursor] = ["scale", "span", "cursor"].map((name) =>
+    h("div", { class: name }),
+  );
   const waiting = h("p", { class: "waiting" }, "Collecting the first samples…");
   /** @type {number[]} */
   let times = [];
@@ -75,12 +84,18 @@ function lineChart(title, names, format, tick) {
     const runs = [];
     values.forEach((value, index) => {
       if (value === null) return;
-      if (index === 0 || values[index - 1] === null || times[index] - times[index - 1] > MAX_GAP) runs.push([]);
-      runs[runs.length - 1].push(`${x(index).toFixed(2)} ${(100 - (100 * value) / top).toFixed(2)}`);
+      if (index === 0 || values[index - 1] === null || times[index] - times[index - 1] > MAX_GAP)
+        runs.push([]);
+      runs[runs.length - 1].push(
+        `${x(index).toFixed(2)} ${(100 - (100 * value) / top).toFixed(2)}`,
+      );
     });
     const area = (/** @type {string[]} */ run) => `M${run.join("L")}V100H${run[0].split(" ")[0]}z`;
     const stroke = runs.map((run) => `M${run.join("L")}h0`).join("");
-    return [svg("path", { class: "area", d: runs.map(area).join("") }), svg("path", { class: "stroke", d: stroke })];
+    return [
+      svg("path", { class: "area", d: runs.map(area).join("") }),
+      svg("path", { class: "stroke", d: stroke }),
+    ];
   };
 
   return {
@@ -98,12 +113,17 @@ function lineChart(title, names, format, tick) {
         allTimes.findIndex((_, index) => allLines.some((line) => line[index] !== null)),
       );
       [times, lines] = [allTimes.slice(first), allLines.map((line) => line.slice(first))];
-      const top = ceiling(Math.max(...lines.flat().map((value) => value ?? 0)) * 1.05, format === bytes ? 1024 : 1000);
+      const top = ceiling(
+        Math.max(...lines.flat().map((value) => value ?? 0)) * 1.05,
+        format === bytes ? 1024 : 1000,
+      );
       waiting.hidden = times.length > 1;
       fill(
         drawing,
         waiting.hidden &&
-          lines.map((values, line) => svg("g", { class: `line-${line}` }, paths(values, top))).reverse(),
+          lines
+            .map((values, line) => svg("g", { class: `line-${line}` }, paths(values, top)))
+            .reverse(),
       );
       fill(
         scale,
@@ -111,7 +131,8 @@ function lineChart(title, names, format, tick) {
       );
       fill(
         span,
-        waiting.hidden && [times[0], times[times.length - 1]].map((ms) => h("span", {}, time(ms).slice(11, 19))),
+        waiting.hidden &&
+          [times[0], times[times.length - 1]].map((ms) => h("span", {}, time(ms).slice(11, 19))),
       );
       choose(chosen);
     },

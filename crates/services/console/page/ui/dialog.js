@@ -41,7 +41,10 @@ export function ask({ title, body, confirm, run, command, isDestructive, typed, 
       // The form is not complete yet.
     }
     const text = parts && shell(["mainstem", ...parts, "-b", setup.bootstrap]);
-    fill(commandLine, text && h("p", { class: "command" }, h("span", {}, "In a terminal"), h("code", {}, text)));
+    fill(
+      commandLine,
+      text && h("p", { class: "command" }, h("span", {}, "In a terminal"), h("code", {}, text)),
+    );
   };
   const onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault();
@@ -55,7 +58,8 @@ export function ask({ title, body, confirm, run, command, isDestructive, typed, 
       announce(outcome);
     } catch (error) {
       const message = explain(error);
-      if (dialog.open) fill(problem, callout("bad", withCode(message))).scrollIntoView({ block: "nearest" });
+      if (dialog.open)
+        fill(problem, callout("bad", withCode(message))).scrollIntoView({ block: "nearest" });
       else if (error !== closing.signal.reason) toast(message, "warning");
     }
     isBusy = false;
@@ -86,7 +90,9 @@ export function ask({ title, body, confirm, run, command, isDestructive, typed, 
   update();
   document.body.append(dialog);
   dialog.showModal();
-  const first = dialog.querySelector("[autofocus]") ?? dialog.querySelector(":is(input, select, textarea):enabled");
+  const first =
+    dialog.querySelector("[autofocus]") ??
+    dialog.querySelector(":is(input, select, textarea):enabled");
   /** @type {HTMLElement} */ (first ?? (isDestructive ? cancel : submit)).focus();
 }
 

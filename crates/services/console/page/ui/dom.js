@@ -11,7 +11,9 @@ export { arrange } from "../../../sql/page/elements.js";
 /** @param {Content[]} content @returns {(Node | string)[]} */
 function nodes(content) {
   const pieces = /** @type {Piece[]} */ (content.flat(3));
-  return pieces.flatMap((piece) => (piece || piece === 0 ? [typeof piece === "number" ? String(piece) : piece] : []));
+  return pieces.flatMap((piece) =>
+    piece || piece === 0 ? [typeof piece === "number" ? String(piece) : piece] : [],
+  );
 }
 
 /**
@@ -19,7 +21,9 @@ function nodes(content) {
  * @param {Name} name @param {Attributes} [attributes] @param {...Content} content
  */
 export function h(name, attributes = {}, ...content) {
-  const given = Object.entries(attributes).filter(([, value]) => value !== null && value !== undefined);
+  const given = Object.entries(attributes).filter(
+    ([, value]) => value !== null && value !== undefined,
+  );
   return element(name, Object.fromEntries(given), ...nodes(content));
 }
 

@@ -19,12 +19,22 @@ export function fieldRow(...fields) {
 
 /** @param {Attributes} [attributes] */
 export function input(attributes = {}) {
-  return h("input", { type: "text", autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes });
+  return h("input", {
+    type: "text",
+    autocomplete: "off",
+    autocapitalize: "off",
+    spellcheck: "false",
+    ...attributes,
+  });
 }
 
 /** @param {string} text @param {Attributes} [attributes] */
 export function textArea(text, attributes = {}) {
-  return h("textarea", { rows: 3, autocapitalize: "off", spellcheck: "false", ...attributes }, text);
+  return h(
+    "textarea",
+    { rows: 3, autocapitalize: "off", spellcheck: "false", ...attributes },
+    text,
+  );
 }
 
 /** @param {[value: string, label: string][]} options @param {string | null} [chosen] @param {Attributes} [attributes] */

@@ -18,7 +18,9 @@ export function counted(value, noun) {
 
 /** Returns `1.23K` for 1234. @param {Maybe} value */
 export function short(value) {
-  return value == null ? UNKNOWN : SHORT.format(Math.abs(value) < 1 ? Math.round(value * 100) / 100 : value);
+  return value == null
+    ? UNKNOWN
+    : SHORT.format(Math.abs(value) < 1 ? Math.round(value * 100) / 100 : value);
 }
 
 /** @param {Maybe} perSecond */
@@ -45,9 +47,12 @@ const SPANS = [
 /** @param {Maybe} ms */
 export function duration(ms) {
   if (ms == null) return UNKNOWN;
-  const [length, unit] = SPANS.find(([length]) => ms >= length) ?? (ms === 0 ? [1, "s"] : [1, "ms"]);
+  const [length, unit] =
+    SPANS.find(([length]) => ms >= length) ?? (ms === 0 ? [1, "s"] : [1, "ms"]);
   const value = Number((ms / length).toFixed(ms / length < 10 ? 1 : 0));
-  return unit === "day" ? `${value.toLocaleString("en")} day${value === 1 ? "" : "s"}` : `${value} ${unit}`;
+  return unit === "day"
+    ? `${value.toLocaleString("en")} day${value === 1 ? "" : "s"}`
+    : `${value} ${unit}`;
 }
 
 /** Returns `2026-12-26 14:03:05.120` in the browser's time zone. A number that is no time is returned as it is. @param {number | string} ms */
@@ -78,13 +83,18 @@ const UNITS = {
     [/^(d|days?)$/, 86_400_000],
     [/^(w|weeks?)$/, 604_800_000],
   ],
-  bytes: ["b", "kib", "mib", "gib", "tib"].map((word, power) => [new RegExp(`^${word}$`), 1024 ** power]),
+  bytes: ["b", "kib", "mib", "gib", "tib"].map((word, power) => [
+    new RegExp(`^${word}$`),
+    1024 ** power,
+  ]),
 };
 
 /** Returns `604800000` for `7 days`, if the setting has that unit. Other text is returned as it is. @param {string} name @param {string} text */
 export function settingFromWords(name, text) {
   const [, number, word] = /^\s*(\d+(?:\.\d+)?)\s*([a-z]+)\s*$/.exec(text.toLowerCase()) ?? [];
-  const unit = UNITS[/\.(ms|bytes)$/.exec(name)?.[1] ?? ""]?.find(([pattern]) => pattern.test(word ?? ""));
+  const unit = UNITS[/\.(ms|bytes)$/.exec(name)?.[1] ?? ""]?.find(([pattern]) =>
+    pattern.test(word ?? ""),
+  );
   const value = Math.round(Number(number) * (unit?.[1] ?? NaN));
   return Number.isSafeInteger(value) ? String(value) : text;
 }
@@ -100,7 +110,9 @@ export function words(name) {
 
 /** Joins words to a command line for a POSIX shell. @param {string[]} parts */
 export function shell(parts) {
-  return parts.map((part) => (/^[\w@%+=:,./-]+$/.test(part) ? part : `'${part.replaceAll("'", "'\\''")}'`)).join(" ");
+  return parts
+    .map((part) => (/^[\w@%+=:,./-]+$/.test(part) ? part : `'${part.replaceAll("'", "'\\''")}'`))
+    .join(" ");
 }
 
 export { csvLine } from "../../../sql/page/sql/files.js";
@@ -116,4 +128,5 @@ export function pairs(text) {
 }
 
 /** A number of records, with `~` if a part was estimated. @param {number | null} records @param {{ isEstimate: boolean }[]} parts */
-export const recordCount = (records, parts) => `${parts.some((part) => part.isEstimate) ? "~" : ""}${count(records)}`;
+export const recordCount = (records, parts) =>
+  `${parts.some((part) => part.isEstimate) ? "~" : ""}${count(records)}`;

@@ -82,9 +82,13 @@ export function figures() {
  * @param {string[]} parts @param {URLSearchParams} query @param {string[]} names
  */
 export function tabs(parts, query, names) {
-  const current = names.find((name) => name.toLowerCase() === query.get("tab")?.replace("-", " ")) ?? names[0];
+  const current =
+    names.find((name) => name.toLowerCase() === query.get("tab")?.replace("-", " ")) ?? names[0];
   const tab = (/** @type {string} */ name) => {
-    const href = address(parts, name === names[0] ? {} : { tab: name.toLowerCase().replace(" ", "-") });
+    const href = address(
+      parts,
+      name === names[0] ? {} : { tab: name.toLowerCase().replace(" ", "-") },
+    );
     return h("a", { href, "aria-current": name === current ? "page" : null }, name);
   };
   return { current, element: h("nav", { class: "tabs", "aria-label": "Tabs" }, names.map(tab)) };
@@ -92,7 +96,12 @@ export function tabs(parts, query, names) {
 
 /** @param {string} title @param {Content} actions @param {...Content} content */
 export function card(title, actions, ...content) {
-  const head = h("div", { class: "card-head" }, h("h2", {}, title), h("div", { class: "actions" }, actions));
+  const head = h(
+    "div",
+    { class: "card-head" },
+    h("h2", {}, title),
+    h("div", { class: "actions" }, actions),
+  );
   return h("section", { class: "card" }, head, ...content);
 }
 
@@ -109,18 +118,31 @@ export function callout(tone, ...content) {
 
 /** @param {string} picture @param {string} title @param {Content} text @param {Content} [actions] */
 export function emptyState(picture, title, text, actions) {
-  return h("div", { class: "empty" }, icon(picture), h("p", { class: "title" }, title), h("p", {}, text), actions);
+  return h(
+    "div",
+    { class: "empty" },
+    icon(picture),
+    h("p", { class: "title" }, title),
+    h("p", {}, text),
+    actions,
+  );
 }
 
 /** The view of a section whose server the console does not know. @param {string} title @param {string} picture @param {string} server @param {string} option */
 export function notConnected(title, picture, server, option) {
   const text = ["Start the console with ", h("code", {}, option), "."];
-  return page([title], [], h("div", { class: "card" }, emptyState(picture, `No ${server} is connected`, text)));
+  return page(
+    [title],
+    [],
+    h("div", { class: "card" }, emptyState(picture, `No ${server} is connected`, text)),
+  );
 }
 
 /** Shows the parts of a message between backticks as code. @param {string} text */
 export function withCode(text) {
-  return text.split(/`([^`]*)`/).map((part, index) => (index % 2 === 0 ? part : h("code", {}, part)));
+  return text
+    .split(/`([^`]*)`/)
+    .map((part, index) => (index % 2 === 0 ? part : h("code", {}, part)));
 }
 
 /** A text that scrolls, also by keyboard. @param {string} label @param {...Content} content */

@@ -25,7 +25,14 @@ changes.addEventListener("change", () => remembered.clear());
  * @param {{ isLongPoll?: boolean }} options In a long poll, the server waits up to `interval`, which shortens the pause.
  *   A response is overdue after twice that time.
  */
-export function live(signal, source, draw, content, interval = INTERVAL, { isLongPoll = false } = {}) {
+export function live(
+  signal,
+  source,
+  draw,
+  content,
+  interval = INTERVAL,
+  { isLongPoll = false } = {},
+) {
   const overdueAfter = isLongPoll ? 2 * interval : OVERDUE;
   const state = h(
     "div",
@@ -41,7 +48,11 @@ export function live(signal, source, draw, content, interval = INTERVAL, { isLon
     body.hidden = false;
     body.classList.remove("stale");
     const sampling = /** @type {Sampling | undefined} */ (data?.sampling);
-    fill(state, sampling?.problem && callout("warning", "Rates and lags are not current. ", explain(sampling.problem)));
+    fill(
+      state,
+      sampling?.problem &&
+        callout("warning", "Rates and lags are not current. ", explain(sampling.problem)),
+    );
   };
   const load = async () => {
     clearTimeout(timer);
@@ -51,7 +62,14 @@ export function live(signal, source, draw, content, interval = INTERVAL, { isLon
     const overdue = setTimeout(() => {
       if (attempt !== latest || body.classList.contains("stale")) return;
       body.classList.add("stale");
-      fill(state, callout("warning", "Waiting for a response. ", !body.hidden && "This is the last known state."));
+      fill(
+        state,
+        callout(
+          "warning",
+          "Waiting for a response. ",
+          !body.hidden && "This is the last known state.",
+        ),
+      );
     }, overdueAfter);
     try {
       const data = await (typeof source === "string" ? get(source, signal) : source());
@@ -92,7 +110,12 @@ function remember(path, data) {
 function failureView(failure, hasData) {
   const message = withCode(explain(failure));
   if (hasData)
-    return callout("bad", h("strong", {}, "No connection. "), "This is the last known state; retrying. ", message);
+    return callout(
+      "bad",
+      h("strong", {}, "No connection. "),
+      "This is the last known state; retrying. ",
+      message,
+    );
   const titles = { 401: "Sign in to see this", 403: "You may not see this", 404: "Not found" };
   const title =
     titles[/** @type {401} */ (failure.status)] ??

@@ -86,7 +86,9 @@ export class Table {
   exportButton(name) {
     const save = () => {
       const columns = this.#columns.filter((column) => column.value);
-      const lines = this.#matching().map((row) => csvLine(columns.map((column) => column.value?.(row))));
+      const lines = this.#matching().map((row) =>
+        csvLine(columns.map((column) => column.value?.(row))),
+      );
       download(`${name}.csv`, ["\ufeff", csvLine(columns.map((column) => column.title)), ...lines]);
     };
     return button("Export CSV", save, { icon: "download" });
@@ -97,7 +99,10 @@ export class Table {
     const first = this.#columns[index].kind?.includes("number") ? -1 : 1;
     this.#order = { index, sign: this.#order.index === index ? -this.#order.sign : first };
     this.#headings.forEach((heading) => heading.removeAttribute("aria-sort"));
-    this.#headings[index].setAttribute("aria-sort", this.#order.sign > 0 ? "ascending" : "descending");
+    this.#headings[index].setAttribute(
+      "aria-sort",
+      this.#order.sign > 0 ? "ascending" : "descending",
+    );
     this.#draw();
   }
 
@@ -115,7 +120,9 @@ export class Table {
     return rows.toSorted((left, right) => {
       const [a, b] = [value(left), value(right)];
       if (a === null || b === null) return Number(a === null) - Number(b === null);
-      return this.#order.sign * (typeof a === "number" ? a - Number(b) : COLLATOR.compare(a, String(b)));
+      return (
+        this.#order.sign * (typeof a === "number" ? a - Number(b) : COLLATOR.compare(a, String(b)))
+      );
     });
   }
 
@@ -124,7 +131,10 @@ export class Table {
     const entries = matching.slice(0, this.#limit).map((row) => {
       const [key, json] = [String(this.#key(row)), JSON.stringify(row)];
       const old = this.#drawn.get(key);
-      return /** @type {const} */ ([key, old?.json === json ? old : { json, element: this.#row(row, old?.element) }]);
+      return /** @type {const} */ ([
+        key,
+        old?.json === json ? old : { json, element: this.#row(row, old?.element) },
+      ]);
     });
     this.#drawn = new Map(entries);
     arrange(
@@ -137,7 +147,8 @@ export class Table {
       this.#draw();
     };
     if (this.#rows.length === 0) fill(this.#footer, this.#empty);
-    else if (matching.length === 0) fill(this.#footer, h("p", { class: "none" }, "Nothing matches the filter."));
+    else if (matching.length === 0)
+      fill(this.#footer, h("p", { class: "none" }, "Nothing matches the filter."));
     else if (matching.length === entries.length) fill(this.#footer);
     else {
       const shown = h("span", {}, `${count(entries.length)} of ${count(matching.length)}`);
@@ -156,7 +167,9 @@ export class Table {
   ) {
     this.#columns.forEach(({ cell, value, kind }, index) => {
       const target = element.cells[index];
-      const focused = [...target.querySelectorAll("button")].findIndex((it) => it === document.activeElement);
+      const focused = [...target.querySelectorAll("button")].findIndex(
+        (it) => it === document.activeElement,
+      );
       // Buttons that look the same must act on the new row.
       if (kind === "buttons") target.replaceChildren();
       fill(target, cell ? cell(row) : (value?.(row) ?? UNKNOWN));

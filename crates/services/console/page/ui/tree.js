@@ -10,14 +10,22 @@ const OPEN_ENTRIES = 300;
 
 /** @param {string} token */
 function coloured(token, isName = false) {
-  const kind = isName ? "name" : token.startsWith('"') ? "string" : /^[-\d]/.test(token) ? "number" : "word";
+  const kind = isName
+    ? "name"
+    : token.startsWith('"')
+      ? "string"
+      : /^[-\d]/.test(token)
+        ? "number"
+        : "word";
   return h("span", { class: `json-${kind}` }, token);
 }
 
 /** Colours a line of JSON, which may be cut anywhere. @param {string} text */
 export function colouredLine(text) {
   const parts = text.split(/("(?:[^"\\]|\\.)*"?|[^\s"[\]{},:]+)/);
-  return parts.map((part, index) => (index % 2 === 0 ? part : coloured(part, /^\s*:/.test(parts[index + 1]))));
+  return parts.map((part, index) =>
+    index % 2 === 0 ? part : coloured(part, /^\s*:/.test(parts[index + 1])),
+  );
 }
 
 /** @param {Tree} tree */

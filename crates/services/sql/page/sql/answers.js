@@ -31,7 +31,8 @@ function view({ statement, entities = [], table, problem }, link) {
   const parts = [element("h2", {}, element("code", {}, statement.text))];
   for (const entity of entities) {
     parts.push(...entityView(described(entity)));
-    for (const { message } of entity.warnings ?? []) parts.push(element("p", {}, `Warning: ${message}`));
+    for (const { message } of entity.warnings ?? [])
+      parts.push(element("p", {}, `Warning: ${message}`));
   }
   if (table) parts.push(...tableView(table, link));
   if (problem) parts.push(problemView(problem));
@@ -52,7 +53,8 @@ function entityView({ message, table, texts = [] }) {
   if (table?.rows.length === 0) parts.push(element("p", { role: "status" }, "There are none."));
   else if (table) parts.push(listView(table));
   for (const [title, text] of texts) {
-    if (text) parts.push(element("details", {}, element("summary", {}, title), element("pre", {}, text)));
+    if (text)
+      parts.push(element("details", {}, element("summary", {}, title), element("pre", {}, text)));
   }
   return parts;
 }
@@ -60,8 +62,17 @@ function entityView({ message, table, texts = [] }) {
 function listView({ heading, rows }) {
   const head = heading.map((name) => element("th", { scope: "col" }, name));
   const line = (row) => element("tr", {}, ...row.map((cell) => element("td", {}, cell)));
-  const table = element("table", {}, element("thead", {}, element("tr", {}, ...head)), element("tbody", {}, ...rows.map(line)));
-  return element("div", { class: "list", tabindex: "0", role: "group", "aria-label": "List" }, table);
+  const table = element(
+    "table",
+    {},
+    element("thead", {}, element("tr", {}, ...head)),
+    element("tbody", {}, ...rows.map(line)),
+  );
+  return element(
+    "div",
+    { class: "list", tabindex: "0", role: "group", "aria-label": "List" },
+    table,
+  );
 }
 
 function tableView(table, link) {
@@ -69,14 +80,21 @@ function tableView(table, link) {
   const tools = resultTools(table, grid.main, link);
   const counts = element("p", { class: "counts" });
   const status = element("p", { class: "status", role: "status" });
-  const newest = element("button", { type: "button", onclick: () => grid.follow() }, "Show the newest rows");
+  const newest = element(
+    "button",
+    { type: "button", onclick: () => grid.follow() },
+    "Show the newest rows",
+  );
   grid.follows.watch((follows) => (newest.hidden = follows || !table.isEndless));
   const samples = [];
   const tick = () => {
     samples.push({ total: table.rows.total, at: Date.now() });
     if (samples.length > SAMPLES) samples.shift();
     const [from, to] = [samples[0], samples.at(-1)];
-    counts.textContent = countsText(table, (1000 * (to.total - from.total)) / Math.max(1, to.at - from.at));
+    counts.textContent = countsText(
+      table,
+      (1000 * (to.total - from.total)) / Math.max(1, to.at - from.at),
+    );
     if (!grid.main.hidden) grid.draw();
     tools.update();
   };
@@ -88,15 +106,24 @@ function tableView(table, link) {
     tick();
     status.dataset.state = state;
     const isPartial = state === "done" && table.remarks.value.warnings.length > 0;
-    status.textContent = [isPartial ? "Ended with warnings." : STATES[state], note].filter(Boolean).join(" ");
+    status.textContent = [isPartial ? "Ended with warnings." : STATES[state], note]
+      .filter(Boolean)
+      .join(" ");
   });
-  return [element("div", { class: "state" }, status, newest, counts), remarksView(table), ...tools.parts, grid.main];
+  return [
+    element("div", { class: "state" }, status, newest, counts),
+    remarksView(table),
+    ...tools.parts,
+    grid.main,
+  ];
 }
 
 function remarksView(table) {
   const main = element("div", { class: "remarks", "aria-live": "polite" });
   table.remarks.watch(({ dialectNote, warnings }) => {
-    const lines = warnings.map((message) => element("p", { class: "omission" }, `Warning: ${message}`));
+    const lines = warnings.map((message) =>
+      element("p", { class: "omission" }, `Warning: ${message}`),
+    );
     main.replaceChildren(...lines, ...(dialectNote ? [element("p", {}, dialectNote)] : []));
   });
   return main;

@@ -16,7 +16,9 @@ const source = (catalogue, isTable) => ({
   about: ({ isWindowed, valueFormat }) => (isWindowed ? `${valueFormat}, windowed` : valueFormat),
   describe: async ({ name, topic }) => {
     // The list has the stored tables too, which only PostgreSQL's dialect describes.
-    const description = await catalogue.describe(quoted(name)).catch((error) => (isTable ? undefined : Promise.reject(error)));
+    const description = await catalogue
+      .describe(quoted(name))
+      .catch((error) => (isTable ? undefined : Promise.reject(error)));
     if (!description) return relation(catalogue, inPostgres(name), topic);
 
     const { fields, readQueries, writeQueries } = description;
@@ -57,20 +59,29 @@ const kinds = (catalogue, queryTopic) => [
         ["Error", reason],
         ["Statement", queryString],
       ],
-      statements: [`EXPLAIN ${id};`, state === "PAUSED" ? `RESUME ${id};` : `PAUSE ${id};`, `TERMINATE ${id};`],
+      statements: [
+        `EXPLAIN ${id};`,
+        state === "PAUSED" ? `RESUME ${id};` : `PAUSE ${id};`,
+        `TERMINATE ${id};`,
+      ],
     }),
   },
   {
     title: "Topics",
     part: catalogue.topics,
-    about: ({ replicaInfo }) => (replicaInfo.length === 1 ? "1 partition" : `${replicaInfo.length} partitions`),
-    describe: ({ name }) => ({ query: () => queryTopic(name), statements: [`PRINT ${literal(name)} FROM BEGINNING;`] }),
+    about: ({ replicaInfo }) =>
+      replicaInfo.length === 1 ? "1 partition" : `${replicaInfo.length} partitions`,
+    describe: ({ name }) => ({
+      query: () => queryTopic(name),
+      statements: [`PRINT ${literal(name)} FROM BEGINNING;`],
+    }),
   },
   {
     title: "Connectors",
     part: catalogue.connectors,
     // A state such as `RUNNING (1/1 tasks RUNNING)` would leave no room for the name.
-    about: ({ state, type }) => state?.replace(/^RUNNING \((\d+)\/\1 .*/, "RUNNING").replace(/ tasks RUNNING/, "") ?? type,
+    about: ({ state, type }) =>
+      state?.replace(/^RUNNING \((\d+)\/\1 .*/, "RUNNING").replace(/ tasks RUNNING/, "") ?? type,
     describe: ({ name, className }) => ({
       facts: [["Class", className]],
       statements: [`DESCRIBE CONNECTOR ${quoted(name)};`],
@@ -80,11 +91,21 @@ const kinds = (catalogue, queryTopic) => [
 
 /** `offer` is called with a statement that somebody has chosen, and `queryTopic` with a topic. */
 export function catalogueView(catalogue, offer, queryTopic) {
-  const filter = element("input", { type: "search", placeholder: "Filter", "aria-label": "Filter the catalogue" });
+  const filter = element("input", {
+    type: "search",
+    placeholder: "Filter",
+    "aria-label": "Filter the catalogue",
+  });
   const sections = kinds(catalogue, queryTopic).map((kind) => section(kind, filter, offer));
   // On a narrow screen it would make the page long.
   const open = matchMedia("(width >= 48rem)").matches;
-  const details = element("details", { open }, element("summary", {}, "Catalogue"), filter, ...sections);
+  const details = element(
+    "details",
+    { open },
+    element("summary", {}, "Catalogue"),
+    filter,
+    ...sections,
+  );
   return element("section", { id: "catalogue", "aria-label": "Catalogue" }, details);
 }
 
@@ -132,7 +153,12 @@ function entry(item, about, describe, offer, isOpen) {
   const details = element(
     "details",
     { open: isOpen, ontoggle: open },
-    element("summary", {}, element("span", {}, item.name), element("small", { "data-about": about }, about)),
+    element(
+      "summary",
+      {},
+      element("span", {}, item.name),
+      element("small", { "data-about": about }, about),
+    ),
     body,
   );
   return element("li", {}, details);
@@ -142,11 +168,22 @@ function descriptionView({ columns = [], facts = [], query, statements }, offer)
   const parts = [];
   if (columns.length > 0) {
     const row = ([name, type, role]) =>
-      element("tr", {}, element("th", { scope: "row" }, name), element("td", {}, role ? `${type} ${role}` : type));
+      element(
+        "tr",
+        {},
+        element("th", { scope: "row" }, name),
+        element("td", {}, role ? `${type} ${role}` : type),
+      );
     parts.push(element("table", { "aria-label": "Columns" }, ...columns.map(row)));
   }
   const told = facts.filter(([, value]) => value);
-  parts.push(element("dl", {}, ...told.flatMap(([name, value]) => [element("dt", {}, name), element("dd", {}, value)])));
+  parts.push(
+    element(
+      "dl",
+      {},
+      ...told.flatMap(([name, value]) => [element("dt", {}, name), element("dd", {}, value)]),
+    ),
+  );
   if (query) parts.push(element("button", { type: "button", onclick: query }, "Query this topic"));
   for (const statement of statements) {
     const label = { title: "Write this into the editor", onclick: () => offer(statement) };

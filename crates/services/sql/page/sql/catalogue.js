@@ -31,18 +31,35 @@ export class Catalogue {
   }
 
   async #renewSources() {
-    const answers = await list("LIST STREAMS; LIST TABLES; LIST QUERIES; LIST TOPICS;", this.streams);
+    const answers = await list(
+      "LIST STREAMS; LIST TABLES; LIST QUERIES; LIST TOPICS;",
+      this.streams,
+    );
     if (!answers) return;
     const [{ streams }, { tables }, { queries }, { topics }] = answers;
     set(this.streams, streams);
-    set(this.queries, queries.map((query) => ({ name: query.id, ...query })));
+    set(
+      this.queries,
+      queries.map((query) => ({ name: query.id, ...query })),
+    );
     set(this.topics, topics);
 
     // To ksqlDB's dialect, a materialized view is a table.
     const views = tables.length > 0 ? await materializedViews(AbortSignal.timeout(PATIENCE)) : [];
-    set(this.views, views.map(({ name, state, topic }) => ({ name: name.replace(/^public\./, ""), state, topic })));
-    const isView = (table) => views.some(({ name, topic }) => topic === table.topic && isSameName(name, table.name));
-    set(this.tables, tables.filter((table) => !isView(table)));
+    set(
+      this.views,
+      views.map(({ name, state, topic }) => ({
+        name: name.replace(/^public\./, ""),
+        state,
+        topic,
+      })),
+    );
+    const isView = (table) =>
+      views.some(({ name, topic }) => topic === table.topic && isSameName(name, table.name));
+    set(
+      this.tables,
+      tables.filter((table) => !isView(table)),
+    );
   }
 
   async #renewConnectors() {

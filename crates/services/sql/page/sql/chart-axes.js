@@ -17,7 +17,10 @@ const CLOCK_STEPS = [
 ];
 const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 12 });
 const WHOLE = new Intl.NumberFormat("en", { useGrouping: false, maximumSignificantDigits: 12 });
-const SCIENTIFIC = new Intl.NumberFormat("en", { notation: "scientific", maximumSignificantDigits: 12 });
+const SCIENTIFIC = new Intl.NumberFormat("en", {
+  notation: "scientific",
+  maximumSignificantDigits: 12,
+});
 /** Beyond these sizes, the arithmetic of an axis would overflow. */
 const [SMALLEST, LARGEST] = [1e-300, 1e307];
 
@@ -28,10 +31,18 @@ export function numberAxis(min, max, steps) {
   // Values that differ only by rounding errors lie on one line.
   const margin = max - min > Math.abs(max) * 1e-11 ? 0 : Math.abs(max) / 10 || 1;
   const step = roundStep((max - min + 2 * margin) / steps);
-  const values = multiples(step, Math.floor((min - margin) / step), Math.ceil((max + margin) / step));
+  const values = multiples(
+    step,
+    Math.floor((min - margin) / step),
+    Math.ceil((max + margin) / step),
+  );
 
   const { format } = numberFormat(step);
-  return { min: values[0], max: values.at(-1), ticks: values.map((value) => ({ value, lines: [format(value)] })) };
+  return {
+    min: values[0],
+    max: values.at(-1),
+    ticks: values.map((value) => ({ value, lines: [format(value)] })),
+  };
 }
 
 /** @param {number} value */
@@ -51,7 +62,9 @@ export function timeAxis(min, max, steps) {
 
   const least = (max - min) / steps;
   const step = CLOCK_STEPS.find((step) => step >= least) ?? DAY * roundStep(least / DAY);
-  const timeLength = [0, "00:00".length, "00:00:00".length][[DAY, MINUTE, SECOND].findIndex((unit) => step >= unit)];
+  const timeLength = [0, "00:00".length, "00:00:00".length][
+    [DAY, MINUTE, SECOND].findIndex((unit) => step >= unit)
+  ];
   const ticks = multiples(step, Math.ceil(min / step), Math.floor(max / step)).map((value) => {
     const [date, time] = new Date(value).toISOString().split(/[TZ]/);
     return { value, lines: [date, time.slice(0, timeLength)] };
@@ -72,7 +85,10 @@ export function labelAxis(labels, width) {
   const ticks = multiples(step, 0, Math.floor((labels.length - 1) / step)).map((value) => {
     const label = [...labels[value]];
     // Labels often differ only at their ends.
-    const shown = label.length > letters ? [...label.slice(0, letters - LAST_LETTERS - 1), "…", ...label.slice(-LAST_LETTERS)] : label;
+    const shown =
+      label.length > letters
+        ? [...label.slice(0, letters - LAST_LETTERS - 1), "…", ...label.slice(-LAST_LETTERS)]
+        : label;
     return { value, lines: [shown.join("")] };
   });
   return { min: -0.5, max: labels.length - 0.5, ticks, angle };

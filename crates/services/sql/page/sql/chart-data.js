@@ -15,7 +15,8 @@ export function likelyChoice(columns) {
   const y = columns.findLastIndex(isNumber);
   const time = columns.findIndex(isTime);
   const text = columns.findIndex(({ type }) => type === "STRING");
-  const x = [time, text, columns.findIndex((_, index) => index !== y)].find((index) => index >= 0) ?? -1;
+  const x =
+    [time, text, columns.findIndex((_, index) => index !== y)].find((index) => index >= 0) ?? -1;
   return { kind: "table", x, y, by: time >= 0 ? text : -1 };
 }
 
@@ -45,7 +46,8 @@ export class Points {
     const forgotten = rows.total - rows.length;
     const first = Math.max(this.#read, forgotten);
     this.#omitted += first - this.#read;
-    for (let number = first; number < rows.total; number++) this.#add(cells(rows.at(number - forgotten)), number);
+    for (let number = first; number < rows.total; number++)
+      this.#add(cells(rows.at(number - forgotten)), number);
     this.#read = rows.total;
     return first < rows.total;
   }
@@ -57,7 +59,11 @@ export class Points {
     const name = by < 0 ? this.columns[y].name : readable(row[by], this.columns[by]).text;
     const isFull = !this.#values.has(key) && this.#values.size >= MAX_POINTS[kind];
     const hasNoPlace = this.isScaled && !Number.isFinite(this.#position(key));
-    if (hasNoPlace || (isFull && !this.isEndless) || (!this.#series.has(name) && this.#series.size >= MAX_SERIES)) {
+    if (
+      hasNoPlace ||
+      (isFull && !this.isEndless) ||
+      (!this.#series.has(name) && this.#series.size >= MAX_SERIES)
+    ) {
       this.#omitted++;
       return;
     }
@@ -87,7 +93,10 @@ export class Points {
       label: readable(key, this.columns[this.choice.x] ?? { name: "", type: "" }).text,
       values,
     }));
-    return { points: points.sort((one, other) => one.position - other.position), names: [...this.#series] };
+    return {
+      points: points.sort((one, other) => one.position - other.position),
+      names: [...this.#series],
+    };
   }
 
   /** Says what the chart leaves out. */

@@ -8,7 +8,16 @@ import { LETTER_WIDTH, labelAxis, numberAxis, timeAxis } from "./chart-axes.js";
 /** @typedef {(value: number) => number} Scale Turns a value into pixels. */
 /** @typedef {{ position: number, value: number }[]} Series A value is NaN where the row has no number. */
 
-export const COLOURS = ["#1593a0", "#d9730d", "#8a63d2", "#3a9a4f", "#d6456f", "#4a7fe0", "#a08618", "#7d8d96"];
+export const COLOURS = [
+  "#1593a0",
+  "#d9730d",
+  "#8a63d2",
+  "#3a9a4f",
+  "#d6456f",
+  "#4a7fe0",
+  "#a08618",
+  "#7d8d96",
+];
 /** In pixels, as are the next three. */
 const MARGIN = { top: 12, side: 40, bottom: 40 };
 const TICK_DISTANCE = { x: 90, y: 40 };
@@ -28,20 +37,28 @@ export function plot(source, { points, names }, width, height) {
   );
 
   const yAxis = valueAxis(allSeries, hasBars, height - MARGIN.bottom - MARGIN.top);
-  const left = Math.max(MARGIN.side, ...yAxis.ticks.map(({ lines }) => lines[0].length * LETTER_WIDTH + 2 * LABEL_GAP));
+  const left = Math.max(
+    MARGIN.side,
+    ...yAxis.ticks.map(({ lines }) => lines[0].length * LETTER_WIDTH + 2 * LABEL_GAP),
+  );
   const right = Math.max(left + 1, width - (source.isScaled ? MARGIN.side : LABEL_GAP));
   const xAxis = positionAxis(source, points, right - left);
   const x = scale(xAxis, left, right);
 
   const longestLabel = Math.max(...xAxis.ticks.map(({ lines }) => lines[0].length));
-  const bottom = height - (xAxis.angle ? longestLabel * LETTER_WIDTH + 2 * LABEL_GAP : MARGIN.bottom);
+  const bottom =
+    height - (xAxis.angle ? longestLabel * LETTER_WIDTH + 2 * LABEL_GAP : MARGIN.bottom);
   const y = scale(yAxis, bottom, MARGIN.top);
 
   const drawing = svg("svg", { "aria-hidden": "true" });
   for (const { value, lines } of yAxis.ticks) {
     drawing.append(
       svg("path", { class: "rule", d: `M${left} ${y(value)}H${right}` }),
-      svg("text", { x: left - LABEL_GAP, y: y(value), dy: "0.35em", "text-anchor": "end" }, lines[0]),
+      svg(
+        "text",
+        { x: left - LABEL_GAP, y: y(value), dy: "0.35em", "text-anchor": "end" },
+        lines[0],
+      ),
     );
   }
   for (const { value, lines } of xAxis.ticks) {
@@ -62,7 +79,9 @@ export function plot(source, { points, names }, width, height) {
 
 /** @param {Series[]} allSeries @param {boolean} hasBars @param {number} height */
 function valueAxis(allSeries, hasBars, height) {
-  const values = allSeries.flatMap((series) => series.map(({ value }) => value)).filter(Number.isFinite);
+  const values = allSeries
+    .flatMap((series) => series.map(({ value }) => value))
+    .filter(Number.isFinite);
   // Bars that do not begin at zero would exaggerate their differences.
   if (hasBars || values.length === 0) values.push(0);
 
@@ -73,7 +92,11 @@ function valueAxis(allSeries, hasBars, height) {
 
 /** @param {Points} source @param {Snapshot["points"]} points @param {number} width */
 function positionAxis({ isScaled, hasTimes }, points, width) {
-  if (!isScaled) return labelAxis(points.map(({ label }) => label), width);
+  if (!isScaled)
+    return labelAxis(
+      points.map(({ label }) => label),
+      width,
+    );
 
   const axis = hasTimes ? timeAxis : numberAxis;
   return axis(points[0].position, points.at(-1).position, Math.max(1, width / TICK_DISTANCE.x));
@@ -104,10 +127,17 @@ function line(series, x, y) {
     const place = `${x(point.position).toFixed(1)} ${y(point.value).toFixed(1)}`;
     return hasNumber(series[index - 1]) ? `L${place}` : `M${place}h0`;
   });
-  const pen = { fill: "none", stroke: "currentColor", "stroke-width": 2, "stroke-linecap": "round" };
+  const pen = {
+    fill: "none",
+    stroke: "currentColor",
+    "stroke-width": 2,
+    "stroke-linecap": "round",
+  };
 
   const dotted = series.length <= MAX_DOTS ? series.filter(hasNumber) : [];
-  const dots = dotted.map(({ position, value }) => svg("circle", { cx: x(position), cy: y(value), r: 3 }));
+  const dots = dotted.map(({ position, value }) =>
+    svg("circle", { cx: x(position), cy: y(value), r: 3 }),
+  );
   return [svg("path", { d: steps.join(""), ...pen }), ...dots];
 }
 

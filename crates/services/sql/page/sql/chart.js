@@ -23,7 +23,8 @@ export class Chart {
 
   constructor() {
     new ResizeObserver(() => this.#plot()).observe(this.#area);
-    this.#area.onpointermove = ({ clientX }) => this.#point(clientX - this.#area.getBoundingClientRect().left);
+    this.#area.onpointermove = ({ clientX }) =>
+      this.#point(clientX - this.#area.getBoundingClientRect().left);
     this.#area.onpointerleave = () => this.#point(undefined);
   }
 
@@ -32,12 +33,15 @@ export class Chart {
     this.#source = source;
     this.#shown = source.snapshot();
     const { points } = this.#shown;
-    this.#caption.textContent = points.length === 0 ? `No points yet. ${source.caption}` : source.caption;
+    this.#caption.textContent =
+      points.length === 0 ? `No points yet. ${source.caption}` : source.caption;
     this.main.dataset.kind = source.choice.kind;
 
-    const figures = points.slice(0, MAX_SPOKEN_POINTS).flatMap(({ label, values }) =>
-      Array.from(values, ([name, json]) => [[label, name].filter(Boolean).join(" · "), json]),
-    );
+    const figures = points
+      .slice(0, MAX_SPOKEN_POINTS)
+      .flatMap(({ label, values }) =>
+        Array.from(values, ([name, json]) => [[label, name].filter(Boolean).join(" · "), json]),
+      );
     this.main.ariaLabel = figures.map((figure) => figure.join(": ")).join(", ");
 
     if (this.#hasPlot) {
@@ -56,7 +60,12 @@ export class Chart {
   #plot() {
     if (!this.#hasPlot) return;
 
-    const { drawing, x } = plot(this.#source, this.#shown, this.#area.clientWidth, this.#area.clientHeight);
+    const { drawing, x } = plot(
+      this.#source,
+      this.#shown,
+      this.#area.clientWidth,
+      this.#area.clientHeight,
+    );
     this.#area.replaceChildren(drawing);
     this.#places = this.#shown.points.map(({ position }) => x(position));
   }
@@ -66,7 +75,9 @@ export class Chart {
     this.#pointer = pointer;
     if (!this.#hasPlot) return;
 
-    const distances = this.#places.map((place) => Math.abs(place - (pointer ?? this.#places.at(-1))));
+    const distances = this.#places.map((place) =>
+      Math.abs(place - (pointer ?? this.#places.at(-1))),
+    );
     const { label, values } = this.#shown.points.at(distances.indexOf(Math.min(...distances)));
     const entries = this.#shown.names.map((name, index) => {
       const swatch = element("span", { class: "swatch" });

@@ -16,7 +16,12 @@ export class Completion {
 
   constructor(editor) {
     this.#editor = editor;
-    this.list = element("ul", { id: "completion", role: "listbox", "aria-label": "Completions", hidden: true });
+    this.list = element("ul", {
+      id: "completion",
+      role: "listbox",
+      "aria-label": "Completions",
+      hidden: true,
+    });
     this.count = element("p", { class: "unseen", role: "status" });
     const { field } = editor;
     field.setAttribute("aria-autocomplete", "list");
@@ -35,7 +40,8 @@ export class Completion {
 
   #typed({ inputType, data }) {
     if (inputType === "insertText" && /^[\w`]$/.test(data)) this.#ask(false);
-    else if (inputType === "deleteContentBackward" && this.#words.length > 0) this.#ask(this.#isWanted);
+    else if (inputType === "deleteContentBackward" && this.#words.length > 0)
+      this.#ask(this.#isWanted);
     else this.close();
   }
 

@@ -33,7 +33,11 @@ export class Editor {
       },
     });
     const behind = element("pre", { "aria-hidden": "true" }, this.#shown, "\n");
-    this.main = element("div", { class: "editor" }, element("div", { class: "sheet" }, behind, this.field));
+    this.main = element(
+      "div",
+      { class: "editor" },
+      element("div", { class: "sheet" }, behind, this.field),
+    );
     this.field.value = text;
     this.#draw();
     document.addEventListener("selectionchange", () => this.#drawSoon());
@@ -96,7 +100,11 @@ export class Editor {
     if (this.#shown.data !== text) this.#shown.data = text;
     if (!CSS.highlights) return;
     const found = text.length > LONGEST ? [] : tokens(text);
-    for (const colour of COLOURS) this.#paint(colour, found.filter((token) => token.kind === colour));
+    for (const colour of COLOURS)
+      this.#paint(
+        colour,
+        found.filter((token) => token.kind === colour),
+      );
     this.#paint("chosen", this.#hasChoice(found) ? [this.chosen] : []);
     this.#paint("mistake", this.#mistake ? [this.#mistake] : []);
   }
@@ -105,7 +113,9 @@ export class Editor {
   #hasChoice(found) {
     const { selectionStart, selectionEnd, value } = this.field;
     const ends = found.filter(({ kind, start }) => kind === "symbol" && value[start] === ";");
-    return ends.length > 1 && selectionStart === selectionEnd && document.activeElement === this.field;
+    return (
+      ends.length > 1 && selectionStart === selectionEnd && document.activeElement === this.field
+    );
   }
 
   #paint(name, places) {

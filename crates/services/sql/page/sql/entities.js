@@ -13,17 +13,30 @@ const SPECIAL = {
   rows: ({ columns, rows }) => ({ table: { heading: columns, rows } }),
   warning_entity: ({ message }) => ({ message }),
   drop_connector: ({ connectorName }) => ({ message: `Connector ${connectorName} dropped` }),
-  assert_topic: ({ topicName, exists }) => ({ message: `Topic ${topicName} ${exists ? "exists" : "does not exist"}` }),
+  assert_topic: ({ topicName, exists }) => ({
+    message: `Topic ${topicName} ${exists ? "exists" : "does not exist"}`,
+  }),
   kafka_topics: ({ topics }) => ({ table: listed(topics.map(topic)) }),
   kafka_topics_extended: ({ topics }) => ({ table: listed(topics.map(topic)) }),
   queries: ({ queries }) => ({
-    table: listed(queries.map(({ id, state, sinks, queryString }) => ({ id, state, sinks, query: queryString }))),
+    table: listed(
+      queries.map(({ id, state, sinks, queryString }) => ({
+        id,
+        state,
+        sinks,
+        query: queryString,
+      })),
+    ),
   }),
   sourceDescription: ({ sourceDescription }) => source(sourceDescription),
   source_descriptions: ({ sourceDescriptions }) => ({
-    table: listed(sourceDescriptions.map(({ name, topic, statement }) => ({ name, topic, statement }))),
+    table: listed(
+      sourceDescriptions.map(({ name, topic, statement }) => ({ name, topic, statement })),
+    ),
   }),
-  queryDescription: ({ queryDescription: { id, state, sources, sinks, executionPlan, topology } }) => ({
+  queryDescription: ({
+    queryDescription: { id, state, sources, sinks, executionPlan, topology },
+  }) => ({
     table: listed([{ id, state, sources, sinks }]),
     texts: [
       ["Execution plan", executionPlan],
@@ -32,7 +45,9 @@ const SPECIAL = {
   }),
   describe_function: ({ name, description, functions }) => ({
     message: description,
-    table: listed(functions.map((form) => ({ signature: signature(name, form), returns: form.returnType }))),
+    table: listed(
+      functions.map((form) => ({ signature: signature(name, form), returns: form.returnType })),
+    ),
   }),
 };
 
@@ -41,7 +56,9 @@ export function described(entity) {
   if (special) return special(entity);
   const fields = Object.entries(entity).filter(([name]) => !UNTOLD.has(name));
   const list = fields.find(([, value]) => Array.isArray(value));
-  return { table: list ? listed(list[1]) : listed(fields.map(([name, value]) => ({ name, value }))) };
+  return {
+    table: list ? listed(list[1]) : listed(fields.map(([name, value]) => ({ name, value }))),
+  };
 }
 
 /** Turns objects into a table with a column for each of their fields. */
@@ -55,7 +72,8 @@ function listed(objects) {
 }
 
 function plain(value) {
-  if (Array.isArray(value) && value.every((item) => typeof item !== "object")) return value.join(", ");
+  if (Array.isArray(value) && value.every((item) => typeof item !== "object"))
+    return value.join(", ");
   if (typeof value === "boolean") return value ? "yes" : "no";
   return typeof value === "object" && value !== null ? JSON.stringify(value) : String(value ?? "");
 }
@@ -64,17 +82,35 @@ function topic({ name, replicaInfo }) {
   return { name, partitions: replicaInfo.length, replicas: replicaInfo[0] ?? 0 };
 }
 
-function source({ fields, type, topic, keyFormat, valueFormat, statement, statistics, errorStats, queryOffsetSummaries }) {
-  const lag = ({ logStartOffset, logEndOffset, consumerOffset }) => Math.max(0, logEndOffset - Math.max(logStartOffset, consumerOffset));
+function source({
+  fields,
+  type,
+  topic,
+  keyFormat,
+  valueFormat,
+  statement,
+  statistics,
+  errorStats,
+  queryOffsetSummaries,
+}) {
+  const lag = ({ logStartOffset, logEndOffset, consumerOffset }) =>
+    Math.max(0, logEndOffset - Math.max(logStartOffset, consumerOffset));
   const lags = (queryOffsetSummaries ?? [])
     .flatMap(({ topicSummaries }) => topicSummaries)
-    .map(({ kafkaTopic, offsets }) => `${kafkaTopic}: ${offsets.reduce((sum, partition) => sum + lag(partition), 0)}`);
+    .map(
+      ({ kafkaTopic, offsets }) =>
+        `${kafkaTopic}: ${offsets.reduce((sum, partition) => sum + lag(partition), 0)}`,
+    );
   const progress = [
     ["Rows on this server", statistics],
     ["Errors on this server", errorStats],
     ["Lag", lags.join("\n")],
   ];
-  const column = (field) => ({ column: field.name, type: typeText(field.schema), role: role(field) });
+  const column = (field) => ({
+    column: field.name,
+    type: typeText(field.schema),
+    role: role(field),
+  });
   return {
     message: `${type === "TABLE" ? "Table" : "Stream"} on topic ${topic}, key ${keyFormat}, value ${valueFormat}`,
     table: listed(fields.map(column)),
@@ -91,8 +127,10 @@ export function role({ type }) {
 export function typeText({ type, fields, memberSchema, parameters }) {
   if (type === "ARRAY") return `ARRAY<${typeText(memberSchema)}>`;
   if (type === "MAP") return `MAP<STRING, ${typeText(memberSchema)}>`;
-  if (type === "STRUCT") return `STRUCT<${fields.map(({ name, schema }) => `${name} ${typeText(schema)}`).join(", ")}>`;
-  if (type === "DECIMAL" && parameters) return `DECIMAL(${parameters.precision}, ${parameters.scale})`;
+  if (type === "STRUCT")
+    return `STRUCT<${fields.map(({ name, schema }) => `${name} ${typeText(schema)}`).join(", ")}>`;
+  if (type === "DECIMAL" && parameters)
+    return `DECIMAL(${parameters.precision}, ${parameters.scale})`;
   return type;
 }
 

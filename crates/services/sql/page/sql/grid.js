@@ -134,7 +134,8 @@ export class Grid {
 
   #scrolled() {
     const { scrollTop, clientHeight, scrollHeight } = this.main;
-    this.follows.value = this.#table.isEndless && scrollTop + clientHeight >= scrollHeight - this.#rowHeight;
+    this.follows.value =
+      this.#table.isEndless && scrollTop + clientHeight >= scrollHeight - this.#rowHeight;
     this.draw();
   }
 
@@ -164,7 +165,8 @@ export class Grid {
       End: last,
     };
     if (event.key === "Enter" && this.#chosen >= first) this.#open(this.#chosen);
-    else if (event.key in steps && last >= first) this.#choose(Math.min(last, Math.max(first, steps[event.key])));
+    else if (event.key in steps && last >= first)
+      this.#choose(Math.min(last, Math.max(first, steps[event.key])));
     else return;
     event.preventDefault();
   }
@@ -176,7 +178,8 @@ export class Grid {
     const top = (number - this.#forgotten) * height;
     const visible = this.main.clientHeight - this.#body.offsetTop;
     if (top < this.main.scrollTop) this.main.scrollTop = top;
-    else if (top + height > this.main.scrollTop + visible) this.main.scrollTop = top + height - visible;
+    else if (top + height > this.main.scrollTop + visible)
+      this.main.scrollTop = top + height - visible;
     this.#grid.setAttribute("aria-activedescendant", "chosen-row");
     this.draw();
   }

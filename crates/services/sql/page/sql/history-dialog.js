@@ -18,7 +18,9 @@ export function historyDialog(offer) {
       "form",
       { method: "dialog" },
       element("h2", {}, "History"),
-      statements.length > 0 ? element("ul", {}, ...statements.map(choice)) : element("p", {}, "Nothing has run yet."),
+      statements.length > 0
+        ? element("ul", {}, ...statements.map(choice))
+        : element("p", {}, "Nothing has run yet."),
       element("button", { onclick: forget, disabled: statements.length === 0 }, "Forget all"),
       " ",
       element("button", {}, "Close"),

@@ -5,11 +5,13 @@ import { RESET, askSql, remember } from "./session.js";
 /** A table has no order and no end. The pattern passes over what may be in a string or a subquery. */
 const LAST_CLAUSES = /(\s+ORDER\s+BY\s[^'()]*?)?(\s+EMIT\s+CHANGES)?(\s+LIMIT\s+\d+)?\s*;?\s*$/i;
 /** Only ksqlDB's dialect has these, so such a query becomes a persistent query. */
-const KSQL_CLAUSES = /\bEMIT\s+(CHANGES|FINAL)\b|\bWINDOW\s+(TUMBLING|HOPPING|SESSION)\b|\bWITHIN\s+[\d(]|->\s*[a-z_*]|`/i;
+const KSQL_CLAUSES =
+  /\bEMIT\s+(CHANGES|FINAL)\b|\bWINDOW\s+(TUMBLING|HOPPING|SESSION)\b|\bWITHIN\s+[\d(]|->\s*[a-z_*]|`/i;
 const VIEW_NAME = /\bMATERIALIZED\s+VIEW\s+(?:IF\s+NOT\s+EXISTS\s+)?((?:"[^"]*"|[^\s("])+)/i;
 const EXPLANATION = "The server keeps this result up to date until you drop it. ";
 const AS_VIEW = "It is a materialized view, in PostgreSQL's dialect.";
-const AS_QUERY = "It uses ksqlDB's dialect, in which NULL is no group. A query without totals becomes a stream.";
+const AS_QUERY =
+  "It uses ksqlDB's dialect, in which NULL is no group. A query without totals becomes a stream.";
 
 /** @param {string} query @param {HTMLElement} page @param {string} kind The chart to show afterwards. */
 export function keepDialog(query, page, kind) {

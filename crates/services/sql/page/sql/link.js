@@ -7,11 +7,15 @@ const SETTINGS = { dialect: DIALECT, from: RESET };
 
 /** @param {{ statement: { text: string }, settings: Record<string, string>, choice: Choice }[]} results */
 export function linkTo(results) {
-  const parameters = new URLSearchParams({ query: results.map(({ statement }) => statement.text).join("\n") });
-  for (const { choice } of results) parameters.append("chart", [choice.kind, choice.x, choice.y, choice.by].join("."));
+  const parameters = new URLSearchParams({
+    query: results.map(({ statement }) => statement.text).join("\n"),
+  });
+  for (const { choice } of results)
+    parameters.append("chart", [choice.kind, choice.x, choice.y, choice.by].join("."));
 
   const { settings } = results[0];
-  for (const [name, setting] of Object.entries(SETTINGS)) if (settings[setting]) parameters.set(name, settings[setting]);
+  for (const [name, setting] of Object.entries(SETTINGS))
+    if (settings[setting]) parameters.set(name, settings[setting]);
   return `${location.pathname}?${parameters}`;
 }
 
@@ -25,6 +29,8 @@ export function linked() {
     const [x, y, by] = columns.map(Number);
     return { kind, x, y, by };
   });
-  const properties = Object.fromEntries(Object.entries(SETTINGS).map(([name, setting]) => [setting, parameters.get(name)]));
+  const properties = Object.fromEntries(
+    Object.entries(SETTINGS).map(([name, setting]) => [setting, parameters.get(name)]),
+  );
   return { query: parameters.get("query"), properties, choices };
 }

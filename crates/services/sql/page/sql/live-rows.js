@@ -12,7 +12,8 @@ import { isNumber } from "./rows.js";
 /** Before its cells, a line has the moment, the operation and the key. */
 export const CONTROL_COLUMNS = 3;
 const MAX_ROWS = 100_000;
-const TOO_MANY_ROWS = "A live result can have 100,000 rows here. Subscribe to a view with GROUP BY or LIMIT.";
+const TOO_MANY_ROWS =
+  "A live result can have 100,000 rows here. Subscribe to a view with GROUP BY or LIMIT.";
 const JSON_NUMBER = /^-?\d+(\.\d+)?(e[+-]?\d+)?$/i;
 /** As PostgreSQL compares intervals. */
 const DAYS = { year: 360, mon: 30, day: 1 };
@@ -60,7 +61,8 @@ export class LiveRows {
     else this.#pending.set(key, operation === "delete" ? undefined : cells);
 
     // One moment may delete every row, and add as many.
-    if (this.#rows.size > MAX_ROWS || this.#pending.size > 2 * MAX_ROWS) throw new RangeError(TOO_MANY_ROWS);
+    if (this.#rows.size > MAX_ROWS || this.#pending.size > 2 * MAX_ROWS)
+      throw new RangeError(TOO_MANY_ROWS);
   }
 
   /** Keeps the rows until the snapshot of a new subscription is complete. */
@@ -121,7 +123,8 @@ function compareNumbers(left, right) {
 /** @param {string} interval Such as `1 mon 2 days -03:00:00.5`. */
 function secondsOf(interval) {
   let days = 0;
-  for (const [, count, unit] of interval.matchAll(/(-?\d+) (year|mon|day)/g)) days += Number(count) * DAYS[unit];
+  for (const [, count, unit] of interval.matchAll(/(-?\d+) (year|mon|day)/g))
+    days += Number(count) * DAYS[unit];
 
   const [, sign, ...clock] = /(-?)(\d+):(\d+):([\d.]+)/.exec(interval) ?? [];
   const seconds = clock.reduce((sum, part) => 60 * sum + Number(part), 0);

@@ -10,7 +10,15 @@ import { historyDialog } from "./history-dialog.js";
 import * as history from "./history.js";
 import { linked } from "./link.js";
 import { Runner } from "./runner.js";
-import { DIALECT, RESET, chooseDialect, learnOffsetReset, offsetReset, remember, session } from "./session.js";
+import {
+  DIALECT,
+  RESET,
+  chooseDialect,
+  learnOffsetReset,
+  offsetReset,
+  remember,
+  session,
+} from "./session.js";
 
 const EXAMPLES = [
   `CREATE STREAM orders (id INT KEY, item STRING, price DOUBLE)
@@ -54,7 +62,12 @@ export function sqlPage() {
     "main",
     { class: "sql" },
     element("h1", {}, "SQL"),
-    element("section", { class: "work", "aria-label": "Editor" }, editor.main, toolbar(runner, run, offer)),
+    element(
+      "section",
+      { class: "work", "aria-label": "Editor" },
+      editor.main,
+      toolbar(runner, run, offer),
+    ),
     answersView(runner, welcome(offer)),
     catalogueView(catalogue, offer, queryTopic),
     completion.list,
@@ -62,7 +75,12 @@ export function sqlPage() {
   );
   main.addEventListener("keydown", (event) => {
     // There, Escape empties the field.
-    if (event.target instanceof HTMLInputElement && event.target.type === "search" && event.target.value) return;
+    if (
+      event.target instanceof HTMLInputElement &&
+      event.target.type === "search" &&
+      event.target.value
+    )
+      return;
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) run();
     else if (event.key === "Escape" && runner.isRunning.value) runner.stop();
     else return;
@@ -75,15 +93,24 @@ export function sqlPage() {
   });
   catalogue.keepUp(() => main.isConnected);
   // The console sends these when it shows the page, and when it shows another.
-  main.addEventListener("enter", () => queueMicrotask(() => (linked() ? showQuery(linked()) : catalogue.renew())));
-  main.addEventListener("show-query", (event) => event instanceof CustomEvent && showQuery(event.detail));
+  main.addEventListener("enter", () =>
+    queueMicrotask(() => (linked() ? showQuery(linked()) : catalogue.renew())),
+  );
+  main.addEventListener(
+    "show-query",
+    (event) => event instanceof CustomEvent && showQuery(event.detail),
+  );
   main.addEventListener("leave", () => runner.stop());
-  main.addEventListener("query-topic", (event) => event instanceof CustomEvent && queryTopic(event.detail));
+  main.addEventListener(
+    "query-topic",
+    (event) => event instanceof CustomEvent && queryTopic(event.detail),
+  );
   return main;
 }
 
 function toolbar(runner, run, offer) {
-  const button = (name, onclick, more) => element("button", { type: "button", onclick, ...more }, name);
+  const button = (name, onclick, more) =>
+    element("button", { type: "button", onclick, ...more }, name);
   const title = "Run the selected text, or the statement at the cursor";
   const start = button("Run", run, { class: "main", title, "aria-keyshortcuts": "Control+Enter" });
   const stop = button("Stop", () => runner.stop(), { "aria-keyshortcuts": "Escape" });
@@ -97,7 +124,16 @@ function toolbar(runner, run, offer) {
     ...key("Esc", "stop"),
     ...key("Ctrl+Space", "complete"),
   );
-  return element("div", { class: "toolbar" }, start, stop, startChoice(), past, dialectChoice(), keys);
+  return element(
+    "div",
+    { class: "toolbar" },
+    start,
+    stop,
+    startChoice(),
+    past,
+    dialectChoice(),
+    keys,
+  );
 }
 
 /** Where queries begin to read, which is ksqlDB's setting `auto.offset.reset`. */
@@ -128,12 +164,24 @@ function dialectChoice() {
 
 function welcome(offer) {
   const example = (statement) =>
-    element("li", {}, element("button", { class: "offer", type: "button", onclick: () => offer(statement) }, statement));
+    element(
+      "li",
+      {},
+      element(
+        "button",
+        { class: "offer", type: "button", onclick: () => offer(statement) },
+        statement,
+      ),
+    );
   return element(
     "div",
     { class: "welcome" },
     element("h2", {}, "Begin here"),
-    element("p", {}, "Open a stream or a topic in the catalogue to select from it, or begin with these statements:"),
+    element(
+      "p",
+      {},
+      "Open a stream or a topic in the catalogue to select from it, or begin with these statements:",
+    ),
     element("ol", {}, ...EXAMPLES.map(example)),
   );
 }

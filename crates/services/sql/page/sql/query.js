@@ -57,7 +57,9 @@ class Table {
   warn(message) {
     const withoutCounts = (text) => text.replace(/\b\d+\b|s\b/g, "");
     const remarks = this.remarks.value;
-    const others = remarks.warnings.filter((old) => !this.isLive || withoutCounts(old) !== withoutCounts(message));
+    const others = remarks.warnings.filter(
+      (old) => !this.isLive || withoutCounts(old) !== withoutCounts(message),
+    );
     this.remarks.value = { ...remarks, warnings: [...others, message].slice(-MAX_WARNINGS) };
   }
 }
@@ -96,13 +98,16 @@ export class Query {
   async #read() {
     const { statement } = this.#table;
     try {
-      const error = await this.#take(await askSql("/query-stream?adhoc=true&text=true", statement.text, this.#signal));
+      const error = await this.#take(
+        await askSql("/query-stream?adhoc=true&text=true", statement.text, this.#signal),
+      );
       // A server that stops ends its queries in good order.
       if (error || !statement.isEndless || (await isThere())) return error;
       lose();
       return new Unreachable();
     } catch (error) {
-      if (error instanceof Unreachable || (error instanceof Refusal && this.#table.isLive)) return error;
+      if (error instanceof Unreachable || (error instanceof Refusal && this.#table.isLive))
+        return error;
       throw error;
     }
   }
@@ -115,7 +120,10 @@ export class Query {
 
     const readsAgain = !table.isEndless || offsetReset() === "earliest";
     if (readsAgain) table.rows.clear();
-    table.status.value = { state: "running", note: readsAgain ? "" : "Rows from while the server was away are missing." };
+    table.status.value = {
+      state: "running",
+      note: readsAgain ? "" : "Rows from while the server was away are missing.",
+    };
   }
 
   async #awaitRelation(error) {
@@ -150,7 +158,8 @@ export class Query {
         table.warn(notice.message);
       } else {
         table.rows.add(line);
-        if (table.status.value.state !== "running") table.status.value = { state: "running", note: "" };
+        if (table.status.value.state !== "running")
+          table.status.value = { state: "running", note: "" };
       }
     }
   }

@@ -24,7 +24,8 @@ export function resultTools(result, grid, link) {
     y: Number(selects.y.value),
     by: Number(selects.by.value),
   });
-  const label = (/** @type {string} */ text, /** @type {HTMLElement} */ control) => element("label", {}, `${text} `, control);
+  const label = (/** @type {string} */ text, /** @type {HTMLElement} */ control) =>
+    element("label", {}, `${text} `, control);
   const axes = [label("Value", selects.y), label("Along", selects.x), label("Series", selects.by)];
   /** @type {Points | undefined} */
   let points;
@@ -46,14 +47,27 @@ export function resultTools(result, grid, link) {
     else if (points?.take(rows)) chart.draw(points);
   };
   const save = (/** @type {string} */ name, /** @type {typeof asCsv} */ write) => {
-    download(name, write(columns, Array.from({ length: rows.length }, (_, place) => cells(rows.at(place)))));
+    download(
+      name,
+      write(
+        columns,
+        Array.from({ length: rows.length }, (_, place) => cells(rows.at(place))),
+      ),
+    );
     notice.textContent =
-      rows.length < rows.total ? `The file has only the latest ${rows.length} of ${rows.total} rows. COPY in psql gives all.` : "";
+      rows.length < rows.total
+        ? `The file has only the latest ${rows.length} of ${rows.total} rows. COPY in psql gives all.`
+        : "";
   };
   const share = async () => {
     history.replaceState(null, "", link());
-    const isCopied = await navigator.clipboard?.writeText(location.href).then(() => true, () => false);
-    notice.textContent = isCopied ? "The link is copied." : "The address of this page is now the link.";
+    const isCopied = await navigator.clipboard?.writeText(location.href).then(
+      () => true,
+      () => false,
+    );
+    notice.textContent = isCopied
+      ? "The link is copied."
+      : "The address of this page is now the link.";
   };
 
   const button = (/** @type {string} */ name, /** @type {() => unknown} */ onclick) =>
@@ -81,15 +95,24 @@ export function resultTools(result, grid, link) {
 function choiceSelects(columns, wanted) {
   const likely = likelyChoice(columns);
   const select = (/** @type {keyof Choice} */ key, /** @type {string[][]} */ options) => {
-    const control = element("select", { name: key }, ...options.map(([value, text]) => element("option", { value }, text)));
-    control.value = String(options.some(([value]) => value === String(wanted[key])) ? wanted[key] : likely[key]);
+    const control = element(
+      "select",
+      { name: key },
+      ...options.map(([value, text]) => element("option", { value }, text)),
+    );
+    control.value = String(
+      options.some(([value]) => value === String(wanted[key])) ? wanted[key] : likely[key],
+    );
     return control;
   };
 
   const all = columns.map(({ name }, index) => [String(index), name]);
   const numbers = all.filter((_, index) => isNumber(columns[index]));
   return {
-    kind: select("kind", Object.entries(KINDS).filter(([kind]) => kind === "table" || numbers.length > 0)),
+    kind: select(
+      "kind",
+      Object.entries(KINDS).filter(([kind]) => kind === "table" || numbers.length > 0),
+    ),
     x: select("x", [["-1", "Rows"], ...all]),
     y: select("y", numbers),
     by: select("by", [["-1", "None"], ...all]),
@@ -98,7 +121,8 @@ function choiceSelects(columns, wanted) {
 
 /** @param {Column[]} columns @param {string[][]} rows The JSON of each cell. */
 function asCsv(columns, rows) {
-  const plain = (/** @type {string} */ json) => (json === "null" || json.startsWith('"') ? JSON.parse(json) : json);
+  const plain = (/** @type {string} */ json) =>
+    json === "null" || json.startsWith('"') ? JSON.parse(json) : json;
   return [columns.map(({ name }) => name), ...rows.map((row) => row.map(plain))].map(csvLine);
 }
 
@@ -106,8 +130,12 @@ function asCsv(columns, rows) {
 function asJson(columns, rows) {
   // Two columns can have one name, and two members must not.
   const names = columns.map(({ name }, index) =>
-    JSON.stringify(columns.findIndex((other) => other.name === name) < index ? `${name}_${index + 1}` : name),
+    JSON.stringify(
+      columns.findIndex((other) => other.name === name) < index ? `${name}_${index + 1}` : name,
+    ),
   );
-  const objects = rows.map((row) => `{${row.map((json, index) => `${names[index]}:${json}`).join(",")}}`);
+  const objects = rows.map(
+    (row) => `{${row.map((json, index) => `${names[index]}:${json}`).join(",")}}`,
+  );
   return ["[\n", objects.join(",\n"), "\n]\n"];
 }

@@ -26,7 +26,8 @@ export class Rows {
     this.total++;
     this.#lines.push(line);
     this.#letters += line.length;
-    while (this.length > MOST_ROWS || (this.#letters > MOST_LETTERS && this.length > 1)) this.#forget();
+    while (this.length > MOST_ROWS || (this.#letters > MOST_LETTERS && this.length > 1))
+      this.#forget();
   }
 
   clear() {
@@ -89,7 +90,9 @@ export function readable(json, column) {
   if (isInstant(column)) return { kind: "time", text: instant(json) };
   if (json.startsWith('"')) {
     const text = JSON.parse(json);
-    return column.type === "TIMESTAMP" ? { kind: "time", text: text.replace("T", " ") } : { kind: "text", text };
+    return column.type === "TIMESTAMP"
+      ? { kind: "time", text: text.replace("T", " ") }
+      : { kind: "text", text };
   }
   // JDBC sources pad a `numeric` that declares no scale to 127 places.
   if (/\.\d{127}$/.test(json)) return { kind: "number", text: json.replace(/\.?0+$/, "") };

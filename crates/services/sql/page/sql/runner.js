@@ -86,14 +86,19 @@ export class Runner {
     if (error instanceof Unreachable && statement.hasRows === false) {
       advice.push("Look at the catalogue before you run this again: it may have been carried out.");
     }
-    this.#answer({ statement, entities: error.entities, problem: { message, advice: advice.join("\n") } });
+    this.#answer({
+      statement,
+      entities: error.entities,
+      problem: { message, advice: advice.join("\n") },
+    });
   }
 
   async #execute(statement, signal) {
     const response = await askSql("/ksql?adhoc=true", statement.text, signal);
     const entities = await response.json();
     if (statement.sets) remember(statement.sets);
-    if (DIALECT in (statement.sets?.properties ?? {})) chooseDialect(statement.sets.properties[DIALECT]);
+    if (DIALECT in (statement.sets?.properties ?? {}))
+      chooseDialect(statement.sets.properties[DIALECT]);
     this.#answer({ statement, entities });
   }
 

@@ -28,7 +28,9 @@ export async function learnOffsetReset() {
 /** Takes over what SET, UNSET, DEFINE and UNDEFINE say. A value of `null` removes the name. */
 export function remember({ properties = {}, variables = {} }) {
   const changed = (old, changes) =>
-    Object.fromEntries(Object.entries({ ...old, ...changes }).filter(([, value]) => value !== null));
+    Object.fromEntries(
+      Object.entries({ ...old, ...changes }).filter(([, value]) => value !== null),
+    );
   session.value = {
     properties: changed(session.value.properties, properties),
     variables: changed(session.value.variables, variables),
@@ -38,7 +40,11 @@ export function remember({ properties = {}, variables = {} }) {
 /** Sends statements with the settings of this tab. */
 export function askSql(path, sql, signal) {
   const { properties, variables } = session.value;
-  return ask(path, { ksql: sql, streamsProperties: properties, sessionVariables: variables }, signal);
+  return ask(
+    path,
+    { ksql: sql, streamsProperties: properties, sessionVariables: variables },
+    signal,
+  );
 }
 
 /** Sets the dialect as a person's own choice, which later visits keep. @param {string | null} dialect */

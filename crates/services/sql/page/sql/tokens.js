@@ -22,7 +22,11 @@ export function tokens(sql) {
   for (const match of sql.matchAll(TOKEN)) {
     const kind = KINDS[match.indexOf(match[0], 1) - 1] ?? "symbol";
     const end = match.index + match[0].length;
-    found.push({ kind: kind === "word" ? kindOfWord(match[0], sql, end) : kind, start: match.index, end });
+    found.push({
+      kind: kind === "word" ? kindOfWord(match[0], sql, end) : kind,
+      start: match.index,
+      end,
+    });
   }
   return found;
 }
@@ -64,7 +68,9 @@ export function quoted(name) {
 /** Turns ksqlDB's name of a relation, which is in upper case unless it has both cases, into PostgreSQL's. */
 export function inPostgres(name) {
   const part = (text) => {
-    const folded = /[a-z]/.test(text) ? text : text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+    const folded = /[a-z]/.test(text)
+      ? text
+      : text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
     return quoted(text) === text ? folded : `"${folded.replaceAll('"', '""')}"`;
   };
   return name.split(".").map(part).join(".");
