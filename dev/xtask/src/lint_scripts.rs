@@ -1,13 +1,15 @@
-//! Runs Ruff's formatter and linter on the Python in `interop/`, ESLint on all JavaScript, and
-//! TypeScript's checker on the pages.
+//! Runs Ruff's formatter and linter on the Python in `interop/`, Prettier and ESLint on all
+//! JavaScript, and TypeScript's checker on the pages.
 
 use crate::{steps, workspace};
-use anyhow::Result;
+use anyhow::{Context, Result};
 use std::{path::PathBuf, process::Command};
 
 const RUFF: &str = "0.17.8";
 const ESLINT: [&str; 3] = ["eslint@9.39.5", "@eslint/js@9.39.5", "globals@17.15.1"];
+const PRETTIER: &str = "prettier@3.10.3";
 const TYPESCRIPT: &str = "typescript@5.9.3";
+const JAVASCRIPT: &str = "{crates,interop}/**/*.{js,cjs,mjs,ts}";
 /// Each has a `tsconfig.json`.
 const PAGES: [&str; 2] = ["crates/services/console/page", "crates/services/sql/page"];
 
@@ -46,6 +48,14 @@ fn python() -> Result<()> {
 }
 
 fn javascript() -> Result<()> {
+    let prettier = node_modules(&[PRETTIER], "prettier")?.join(".bin/prettier");
+    steps::run(
+        Command::new(&prettier)
+            .args(["--check", "--log-level=warn", JAVASCRIPT])
+            .current_dir(workspace::root()),
+    )
+    .with_context(|| format!("run `{} --write '{JAVASCRIPT}'`", prettier.display()))?;
+
     let modules = node_modules(&ESLINT, "eslint")?;
     let mut lint = Command::new(modules.join(".bin/eslint"));
     lint.args([
