@@ -19,12 +19,12 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 const ORDERS: u32 = 600;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let guide = fs::read_to_string(workspace::root().join("docs/sql/README.md"))?;
+    let guide = fs::read_to_string(workspace::root().join("docs/ksqldb/README.md"))?;
     let statements = guide
         .split("```sql\n")
         .nth(1)
         .and_then(|rest| rest.split("```").next());
-    let statements = statements.context("docs/sql/README.md has no statements")?;
+    let statements = statements.context("docs/ksqldb/README.md has no statements")?;
     let broker = session.broker(&[])?;
     let folder = session.folder("servers");
     fs::create_dir_all(&folder)?;

@@ -48,7 +48,7 @@ async fn the_examples_run() {
     for name in PAGES {
         let page = fs::read_to_string(
             Path::new(env!("CARGO_MANIFEST_DIR"))
-                .join("../../../docs/sql")
+                .join("../../../docs/ksqldb")
                 .join(name),
         )
         .unwrap();
