@@ -16,6 +16,7 @@ mod caller;
 mod certificate;
 mod cluster;
 mod credentials;
+mod dead_letters;
 mod directory;
 mod failures;
 mod grants;

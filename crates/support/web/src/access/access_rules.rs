@@ -43,6 +43,8 @@ pub(super) struct Snapshot {
     pub(super) acls: Acls,
     /// Those among them that allow reading topics.
     pub(super) reading: Vec<acl::Acl>,
+    /// Those that deny it.
+    pub(super) read_denials: Vec<acl::Acl>,
     /// The principals to which some ACL denies something.
     pub(super) restricted: HashSet<String>,
     pub(super) settings: BrokerSettings,
@@ -324,6 +326,7 @@ mod tests {
         let snapshot = |settings| Snapshot {
             acls: Acls::default(),
             reading: Vec::new(),
+            read_denials: Vec::new(),
             restricted: HashSet::new(),
             settings,
             scram_users: None,

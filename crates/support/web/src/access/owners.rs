@@ -296,15 +296,16 @@ impl Shared {
             .filter(|acl| acl.permission == Permission::Deny)
             .map(|acl| acl.principal)
             .collect();
-        let reading = acls(&response)
+        let (reading, read_denials): (Vec<Acl>, Vec<Acl>) = acls(&response)
             .filter(counts)
-            .filter(allows_reading)
-            .collect();
+            .filter(is_about_reading)
+            .partition(|acl| acl.permission == Permission::Allow);
         let acls = acls(&response).filter(counts).collect();
         let scram_users = scram_users(&broker).await?;
         Ok(Knowledge::Acls(Box::new(Snapshot {
             acls,
             reading,
+            read_denials,
             restricted,
             settings,
             scram_users,
@@ -313,10 +314,8 @@ impl Shared {
     }
 }
 
-fn allows_reading(acl: &Acl) -> bool {
-    acl.resource_type == ResourceType::Topic
-        && acl.permission == Permission::Allow
-        && acl.covers(Operation::Read)
+fn is_about_reading(acl: &Acl) -> bool {
+    acl.resource_type == ResourceType::Topic && acl.covers(Operation::Read)
 }
 
 /// Leaves out what only a newer broker knows.
