@@ -19,6 +19,7 @@ pub(crate) mod postgres;
 mod probe;
 mod report;
 mod results;
+mod rust_clients;
 mod scale;
 mod script;
 mod sources;
@@ -62,6 +63,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         "mirror" => connectors::mirror(rest),
         "mongodb" => connectors::mongodb(rest),
         "report" => report::run(rest),
+        "rust-clients" => rust_clients::run(rest),
         "soak" => scale::soak(rest),
         "sql-queries" => sql_queries::run(&sql_queries::Options::parse(rest)?),
         "trickle" => trickle::run(rest),
@@ -106,10 +108,20 @@ fn processor_seconds(pid: u32) -> Result<f64> {
 
 /// The same from the file `stat` of a process or a thread.
 fn processor_seconds_in(stat: &str) -> Result<f64> {
+    user_and_system_seconds(stat, 14)
+}
+
+/// The same for the children of this process that have ended.
+fn processor_seconds_of_children() -> Result<f64> {
+    user_and_system_seconds(&fs::read_to_string("/proc/self/stat")?, 16)
+}
+
+/// Adds the field with this number and the next one. The first field after the name has number 3.
+fn user_and_system_seconds(stat: &str, field: usize) -> Result<f64> {
     let after_name = stat.rsplit(") ").next().context("an odd stat")?;
     let fields = after_name
         .split(' ')
-        .skip(11)
+        .skip(field - 3)
         .take(2)
         .map(str::parse::<f64>);
     let ticks: f64 = fields.sum::<Result<f64, _>>()?;

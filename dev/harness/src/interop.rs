@@ -18,6 +18,7 @@ mod cloud;
 mod cluster;
 mod compaction;
 mod configs;
+pub(crate) mod confluent_rust;
 pub(crate) mod connect;
 mod converters;
 mod coordinators;

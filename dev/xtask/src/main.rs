@@ -72,6 +72,7 @@ cargo xtask COMMAND
           --records N  --seconds N  --tpch-scale N  --only scans|tpch|large
   bench views            materialized views: cost of a change, delay, large state, TPC-H beside Flink
   bench large-views      the backfill of a large join and reads by index, beside PostgreSQL
+  bench rust-clients     our client for Rust beside Confluent's
   bench sources          a database as a source: memory, room, delay, and cost beside a plain connector
   bench sql-queries      SQL queries beside Apache Flink and DuckDB, and idle queries
           --runs N  --events N  --commit-ms N  --idle N  --idle-seconds N  --only TEXT,TEXT  --peers yes|no

@@ -47,7 +47,10 @@ pub(crate) fn features() -> Result<()> {
 
 fn format() -> Result<()> {
     steps::run(workspace::cargo().args(["fmt", "--all", "--check"]))?;
-    steps::run(workspace::cargo().args(["fmt", "--manifest-path=fuzz/Cargo.toml", "--check"]))
+    for manifest in ["fuzz/Cargo.toml", "interop/confluent-rust/Cargo.toml"] {
+        steps::run(workspace::cargo().args(["fmt", "--check", "--manifest-path", manifest]))?;
+    }
+    Ok(())
 }
 
 fn clippy(arguments: &[&str]) -> Result<()> {

@@ -75,6 +75,8 @@ pub(crate) enum Need {
     Librdkafka,
     /// `confluent-kafka` for Python.
     PythonClient,
+    /// `confluent-kafka` for Rust, compiled with our checks.
+    ConfluentRust,
     /// Clients for Go, Python and JavaScript that have TLS and SASL.
     SecurityClients,
     /// Clients of a schema registry for Python and Go.
@@ -209,6 +211,7 @@ impl Need {
                 ("/usr/bin/pip3", "python3-pip"),
             ],
             Self::SqlClients
+            | Self::ConfluentRust
             | Self::FranzGo
             | Self::Mysql
             | Self::TestPrograms
@@ -309,6 +312,7 @@ impl Need {
             Self::PublishedPlugins => super::plugins::install(tools),
             Self::JavaPlugins => super::java_worker::install(tools),
             Self::PublicFiles => super::views::install_public_files(tools),
+            Self::ConfluentRust => super::confluent_rust::install(tools),
             Self::Dbt => super::views::install_dbt(tools),
             Self::Superset => super::postgres_clients::install_superset(tools),
             Self::Tpch => super::views::install_tpch(tools),

@@ -2,11 +2,11 @@
 
 use super::{
     acls, backup, batches, broker::Kind, capture, chaos, client, cloud, cluster, compaction,
-    configs, connect, converters, coordinators, databases, deployment, disks, dist, files, folder,
-    functions, iceberg, java, java_worker, kcat, libraries, librdkafka, million, mirror, mixed,
-    mongodb, moving, page, pipeline, plugins, postgres_clients, programs, provision::Need,
-    registry, released, schemas, search, security, session::Session, shells, sinks, sources, sql,
-    streams, systems, tools, tutorials, undo, views,
+    configs, confluent_rust, connect, converters, coordinators, databases, deployment, disks, dist,
+    files, folder, functions, iceberg, java, java_worker, kcat, libraries, librdkafka, million,
+    mirror, mixed, mongodb, moving, page, pipeline, plugins, postgres_clients, programs,
+    provision::Need, registry, released, schemas, search, security, session::Session, shells,
+    sinks, sources, sql, streams, systems, tools, tutorials, undo, views,
 };
 use anyhow::{Context, Result};
 use std::time::Duration;
@@ -106,6 +106,15 @@ pub(super) const SUITES: &[Suite] = &[
         minutes: 8,
         placement: Placement::Shared,
         run: client::run,
+    },
+    Suite {
+        name: "confluent-rust",
+        about: "Confluent's client for Rust: codecs, groups, transactions and administration",
+        set: Set::All,
+        needs: &[Need::ConfluentRust],
+        minutes: 2,
+        placement: Placement::Shared,
+        run: confluent_rust::run,
     },
     Suite {
         name: "libraries",

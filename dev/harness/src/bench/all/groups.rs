@@ -143,6 +143,14 @@ pub(super) const GROUPS: &[Group] = &[
         seconds: 60,
     },
     Group {
+        name: "rust-clients",
+        title: "Rust clients",
+        command: "rust-clients",
+        size: "--records 5000000",
+        smoke_size: "--records 2000",
+        seconds: 300,
+    },
+    Group {
         name: "partitions",
         title: "Many partitions",
         command: "broker --only partitions",
