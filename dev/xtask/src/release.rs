@@ -75,7 +75,7 @@ fn with_version(path: &str, line: &str, version: &str) -> String {
         "Cargo.toml" if line.starts_with("version = ") => &["\""],
         // The names of downloads and of the image.
         _ if path.ends_with(".md") => &["mainstem-", "mainstem_", "mainstem:"],
-        _ if line.contains("package = \"mainstem-") => &["\""],
+        _ if line.contains("package = \"mainstem-") => &["\"="],
         _ => &[],
     };
     prefixes.iter().fold(line.to_owned(), |line, prefix| {
@@ -95,7 +95,7 @@ mod tests {
             ("fuzz/Cargo.toml", r#"version = "@""#, CURRENT),
             (
                 "a/Cargo.toml",
-                r#"package = "mainstem-b", version = "@""#,
+                r#"package = "mainstem-b", version = "=@""#,
                 "9.9.9",
             ),
             (CHART, "appVersion: @", "9.9.9"),

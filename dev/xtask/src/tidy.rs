@@ -9,6 +9,7 @@ mod documents;
 mod layers;
 mod links;
 mod modules;
+mod pins;
 mod sources;
 mod systems;
 #[cfg(test)]
@@ -52,6 +53,7 @@ pub(crate) fn run() -> Result<()> {
     problems.extend(modules::problems(&files));
     problems.extend(sources::unsafe_problems(&workspace));
     problems.extend(documents::problems(&workspace));
+    problems.extend(pins::problems(&workspace));
     problems.extend(links::problems(&paths, &files));
     if problems.is_empty() {
         return Ok(());
