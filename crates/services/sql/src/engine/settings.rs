@@ -182,6 +182,8 @@ settings! {
     Session "mainstem.sql.fail.on.late.record": Type::Boolean, "false", "Whether a query stops at a record whose window has closed.";
     Session "mainstem.sql.grace.period.ms": Type::Integer(0, 1 << 52), "",
         "How long OVER, window table functions, and joins without WITHIN wait for rows that are out of order. If empty, they do not.";
+    File "mainstem.sql.keep.ended.groups": Type::Boolean, "false",
+        "Whether the consumer group of an ended query stays, with its last offsets. Its lag then grows until you delete it.";
     Session "mainstem.sql.pull.max.staleness.ms": Type::Integer(0, 60_000), "0",
         "How old the rows may be that a pull query reads from a table's topic. With 0, each query first asks the brokers for new records.";
     Session "mainstem.sql.pull.null.groups": Type::Boolean, "",

@@ -18,7 +18,7 @@ use crate::{
     catalogue::DeclaredTiming,
     cluster::interface::BoxFuture,
     context::blocking::blocking,
-    engine::{KEEPS_HISTORIES, is_exactly_once, is_generated_id, rebuild::Role, streams_settings},
+    engine::{KEEPS_HISTORIES, is_exactly_once, rebuild::Role, streams_settings},
     plan::QueryPlan,
     registry::delete_subjects,
     rights::required::sink_topic,
@@ -363,7 +363,7 @@ impl Shared {
         }
 
         let admin = Admin::new(&self.cluster);
-        if is_generated_id(id) {
+        if !self.keeps_groups_of(id) {
             self.delete_groups(id);
         }
         let topics = match admin.list_topics().await {

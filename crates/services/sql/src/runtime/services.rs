@@ -19,6 +19,7 @@ pub(crate) struct Services {
     pub log: Arc<ProcessingLog>,
     /// Where the other servers reach this one.
     pub address: Option<streams::Host>,
+    pub keeps_ended_groups: bool,
 }
 
 impl Services {
@@ -53,6 +54,8 @@ impl Services {
                 &environment.settings,
             )),
             address: listener.and_then(address),
+            keeps_ended_groups: engine
+                .is_enabled(&Session::default(), "mainstem.sql.keep.ended.groups"),
         }
     }
 
