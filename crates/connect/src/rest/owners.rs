@@ -8,10 +8,10 @@
 use super::api::{ApiResult, Call, ErrorResponse, bad_request};
 use crate::{
     config_def::Settings,
-    plugins::lookup,
     runtime::{
         admission::{admit, admit_to_java, on_connector},
         context::isolated,
+        dead_letters::QueueProtection,
         guard::{DENIAL, owner_of},
         messages::Problem,
     },
@@ -103,44 +103,22 @@ impl Call {
         }
 
         self.admit(named(name, &settings)).await?;
-        Box::pin(self.check_dead_letter_readers(&settings)).await?;
+        Box::pin(self.admit_queue(&settings)).await?;
         self.caller
             .describe_change(super::changes::describe(&known, &settings));
         Ok(settings)
     }
 
-    /// Refuses a dead letter queue that would give a sink's records to further readers.
-    async fn check_dead_letter_readers(&self, settings: &Settings) -> ApiResult<()> {
-        let connect = &self.api.connect;
-        let queue = settings
-            .get("errors.deadletterqueue.topic.name")
-            .map_or("", |it| it.trim());
-        if queue.is_empty() || !connect.config().boolean("mainstem.protect.dead.letters") {
-            return Ok(());
-        }
-
-        let owners = &connect.shared.authorizer.owners;
-        let rules = owners.fresh_rules().await.map_err(web::Denial::from)?;
-        for principal in rules.named_readers(queue) {
-            let reader = owners
-                .listed(&rules, principal)
-                .await
-                .unwrap_or_else(|_| rules.principal(principal));
-            let reads = |topic: &str| {
-                rules.check(&reader, &[Operation::Read.on_topic(topic)]) == Judgement::Allowed
-            };
-            if reads(queue)
-                && let Some(topic) = lookup::list(settings, "topics")
-                    .into_iter()
-                    .find(|it| !reads(it))
-            {
-                return Err(forbidden(format!(
-                    "The dead letter queue `{queue}` has readers who may not read `{topic}`; choose \
-                     another queue, or compare both with `mainstem acl who`"
-                )));
+    /// Refuses at once the dead letter queue with which a sink's tasks would fail.
+    async fn admit_queue(&self, settings: &Settings) -> ApiResult<()> {
+        let protection = QueueProtection::new(&self.api.connect.shared, settings);
+        protection.check_subscription().await.map_err(|error| {
+            if error.is_retriable() {
+                ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
+            } else {
+                forbidden(error.trace())
             }
-        }
-        Ok(())
+        })
     }
 
     /// Returns the present owner, if that is another administrator who may run the new settings.

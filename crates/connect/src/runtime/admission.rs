@@ -6,6 +6,7 @@
 use super::{
     clients,
     context::WorkerContext,
+    dead_letters::QueueProtection,
     guard::{Guard, denial},
     java_worker::{JavaConnector, JavaWorker},
 };
@@ -116,6 +117,8 @@ pub(crate) fn readmit_to_java<'a>(
 ) -> Step<'a, Result<()>> {
     Box::pin(async move {
         let guard = admit_to_java(shared, &connector.config).await?;
+        let protection = QueueProtection::new(shared, &connector.config);
+        protection.check_subscription().await?;
         if !guard.has_owner() {
             return Ok(());
         }
@@ -132,13 +135,19 @@ pub(crate) fn readmit_to_java<'a>(
         } else {
             Operation::Write
         };
-        for topic in topics.unwrap_or_default() {
+        let topics = Vec::from_iter(topics.unwrap_or_default());
+        for topic in &topics {
             // The name can come from a record, so it is only in the cause, which a status can hide.
             let text = "the owner lacks a right on a topic that the connector has used; if it uses that \
                  no more, send `PUT /connectors/NAME/topics/reset`";
             guard
                 .require(operation.on_topic(topic))
                 .map_err(|error| Error::new(text).because(error))?;
+        }
+
+        // Kafka Connect has no dead letters of sources.
+        if connector.kind() == Kind::Sink {
+            protection.check(&topics).await?;
         }
         Ok(())
     })

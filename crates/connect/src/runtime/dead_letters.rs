@@ -12,10 +12,15 @@
 //! A dead letter that is too large for its topic is shortened: first it loses its value, then its
 //! key, and then the record's own headers. [`LEFT_OUT`] says so.
 
+mod protection;
+
+pub(crate) use protection::QueueProtection;
+
 use super::{
     chain::EncodedRecord,
     clients::Clients,
     failures::{Failure, context_headers},
+    guard::Guard,
     metrics::TaskMetrics,
     topics::create_unless_exists,
 };
@@ -32,9 +37,12 @@ use client::{
     consumer::ConsumedRecord,
     producer::{Delivery, Header, Record},
 };
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering::Relaxed},
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 /// Headers with the position of a record in its source, as JSON.
@@ -46,6 +54,8 @@ pub(crate) const LEFT_OUT: &str = "mainstem.errors.left.out";
 pub(crate) struct DeadLetters {
     pub(crate) topic: String,
     producer: Producer,
+    protection: QueueProtection,
+    guard: Guard,
     has_context: bool,
     /// Whether a dead letter could not be written whose record counts as done. Then no more offsets
     /// are committed, so that it comes again.
@@ -55,6 +65,8 @@ pub(crate) struct DeadLetters {
 /// A record for the topic of dead letters.
 #[derive(Debug)]
 pub(crate) struct DeadLetter {
+    /// The topic that its record is from, or was for.
+    source: Arc<str>,
     timestamp: Option<i64>,
     key: Option<Bytes>,
     value: Option<Bytes>,
@@ -120,7 +132,12 @@ pub(crate) struct RetainedRecord {
 
 impl DeadLetters {
     /// Returns `None` if the connector has no topic for them.
-    pub(crate) async fn open(clients: &Clients, config: &Config) -> Result<Option<Self>> {
+    pub(crate) async fn open(
+        clients: &Clients,
+        config: &Config,
+        protection: &QueueProtection,
+        guard: &Guard,
+    ) -> Result<Option<Self>> {
         let settings = config.settings();
         let topic = config
             .string("errors.deadletterqueue.topic.name")
@@ -128,6 +145,8 @@ impl DeadLetters {
         if topic.is_empty() {
             return Ok(None);
         }
+
+        protection.check_subscription().await?;
 
         let key = "errors.deadletterqueue.topic.replication.factor";
         let replicas = i16::try_from(config.int(key)).unwrap_or(-1);
@@ -143,6 +162,8 @@ impl DeadLetters {
         Ok(Some(Self {
             topic,
             producer: clients.producer(settings).await?,
+            protection: protection.clone(),
+            guard: guard.clone(),
             has_context,
             has_lost: AtomicBool::new(false),
         }))
@@ -165,6 +186,7 @@ impl DeadLetters {
         }
         let timestamp = (raw.timestamp >= 0).then_some(raw.timestamp);
         DeadLetter {
+            source: Arc::from(&*raw.at.topic),
             timestamp,
             key: raw.key.clone(),
             value: raw.value.clone(),
@@ -215,6 +237,7 @@ impl DeadLetters {
         }
 
         DeadLetter {
+            source: Arc::clone(topic),
             timestamp: *timestamp,
             key: key.clone(),
             value: value.clone(),
@@ -225,6 +248,15 @@ impl DeadLetters {
     /// Sends dead letters, and waits until they are there. Their records may only be committed
     /// then.
     pub(crate) async fn send(&self, letters: Vec<DeadLetter>, metrics: &TaskMetrics) -> Result<()> {
+        if letters.is_empty() {
+            return Ok(());
+        }
+
+        // The name of a topic can come from a record, so it is only in the cause.
+        let sources = BTreeSet::from_iter(letters.iter().map(|it| Arc::clone(&it.source)));
+        let checked = Box::pin(self.protection.check_records(&sources, &self.guard)).await;
+        checked.map_err(|error| self.not_written().because(error))?;
+
         metrics.errors.letters.add(letters.len() as u64);
         let mut left = letters;
         while !left.is_empty() {
@@ -359,6 +391,7 @@ mod tests {
     fn a_letter_loses_its_largest_parts_first() {
         let header = |key: &'static str| (Bytes::from_static(key.as_bytes()), None);
         let mut letter = DeadLetter {
+            source: "orders".into(),
             timestamp: None,
             key: Some(Bytes::from_static(b"key")),
             value: Some(Bytes::from_static(b"value")),

@@ -296,13 +296,20 @@ impl Guard {
                 && let Err(error) = ownership.check_usage()
                 && !error.is_retriable()
             {
-                ownership.is_revoked.store(true, Relaxed);
+                self.revoke();
                 return error;
             }
         }
     }
 
-    /// Whether [`Guard::revoked`] has returned.
+    /// Tells the loop of a task to commit what it has moved, and to end.
+    pub(crate) fn revoke(&self) {
+        if let Some(ownership) = &self.0 {
+            ownership.is_revoked.store(true, Relaxed);
+        }
+    }
+
+    /// Whether the task must end.
     pub(crate) fn is_revoked(&self) -> bool {
         self.0
             .as_ref()

@@ -179,8 +179,8 @@ fn standalone() -> ConfigDef {
         keys::flag(
             "mainstem.protect.dead.letters",
             false,
-            "Whether a sink is refused if an ACL opens its dead letter queue to somebody who \
-             may not read its `topics`.",
+            "Whether a connector is refused or stops if its dead letter queue has a reader who \
+             may not read the topics of its records.",
         ),
         keys::flag(
             "mainstem.teams.own.work",

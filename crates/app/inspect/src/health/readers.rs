@@ -11,6 +11,9 @@ use security::acl::Identity;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use transport::http::url::percent_encode;
+
+const DEAD_LETTER_QUEUE: &str = "errors.deadletterqueue.topic.name";
 
 /// Who can read the data of a topic.
 #[derive(Debug, Default, Serialize)]
@@ -154,7 +157,12 @@ impl Search<'_> {
         } else {
             let listing = json_of(&server.get("/connectors?expand=info").await?)?;
             for (name, connector) in listing.as_object().into_iter().flatten() {
-                self.add_connector(name, &connector["info"]);
+                let info = &connector["info"];
+                if info["type"] == "source" {
+                    self.add_source(server, name, &info["config"]).await?;
+                } else {
+                    self.add_sink(name, info);
+                }
             }
         }
         Ok(())
@@ -183,7 +191,7 @@ impl Search<'_> {
         }
     }
 
-    fn add_connector(&mut self, name: &str, info: &Value) {
+    fn add_sink(&mut self, name: &str, info: &Value) {
         let setting = |key: &str| info["config"][key].as_str().unwrap_or_default().trim();
         let pattern = TopicPattern::new(setting("topics.regex")).ok();
         let reads = |topic: &String| {
@@ -192,15 +200,47 @@ impl Search<'_> {
                     .as_ref()
                     .is_some_and(|it| it.is_match(topic).unwrap_or(true))
         };
-        if info["type"] == "source" || !self.topics().iter().any(reads) {
+        if !self.topics().iter().any(reads) {
             return;
         }
 
         self.note(format!(
             "the connector {name} sends the data to another system"
         ));
-        let dead_letters = setting("errors.deadletterqueue.topic.name");
-        if !dead_letters.is_empty() {
+        self.add_queue(name, setting(DEAD_LETTER_QUEUE));
+    }
+
+    /// The dead letters of a source are records that were meant for its topics.
+    async fn add_source(
+        &mut self,
+        server: &Server,
+        name: &str,
+        config: &Value,
+    ) -> Result<(), CheckError> {
+        let queue = config[DEAD_LETTER_QUEUE]
+            .as_str()
+            .unwrap_or_default()
+            .trim();
+        if queue.is_empty() {
+            return Ok(());
+        }
+
+        // A source whose records have all failed has used no topic, but a setting may name one.
+        let path = format!("/connectors/{}/topics", percent_encode(name));
+        let response = json_of(&server.get(&path).await?)?;
+        let used = response[name]["topics"].as_array().into_iter().flatten();
+        let configured = config.as_object().into_iter().flat_map(|it| it.values());
+        if used
+            .chain(configured)
+            .any(|it| it.as_str() == Some(self.topic))
+        {
+            self.add_queue(name, queue);
+        }
+        Ok(())
+    }
+
+    fn add_queue(&mut self, name: &str, dead_letters: &str) {
+        if !dead_letters.is_empty() && dead_letters != self.topic {
             self.note(format!(
                 "the copies and grants of the dead letter queue {dead_letters} have their own list"
             ));

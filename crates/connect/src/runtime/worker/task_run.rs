@@ -12,7 +12,7 @@ use crate::{
         admission::admit,
         chain::Chain,
         context::{WorkerContext, joined},
-        dead_letters::DeadLetters,
+        dead_letters::{DeadLetters, QueueProtection},
         failures::{Policy, without_record},
         guard::Guard,
         losses::{Losses, worse},
@@ -158,6 +158,7 @@ impl TaskRun {
             defaults::doubts(generation, &settings, shared.config.settings());
         context.metrics.health().step(Instant::now(), false);
 
+        let protection = QueueProtection::new(shared, &settings);
         let (mut run, cluster): (Step<'_, Result<()>>, _) = match task {
             Task::Source(mut task) => {
                 task.accept_losses(accepted);
@@ -165,7 +166,8 @@ impl TaskRun {
                 let support = self.exactly_once_support(&config)?;
                 let (new_topics, written) = tokio::sync::mpsc::unbounded_channel();
                 let topics = Topics::open(shared, &settings, &guard, new_topics).await?;
-                let dead_letters = DeadLetters::open(&shared.clients, &config).await?;
+                let dead_letters =
+                    DeadLetters::open(&shared.clients, &config, &protection, &guard).await?;
                 let cluster = shared.clients.producer_cluster(&settings).await?;
 
                 let losses = Losses::new(&*shared.offsets, &self.id.connector);
@@ -203,7 +205,8 @@ impl TaskRun {
                 let losses = Losses::new(&*shared.offsets, &self.id.connector);
                 let resets = losses.resets().await?;
                 task.accept_losses(accepted);
-                let dead_letters = DeadLetters::open(&shared.clients, &config).await?;
+                let dead_letters =
+                    DeadLetters::open(&shared.clients, &config, &protection, &guard).await?;
                 let (cluster, own) = shared
                     .clients
                     .consumer_config(&self.id.connector, &settings)
@@ -236,7 +239,9 @@ impl TaskRun {
             outcome = &mut run => return outcome,
             never = self.probe(&cluster) => match never {},
             denial = guard.revoked() => denial,
+            denial = Box::pin(protection.until_exposed()) => denial,
         };
+        guard.revoke();
 
         // The loop stops at its next step. It commits what it has moved, so that this is not
         // repeated.

@@ -91,13 +91,6 @@ impl Engine {
         }
     }
 
-    pub(crate) fn protects_dead_letters(&self) -> bool {
-        self.is_enabled(
-            &super::Session::default(),
-            "mainstem.sql.protect.dead.letters",
-        )
-    }
-
     pub(crate) fn protects_grants(&self) -> bool {
         self.is_enabled(&super::Session::default(), "mainstem.sql.protect.grants")
     }

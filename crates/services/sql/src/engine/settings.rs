@@ -183,13 +183,13 @@ settings! {
     Session "mainstem.sql.grace.period.ms": Type::Integer(0, 1 << 52), "",
         "How long OVER, window table functions, and joins without WITHIN wait for rows that are out of order. If empty, they do not.";
     File "mainstem.sql.keep.ended.groups": Type::Boolean, "false",
-        "Whether the consumer group of an ended query stays, with its last offsets. Its lag then grows until you delete it.";
+        "Whether the consumer group of an ended persistent query stays, with its last offsets. Set it on all servers.";
     Session "mainstem.sql.pull.max.staleness.ms": Type::Integer(0, 60_000), "0",
         "How old the rows may be that a pull query reads from a table's topic. With 0, each query first asks the brokers for new records.";
     Session "mainstem.sql.pull.null.groups": Type::Boolean, "",
         "Whether GROUP BY without a window makes a group of NULL in a pull query of ksqlDB's dialect. If empty, only with the dialect `auto`.";
     File "mainstem.sql.protect.dead.letters": Type::Boolean, "false",
-        "Whether a query is refused if an ACL opens its own dead letter queue to somebody who may not read its sources.";
+        "Whether a query is refused or stops if its dead letter queue has a reader who may not read its sources.";
     File "mainstem.sql.protect.grants": Type::Boolean, "false",
         "Whether a grant needs its owner's Alter on the topics behind the view, yields to each denial of these topics, and ends with its user.";
     File "mainstem.sql.protect.names": Type::Boolean, "false",

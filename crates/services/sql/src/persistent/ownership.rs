@@ -5,9 +5,10 @@
 use super::applications::Queries;
 use crate::{
     context::catalog::SharedEngine,
-    engine::{DEAD_LETTER_TOPIC, Ownership, SinkOrigin, Write, find_setting, to_text},
+    engine::{DEAD_LETTER_TOPIC, Ownership, Session, SinkOrigin, Write, find_setting, to_text},
     request::failure::Failure,
     rights::{access::Access, required},
+    runtime::failure_policy::FailurePolicy,
     text::{QuerySelection, Statement},
 };
 use std::sync::Arc;
@@ -30,7 +31,7 @@ impl QueryOwners {
         let owner = if let Some((id, principal)) = statement.as_owner_change() {
             Some(self.new_owner(access, id, principal).await?)
         } else if write.query().is_some() {
-            Box::pin(self.check_dead_letter_readers(write)).await?;
+            Box::pin(self.admit_queue(write)).await?;
             self.query_owner(access, write).await?
         } else if statement.as_function_text().is_some() {
             access.caller.owner().await?
@@ -44,43 +45,33 @@ impl QueryOwners {
         Ok(owner)
     }
 
-    /// Refuses a dead letter queue that would give a query's records to further readers.
-    async fn check_dead_letter_readers(&self, write: &Write) -> Result<(), Failure> {
-        let settings = to_text(&write.command.streams_properties);
-        let queue = find_setting(&settings, DEAD_LETTER_TOPIC)
-            .filter(|it| !it.is_empty() && self.engine.current().protects_dead_letters());
-        let (Some(queue), Some(query), Some(applications)) =
-            (queue, write.query(), self.queries.applications())
+    /// Refuses at once the dead letter queue with which a query would not start.
+    async fn admit_queue(&self, write: &Write) -> Result<(), Failure> {
+        let (Some(query), Some(applications)) = (write.query(), self.queries.applications()) else {
+            return Ok(());
+        };
+        let session = Session {
+            properties: to_text(&write.command.streams_properties),
+            ..Session::default()
+        };
+        let settings = self.engine.current().settings_for(&session);
+        let Some(queue) = FailurePolicy::new(&settings.0, &query.physical_plan).protected_queue()
         else {
             return Ok(());
         };
 
-        let sources = Vec::from_iter(
-            query
-                .physical_plan
-                .topics()
-                .into_iter()
-                .map(|it| Operation::Read.on_topic(it)),
-        );
-        let rules = applications
-            .owners()
-            .fresh_rules()
-            .await
-            .map_err(Denial::from)?;
-        for principal in rules.named_readers(queue) {
-            let listed = applications.owners().listed(&rules, principal).await;
-            let reader = listed.unwrap_or_else(|_| rules.principal(principal));
-            if rules.check(&reader, &[Operation::Read.on_topic(queue)]) == Judgement::Allowed
-                && rules.check(&reader, &sources) != Judgement::Allowed
-            {
-                let message = format!(
-                    "The dead letter queue `{queue}` has readers who may not read the sources of \
-                     this query. Choose another queue, or compare them with `mainstem acl who`."
-                );
-                return Err(Failure::bad_request(message));
+        // An ACL that was just added must count.
+        let owners = applications.owners();
+        owners.fresh_rules().await.map_err(Denial::from)?;
+
+        let message = |reason: &str| format!("The query cannot run: {reason}.");
+        match queue.judge(owners).await {
+            Judgement::Allowed => Ok(()),
+            Judgement::Denied(reason) | Judgement::Unknown(reason) => {
+                Err(Failure::bad_request(message(&reason)))
             }
+            Judgement::Unavailable(reason) => Err(Failure::internal(message(&reason))),
         }
-        Ok(())
     }
 
     /// Returns the first who may run a query: the owner of the one that it replaces, the caller's

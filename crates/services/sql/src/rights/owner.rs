@@ -1,8 +1,23 @@
-//! Checks the rights of a persistent query's owner while the query runs.
+//! Checks the rights of a persistent query's owner, and the readers of its dead letters, while the
+//! query runs.
 use web::{Judgement, Owner, Owners, Right};
 
 /// Begins the error of a query that may not run. It quotes no record.
 const STOPPED: &str = "stopped until its owner's rights are confirmed";
+
+/// A dead letter queue whose readers must all be allowed to read the sources of its query.
+pub(crate) struct ProtectedQueue {
+    pub topic: String,
+    pub sources: Vec<String>,
+}
+
+impl ProtectedQueue {
+    pub(crate) async fn judge(&self, owners: &Owners) -> Judgement {
+        owners
+            .check_dead_letter_readers(&self.topic, &self.sources)
+            .await
+    }
+}
 
 /// The rights of one query. Without an owner, it has those of the server.
 pub(crate) struct OwnerRights {
@@ -11,6 +26,7 @@ pub(crate) struct OwnerRights {
     owner: Option<String>,
     /// What the query needs to run.
     needed: Vec<Right>,
+    queue: Option<ProtectedQueue>,
 }
 
 impl OwnerRights {
@@ -19,7 +35,12 @@ impl OwnerRights {
             owners,
             owner,
             needed,
+            queue: None,
         }
+    }
+
+    pub(crate) fn with_queue(self, queue: Option<ProtectedQueue>) -> Self {
+        Self { queue, ..self }
     }
 
     /// Returns the error of a query that may not start.
@@ -27,7 +48,16 @@ impl OwnerRights {
         let advice = "The query goes on by itself; ALTER QUERY gives it another owner.";
         self.check_again(&self.needed)
             .await
-            .map_err(|reason| format!("{STOPPED}: {reason}. {advice}"))
+            .map_err(|reason| format!("{STOPPED}: {reason}. {advice}"))?;
+
+        match self.judge_queue().await {
+            Judgement::Allowed => Ok(()),
+            Judgement::Denied(reason)
+            | Judgement::Unavailable(reason)
+            | Judgement::Unknown(reason) => Err(format!(
+                "stopped to protect its dead letters: {reason}. The query goes on by itself."
+            )),
+        }
     }
 
     /// Checks rights that the statement has required. They count as present if this server cannot
@@ -49,13 +79,26 @@ impl OwnerRights {
         }
     }
 
-    /// Waits until the owner has lost a right. An outage is no loss.
+    /// Waits until the owner has lost a right, or the queue has a further reader. An
+    /// outage is no loss.
     pub(crate) async fn until_lost(&self) {
-        if self.owner.is_none() {
+        if self.owner.is_none() && self.queue.is_none() {
             return std::future::pending().await;
         }
-        while !matches!(self.judge(&self.needed).await, Judgement::Denied(_)) {
+        while !matches!(self.judge(&self.needed).await, Judgement::Denied(_))
+            && !matches!(
+                self.judge_queue().await,
+                Judgement::Denied(_) | Judgement::Unknown(_)
+            )
+        {
             tokio::time::sleep(Owners::INTERVAL).await;
+        }
+    }
+
+    async fn judge_queue(&self) -> Judgement {
+        match &self.queue {
+            Some(queue) => queue.judge(&self.owners).await,
+            None => Judgement::Allowed,
         }
     }
 

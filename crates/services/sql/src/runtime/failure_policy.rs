@@ -4,7 +4,7 @@ use super::processing_log::Problem;
 use crate::{
     engine::{DEAD_LETTER_TOPIC, find_setting},
     plan::Step,
-    rights::required::sink_topic,
+    rights::{owner::ProtectedQueue, required::sink_topic},
 };
 use std::{collections::BTreeMap, sync::Arc};
 use streams::Decision;
@@ -15,6 +15,7 @@ pub(crate) struct FailurePolicy {
     fails_on_unreadable: bool,
     fails_on_timestamp: bool,
     fails_on_unwritable: bool,
+    protects_dead_letters: bool,
     pub dead_letter_topic: Option<Arc<str>>,
     pub source_topics: Vec<String>,
 }
@@ -42,9 +43,19 @@ impl FailurePolicy {
             fails_on_timestamp: is_on("ksql.timestamp.throw.on.invalid") == Some(true),
             fails_on_unwritable: is_on("ksql.fail.on.production.error")
                 .unwrap_or(writing.is_none()),
+            protects_dead_letters: is_on("mainstem.sql.protect.dead.letters") == Some(true),
             dead_letter_topic: setting(DEAD_LETTER_TOPIC).filter(may_write).map(Arc::from),
             source_topics: plan.topics().into_iter().map(str::to_owned).collect(),
         }
+    }
+
+    /// Returns the dead letter queue, if it must have no further readers.
+    pub(crate) fn protected_queue(&self) -> Option<ProtectedQueue> {
+        let topic = self.dead_letter_topic.as_deref()?;
+        self.protects_dead_letters.then(|| ProtectedQueue {
+            topic: topic.to_owned(),
+            sources: self.source_topics.clone(),
+        })
     }
 
     pub(crate) fn decide(&self, problem: &Problem) -> Decision {

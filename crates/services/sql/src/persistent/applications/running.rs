@@ -132,11 +132,10 @@ impl RunningQuery {
 
         let ownership = Ownership::of(&settings);
         let needed = of_running(&plan.physical_plan, &ownership);
-        let rights = Arc::new(OwnerRights::new(
-            shared.owners.clone(),
-            ownership.owner.map(str::to_owned),
-            needed,
-        ));
+        let owner = ownership.owner.map(str::to_owned);
+        let queue = FailurePolicy::new(&settings, &plan.physical_plan).protected_queue();
+        let rights =
+            Arc::new(OwnerRights::new(shared.owners.clone(), owner, needed).with_queue(queue));
         Self {
             shared,
             plan,
