@@ -166,15 +166,12 @@ impl Guard {
         trusted.any(|it| it == manifest_topic)
     }
 
-    /// Whether a grant lets the owner read the table that has this topic.
-    pub(crate) async fn is_granted(&self, topic: &str, grant: &TableGrant) -> bool {
-        let (Some(ownership), Some(lender)) = (&self.0, Owner::parse(&grant.owner)) else {
-            return false;
-        };
-        let rules = lock(&ownership.authorizer.rules).clone();
-        let Some(rules) = rules else {
-            return false;
-        };
+    /// Returns since when a grant lets the owner read the table that has this topic, if one does.
+    /// That is 0 for a grant without a time.
+    pub(crate) async fn granted_since_ms(&self, topic: &str, stored: &TableGrant) -> Option<i64> {
+        let ownership = self.0.as_ref()?;
+        let lender = Owner::parse(&stored.owner)?;
+        let rules = lock(&ownership.authorizer.rules).clone()?;
 
         let owners = &ownership.authorizer.owners;
         let reader = owners.present_in_grant(&rules, &ownership.owner).await;
@@ -182,12 +179,19 @@ impl Guard {
         let topics = BTreeSet::from([topic.to_owned()]);
         let grant = Grant {
             owner: &lender,
-            grantees: &grant.grantees,
+            grantees: &stored.grantees,
             topics: &topics,
             own_topics: &topics,
-            is_protected: grant.is_protected,
+            is_protected: stored.is_protected,
         };
-        rules.check_grant(&reader, grant).is_ok()
+        rules.check_grant(&reader, grant).ok()?;
+
+        let own = stored
+            .grantees
+            .iter()
+            .filter(|it| rules.is_member(&reader, it));
+        own.map(|it| stored.granted_at_ms.get(it).copied().unwrap_or(0))
+            .min()
     }
 
     /// Whether the owner has a right that is needed only now.

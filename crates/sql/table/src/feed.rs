@@ -69,6 +69,9 @@ struct Changes {
     /// The timestamp of the first pending record.
     pending_since_ms: Option<i64>,
     has_deletions: bool,
+    /// The reader may know the present rows, and only the changes from this time on.
+    visible_since_ms: Option<i64>,
+    has_hidden_changes: bool,
     /// What the selection keeps.
     present: Scratch,
     epochs: Epochs,
@@ -94,6 +97,8 @@ impl Feed {
                 pending: Scratch::default(),
                 pending_since_ms: None,
                 has_deletions: false,
+                visible_since_ms: None,
+                has_hidden_changes: false,
                 present: Scratch::default(),
                 epochs: Epochs::default(),
             },
@@ -127,6 +132,16 @@ impl Feed {
         self.changes.delivered = Some(bookmark.offset);
         self.changes.last_record = bookmark.last_record;
         Ok(true)
+    }
+
+    /// From the next read on, it reveals no row that was gone before this time.
+    pub fn hide_history_before(&mut self, time_ms: Option<i64>) {
+        self.changes.visible_since_ms = time_ms;
+    }
+
+    /// Whether it has left out a change for that reason. Then only a copy makes a target equal.
+    pub fn has_hidden_changes(&self) -> bool {
+        self.changes.has_hidden_changes
     }
 
     /// Returns the last stable offset of its log.
@@ -241,6 +256,7 @@ impl Feed {
         self.changes.pending = Scratch::default();
         self.changes.pending_since_ms = None;
         self.changes.has_deletions = false;
+        self.changes.has_hidden_changes = false;
     }
 
     fn next_page(
@@ -295,6 +311,19 @@ impl Changes {
         let entry = format.entry(record)?;
         let earlier = self.remember(&entry)?;
         if Some(record.offset) < self.delivered {
+            return Ok(());
+        }
+
+        // A new row is passed on as it was then, even if it has changed since.
+        let reveals_history = match self.selection {
+            Selection::NewRows => {
+                self.delivered.is_some() && !entry.is_deletion && earlier.is_none()
+            }
+            Selection::Changes | Selection::ChangesWithOldRows => entry.is_deletion,
+        };
+        if reveals_history && Some(record.timestamp) < self.visible_since_ms {
+            self.has_hidden_changes = true;
+            self.pending.set(entry.key, None)?;
             return Ok(());
         }
 

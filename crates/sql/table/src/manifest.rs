@@ -34,6 +34,9 @@ pub struct TableGrant {
     pub owner: String,
     /// Principals.
     pub grantees: BTreeSet<String>,
+    /// When these got their grants, in milliseconds since 1970, as far as that is known.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub granted_at_ms: BTreeMap<String, i64>,
     /// The service's `mainstem.sql.protect.grants`.
     pub is_protected: bool,
 }

@@ -33,6 +33,9 @@ const EPOCH_BACKOFF: Duration = Duration::from_millis(100);
 /// How often a request repeats a round that an outage has ended.
 const REQUEST_RETRIES: usize = 2;
 
+const HIDDEN_DELETIONS: &str = "deletions from before the grant are not sent; if the target has \
+    rows from that time, empty it and run REFRESH SINK";
+
 pub(super) struct Delivery {
     pub relation: Relation,
     input: Option<Input>,
@@ -53,6 +56,8 @@ struct Backlog {
     stored: Option<String>,
     /// Set while the feed has all rows.
     copy: Option<CopyReason>,
+    /// Whether the last delivery was merged into the target without some deletions.
+    lacks_deletions: bool,
 }
 
 /// When a round follows one that has failed.
@@ -177,7 +182,7 @@ impl Delivery {
                     session,
                     input,
                     stored,
-                    self.is_refresh_requested,
+                    self.is_refresh_requested.then_some(CopyReason::Refresh),
                 ))
                 .await?
             }
@@ -187,7 +192,8 @@ impl Delivery {
             session.table(&self.relation).status.phase = TablePhase::Copying;
         }
 
-        Box::pin(backlog.read(session, input, state.as_ref())).await?;
+        let visible_since_ms = inputs.visible_since_ms(&self.relation);
+        Box::pin(backlog.read_visible(session, input, state.as_ref(), visible_since_ms)).await?;
         let backlog = self.backlog.insert(backlog);
         let progress = session.table(&self.relation);
         match backlog.copy {
@@ -213,6 +219,7 @@ impl Delivery {
 
         let mut warnings = session.target.warnings(&self.relation.name);
         warnings.extend(state.and_then(|it| it.warning).or(backlog.feed.warning()));
+        warnings.extend(backlog.lacks_deletions.then(|| HIDDEN_DELETIONS.to_owned()));
         let progress = session.table(&self.relation);
         progress.behind_since_ms = None;
         progress.status.rows = rows;
@@ -258,11 +265,12 @@ impl Delivery {
 }
 
 impl Backlog {
+    /// With a reason for a `copy`, the bookmark does not count.
     async fn begin(
         session: &mut Session,
         input: &Input,
         stored: Option<String>,
-        is_refresh: bool,
+        copy: Option<CopyReason>,
     ) -> Result<Self> {
         let selection = match session.record_kind {
             Some(RecordKind::Alerts) => Selection::NewRows,
@@ -278,9 +286,10 @@ impl Backlog {
             feed,
             stored,
             copy: None,
+            lacks_deletions: false,
         };
         backlog.copy = match backlog.bookmark() {
-            _ if is_refresh => Some(CopyReason::Refresh),
+            _ if copy.is_some() => copy,
             None => Some(CopyReason::NoBookmark),
             Some(bookmark) => {
                 let resumed = backlog
@@ -322,6 +331,26 @@ impl Backlog {
         match state {
             Some(table) => Ok(table.partition().end),
             None => self.feed.end().await.map_err(read_error),
+        }
+    }
+
+    /// A grant gives no history, whatever bookmark its holder has put into the target.
+    async fn read_visible(
+        &mut self,
+        session: &mut Session,
+        input: &Input,
+        state: Option<&TableState>,
+        since_ms: Option<i64>,
+    ) -> Result<()> {
+        loop {
+            self.feed.hide_history_before(since_ms);
+            self.read(session, input, state).await?;
+            if self.copy.is_some() || !self.feed.has_hidden_changes() {
+                return Ok(());
+            }
+
+            let copy = Some(CopyReason::LostPosition);
+            *self = Self::begin(session, input, self.stored.take(), copy).await?;
         }
     }
 
@@ -370,6 +399,7 @@ impl Backlog {
             }
             None => CopyMode::Merge,
         };
+        self.lacks_deletions = mode == CopyMode::Merge && self.feed.has_hidden_changes();
         if mode == CopyMode::Merge {
             self.send(session, input, RowOperation::Delete).await?;
         }

@@ -26,8 +26,8 @@ pub(super) struct Inputs {
     owner: String,
     manifest: ManifestReader,
     relations: Vec<Relation>,
-    /// The topics that a grant opens in this pass over the tables.
-    granted: BTreeSet<String>,
+    /// The topics that a grant opens in this pass over the tables, and since when.
+    granted: BTreeMap<String, i64>,
     journals: BTreeMap<TopicIdentity, Directory>,
     /// The journals that were read in this pass over the tables.
     fresh: BTreeSet<TopicIdentity>,
@@ -63,7 +63,7 @@ impl Inputs {
             ),
             manifest: ManifestReader::new(cluster, setting(MANIFEST), setting(managed::ID)),
             relations: Vec::new(),
-            granted: BTreeSet::new(),
+            granted: BTreeMap::new(),
             journals: BTreeMap::new(),
             fresh: BTreeSet::new(),
         })
@@ -82,8 +82,10 @@ impl Inputs {
 
         self.granted.clear();
         for (topic, grant) in &manifest.grants {
-            if trusts_grants && Box::pin(self.guard.is_granted(topic, grant)).await {
-                self.granted.insert(topic.clone());
+            if trusts_grants
+                && let Some(time_ms) = Box::pin(self.guard.granted_since_ms(topic, grant)).await
+            {
+                self.granted.insert(topic.clone(), time_ms);
             }
         }
 
@@ -185,8 +187,14 @@ impl Inputs {
         })
     }
 
+    /// Returns the time of the owner's grant, unless an ACL gives the topic's history anyway.
+    pub(super) fn visible_since_ms(&self, relation: &Relation) -> Option<i64> {
+        let time_ms = *self.granted.get(&relation.topic)?;
+        (!self.guard.has(Operation::Read.on_topic(&relation.topic))).then_some(time_ms)
+    }
+
     fn require_reader(&self, relation: &Relation) -> Result<()> {
-        if self.granted.contains(&relation.topic) {
+        if self.granted.contains_key(&relation.topic) {
             return Ok(());
         }
         self.guard

@@ -49,6 +49,9 @@ pub(crate) struct Privileges {
     /// The grantees whose grants end with their accounts, each as the text of a [`web::Owner`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub accounts: BTreeMap<String, String>,
+    /// When the grantees got their protected grants. Their sinks learn no earlier change.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub granted_at_ms: BTreeMap<String, i64>,
     /// What the names of a schema's topics, or of a sink's connector, begin with, unless that is
     /// the schema's name and a hyphen.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,6 +62,7 @@ impl Privileges {
     /// Returns whether the principal had a grant.
     pub(crate) fn revoke(&mut self, principal: &str) -> bool {
         self.accounts.remove(principal);
+        self.granted_at_ms.remove(principal);
         self.grantees.remove(principal)
     }
 

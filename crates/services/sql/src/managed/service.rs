@@ -253,6 +253,7 @@ fn grant_on(engine: &Engine, view: &View) -> Option<(String, TableGrant)> {
     let grant = TableGrant {
         owner: view.privileges.owner.clone()?,
         grantees: view.privileges.grantees.clone(),
+        granted_at_ms: view.privileges.granted_at_ms.clone(),
         is_protected: engine.protects_grants(),
     };
     let topic = view.topic()?.to_owned();

@@ -17,7 +17,7 @@ use query::{
     definition::{Grant, Kind, Name},
     quote_identifier,
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 use web::Owner;
 
 /// A role in a statement.
@@ -127,12 +127,26 @@ impl Editor<'_> {
             }
         } else {
             self.require_lender(name, &view)?;
+            let earlier = view.privileges.grantees.clone();
             for grantee in grantees {
                 self.add_grantee(&mut view.privileges, grantee);
             }
+            self.date_grants(&mut view.privileges, &earlier);
         }
         self.objects.put(view);
         Ok(())
+    }
+
+    /// Notes the time for all but the `earlier` grantees, so that repeating a grant changes nothing.
+    fn date_grants(&self, privileges: &mut Privileges, earlier: &BTreeSet<String>) {
+        if !self.scope.engine().protects_grants() {
+            return;
+        }
+
+        let now_ms = self.scope.client.adhoc.environment.now();
+        for principal in privileges.grantees.difference(earlier) {
+            privileges.granted_at_ms.insert(principal.clone(), now_ms);
+        }
     }
 
     fn require_lender(&self, name: &Name, view: &View) -> Result<()> {
