@@ -49,7 +49,7 @@ mod trunk;
 mod trunk_log;
 mod worker;
 
-pub use budget::{Allowance, Shortage};
+pub use budget::{Allowance, Remedy, Shortage};
 pub use event_time::{EventTimeJob, LateRecord, ListEnds, TimedSource};
 pub use growth::Growth;
 pub use job::{

@@ -7,7 +7,7 @@ pub(crate) const SETTING: &str = "mainstem.sql.team.budgets";
 const OTHERS: &str = "*";
 
 /// A view below this part of the budget can always grow, so that one large view stops alone.
-const SMALL_VIEWS_PER_BUDGET: i64 = 100;
+pub(crate) const SMALL_VIEWS_PER_BUDGET: i64 = 100;
 
 /// The value of [`SETTING`].
 pub(crate) struct Budgets<'a>(BTreeMap<&'a str, i64>);

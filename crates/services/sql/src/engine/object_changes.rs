@@ -99,7 +99,7 @@ pub(crate) struct Edit {
 
 impl Edit {
     pub(crate) fn has_changes(&self) -> bool {
-        !self.after.is_empty()
+        !self.after.is_empty() || self.deleted_topic.is_some()
     }
 
     pub(crate) fn changes_view(&self, id: ViewId) -> bool {
@@ -214,7 +214,12 @@ impl Engine {
             deleted_topic: edits.iter().find_map(|it| it.deleted_topic.clone()),
             ..Changes::between(&self.objects, &edited.objects)
         };
-        if changes.is_empty() {
+        let deleted = changes.deleted_topic.as_deref();
+        if deleted.is_some_and(|it| edited.objects.by_topic(it).is_some()) {
+            let message = "another view has taken the topic that was to be deleted";
+            return Err(Error::new(codes::SERIALIZATION_FAILURE, message));
+        }
+        if changes.is_empty() && !deleted.is_some_and(|it| self.objects.dropped.contains_key(it)) {
             return Ok(None);
         }
         Self::clone(self).change_objects(&changes)?;

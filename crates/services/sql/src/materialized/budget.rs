@@ -1,19 +1,25 @@
 //! Tells the workers of a view what its owner's budget and the disk leave to them.
 //!
 //! Workers commit their sizes with their offsets, so every server knows what an owner has used.
+//! A dropped view counts for as long as it keeps its state. That may be the only copy of a
+//! history, so only its owner deletes it earlier.
 use super::{
-    context::{BytesByWorker, ViewContext},
+    context::{BytesByWorker, SUSPENSION_MS, ViewContext, ViewSize},
+    event_time::late_topic,
     family::trunks_and_views,
     progress::Progress,
 };
-use crate::engine::{
-    Session,
-    budgets::{self, Budgets},
-    definition::{Definition, ViewRole, WantedView},
+use crate::{
+    cluster::brokers::{extent, topic_id},
+    engine::{
+        Session,
+        budgets::{self, Budgets},
+        definition::{Definition, ViewRole, WantedView},
+    },
 };
 use parking_lot::Mutex;
 use query::Result;
-use sql_topology::view::{Allowance, Shortage};
+use sql_topology::view::{Allowance, Remedy, Report, Shortage};
 use std::{
     ops::Range,
     sync::{
@@ -48,6 +54,7 @@ struct ViewAllowance {
 struct Share {
     committed: BytesByWorker,
     room_bytes: i64,
+    remedy: Remedy,
 }
 
 /// Returns an allowance that stays current for as long as somebody holds it.
@@ -98,24 +105,29 @@ impl ViewAllowance {
     async fn refresh(&self, budget: i64) -> Result<()> {
         let context = &self.context;
         let mut views = trunks_and_views(&context.engine.current());
-        views.retain(|it| it.role != ViewRole::Suspended && owner_of(it) == self.owner);
+        let now_ms = context.environment.now();
+        let has_state = |view: &WantedView| {
+            view.dropped_at_ms
+                .is_none_or(|it| now_ms - it < SUSPENSION_MS)
+        };
+        views.retain(|it| has_state(it) && owner_of(it) == self.owner);
 
-        let mut total_bytes = 0;
-        let mut committed = BytesByWorker::new();
+        let mut sizes = Vec::new();
         for view in views {
-            let id = context.application_id(&view.definition);
-            let sizes = sizes_of(context, &id).await?;
-            total_bytes += sizes.values().sum::<i64>();
-            if id == self.application_id {
-                committed = sizes;
-            }
+            let size = view_size(context, &view.definition).await?;
+            sizes.push((view, size));
         }
 
-        let room_bytes =
-            budgets::room(budget, total_bytes, committed.values().sum()) / self.workers;
+        let total_bytes = sizes.iter().map(|(_, size)| size.bytes).sum();
+        let own = sizes
+            .iter()
+            .find(|(view, _)| context.application_id(&view.definition) == self.application_id)
+            .map(|(_, size)| size);
+        let own_bytes = own.map_or(0, |it| it.bytes);
         *self.share.lock() = Share {
-            committed,
-            room_bytes,
+            committed: own.map(|it| it.reported.clone()).unwrap_or_default(),
+            room_bytes: budgets::room(budget, total_bytes, own_bytes) / self.workers,
+            remedy: remedy(&sizes, budget),
         };
         Ok(())
     }
@@ -142,6 +154,7 @@ impl ViewAllowance {
         (added_bytes > share.room_bytes).then(|| Shortage::Budget {
             owner: self.owner.clone(),
             bytes,
+            remedy: share.remedy.clone(),
         })
     }
 }
@@ -155,18 +168,82 @@ impl Allowance for ViewAllowance {
 }
 
 /// All views of an owner ask for each other, and share one request.
-async fn sizes_of(context: &ViewContext, application_id: &str) -> Result<BytesByWorker> {
+async fn view_size(context: &ViewContext, view: &Definition) -> Result<ViewSize> {
+    let application_id = context.application_id(view);
     let mut known = context.view_sizes.lock().await;
     known.retain(|_, (read_at, _)| read_at.elapsed() < REFRESH_INTERVAL);
-    if let Some((_, sizes)) = known.get(application_id) {
-        return Ok(sizes.clone());
+    if let Some((_, size)) = known.get(&application_id) {
+        return Ok(size.clone());
     }
 
-    let sizes = Box::pin(Progress::of_group(context, application_id))
-        .await?
-        .charged_bytes;
-    known.insert(application_id.to_owned(), (Instant::now(), sizes.clone()));
-    Ok(sizes)
+    let progress = Box::pin(Progress::of(context, view)).await?;
+    let written_bytes = progress.sum(|report| report.late_bytes);
+    let late_bytes = Box::pin(kept_late_bytes(context, view, written_bytes)).await?;
+    let size = ViewSize {
+        bytes: progress.sum(Report::charged_bytes) + late_bytes,
+        late_bytes,
+        reported: progress.charged_bytes,
+    };
+    known.insert(application_id, (Instant::now(), size.clone()));
+    Ok(size)
+}
+
+/// Estimates what is left of the late rows, from the part of their offsets that is not deleted.
+async fn kept_late_bytes(
+    context: &ViewContext,
+    view: &Definition,
+    written_bytes: i64,
+) -> Result<i64> {
+    if written_bytes == 0 {
+        return Ok(0);
+    }
+
+    let topics = Vec::from_iter(
+        view.timed_sources()
+            .map(|(index, ..)| late_topic(context, view, index)),
+    );
+    let mut deleted_offsets = 0;
+    let mut all_offsets = 0;
+    for topic in topics {
+        if topic_id(context.cluster(), &topic).await?.is_some() {
+            let range = extent(context.cluster(), &topic).await?;
+            deleted_offsets += range.starts.iter().sum::<i64>();
+            all_offsets += range.ends.iter().sum::<i64>();
+        }
+    }
+
+    let kept_part = (all_offsets - deleted_offsets) as f64 / i64::max(all_offsets, 1) as f64;
+    Ok((written_bytes as f64 * kept_part) as i64)
+}
+
+/// Names the largest use of a budget that no list of views shows.
+fn remedy(sizes: &[(WantedView, ViewSize)], budget: i64) -> Remedy {
+    let dropped_bytes = |id: &str| {
+        let dropped = sizes
+            .iter()
+            .filter(|(view, _)| view.role == ViewRole::Suspended && view.definition.id == id);
+        dropped.map(|(_, size)| size.bytes).sum::<i64>()
+    };
+
+    // No statement names a trunk, which goes with its last member.
+    let views = sizes
+        .iter()
+        .filter(|(it, _)| !it.definition.plan.is_trunk());
+    let remedies = views.map(|(view, size)| {
+        let name = view.name.clone();
+        if view.role == ViewRole::Suspended {
+            let trunk = view.definition.trunk();
+            let bytes = size.bytes + trunk.map_or(0, |it| dropped_bytes(&it.id));
+            (bytes, Remedy::Purge(name, bytes))
+        } else {
+            (size.late_bytes, Remedy::LateRows(name, size.late_bytes))
+        }
+    });
+    remedies
+        .filter(|(bytes, _)| *bytes > budget / budgets::SMALL_VIEWS_PER_BUDGET)
+        .max_by_key(|(bytes, _)| *bytes)
+        .map(|(_, remedy)| remedy)
+        .unwrap_or_default()
 }
 
 fn owner_of(view: &WantedView) -> String {

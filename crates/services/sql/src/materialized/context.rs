@@ -37,6 +37,17 @@ pub(crate) type OpenDecoder = fn(&DecoderRequest) -> Result<Box<dyn RowDecoder>,
 
 pub(crate) type BytesByWorker = BTreeMap<u32, i64>;
 
+/// What one generation takes of its owner's budget.
+#[derive(Clone)]
+pub(crate) struct ViewSize {
+    /// As the workers count, with all late rows that they have ever kept.
+    pub reported: BytesByWorker,
+    /// The sum of these, without the late rows that have expired.
+    pub bytes: i64,
+    /// The late rows among that sum.
+    pub late_bytes: i64,
+}
+
 pub(crate) struct DecoderRequest {
     pub source: RecordSource,
     pub plan: ViewPlan,
@@ -65,7 +76,7 @@ pub(crate) struct ViewContext {
     pub chunk_cache: OnceLock<Arc<ChunkCache>>,
     pub relay: TickRelay,
     /// The sizes of generations that were just read, by their application ids.
-    pub view_sizes: tokio::sync::Mutex<BTreeMap<String, (std::time::Instant, BytesByWorker)>>,
+    pub view_sizes: tokio::sync::Mutex<BTreeMap<String, (std::time::Instant, ViewSize)>>,
     /// The result logs that this server has read, by the id of their view.
     pub copies: Mutex<BTreeMap<String, Arc<ResultCopy>>>,
 }

@@ -43,7 +43,7 @@ impl Progress {
             {
                 progress
                     .charged_bytes
-                    .insert(at.partition.cast_unsigned(), report.charged_bytes());
+                    .insert(at.partition.cast_unsigned(), report.budgeted_bytes());
                 progress.reports.push(report);
             }
             progress.offsets.insert(at, committed.offset);

@@ -8,7 +8,7 @@ use super::{
     stages::Stage,
 };
 use query::{Value, algebra::row_bytes};
-use std::ops::Range;
+use std::{fmt, ops::Range};
 
 /// Decides whether the state and the results of a view may grow.
 pub trait Allowance: Send + Sync {
@@ -21,7 +21,7 @@ pub trait Allowance: Send + Sync {
 pub enum Shortage {
     /// The views of its owner have used their budget.
     #[error(
-        "the views of {owner} need more than their budget of {bytes} bytes; drop or narrow one, \
+        "the views of {owner} need more than their budget of {bytes} bytes; {remedy}, \
          or ask the operator to raise `mainstem.sql.team.budgets`"
     )]
     Budget {
@@ -29,6 +29,8 @@ pub enum Shortage {
         owner: String,
         /// The budget.
         bytes: i64,
+        /// What would make room.
+        remedy: Remedy,
     },
     /// The disk of the state has only so many free bytes.
     #[error(
@@ -36,6 +38,35 @@ pub enum Shortage {
          `mainstem.sql.state.min.free.bytes`; free some space"
     )]
     Disk(i64),
+}
+
+/// How an owner can make room in a budget.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Remedy {
+    /// Only state and results of running views take room.
+    #[default]
+    Narrow,
+    /// This dropped view still has so many bytes.
+    Purge(String, i64),
+    /// The late rows of this view have so many bytes.
+    LateRows(String, i64),
+}
+
+impl fmt::Display for Remedy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Narrow => f.write_str("narrow one, drop one with DELETE TOPIC"),
+            Self::Purge(view, bytes) => write!(
+                f,
+                "free the {bytes} bytes of a dropped view with \
+                 `DROP MATERIALIZED VIEW {view} DELETE TOPIC`"
+            ),
+            Self::LateRows(view, bytes) => write!(
+                f,
+                "free the {bytes} bytes of late rows by building {view} anew with a longer delay"
+            ),
+        }
+    }
 }
 
 pub(super) fn size_of_row(row: Option<&[Value]>) -> i64 {

@@ -99,6 +99,8 @@ pub(super) struct EventTime {
     next_listing: Instant,
     /// The late records of the chunk that is being read.
     late: Vec<(LateRecord, Option<Bytes>)>,
+    /// The size of those that were written since the last report.
+    unreported_late_bytes: usize,
 }
 
 impl EventTime {
@@ -120,6 +122,7 @@ impl EventTime {
             lookup_ends: None,
             next_listing: Instant::now(),
             late: Vec::new(),
+            unreported_late_bytes: 0,
         }
     }
 
@@ -183,6 +186,7 @@ impl EventTime {
         let topic = &self.job.event_time.sources[&source].late_topic;
         for (record, value) in self.late.drain(..) {
             let key = serde_json::to_vec(&record).expect("it has only numbers");
+            self.unreported_late_bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
             task.write(topic, key.into(), value);
         }
 
@@ -290,7 +294,8 @@ impl EventTime {
             .min()
     }
 
-    pub(super) fn add_to(&self, report: &mut Report) {
+    pub(super) fn add_to(&mut self, report: &mut Report) {
+        report.late_bytes += std::mem::take(&mut self.unreported_late_bytes) as i64;
         report.late_rows = self.clocks.values().map(|it| it.late_rows).sum();
         report.future_rows = self.clocks.values().map(|it| it.future_rows).sum();
         report.watermarks = self.clocks.values().map(|it| it.watermark).collect();

@@ -39,6 +39,8 @@ pub struct Report {
     pub unfit_values: i64,
     /// The rows that it has left out, because they were behind a watermark.
     pub late_rows: i64,
+    /// The size of all late records that it has ever kept.
+    pub late_bytes: i64,
     /// The rows that were too far ahead to move a watermark.
     pub future_rows: i64,
     /// One for each source that declares one, in microseconds since 1970.
@@ -49,7 +51,12 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns what counts against the budget of the view's owner.
+    /// Returns what counts against the budget of the view's owner, if no late record has expired.
+    pub fn budgeted_bytes(&self) -> i64 {
+        self.charged_bytes() + self.late_bytes
+    }
+
+    /// Returns the size of its state and its results.
     pub fn charged_bytes(&self) -> i64 {
         self.state_bytes + self.result_bytes.max(0)
     }

@@ -179,7 +179,7 @@ impl Epochs {
         control.format = context.store.format;
 
         let report = &mut control.report;
-        let committed_bytes = report.charged_bytes();
+        let committed_bytes = report.budgeted_bytes();
         context.store.save(&mut report.state_bytes, context.task)?;
         report.epoch = control.barrier.epoch;
         report.published = control.publisher.published;
@@ -199,7 +199,7 @@ impl Epochs {
             ));
         }
 
-        let growth = committed_bytes..report.charged_bytes();
+        let growth = committed_bytes..report.budgeted_bytes();
         check_growth(&self.job, context.task.number(), growth, &self.stages)?;
 
         control.save(context.task)?;

@@ -77,6 +77,13 @@ impl<'a> Editor<'a> {
             }
             Change::Grant(grant) => self.grant(grant),
             Change::Drop {
+                kind: Kind::MaterializedView,
+                names,
+                if_exists: false,
+                deletes_topic: true,
+                ..
+            } if let Some(view) = self.dropped_view(names) => self.purge(&view),
+            Change::Drop {
                 kind,
                 names,
                 if_exists,

@@ -106,6 +106,35 @@ impl Editor<'_> {
                 ));
             }
         };
+        self.delete_topic_of(&view)
+    }
+
+    /// Returns the caller's dropped view that had this one name, unless that is in use again.
+    pub(super) fn dropped_view(&self, names: &[Name]) -> Option<View> {
+        let [name] = names else { return None };
+        if !matches!(self.scope.find(name), Ok(None)) {
+            return None;
+        }
+
+        let schema = self.schema_for(name);
+        let mut dropped = self.objects.dropped.values().map(|(view, _)| view);
+        dropped
+            .find(|it| {
+                it.schema == schema && it.name == name.name && self.roles.manages(&self.objects, it)
+            })
+            .map(|it| View::clone(it))
+    }
+
+    /// Deletes what a dropped view has left. Its state goes with its topic.
+    pub(super) fn purge(&mut self, view: &View) -> Result<String> {
+        self.delete_topic_of(view)?;
+        Ok(format!(
+            "Deleted the state and the topic of the dropped view {}.",
+            view.full_name()
+        ))
+    }
+
+    fn delete_topic_of(&mut self, view: &View) -> Result<()> {
         // A stored table loses its topic in any case.
         let Some(topic) = view.read_topic().filter(|_| view.stored.is_none()) else {
             return Ok(());
