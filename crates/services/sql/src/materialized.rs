@@ -30,6 +30,7 @@ pub(crate) mod outlook;
 mod placement;
 mod progress;
 mod revised_log;
+mod rights;
 pub(crate) mod status;
 mod table_source;
 mod tick_relay;

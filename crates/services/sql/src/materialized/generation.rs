@@ -8,13 +8,12 @@ use super::{
     losses,
     progress::Progress,
     revised_log::provide_log,
-    ticks,
+    rights, ticks,
     trimming::keep_trimming,
 };
 use crate::{
     cluster::brokers::{NOT_READY, Offsets, pause, system_error},
     engine::definition::{Definition, ViewRole, WantedView},
-    rights::owner::OwnerRights,
     runtime::outage::RegistryWait,
 };
 use parking_lot::Mutex;
@@ -33,6 +32,7 @@ use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
+use web::Judgement;
 
 const INITIAL_BACKOFF: Duration = Duration::from_secs(2);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
@@ -175,11 +175,9 @@ impl Generation {
 
     /// Does what is wanted, until that changes or something fails.
     async fn serve(self: &Arc<Self>, wanted: &WantedView, targets: &Targets) -> Result<()> {
-        let owners = self.context.applications().owners().clone();
-        let rights = OwnerRights::new(owners, wanted.owner.clone(), wanted.needed.clone());
         tokio::select! {
             () = until_outdated(targets.clone(), wanted) => return Ok(()),
-            ready = Box::pin(self.until_runnable(wanted, &rights)) => ready?,
+            ready = Box::pin(self.until_runnable(wanted)) => ready?,
         }
 
         // The threads wait for the schema registry only while this exists.
@@ -206,7 +204,7 @@ impl Generation {
         let end = async {
             tokio::select! {
                 () = until_outdated(targets.clone(), wanted) => {}
-                () = rights.until_lost() => {}
+                () = Box::pin(rights::until_lost(&self.context, wanted)) => {}
                 () = Box::pin(provide_log(&self.context, &wanted.definition, &gate)) => {}
                 () = self.report_recovery(&handle) => {}
                 () = Box::pin(keep_current(&self.context, &self.view, &horizon)) => {}
@@ -227,7 +225,7 @@ impl Generation {
     }
 
     /// Never returns for a view that is dropped, or frozen after its backfill.
-    async fn until_runnable(&self, wanted: &WantedView, rights: &OwnerRights) -> Result<()> {
+    async fn until_runnable(&self, wanted: &WantedView) -> Result<()> {
         if wanted.role == ViewRole::Suspended {
             let age = wanted
                 .dropped_at_ms
@@ -245,7 +243,9 @@ impl Generation {
             return pending().await;
         }
 
-        while let Err(reason) = rights.check_again(&wanted.needed).await {
+        while let Judgement::Denied(reason) | Judgement::Unavailable(reason) =
+            rights::judge(&self.context, wanted).await
+        {
             let reason = format!("its owner's rights are not confirmed: {reason}");
             self.fail(&wanted.name, &reason);
             sleep(web::Owners::INTERVAL).await;

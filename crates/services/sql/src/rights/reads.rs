@@ -92,6 +92,17 @@ impl<'a> Decision<'a> {
         }
     }
 
+    /// Like [`Self::reads`], for a new materialized view. Grants on plain views do not count there.
+    pub(super) fn materializes(&mut self, view: &View, owner: &Owner) -> Reads {
+        let own = topics_outside(self.engine, view, &mut |inner| {
+            !inner.is_plain() && self.grant(inner, owner).is_ok()
+        });
+        Reads {
+            own,
+            ..Reads::default()
+        }
+    }
+
     fn grant(&mut self, view: &View, reader: &Owner) -> Result<UsedGrant, GrantRefusal> {
         let Self {
             engine,

@@ -6,7 +6,7 @@ use crate::engine::{
 };
 use postgres_wire::PUBLIC;
 use std::sync::Arc;
-use web::{AccessRules, Caller, Denial, Judgement, Operation, Owner, Owners};
+use web::{AccessRules, Caller, Denial, Judgement, LoginError, Operation, Owner, Owners};
 
 /// The caller, and the groups of all users.
 #[derive(Default)]
@@ -36,9 +36,21 @@ impl Roles {
             });
         };
 
+        Ok(Self {
+            is_administrator,
+            ..Self::of_owner(&caller, owners, engine).await?
+        })
+    }
+
+    /// Returns the roles with which the work of an owner runs.
+    pub(crate) async fn of_owner(
+        caller: &Owner,
+        owners: &Owners,
+        engine: &Engine,
+    ) -> Result<Self, LoginError> {
         // The user can be newer than the rules.
         let mut rules = owners.rules().await?;
-        if matches!(rules.check(&caller, &[]), Judgement::Denied(_)) {
+        if matches!(rules.check(caller, &[]), Judgement::Denied(_)) {
             rules = owners.fresh_rules().await?;
         }
 
@@ -57,8 +69,8 @@ impl Roles {
         }
 
         Ok(Self {
-            caller: Some(owners.present_in_grant(&rules, &caller).await),
-            is_administrator,
+            caller: Some(owners.present_in_grant(&rules, caller).await),
+            is_administrator: false,
             rules: Some(rules),
             lenders,
         })
@@ -95,6 +107,18 @@ impl Roles {
         {
             object.owner = Some(team.to_text());
         }
+    }
+
+    /// Returns what the team that owns `topic` needs for the inputs of a new relation.
+    pub(crate) fn inputs_for_team(&self, engine: &Engine, view: &View, topic: &str) -> Reads {
+        let rights = [Operation::Alter, Operation::Write].map(|it| it.on_topic(topic));
+        if let (Some(caller), Some(rules)) = (&self.caller, &self.rules)
+            && !view.is_plain()
+            && let Some(team) = rules.team_of(caller, &rights)
+        {
+            return Decision::new(engine, rules, &self.lenders).materializes(view, &team);
+        }
+        Reads::without_grants(engine, view)
     }
 
     /// Whether the caller is this role, a member of it, or an administrator.

@@ -16,7 +16,7 @@ use query::{
     definition::{CreateView, Kind, Name, SqlFunction},
 };
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
-use web::{Operation, Right};
+use web::Operation;
 
 /// A materialized view that is ready to be defined.
 pub(crate) struct CompiledView {
@@ -48,7 +48,7 @@ impl Catalog for PlanningCatalog<'_> {
         Ok(found)
     }
 
-    /// A materialized view needs the rights on all its topics, so it needs no barrier.
+    /// A materialized view needs the right to read all its sources, so it needs no barrier.
     fn view(&self, table: &Table) -> Result<Option<query::View>> {
         Ok(self.context.view(table)?.map(|view| query::View {
             is_barrier: false,
@@ -148,7 +148,7 @@ impl Execution {
     }
 
     /// Compiles a view of this execution's engine that has no definition yet, so that its name
-    /// stands for its query. A grant is not enough for that: the caller must read the topics.
+    /// stands for its query.
     pub(crate) fn compile(
         &self,
         context: &Context,
@@ -197,9 +197,8 @@ impl Execution {
 
         let mut sources = Vec::new();
         for source in plan.sources() {
-            let (source, rights) = self.stored_source(&source.table)?;
-            self.require(rights)?;
-            sources.push(source);
+            self.require_source(&source.table)?;
+            sources.push(self.stored_source(&source.table)?);
         }
         self.warn_of_origins(&[view.target()])?;
         Ok(CompiledView {
@@ -209,12 +208,29 @@ impl Execution {
         })
     }
 
-    fn stored_source(&self, table: &Table) -> Result<(ViewSource, Vec<Right>)> {
+    /// A grant on a plain view is not enough. The plan can run the reader's expressions before the
+    /// view's conditions, so that an error would quote a hidden row.
+    fn require_source(&self, table: &Table) -> Result<()> {
+        let rights = match (self.view_of(table), self.views.source_of(table)) {
+            (Some(view), _) => self.rights_to_read_view(view)?,
+            (None, Some(source)) => source.rights(Operation::Read),
+            (None, None) => Vec::new(),
+        };
+
+        self.require(rights).map_err(|error| {
+            if error.code() != codes::INSUFFICIENT_PRIVILEGE {
+                return error;
+            }
+            error.with_hint(
+                "A grant on a plain view cannot feed a materialized view. Ask its owner to grant \
+                 a materialized one.",
+            )
+        })
+    }
+
+    fn stored_source(&self, table: &Table) -> Result<ViewSource> {
         if let Some((view, stored)) = self.stored_table(table) {
             // A worker cannot tell lost rows from compacted ones, but a copy of the table can.
-            self.require(Vec::from_iter(
-                view.topic().map(|it| Operation::Read.on_topic(it)),
-            ))?;
             self.open_stored(&[table])?;
 
             // A table of the same transaction has its topics when COMMIT compiles the view again.
@@ -224,7 +240,7 @@ impl Execution {
                 topics: stored.topics.clone().unwrap_or_default(),
                 captured: view.is_captured().then_some(view.id),
             };
-            return Ok((ViewSource::Table(Box::new(input)), Vec::new()));
+            return Ok(ViewSource::Table(Box::new(input)));
         }
 
         if let Some(source) = self.view_of(table).and_then(|it| it.source.as_ref()) {
@@ -232,15 +248,11 @@ impl Execution {
             if source.webhook().is_none() {
                 self.warn_of_expiry(&source.rows)?;
             }
-            let rights = vec![Operation::Read.on_topic(&source.rows.topic)];
-            return Ok((ViewSource::Topic(Box::new(source.rows.clone())), rights));
+            return Ok(ViewSource::Topic(Box::new(source.rows.clone())));
         }
 
         if let Some(upstream) = self.view_of(table).and_then(|it| it.definition.as_ref()) {
-            return Ok((
-                ViewSource::of_view(upstream),
-                vec![Operation::Read.on_topic(&upstream.topic)],
-            ));
+            return Ok(ViewSource::of_view(upstream));
         }
 
         let Some(source) = self.views.source_of(table) else {
@@ -251,10 +263,7 @@ impl Execution {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                 .with_hint("Create a plain view."));
         };
-        Ok((
-            view_source::stored(&source)?,
-            source.rights(Operation::Read),
-        ))
+        view_source::stored(&source)
     }
 }
 

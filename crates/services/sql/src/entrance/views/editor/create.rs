@@ -153,7 +153,7 @@ impl Editor<'_> {
         };
 
         let engine = self.scope.engine();
-        let inputs = crate::rights::roles::Roles::default().reads(engine, &view);
+        let inputs = self.roles.inputs_for_team(engine, &view, &topic);
         self.roles
             .give_to_team(engine, &mut view.privileges, &topic, &inputs);
         view

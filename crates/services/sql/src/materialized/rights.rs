@@ -1,0 +1,91 @@
+//! Checks the rights of a view's owner while it runs. A grant on a source counts like Read on its
+//! topic.
+use super::context::ViewContext;
+use crate::{
+    engine::{
+        Engine,
+        definition::{ViewSource, WantedView},
+        objects::View,
+        source::TopicSource,
+    },
+    rights::roles::Roles,
+};
+use web::{Judgement, Operation, Owner, Owners};
+
+pub(super) async fn judge(context: &ViewContext, view: &WantedView) -> Judgement {
+    let owner = match view.owner.as_deref().map(Owner::parse) {
+        None => return Judgement::Allowed,
+        Some(None) => return Judgement::Denied("its owner cannot be read".to_owned()),
+        Some(Some(owner)) => owner,
+    };
+
+    let owners = context.applications().owners();
+    let engine = context.engine.current();
+    let sources = &view.definition.sources;
+    let mut needed = view.needed.clone();
+
+    if sources
+        .iter()
+        .any(|it| !granted_relations(&engine, it).is_empty())
+    {
+        let roles = match Box::pin(Roles::of_owner(&owner, owners, &engine)).await {
+            Ok(roles) => roles,
+            Err(error) => return Judgement::Unavailable(error.to_string()),
+        };
+
+        // Two sources can have one topic, so the rights are listed anew.
+        needed.retain(|it| it.operation != Operation::Read);
+        for source in sources {
+            let relations = granted_relations(&engine, source);
+            if !relations
+                .iter()
+                .any(|it| roles.reads(&engine, it).uses_grant())
+            {
+                needed.push(Operation::Read.on_topic(source.topic()));
+            }
+        }
+    }
+    Box::pin(owners.check(&owner, &needed)).await
+}
+
+/// Waits until the owner has lost a right. An outage is no loss.
+pub(super) async fn until_lost(context: &ViewContext, view: &WantedView) {
+    if view.owner.is_none() {
+        return std::future::pending().await;
+    }
+    while !matches!(judge(context, view).await, Judgement::Denied(_)) {
+        tokio::time::sleep(Owners::INTERVAL).await;
+    }
+}
+
+/// Returns the relations that are granted to somebody, and show all that a source has.
+fn granted_relations<'a>(engine: &'a Engine, source: &ViewSource) -> Vec<&'a View> {
+    let shows_source = |view: &&View| match source {
+        ViewSource::Table(_) | ViewSource::View { .. } => view.topic() == Some(source.topic()),
+        ViewSource::Topic(read) => view
+            .source
+            .as_ref()
+            .is_some_and(|it| covers(&it.rows, read)),
+        ViewSource::Records(_) => false,
+    };
+
+    let views = engine.objects().views.values().map(|it| &**it);
+    views
+        .filter(|it| !it.privileges.grantees.is_empty())
+        .filter(shows_source)
+        .collect()
+}
+
+/// A narrower declaration of a topic gives no right to its other fields, nor a keyed one to its
+/// history.
+fn covers(granted: &TopicSource, read: &TopicSource) -> bool {
+    let has_column = |column: &table::TableColumn| {
+        let mut columns = granted.description.columns.iter();
+        columns.any(|it| it.name == column.name)
+    };
+    granted.topic == read.topic
+        && granted.format == read.format
+        && granted.envelope == read.envelope
+        && granted.is_keyed() == read.is_keyed()
+        && read.description.columns.iter().all(has_column)
+}
