@@ -203,6 +203,7 @@ pub(crate) fn tag_of(statement: &str, written: u64) -> String {
         "INSERT" => format!("INSERT 0 {written}"),
         "DELETE" => format!("DELETE {written}"),
         "REFRESH" if tokens.is_any("materialized") => "REFRESH MATERIALIZED VIEW".to_owned(),
+        "ALTER" if tokens.is_any("default") => "ALTER DEFAULT PRIVILEGES".to_owned(),
         "CREATE" | "DROP" | "ALTER" => {
             while tokens.eat_any("or replace temp temporary unique") {}
             if tokens.eat("sink") && !tokens.is_any("connector") {

@@ -63,6 +63,11 @@ fn without_account(objects: &Objects, principal: &str, stored: &String) -> Objec
         if schema.accounts.get(principal) == Some(stored) {
             Arc::make_mut(schema).revoke(principal);
         }
+        if let Some(defaults) = &mut Arc::make_mut(schema).defaults
+            && defaults.accounts.get(principal) == Some(stored)
+        {
+            defaults.revoke(principal);
+        }
     }
     for view in changed.views.values_mut() {
         if view.privileges.accounts.get(principal) == Some(stored) {

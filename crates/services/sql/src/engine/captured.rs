@@ -96,7 +96,7 @@ impl Objects {
                 .is_none_or(|it| it.stored.as_ref() != Some(table))
             {
                 changed.push((
-                    view.map_or_else(|| new_table(source, name), Arc::unwrap_or_clone),
+                    view.map_or_else(|| new_table(self, source, name), Arc::unwrap_or_clone),
                     table,
                 ));
             }
@@ -243,7 +243,12 @@ fn rename_input(input: &mut Input, present_name: &dyn Fn(&str) -> Option<String>
     }
 }
 
-fn new_table(source: &ManagedConnector, name: &str) -> View {
+fn new_table(objects: &Objects, source: &ManagedConnector, name: &str) -> View {
+    let mut privileges = source.privileges.clone();
+    if let Some(schema) = objects.schemas.get(&source.schema) {
+        privileges.inherit(schema);
+    }
+
     // All servers make the same entry, so that their commands do not conflict.
     let hash = digest(&SHA256, format!("{} {name}", source.id).as_bytes());
     View {
@@ -251,7 +256,7 @@ fn new_table(source: &ManagedConnector, name: &str) -> View {
         schema: source.schema.clone(),
         name: name.to_owned(),
         kind: Kind::Table,
-        privileges: source.privileges.clone(),
+        privileges,
         query: ViewQuery::default(),
         is_in_both_dialects: false,
         definition: None,

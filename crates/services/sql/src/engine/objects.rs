@@ -56,6 +56,9 @@ pub(crate) struct Privileges {
     /// the schema's name and a hyphen.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
+    /// The grants that the new relations of a schema get.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub defaults: Option<Box<Self>>,
 }
 
 impl Privileges {
@@ -64,6 +67,22 @@ impl Privileges {
         self.accounts.remove(principal);
         self.granted_at_ms.remove(principal);
         self.grantees.remove(principal)
+    }
+
+    /// Gives a new relation the default grants of its schema. A grant lends the rights of the
+    /// relation's owner, so that must be the schema's. Returns `false` if it withholds any.
+    pub(crate) fn inherit(&mut self, schema: &Self) -> bool {
+        let Some(defaults) = &schema.defaults else {
+            return true;
+        };
+        let principal = |object: &Self| object.owner().map(|it| it.principal().to_owned());
+        if principal(self) != principal(schema) {
+            return defaults.grantees.is_empty();
+        }
+
+        self.grantees.extend(defaults.grantees.clone());
+        self.accounts.extend(defaults.accounts.clone());
+        true
     }
 
     pub(crate) fn owner(&self) -> Option<web::Owner> {
@@ -286,6 +305,14 @@ impl Objects {
         schemas
             .map(|(name, it)| (format!("SCHEMA {}", query::quote_identifier(name)), &**it))
             .chain(views)
+            .chain(self.default_privileges())
+    }
+
+    fn default_privileges(&self) -> impl Iterator<Item = (String, &Privileges)> {
+        self.schemas.iter().filter_map(|(name, schema)| {
+            let object = format!("FUTURE TABLES IN SCHEMA {}", query::quote_identifier(name));
+            Some((object, schema.defaults.as_deref()?))
+        })
     }
 
     /// At first, everybody may create objects in `public`.

@@ -241,3 +241,13 @@ pub(crate) fn role_of(principal: &str) -> String {
         .unwrap_or(principal)
         .to_owned()
 }
+
+/// Returns a principal as a statement must spell it.
+pub(crate) fn spelled_role(principal: &str) -> String {
+    let role = role_of(principal);
+    if principal == EVERYBODY {
+        role
+    } else {
+        query::quote_identifier(&role)
+    }
+}

@@ -88,9 +88,9 @@ impl TestRun<'_> {
 
         let tokens = tokenize(statement).unwrap_or_default();
         match Vec::from_iter(tokens.iter().map(|it| it.text.as_str()))[..] {
-            ["create" | "grant" | "revoke", ..] | ["alter", .., "owner", "to", _, ";"] => {
-                self.declare(statement).await
-            }
+            ["create" | "grant" | "revoke", ..]
+            | ["alter", "default", ..]
+            | ["alter", .., "owner", "to", _, ";"] => self.declare(statement).await,
             ["set" | "unset" | "define" | "undefine", ..] => {
                 self.settings += statement;
                 if zone_of(statement).is_some() {

@@ -74,7 +74,10 @@ fn schemas(scope: &Scope<'_>) -> Rows {
         grantees(&scope.objects().public_schema()),
     ]];
     for (name, schema) in &scope.objects().schemas {
-        rows.push(vec![name.clone(), owner(schema), grantees(schema)]);
+        let mut roles = Vec::from_iter(schema.grantees.iter().map(|it| role_of(it)));
+        let by_default = schema.defaults.iter().flat_map(|it| &it.grantees);
+        roles.extend(by_default.map(|it| format!("{} (future tables)", role_of(it))));
+        rows.push(vec![name.clone(), owner(schema), roles.join(", ")]);
     }
     rows
 }

@@ -16,6 +16,9 @@ impl Parser<'_> {
         let change = match self.advance().as_str() {
             "create" => self.create_object()?,
             "drop" => self.drop_objects()?,
+            "alter" if self.eat("default privileges") => {
+                Some(Change::Grant(self.default_privileges()?))
+            }
             "alter" => self.alter_object()?,
             "comment" => Some(self.comment_on()?),
             verb @ ("grant" | "revoke") => Some(Change::Grant(self.grant(verb == "revoke")?)),
@@ -327,6 +330,44 @@ impl Parser<'_> {
         })
     }
 
+    /// Reads the rest of `ALTER DEFAULT PRIVILEGES`.
+    fn default_privileges(&mut self) -> Result<Grant> {
+        let mut for_role = None;
+        let mut names = Vec::new();
+        loop {
+            if for_role.is_none() && (self.eat("for role") || self.eat("for user")) {
+                for_role = Some(self.name()?);
+            } else if names.is_empty() && self.eat("in schema") {
+                names = self.list(Self::object_name)?;
+            } else {
+                break;
+            }
+        }
+
+        let at = self.at();
+        let is_revoked = self.eat("revoke");
+        if !is_revoked {
+            self.expect("grant")?;
+        }
+        let is_select = self.eat("select") || self.eat("all privileges") || self.eat("all");
+        if names.is_empty() || !is_select || !self.eat("on tables") {
+            fail!(FEATURE_NOT_SUPPORTED @ at, "default privileges need IN SCHEMA, and can only be SELECT ON TABLES");
+        }
+
+        self.expect(if is_revoked { "from" } else { "to" })?;
+        let roles = self.list(Self::name)?;
+        self.refuse(&["with grant option"])?;
+        Ok(Grant {
+            is_revoked,
+            kind: Kind::Table,
+            names,
+            whole_schemas: Vec::new(),
+            is_default: true,
+            for_role,
+            roles,
+        })
+    }
+
     fn grant(&mut self, is_revoked: bool) -> Result<Grant> {
         let at = self.at();
         let privileges = self.list(Self::label)?;
@@ -336,8 +377,9 @@ impl Parser<'_> {
         self.eat("privileges");
         self.expect("on")?;
         let is_for_all = self.eat("all tables in schema");
+        let is_default = !is_for_all && self.eat("future tables in schema");
         self.refuse(&["all", "database", "function"])?;
-        let kind = if !is_for_all && self.object_kind() == Some(Kind::Schema) {
+        let kind = if !is_for_all && !is_default && self.object_kind() == Some(Kind::Schema) {
             Kind::Schema
         } else {
             Kind::Table
@@ -369,6 +411,8 @@ impl Parser<'_> {
             kind,
             names,
             whole_schemas,
+            is_default,
+            for_role: None,
             roles,
         })
     }

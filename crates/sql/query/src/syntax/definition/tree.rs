@@ -270,6 +270,10 @@ pub struct Grant {
     pub names: Vec<Name>,
     /// The schemas of `ON ALL TABLES IN SCHEMA`.
     pub whole_schemas: Vec<String>,
+    /// Whether it is for the relations that the schemas in `names` get later.
+    pub is_default: bool,
+    /// The role of `ALTER DEFAULT PRIVILEGES FOR ROLE`.
+    pub for_role: Option<String>,
     /// The roles, as they are written.
     pub roles: Vec<String>,
 }

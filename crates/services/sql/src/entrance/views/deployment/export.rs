@@ -53,6 +53,11 @@ impl ViewSession<'_> {
             roles.owns(&view.privileges)
         })?));
 
+        // These come last, because a relation may be older than they are.
+        all.extend(postgres::default_privileges(scope.objects(), |it| {
+            roles.owns(it)
+        }));
+
         if roles.is_administrator() {
             all.extend(ksql::insert_queries(scope.engine()));
             match wait(client, worker(client)?.get("/connectors?expand=info")) {

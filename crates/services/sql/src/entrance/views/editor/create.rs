@@ -144,7 +144,8 @@ impl Editor<'_> {
         })
     }
 
-    /// Gives a new view to the team that owns the topic which it has, or would have.
+    /// Gives a new view to the team that owns the topic which it has, or would have. It then
+    /// gets the default grants.
     pub(super) fn for_team(&self, mut view: View) -> View {
         let mut options = view.query.options.iter();
         let topic = match options.find(|(name, _)| name.eq_ignore_ascii_case("kafka_topic")) {
@@ -156,6 +157,7 @@ impl Editor<'_> {
         let inputs = self.roles.inputs_for_team(engine, &view, &topic);
         self.roles
             .give_to_team(engine, &mut view.privileges, &topic, &inputs);
+        self.add_default_grants(&mut view);
         view
     }
 

@@ -1,5 +1,5 @@
 //! GRANT and REVOKE. A statement that changes less than it seems to gets a warning.
-use super::{Editor, denied, not_owner};
+use super::{Editor, denied, not_owner, unsupported};
 use crate::{
     engine::{
         Engine,
@@ -8,16 +8,15 @@ use crate::{
     },
     rights::{
         reads::topics_behind,
-        roles::{principal_of, role_of},
+        roles::{principal_of, spelled_role},
     },
 };
 use postgres_wire::PUBLIC;
 use query::{
     Result,
     definition::{Grant, Kind, Name},
-    quote_identifier,
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, fmt::Display, sync::Arc};
 use web::Owner;
 
 /// A role in a statement.
@@ -51,12 +50,13 @@ impl Editor<'_> {
 
         for name in &names {
             match grant.kind {
+                _ if grant.is_default => self.grant_by_default(name, grant, &grantees)?,
                 Kind::Schema => self.grant_schema(name, grant, &grantees)?,
                 _ => self.grant_view(name, grant, &grantees)?,
             }
         }
 
-        if grant.is_revoked && grant.kind != Kind::Schema {
+        if grant.is_revoked && grant.kind != Kind::Schema && !grant.is_default {
             self.warn_of_remaining_readers(&names, &grantees)?;
         }
         Ok(if grant.is_revoked {
@@ -112,6 +112,52 @@ impl Editor<'_> {
         };
         schemas.insert(name.name.clone(), Arc::new(schema));
         Ok(())
+    }
+
+    fn grant_by_default(&mut self, name: &Name, grant: &Grant, grantees: &[Grantee]) -> Result<()> {
+        let mut schema = self.own_schema(&name.name)?;
+        if let (Some(role), Some(owner)) = (&grant.for_role, schema.owner())
+            && principal_of(role) != owner.principal()
+        {
+            let message = format!(
+                "schema {name} has default privileges only for its owner {}",
+                spelled_role(owner.principal())
+            );
+            return Err(unsupported(message).with_hint("Leave FOR ROLE out."));
+        }
+
+        let mut defaults = schema.defaults.take().unwrap_or_default();
+        for grantee in grantees {
+            if grant.is_revoked {
+                self.remove_grantee(
+                    &format!("the future tables of {name}"),
+                    &mut defaults,
+                    grantee,
+                );
+            } else {
+                self.add_grantee(&mut defaults, grantee);
+            }
+        }
+
+        schema.defaults = (!defaults.grantees.is_empty()).then_some(defaults);
+        self.objects
+            .schemas
+            .insert(name.name.clone(), Arc::new(schema));
+        Ok(())
+    }
+
+    /// Gives a new relation the default grants of its schema.
+    pub(super) fn add_default_grants(&self, view: &mut View) {
+        let Some(schema) = self.objects.schemas.get(&view.schema) else {
+            return;
+        };
+        if !view.privileges.inherit(schema) {
+            self.scope.client.warn(format!(
+                "{} gets no default grants, because its schema has another owner",
+                view.full_name()
+            ));
+        }
+        self.date_grants(&mut view.privileges, &BTreeSet::new());
     }
 
     fn grant_view(&mut self, name: &Name, grant: &Grant, grantees: &[Grantee]) -> Result<()> {
@@ -208,13 +254,18 @@ impl Editor<'_> {
             self.warnings.push(format!(
                 "no user {} is known, so the grant is for whoever logs in with exactly that name; \
                  a group is written as \"Group:NAME\"",
-                shown(written)
+                spelled_role(written)
             ));
         }
         privileges.grantees.insert(written.clone());
     }
 
-    fn remove_grantee(&mut self, name: &Name, privileges: &mut Privileges, grantee: &Grantee) {
+    fn remove_grantee(
+        &mut self,
+        name: &dyn Display,
+        privileges: &mut Privileges,
+        grantee: &Grantee,
+    ) {
         let mut had_grant = privileges.revoke(&grantee.written);
         if let Some(known) = &grantee.known {
             had_grant |= privileges.revoke(known.principal());
@@ -225,10 +276,10 @@ impl Editor<'_> {
 
         let mut warning = format!(
             "nothing was revoked, because {} has no grant on {name}",
-            shown(&grantee.written)
+            spelled_role(&grantee.written)
         );
         if !privileges.grantees.is_empty() {
-            let others = Vec::from_iter(privileges.grantees.iter().map(|it| shown(it)));
+            let others = Vec::from_iter(privileges.grantees.iter().map(|it| spelled_role(it)));
             warning += &format!("; it is granted to {}", others.join(", "));
         }
         self.warnings.push(warning);
@@ -251,23 +302,17 @@ impl Editor<'_> {
             return;
         };
         let way = match reads.grants.first() {
-            Some(used) => format!("the grant of {} to {}", used.view, shown(&used.grantee)),
+            Some(used) => format!(
+                "the grant of {} to {}",
+                used.view,
+                spelled_role(&used.grantee)
+            ),
             None => "ACLs".to_owned(),
         };
         self.warnings.push(format!(
             "{} still reads {}, through {way}",
-            shown(reader.principal()),
+            spelled_role(reader.principal()),
             view.full_name()
         ));
-    }
-}
-
-/// Returns a principal as a statement must spell it.
-fn shown(principal: &str) -> String {
-    let role = role_of(principal);
-    if principal == EVERYBODY {
-        role
-    } else {
-        quote_identifier(&role)
     }
 }

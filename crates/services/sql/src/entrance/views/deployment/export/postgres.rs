@@ -11,7 +11,7 @@ use crate::{
     },
     entrance::views::scope::Scope,
     managed::clause::{literal, options_clause},
-    rights::roles::role_of,
+    rights::roles::spelled_role,
     sources::options::{ENVELOPES, FORMATS, name_in},
 };
 use postgres_wire::PUBLIC;
@@ -315,13 +315,6 @@ fn notes(view: &View) -> Vec<String> {
 }
 
 fn privileges(kind: Kind, name: &str, privileges: &Privileges) -> Vec<String> {
-    let role = |principal: &str| {
-        if principal == EVERYBODY {
-            role_of(principal)
-        } else {
-            quote_identifier(&role_of(principal))
-        }
-    };
     let right = if kind == Kind::Schema {
         "CREATE ON SCHEMA"
     } else {
@@ -332,14 +325,32 @@ fn privileges(kind: Kind, name: &str, privileges: &Privileges) -> Vec<String> {
         format!(
             "ALTER {} {name} OWNER TO {};",
             kind.noun().to_uppercase(),
-            role(it.principal())
+            spelled_role(it.principal())
         )
     });
     let grants = privileges
         .grantees
         .iter()
-        .map(|it| format!("GRANT {right} {name} TO {};", role(it)));
+        .map(|it| format!("GRANT {right} {name} TO {};", spelled_role(it)));
     owner.into_iter().chain(grants).collect()
+}
+
+pub(super) fn default_privileges(
+    objects: &Objects,
+    is_own: impl Fn(&Privileges) -> bool,
+) -> Vec<Item> {
+    let mut items = Vec::new();
+    for (name, schema) in objects.schemas.iter().filter(|(_, it)| is_own(it)) {
+        for grantee in schema.defaults.iter().flat_map(|it| &it.grantees) {
+            let statement = format!(
+                "ALTER DEFAULT PRIVILEGES IN SCHEMA {} GRANT SELECT ON TABLES TO {};",
+                quote_identifier(name),
+                spelled_role(grantee)
+            );
+            items.push(Item::new(name, vec![statement]));
+        }
+    }
+    items
 }
 
 pub(super) fn connector(objects: &Objects, connector: &ManagedConnector) -> Item {

@@ -235,6 +235,7 @@ impl Planner<'_> {
 
         for name in &grant.names {
             let object = match grant.kind {
+                _ if grant.is_default => format!("future tables in schema {name}"),
                 Kind::Schema => format!("schema {name}"),
                 _ => qualified(name).to_string(),
             };
