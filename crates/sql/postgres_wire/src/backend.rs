@@ -175,6 +175,9 @@ pub trait Database: Send + Sync {
     /// Hears that a query calls a function of persistent queries, which follows ksqlDB's rules.
     fn note_streaming_call(&self, _name: &str) {}
 
+    /// Tells the client that a query may not mean what its author expects.
+    fn warn(&self, _message: &str) {}
+
     /// Returns the unfinished queries that the user may see, each with its session's process id.
     fn progress(&self) -> Result<Vec<(i32, QueryProgress)>> {
         Ok(Vec::new())

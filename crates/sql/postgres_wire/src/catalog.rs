@@ -312,6 +312,10 @@ impl Catalog for Context {
         self.database.sql_functions(name)
     }
 
+    fn warn(&self, message: &str) {
+        self.database.warn(message);
+    }
+
     fn note_streaming_call(&self, name: &str) {
         self.database.note_streaming_call(name);
     }

@@ -101,7 +101,7 @@ pub fn translate(
     is_append_only: &dyn Fn(&Table) -> bool,
     rules: Rules,
 ) -> Result<Graph> {
-    let query = syntax::parse_query(sql)?;
+    let query = syntax::parse_query(sql, catalog)?;
     let (program, description) = bind::bind(&query, &[], catalog, options)?;
 
     let mut planner = Planner::new(&program, catalog, options, is_append_only, rules);

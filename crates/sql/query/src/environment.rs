@@ -35,6 +35,9 @@ pub trait Catalog {
     /// Hears that a query calls a function of persistent queries, which follows ksqlDB's rules.
     fn note_streaming_call(&self, _name: &str) {}
 
+    /// Tells the client that a query may not mean what its author expects.
+    fn warn(&self, _message: &str) {}
+
     /// Returns the index of the column that a table has a watermark for. Only the planner of
     /// materialized views asks.
     fn event_time(&self, _table: &Table) -> Option<usize> {

@@ -25,7 +25,7 @@ pub fn prepare(
     catalog: &dyn Catalog,
     options: &Options,
 ) -> Result<Statement> {
-    let query = syntax::parse_query(sql)?;
+    let query = syntax::parse_query(sql, catalog)?;
     let (mut program, description) = bind::bind(&query, parameter_types, catalog, options)?;
     drop(query);
 

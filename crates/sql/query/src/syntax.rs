@@ -22,11 +22,11 @@ pub(crate) mod write;
 pub use keywords::{quote_identifier, reserved_words};
 pub use lexer::{Token, TokenKind, tokenize};
 
-use crate::{Result, Type};
+use crate::{Catalog, Result, Type};
 use parser::Parser;
 
-pub(crate) fn parse_query(text: &str) -> Result<tree::Query> {
-    let mut parser = Parser::new(text)?;
+pub(crate) fn parse_query(text: &str, catalog: &dyn Catalog) -> Result<tree::Query> {
+    let mut parser = Parser::for_query(text, catalog)?;
     let query = parser.whole_query()?;
     while parser.eat(";") {}
     parser.expect_end()?;
@@ -35,8 +35,13 @@ pub(crate) fn parse_query(text: &str) -> Result<tree::Query> {
 
 /// Parses the query of a view, and gives all its nodes the offset of the view's name in the
 /// statement. `relations` counts for all views of that statement, which share one limit.
-pub(crate) fn parse_view(text: &str, at: usize, relations: &mut usize) -> Result<tree::Query> {
-    let mut parser = Parser::new(text)?;
+pub(crate) fn parse_view(
+    text: &str,
+    catalog: &dyn Catalog,
+    at: usize,
+    relations: &mut usize,
+) -> Result<tree::Query> {
+    let mut parser = Parser::for_query(text, catalog)?;
     parser.fixed_offset = Some(at);
     parser.relations = *relations;
 

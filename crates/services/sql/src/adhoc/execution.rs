@@ -579,6 +579,10 @@ impl Database for Execution {
         self.engine.sql_functions(name)
     }
 
+    fn warn(&self, message: &str) {
+        self.control.warnings.push(message.to_owned());
+    }
+
     fn note_streaming_call(&self, name: &str) {
         if let Some(warning) = function_warning(&self.engine, name) {
             self.control.warnings.push(warning);

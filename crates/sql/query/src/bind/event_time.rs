@@ -20,6 +20,10 @@ const MAX_WINDOWS_PER_ROW: i64 = 10_000;
 const WINDOW_START: &str = "window_start";
 const WINDOW_END: &str = "window_end";
 
+pub(super) const AS_OF_IS_ALIAS: &str = "\"asof\" is an alias here, as in PostgreSQL, so the join \
+    returns all matching rows. For the nearest row, give the left side an alias: FROM trades t ASOF \
+    JOIN ... For a plain join, write AS asof.";
+
 /// The lengths of `TUMBLE` or `HOP`, in microseconds.
 #[derive(Clone, Copy)]
 struct Grid {

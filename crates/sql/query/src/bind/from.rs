@@ -1,7 +1,7 @@
 //! Binds the items of `FROM`: tables, subqueries and functions.
 use super::{
     Binder, Relation, column_of,
-    event_time::misplaced_lookup,
+    event_time::{AS_OF_IS_ALIAS, misplaced_lookup},
     intern,
     naming::column_name,
     placement::check_in_from,
@@ -98,6 +98,9 @@ impl<'a> Binder<'a> {
         self.scopes.truncate(depth);
 
         if let Some(alias) = &item.alias {
+            if alias.may_mean_as_of {
+                self.catalog.warn(AS_OF_IS_ALIAS);
+            }
             variable.name.clone_from(&alias.name);
             variable.schema = None;
             rename(&mut columns, alias)?;

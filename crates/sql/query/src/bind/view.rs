@@ -14,7 +14,7 @@ pub fn view_order(
     catalog: &dyn Catalog,
     options: &Options,
 ) -> Result<Vec<(usize, Direction)>> {
-    let query = parse_view(&view.query, 0, &mut 0)?;
+    let query = parse_view(&view.query, catalog, 0, &mut 0)?;
     let mut binder = Binder {
         view_inputs: Some(&view.inputs),
         ..Binder::new(&[], catalog, options)
@@ -70,7 +70,7 @@ impl<'a> Binder<'a> {
 
     /// A second binder continues the program and the limits, and sees no name of the statement.
     fn view_query(&mut self, view: &View, at: usize) -> Result<Relation> {
-        let query = parse_view(&view.query, at, &mut self.view_relations)?;
+        let query = parse_view(&view.query, self.catalog, at, &mut self.view_relations)?;
         let options = Options {
             zone: view.zone.clone(),
             ..self.options.clone()

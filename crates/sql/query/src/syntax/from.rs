@@ -109,10 +109,16 @@ impl Parser<'_> {
         };
 
         let is_lookup = self.current_version()?;
-        if self.eat("as") || (self.is_at_name() && !self.is_at_time_clause()) {
-            alias = Some(match single_function(&source) {
+        let may_mean_as_of = self.is_at_ambiguous_as_of();
+        let is_at_clause = self.is_at_time_clause(&source) || (is_lookup && may_mean_as_of);
+        if self.eat("as") || (self.is_at_name() && !is_at_clause) {
+            let written = match single_function(&source) {
                 Some(function) => self.function_alias(function)?,
                 None => self.alias()?,
+            };
+            alias = Some(Alias {
+                may_mean_as_of,
+                ..written
             });
         }
 
@@ -142,6 +148,7 @@ impl Parser<'_> {
             name,
             columns,
             types: Vec::new(),
+            may_mean_as_of: false,
             at,
         })
     }
@@ -169,6 +176,7 @@ impl Parser<'_> {
             name,
             columns,
             types,
+            may_mean_as_of: false,
             at,
         })
     }

@@ -34,6 +34,10 @@ pub(super) struct Parser<'a> {
     pub fixed_offset: Option<usize>,
     /// The greatest height of a node in what is being measured.
     pub max_height: usize,
+    /// The keywords that are also the names of users' functions.
+    pub user_functions: Vec<&'static str>,
+    /// Whether it has read any syntax of event time.
+    pub has_time_clauses: bool,
 }
 
 impl<'a> Parser<'a> {
@@ -50,6 +54,8 @@ impl<'a> Parser<'a> {
             relations: 0,
             fixed_offset: None,
             max_height: 0,
+            user_functions: Vec::new(),
+            has_time_clauses: false,
         })
     }
 
@@ -171,6 +177,16 @@ impl<'a> Parser<'a> {
     /// Whether a dot follows this name anywhere in the text.
     pub(super) fn has_qualifier(&self, name: &str) -> bool {
         (self.tokens.windows(2)).any(|pair| pair[0].text == name && pair[1].text == ".")
+    }
+
+    /// Counts the places where a name may be that of an item of `FROM`. Those in `name.column` and
+    /// `WITH name AS (` are not.
+    pub(super) fn count_possible_items(&self, name: &str) -> usize {
+        let text = |index: usize| self.tokens.get(index).map_or("", |it| it.text.as_str());
+        (0..self.tokens.len())
+            .filter(|it| text(*it) == name)
+            .filter(|it| !matches!((text(it + 1), text(it + 2)), (".", _) | ("as", "(")))
+            .count()
     }
 
     pub(super) fn is_at_label(&self) -> bool {

@@ -227,6 +227,8 @@ pub(crate) struct Alias {
     pub columns: Vec<String>,
     /// The type and the modifier of each column, in a column definition list.
     pub types: Vec<(Type, i32)>,
+    /// Whether it is the word `asof` before a join, which other systems take for a keyword.
+    pub may_mean_as_of: bool,
     pub at: usize,
 }
 

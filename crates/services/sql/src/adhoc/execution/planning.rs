@@ -68,6 +68,10 @@ impl Catalog for PlanningCatalog<'_> {
         self.context.sql_functions(name)
     }
 
+    fn warn(&self, message: &str) {
+        self.context.warn(message);
+    }
+
     fn note_streaming_call(&self, name: &str) {
         self.context.note_streaming_call(name);
     }
