@@ -31,6 +31,7 @@ mod placement;
 mod progress;
 mod revised_log;
 mod rights;
+mod source_writers;
 pub(crate) mod status;
 mod table_source;
 mod tick_relay;

@@ -49,7 +49,7 @@ pub use screen::Screen;
 pub use source_filter::SourceFilter;
 pub use task::Task;
 pub use ticks::{TickMessage, Ticks};
-pub use watermarks::{Arrival, SourceClock, TimeSpread, WatermarkRules, Watermarks};
+pub use watermarks::{Arrival, Holder, SourceClock, TimeSpread, WatermarkRules, Watermarks};
 
 #[cfg(test)]
 mod tests;

@@ -4,6 +4,10 @@
 //! watermark stays behind the slowest one. So the order in which partitions are read makes no row
 //! late. A partition that is read to its end and stays quiet is *idle*, and has then passed the time
 //! that the others had when it fell quiet.
+//!
+//! In a *derived* topic, which a query or a view writes, one task can be hours ahead of another within
+//! a partition. So a time counts there only once it is *settled*: the writers have worked off all
+//! that they had when that time was seen, and their results are read.
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -75,6 +79,27 @@ pub struct SourceClock {
     pub late_rows: i64,
     /// The rows that it has taken without moving any time.
     pub future_rows: i64,
+    /// When the watermark has last moved, or else when the view began.
+    pub moved_ms: Option<i64>,
+    /// Since when it has not moved, although some partition is further.
+    held_since_ms: Option<i64>,
+    /// Whether a query or a view writes the topic, or has written it.
+    #[serde(default)]
+    pub is_derived: bool,
+    /// The latest time that is settled in this worker's partitions.
+    pub settled: Option<i64>,
+}
+
+/// What keeps a watermark from moving. This is a stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Holder {
+    /// The backlog of those who write a derived topic.
+    Writers,
+    /// This partition is behind the others.
+    Partition(i32),
+    /// The source gets no later rows, while another one does.
+    Silence,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -96,7 +121,8 @@ impl SourceClock {
     /// Returns the earliest time that the next row of a partition may have.
     pub fn limit(&self, partition: i32, rules: &WatermarkRules) -> Option<i64> {
         let time = self.partitions.get(&partition).and_then(|it| it.time);
-        time.map(|it| it.saturating_sub(rules.lateness_micros))
+        time.filter(|_| !self.is_derived)
+            .map(|it| it.saturating_sub(rules.lateness_micros))
             .max(self.watermark)
     }
 
@@ -129,18 +155,60 @@ impl SourceClock {
         {
             partition.time = partition.time.max(quiet.then_passes);
         }
+
         TimeSpread {
-            slowest: partition.time,
+            slowest: if self.is_derived {
+                partition.time.min(self.settled)
+            } else {
+                partition.time
+            },
             fastest: partition.time,
         }
     }
 
     /// Moves the watermark, given the times of all partitions of all workers.
-    pub fn advance(&mut self, all: TimeSpread, rules: &WatermarkRules) {
+    pub fn advance(&mut self, all: TimeSpread, rules: &WatermarkRules, now_ms: i64) {
         let slowest = all.slowest.min(all.fastest);
         let watermark = slowest.map(|time| time.saturating_sub(rules.lateness_micros));
-        self.watermark = self.watermark.max(watermark);
+        if watermark > self.watermark {
+            self.watermark = watermark;
+            self.moved_ms = Some(now_ms);
+            self.held_since_ms = None;
+        }
+
+        self.moved_ms.get_or_insert(now_ms);
         self.fastest = self.fastest.max(all.fastest);
+        if !self.has_reached(self.fastest, rules) {
+            self.held_since_ms.get_or_insert(now_ms);
+        }
+    }
+
+    fn has_reached(&self, time: Option<i64>, rules: &WatermarkRules) -> bool {
+        time.map(|it| it.saturating_sub(rules.lateness_micros)) <= self.watermark
+    }
+
+    /// Returns the latest time that was seen, if that has yet to be settled.
+    pub fn unsettled(&self) -> Option<i64> {
+        let must_wait = self.is_derived && !self.partitions.is_empty();
+        self.fastest
+            .filter(|_| must_wait && self.settled < self.fastest)
+    }
+
+    /// Whether some partition is further than the watermark says.
+    pub fn is_held(&self) -> bool {
+        self.held_since_ms.is_some()
+    }
+
+    /// Returns what holds the watermark and since when, if the cause is with this worker.
+    pub fn holder(&self, rules: &WatermarkRules) -> Option<(Holder, i64)> {
+        let since_ms = self.held_since_ms?;
+        if self.unsettled().is_some() && self.has_reached(self.settled, rules) {
+            return Some((Holder::Writers, since_ms));
+        }
+
+        let mut partitions = self.partitions.iter();
+        let (slowest, _) = partitions.find(|(_, it)| self.has_reached(it.time, rules))?;
+        Some((Holder::Partition(*slowest), since_ms))
     }
 
     /// Starts the idle timeout of each partition that is behind, unless that runs already.
@@ -194,7 +262,7 @@ mod tests {
     fn end_epoch(clock: &mut SourceClock, is_at_end: bool, now_ms: i64) -> Option<i64> {
         let mut all = clock.observe(0, is_at_end, now_ms);
         all.merge(clock.observe(1, is_at_end, now_ms));
-        clock.advance(all, &RULES);
+        clock.advance(all, &RULES, now_ms);
         clock.watch_quiet_partitions(&RULES, now_ms);
         clock.watermark
     }
@@ -222,6 +290,24 @@ mod tests {
         assert_eq!(end_epoch(&mut clock, true, 3000), Some(90));
         assert_eq!(end_epoch(&mut clock, true, 6000), Some(190));
         assert_eq!(clock.next_due_ms(), None);
+    }
+
+    #[test]
+    fn the_time_of_a_derived_topic_counts_once_it_is_settled() {
+        let mut clock = SourceClock {
+            is_derived: true,
+            ..SourceClock::default()
+        };
+        assert!(admits(&mut clock, 0, 5000));
+        assert!(admits(&mut clock, 1, 5000));
+        assert_eq!(end_epoch(&mut clock, true, 7), None);
+        assert_eq!(clock.holder(&RULES), Some((Holder::Writers, 7)));
+        assert!(admits(&mut clock, 0, 100));
+
+        clock.settled = clock.unsettled();
+        assert_eq!(end_epoch(&mut clock, true, 8), Some(4990));
+        assert_eq!(clock.holder(&RULES), None);
+        assert!(!admits(&mut clock, 0, 100));
     }
 
     #[test]

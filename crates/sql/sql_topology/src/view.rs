@@ -40,6 +40,7 @@ mod public;
 mod publisher;
 mod report;
 pub mod results;
+mod settling;
 mod sources;
 mod stages;
 mod standstill;
@@ -50,7 +51,7 @@ mod trunk_log;
 mod worker;
 
 pub use budget::{Allowance, Remedy, Shortage};
-pub use event_time::{EventTimeJob, LateRecord, ListEnds, TimedSource};
+pub use event_time::{EventTimeJob, LateRecord, ListEnds, Stall, TimedSource};
 pub use growth::Growth;
 pub use job::{
     Decoded, Fault, Gate, Horizon, JobSource, LatestHorizon, ListEnd, MakeDecoder, RowDecoder,
@@ -59,6 +60,7 @@ pub use job::{
 pub use marker::CoveringMarker;
 pub use public::{PublicCodec, PublicLayout};
 pub use report::Report;
+pub use settling::{HasCaughtUp, SourceWriters};
 
 use std::{collections::BTreeSet, sync::Arc};
 use streams::{BoxError, Topology, Worker, WorkerContext};

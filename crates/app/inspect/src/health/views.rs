@@ -24,7 +24,7 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
     let list_late = format!("`SHOW LATE ROWS FROM {name}` lists them");
     let mut found = Vec::from_iter(obstacle(view));
     found.extend(full_disk(view, name));
-    found.extend(missing_watermark(view));
+    found.extend(stalled_watermark(view).or_else(|| missing_watermark(view)));
     for (field, severity, what, next_step) in [
         (
             "failingRows",
@@ -133,6 +133,28 @@ fn full_disk(view: &Value, name: &str) -> Option<Diagnosis> {
             "`EXPLAIN MATERIALIZED VIEW {name}` shows what it stores; bound that with a watermark, or add disk space"
         ),
     ))
+}
+
+/// Returns a watermark that waits, so that windows stay open and state is not freed.
+fn stalled_watermark(view: &Value) -> Option<Diagnosis> {
+    /// A shorter wait may be only a pause of a producer.
+    const WARNING_AFTER_MS: i64 = HOUR_MS / 4;
+
+    let stall = &view["stalledWatermark"];
+    let duration_ms = stall["durationMs"].as_i64()?;
+    let seconds = duration_ms / 1000;
+    let source = stall["source"].as_str()?;
+    let cause = stall["waitsFor"].as_str()?;
+    let next_step = stall["nextStep"].as_str()?;
+
+    let severity = if duration_ms < WARNING_AFTER_MS {
+        Note
+    } else {
+        Warning
+    };
+    let finding =
+        format!("has a stalled watermark: `{source}` has waited {seconds} seconds for {cause}");
+    (seconds >= MAX_DELAY_S).then(|| Diagnosis::new(severity, finding, next_step))
 }
 
 /// Returns a source for which a growing view has had no watermark for a minute.

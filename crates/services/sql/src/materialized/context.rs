@@ -22,7 +22,7 @@ use schema::registry::Registry;
 use sql_topology::view::RowDecoder;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, Weak},
 };
 use streams::BoxError;
 
@@ -62,6 +62,8 @@ pub(crate) struct DecoderRequest {
 }
 
 pub(crate) struct ViewContext {
+    /// Its owner, through which a view waits for the writers of its sources.
+    pub views: Weak<super::views::MaterializedViews>,
     pub environment: Arc<Environment>,
     pub engine: Arc<SharedEngine>,
     pub services: Arc<Services>,

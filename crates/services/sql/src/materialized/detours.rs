@@ -1,6 +1,6 @@
 //! Warns of what a view loses if its records come through a persistent query or another view.
 //!
-//! A persistent query does not say which records its rows cover, and neither passes a watermark on.
+//! A persistent query does not say which records its rows cover, and a view passes no watermark on.
 use crate::{
     engine::{
         Engine,
@@ -34,7 +34,6 @@ pub(crate) fn running_warnings(
         }
     }
 
-    warnings.extend(disorder_warning(engine, sources));
     warnings.extend(detour_warning(engine, sources));
     warnings
 }
@@ -78,23 +77,6 @@ fn detour_warning(engine: &Engine, sources: &[ViewSource]) -> Option<String> {
     origins
         .any(|topic| !seen.insert(topic))
         .then(|| WARNING.to_owned())
-}
-
-/// Returns a warning if a persistent query writes a source with a watermark. A view knows the
-/// backlog of its own partitions, but not that of such a query's tasks.
-fn disorder_warning(engine: &Engine, sources: &[ViewSource]) -> Option<String> {
-    let is_derived = |topic: &str| {
-        engine
-            .queries()
-            .any(|(_, query)| sink_topic(&query.plan.physical_plan) == Some(topic))
-    };
-    let source = sources.iter().find(|source| matches!(source, ViewSource::Topic(it) if it.watermark.is_some() && is_derived(&it.topic)))?;
-
-    Some(format!(
-        "a persistent query writes the topic {}, and its backlog can make rows late for the \
-         watermark; declare the watermark on that query's input, and use a plain view in its place",
-        source.topic()
-    ))
 }
 
 fn running_view<'a>(engine: &'a Engine, topic: &str) -> Option<&'a Definition> {

@@ -1,5 +1,8 @@
 //! Gives the workers of a view what they need for watermarks and lookups.
-use super::context::{MAX_RECORD_BYTES, ViewContext};
+use super::{
+    context::{MAX_RECORD_BYTES, ViewContext},
+    source_writers::TopicWriters,
+};
 use crate::{
     cluster::brokers::{ends, system_error, until_known},
     engine::{NewTopic, definition::Definition, find_setting},
@@ -25,6 +28,11 @@ pub(super) fn event_time_job(context: &ViewContext, view: &Definition) -> EventT
                 rules: watermark.rules,
                 has_schema_ids: source.format.is_registered(),
                 late_topic,
+                writers: Box::new(TopicWriters::new(
+                    &context.views,
+                    &source.topic,
+                    &watermark.rules,
+                )),
             },
         )
     });

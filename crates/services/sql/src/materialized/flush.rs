@@ -4,11 +4,12 @@
 use super::{
     context::input_topics,
     progress::Progress,
+    source_writers::WriterDirectory,
     views::{Goal, MaterializedViews},
 };
 use crate::{
     cluster::{
-        brokers::{NOT_READY, ends, lag, pause, until_stable},
+        brokers::{NOT_READY, ends, lag, pause, system_error, until_stable},
         interface::BoxFuture,
     },
     engine::{
@@ -22,7 +23,8 @@ use crate::{
 use client::admin::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use query::{Error, Result};
 use std::{collections::BTreeSet, sync::Arc};
-use tokio::time::Instant;
+use streams::WatermarkTracker;
+use tokio::time::{Instant, sleep};
 
 impl MaterializedViews {
     pub(crate) async fn flush(&self, view: &Definition) -> Result<()> {
@@ -202,6 +204,42 @@ impl MaterializedViews {
         Ok(match self.context.applications().phase(id) {
             Some(Phase::Started(instance)) => Some(instance),
             _ => None,
+        })
+    }
+}
+
+impl WriterDirectory for MaterializedViews {
+    fn has_writers(&self, topic: &str) -> bool {
+        let engine = self.context.engine.current();
+        let relation = engine.objects().by_topic(topic);
+        relation.is_some_and(|it| it.definition.is_some())
+            || self.context.applications().has_written(topic)
+            || !self.queries_into(topic).is_empty()
+    }
+
+    fn until_written<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let topics = [topic];
+            self.flush_writers(&topics, &mut BTreeSet::new()).await?;
+
+            // Only Streams knows of the results that wait in a query, as in an outer join.
+            let context = &self.context;
+            let settings = context.applications().transient_settings(&<_>::default());
+            let tracker =
+                settings.and_then(|it| WatermarkTracker::new(&context.admin(), &it, &topics));
+            if let Some(mut tracker) = tracker {
+                // The view goes by a column, and not by the timestamps that the writers commit.
+                let is_retimed = true;
+                while tracker
+                    .look_up(is_retimed)
+                    .await
+                    .map_err(system_error)?
+                    .is_none()
+                {
+                    sleep(WatermarkTracker::INTERVAL).await;
+                }
+            }
+            Ok(())
         })
     }
 }

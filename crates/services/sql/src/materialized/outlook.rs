@@ -1,6 +1,7 @@
 //! Pure: the parts of a view's status that look ahead: its watermarks, and the growth of its state.
 use super::progress::Progress;
 use crate::engine::definition::Definition;
+use incremental::Holder;
 use query::{Type, Value, Zone};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -12,6 +13,8 @@ const DAY_MS: f64 = 86_400_000.0;
 pub(crate) struct Outlook {
     /// By the name of their source. One is `None` until all partitions have a time or are idle.
     watermarks: BTreeMap<String, Option<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stalled_watermark: Option<StalledWatermark>,
     pub late_rows: i64,
     /// The rows that were too far ahead to move a watermark.
     future_rows: i64,
@@ -23,11 +26,50 @@ pub(crate) struct Outlook {
     disk_full_in_ms: Option<i64>,
 }
 
+/// The watermark that has stood still for longest.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct StalledWatermark {
+    source: String,
+    duration_ms: i64,
+    waits_for: String,
+    next_step: &'static str,
+}
+
+impl StalledWatermark {
+    fn of(view: &Definition, progress: &Progress, now_ms: i64) -> Option<Self> {
+        let stalls = progress.reports.iter().filter_map(|it| it.stall);
+        let stall = stalls.min_by_key(|it| it.since_ms)?;
+        let (waits_for, next_step) = match stall.holder {
+            Holder::Writers => (
+                "the queries or views that write its topic".to_owned(),
+                "`SHOW QUERIES` and `SHOW MATERIALIZED VIEWS` tell which one lags or has stopped",
+            ),
+            Holder::Partition(number) => (
+                format!("later rows in partition {number}"),
+                "check the producer of that partition, or shorten the source's `idle_timeout`",
+            ),
+            Holder::Silence => (
+                "later rows, while another source goes on".to_owned(),
+                "check its producers; a join keeps the rows of the other source meanwhile",
+            ),
+        };
+
+        Some(Self {
+            source: view.plan.sources().get(stall.source)?.table.name.clone(),
+            duration_ms: (now_ms - stall.since_ms).max(0),
+            waits_for,
+            next_step,
+        })
+    }
+}
+
 impl Outlook {
     pub(super) fn of(view: &Definition, progress: &Progress, now_ms: i64) -> Self {
         let mut outlook = Self {
             late_rows: progress.sum(|report| report.late_rows),
             future_rows: progress.sum(|report| report.future_rows),
+            stalled_watermark: StalledWatermark::of(view, progress, now_ms),
             ..Self::default()
         };
 
@@ -66,6 +108,11 @@ impl Outlook {
                 watermark.as_deref().unwrap_or("none yet")
             ));
         }
+        lines.extend(
+            self.stalled_watermark
+                .iter()
+                .map(|it| format!("The watermark of {} waits for {}", it.source, it.waits_for)),
+        );
 
         for (name, count) in [
             ("Late rows", self.late_rows),

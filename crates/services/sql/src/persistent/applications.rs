@@ -160,6 +160,11 @@ impl Applications {
         }
     }
 
+    /// Whether a query writes a topic, or has written it.
+    pub(crate) fn has_written(&self, topic: &str) -> bool {
+        self.shared.writers.has_written(topic)
+    }
+
     /// Tells all windows what a source has declared about its topic.
     pub(crate) fn declare(&self, topic: &str, timing: DeclaredTiming) {
         let timing = SourceTiming::new(timing.lateness, timing.idle_timeout);

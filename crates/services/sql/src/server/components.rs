@@ -127,20 +127,23 @@ impl Components {
 
         // Materialized views.
         let limits = AdHocLimits::new(&engine.current(), &environment.settings);
-        let materialized = Arc::new(MaterializedViews::new(ViewContext {
-            environment: Arc::clone(&environment),
-            engine: Arc::clone(&engine),
-            services: Arc::clone(&services),
-            queries: Arc::clone(&queries),
-            status: Arc::clone(&status),
-            server_id: crate::topology::random_seed(),
-            open_decoder: view_source::decoder,
-            max_memory_bytes: limits.max_memory_bytes,
-            chunk_cache: Default::default(),
-            view_sizes: Default::default(),
-            relay: Default::default(),
-            copies: Mutex::default(),
-        }));
+        let materialized = Arc::new_cyclic(|views: &std::sync::Weak<MaterializedViews>| {
+            MaterializedViews::new(ViewContext {
+                writers: views.clone(),
+                environment: Arc::clone(&environment),
+                engine: Arc::clone(&engine),
+                services: Arc::clone(&services),
+                queries: Arc::clone(&queries),
+                status: Arc::clone(&status),
+                server_id: crate::topology::random_seed(),
+                open_decoder: view_source::decoder,
+                max_memory_bytes: limits.max_memory_bytes,
+                chunk_cache: Default::default(),
+                view_sizes: Default::default(),
+                relay: Default::default(),
+                copies: Mutex::default(),
+            })
+        });
 
         // Commands, and the statements that lead to them.
         let commands = Arc::new(CommandLog::new(

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     Result,
+    error::error,
     plan::{Comparison, Expr, Op, Plan, Step, Timing, conditions::factored},
     syntax::tree::JoinKind,
 };
@@ -80,8 +81,12 @@ impl Planner<'_> {
         let mut rows = self.lower(plan, Vec::new(), None)?;
         let nodes = &self.nodes[..=rows.node];
         let Some(column) = closing_column(nodes, &self.sources, self.evaluator.zone()) else {
-            return Err(refusal(
-                "EMIT ON WINDOW CLOSE, because no watermark makes the rows of this query final",
+            let error = error!(
+                WINDOWING_ERROR,
+                "a materialized view cannot EMIT ON WINDOW CLOSE, because no watermark makes the \
+                 rows of this query final"
+            );
+            return Err(error.with_hint(
                 "Read a source that declares WATERMARK FOR, directly or through plain views, and \
                  group by a window of that column. Join tables with FOR SYSTEM_TIME AS OF \
                  PROCTIME().",

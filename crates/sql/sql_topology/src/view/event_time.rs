@@ -9,10 +9,11 @@ use super::{
     job::{SourceFormat, ViewJob},
     report::Report,
     results::{Failure, FailureOrigin, failure_change},
+    settling::{Settling, SourceWriters},
 };
 use bytes::Bytes;
 use client::TopicPartition;
-use incremental::{Arrival, SourceClock, TimeSpread, WatermarkRules, Watermarks};
+use incremental::{Arrival, Holder, SourceClock, TimeSpread, WatermarkRules, Watermarks};
 use query::{SqlState, Value};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
@@ -20,6 +21,9 @@ use streams::{InputRecord, WorkerContext, WorkerInput};
 
 /// After a failed listing, the thread is left to other queries for so many times as long.
 const BACKOFF_FACTOR: u32 = 4;
+
+/// A source counts as silent when the watermark of another one has gone on for so long without it.
+const SILENCE_MS: i64 = 300_000;
 
 type Ends = BTreeMap<TopicPartition, i64>;
 
@@ -36,7 +40,7 @@ pub struct EventTimeJob {
 }
 
 /// A source with a watermark.
-#[derive(Debug)]
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
 pub struct TimedSource {
     /// What it declares.
     pub rules: WatermarkRules,
@@ -44,6 +48,20 @@ pub struct TimedSource {
     pub has_schema_ids: bool,
     /// Gets the value of each late record, with a [`LateRecord`] as its key.
     pub late_topic: Arc<str>,
+    /// Those whose backlog holds its watermark.
+    pub writers: Box<dyn SourceWriters>,
+}
+
+/// A watermark that does not move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Stall {
+    /// The index of its source.
+    pub source: usize,
+    /// What it waits for.
+    pub holder: Holder,
+    /// Since when, in milliseconds since 1970.
+    pub since_ms: i64,
 }
 
 /// Where a late record was, and why it was late. It is stored as JSON.
@@ -91,6 +109,8 @@ pub(super) type Clocks = BTreeMap<usize, SourceClock>;
 pub(super) struct EventTime {
     job: Arc<ViewJob>,
     pub clocks: Clocks,
+    /// By the index of their source.
+    settling: BTreeMap<usize, Settling>,
     /// The topics in which rows are looked up. For a stored table, it is the journal.
     lookup_topics: Vec<String>,
     /// Where those ended when the rows of this epoch were read.
@@ -113,6 +133,7 @@ impl EventTime {
         Self {
             job: Arc::clone(job),
             clocks: Clocks::new(),
+            settling: BTreeMap::new(),
             lookup_topics: job
                 .plan
                 .looked_up_sources()
@@ -130,6 +151,14 @@ impl EventTime {
     pub(super) fn restore(&mut self, clocks: &Clocks, now_ms: i64) {
         self.clocks.clone_from(clocks);
         self.advance(&Times::default(), now_ms);
+    }
+
+    /// Must precede the rows of each chunk, because a topic can get a writer at any time.
+    pub(super) fn look_for_writers(&mut self, source: usize) {
+        if let Some(timed) = self.job.event_time.sources.get(&source) {
+            let clock = self.clocks.entry(source).or_default();
+            clock.is_derived = clock.is_derived || timed.writers.exist();
+        }
     }
 
     /// Returns whether a row of a stream is on time. [`Self::keep_late_rows`] must follow.
@@ -219,24 +248,37 @@ impl EventTime {
         if began < self.next_listing {
             return None;
         }
+        self.settling.values_mut().for_each(Settling::check_writers);
         let Some(ends) = list_ends(topics) else {
             self.next_listing = Instant::now() + BACKOFF_FACTOR * began.elapsed();
             return None;
         };
 
         let workers = self.job.plan.partitions();
-        for &source in sources.keys() {
+        let position = |at: &TopicPartition| {
+            let input = task.sources.iter().find(|it| it.partition() == at);
+            input.and_then(WorkerInput::position).unwrap_or(0)
+        };
+        for (&source, timed) in sources {
             let clock = self.clocks.entry(source).or_default();
+            clock.is_derived = clock.is_derived || timed.writers.exist();
             let spread = times.sources.entry(source).or_insert(TimeSpread::EMPTY);
             let is_own = |at: &TopicPartition| {
                 *at.topic == *self.job.sources[source].topic
                     && at.partition.unsigned_abs() % workers == task.number()
             };
 
-            for (at, end) in ends.iter().filter(|(at, _)| is_own(at)) {
-                let input = task.sources.iter().find(|it| it.partition() == at);
-                let position = input.and_then(WorkerInput::position).unwrap_or(0);
-                spread.merge(clock.observe(at.partition, position >= *end, task.wall_time()));
+            let mut own_ends = ends.clone();
+            own_ends.retain(|at, _| is_own(at));
+
+            if let Some(settling) = self.settling.get_mut(&source)
+                && settling.is_read(own_ends.clone(), position, task.wall_time())
+            {
+                clock.settled = Some(settling.time_micros);
+                self.settling.remove(&source);
+            }
+            for (at, end) in &own_ends {
+                spread.merge(clock.observe(at.partition, position(at) >= *end, task.wall_time()));
             }
         }
 
@@ -272,9 +314,14 @@ impl EventTime {
         for (source, timed) in &self.job.event_time.sources {
             let clock = self.clocks.entry(*source).or_default();
             if let Some(spread) = all.sources.get(source) {
-                clock.advance(*spread, &timed.rules);
+                clock.advance(*spread, &timed.rules, now_ms);
             }
             clock.watch_quiet_partitions(&timed.rules, now_ms);
+
+            if let Some(time) = clock.unsettled() {
+                let begin = || Settling::begin(time, &*timed.writers);
+                self.settling.entry(*source).or_insert_with(begin);
+            }
         }
     }
 
@@ -286,11 +333,12 @@ impl EventTime {
         }
     }
 
-    /// Returns when a partition becomes idle.
-    pub(super) fn next_due_ms(&self) -> Option<i64> {
+    /// Returns when a partition becomes idle, or a time may be settled.
+    pub(super) fn next_due_ms(&self, now_ms: i64) -> Option<i64> {
         self.clocks
             .values()
             .filter_map(SourceClock::next_due_ms)
+            .chain(self.settling.values().map(|it| it.next_due_ms(now_ms)))
             .min()
     }
 
@@ -299,5 +347,30 @@ impl EventTime {
         report.late_rows = self.clocks.values().map(|it| it.late_rows).sum();
         report.future_rows = self.clocks.values().map(|it| it.future_rows).sum();
         report.watermarks = self.clocks.values().map(|it| it.watermark).collect();
+        report.stall = self.longest_stall();
+    }
+
+    fn longest_stall(&self) -> Option<Stall> {
+        let last_move_ms = self.clocks.values().filter_map(|it| it.moved_ms).max()?;
+        let stalls = self
+            .job
+            .event_time
+            .sources
+            .iter()
+            .filter_map(|(&source, timed)| {
+                let clock = self.clocks.get(&source)?;
+                let silent_since = clock
+                    .moved_ms
+                    .filter(|it| last_move_ms - it >= SILENCE_MS && !clock.is_held());
+                let silence = silent_since.map(|it| (Holder::Silence, it));
+
+                let (holder, since_ms) = clock.holder(&timed.rules).or(silence)?;
+                Some(Stall {
+                    source,
+                    holder,
+                    since_ms,
+                })
+            });
+        stalls.min_by_key(|it| it.since_ms)
     }
 }

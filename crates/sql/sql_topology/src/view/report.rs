@@ -46,6 +46,9 @@ pub struct Report {
     /// One for each source that declares one, in microseconds since 1970.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub watermarks: Vec<Option<i64>>,
+    /// The one of them that has stood still for longest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stall: Option<super::Stall>,
     /// Earlier values of [`Self::charged_bytes`]. It is `None` in the backfill.
     pub growth: Option<super::Growth>,
 }

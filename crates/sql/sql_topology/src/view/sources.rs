@@ -255,6 +255,7 @@ impl Sources {
         let partition = context.task.sources[index].partition().partition;
         let records = self.take_records(index, &mut context.task.sources, is_completing)?;
         for source in self.readers[index].clone() {
+            self.event_time.look_for_writers(source);
             for row in self.read(source, partition, &records, exchange)? {
                 stages[source].task.push_source(row, 1);
             }

@@ -417,7 +417,7 @@ impl Epochs {
             .chain(
                 self.sources
                     .event_time
-                    .next_due_ms()
+                    .next_due_ms(now)
                     .map(|due| due.max(earliest)),
             )
             .chain(for_branch)

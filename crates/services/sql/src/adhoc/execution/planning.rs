@@ -168,9 +168,14 @@ impl Execution {
                 .source_of(table)
                 .is_some_and(|it| it.source.kind == SourceKind::Stream)
         };
+        let materialized_input = RefCell::new(None);
         // `CREATE TABLE AS` reads a finite input, as a query does, so no row is late for it.
         let event_time = |table: &Table| {
-            let source = self.view_of(table)?.source.as_ref()?;
+            let input = self.view_of(table)?;
+            if input.kind == Kind::MaterializedView {
+                materialized_input.replace(Some(input.full_name()));
+            }
+            let source = input.source.as_ref()?;
             source
                 .rows
                 .event_time()
@@ -197,7 +202,7 @@ impl Execution {
                 is_append_only: &is_append_only,
             },
         )
-        .map_err(|error| without_offset(&error))?;
+        .map_err(|error| with_watermark_hint(without_offset(&error), materialized_input.take()))?;
 
         let mut sources = Vec::new();
         for source in plan.sources() {
@@ -269,6 +274,19 @@ impl Execution {
         };
         view_source::stored(&source)
     }
+}
+
+/// Names the materialized view that may be the reason why no window closes. The query is bound
+/// already, so only `EMIT ON WINDOW CLOSE` can still fail with that code.
+fn with_watermark_hint(error: Error, materialized_input: Option<Name>) -> Error {
+    let Some(name) = materialized_input.filter(|_| error.code() == SqlState::WINDOWING_ERROR)
+    else {
+        return error;
+    };
+    error.with_hint(format!(
+        "The materialized view {name} passes no watermark on. Make it a plain view. If its rows \
+         never change, you can also declare a source with WATERMARK FOR over its topic."
+    ))
 }
 
 fn named_columns(columns: &[Column], names: &[String]) -> Result<Vec<ViewColumn>> {

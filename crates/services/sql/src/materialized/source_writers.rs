@@ -1,0 +1,85 @@
+//! Tells the workers of a view when the queries and views before a source have caught up.
+use crate::cluster::{brokers::system_error, interface::BoxFuture};
+use incremental::WatermarkRules;
+use query::Result;
+use sql_topology::view::{HasCaughtUp, SourceWriters};
+use std::{sync::Weak, time::Duration};
+use tokio::{runtime::Handle, sync::watch, time::sleep};
+
+/// The head start for a source that is never idle.
+const DEFAULT_HEAD_START: Duration = Duration::from_secs(3);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Knows the persistent queries and the views of a service.
+pub(crate) trait WriterDirectory: Send + Sync {
+    /// Whether one of them writes a topic, or has written it.
+    fn has_writers(&self, topic: &str) -> bool;
+
+    /// Waits until a topic has the results of all their present input.
+    fn until_written<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<()>>;
+}
+
+#[derive(Clone)]
+pub(super) struct TopicWriters {
+    directory: Weak<dyn WriterDirectory>,
+    topic: String,
+    /// For how long the producers of the writers' input may be behind each other.
+    head_start: Duration,
+    runtime: Handle,
+}
+
+impl TopicWriters {
+    /// Must be called on the server's runtime.
+    pub(super) fn new(
+        directory: &Weak<dyn WriterDirectory>,
+        topic: &str,
+        rules: &WatermarkRules,
+    ) -> Self {
+        let idle_timeout = rules.idle_timeout_micros.map(i64::unsigned_abs);
+        Self {
+            directory: Weak::clone(directory),
+            topic: topic.to_owned(),
+            head_start: idle_timeout.map_or(DEFAULT_HEAD_START, Duration::from_micros),
+            runtime: Handle::current(),
+        }
+    }
+
+    /// A writer that is paused or has failed holds the watermark for as long as that lasts.
+    async fn until_caught_up(&self) {
+        sleep(self.head_start).await;
+        while let Err(error) = Box::pin(self.follow()).await {
+            tracing::debug!("the watermark of {} waits: {error}", self.topic);
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    async fn follow(&self) -> Result<()> {
+        let directory = self
+            .directory
+            .upgrade()
+            .ok_or_else(|| system_error("the server stops".to_owned()))?;
+        directory.until_written(&self.topic).await
+    }
+}
+
+impl SourceWriters for TopicWriters {
+    fn exist(&self) -> bool {
+        self.directory
+            .upgrade()
+            .is_some_and(|it| it.has_writers(&self.topic))
+    }
+
+    fn catch_up(&self) -> HasCaughtUp {
+        let (sender, has_caught_up) = watch::channel(false);
+        let writers = self.clone();
+        self.runtime.spawn(async move {
+            tokio::select! {
+                () = writers.until_caught_up() => {
+                    sender.send_replace(true);
+                }
+                () = sender.closed() => {}
+            }
+        });
+        Box::new(move || *has_caught_up.borrow())
+    }
+}
