@@ -14,6 +14,7 @@ pub(crate) mod copy;
 pub(crate) mod creation;
 pub(crate) mod detours;
 mod event_time;
+mod failing_row;
 pub(crate) mod family;
 mod fencing;
 mod flush;

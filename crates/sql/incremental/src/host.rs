@@ -32,6 +32,12 @@ pub trait Sink {
 
     /// Returns whether the task should return with unfinished work, as before a commit.
     fn should_pause(&mut self) -> bool;
+
+    /// Returns whether errors may name their rows, which tasks of release 0.2.0 cannot read. Once it
+    /// is true, it must stay so.
+    fn names_rows(&self) -> bool {
+        false
+    }
 }
 
 /// What a task produces.
@@ -71,6 +77,9 @@ pub enum Output {
         code: String,
         /// What failed.
         message: String,
+        /// The values of the row or the group, unless too many others fail. They can be of columns
+        /// that the view hides.
+        row: Option<String>,
         /// The new number of rows, which is 0 if the error is gone.
         count: i64,
     },

@@ -81,7 +81,7 @@ pub(crate) struct Context<'a> {
     sink: &'a mut dyn Sink,
     evaluator: &'a mut RowEvaluator,
     pub output: Vec<Change>,
-    /// Rows of an error's code and message.
+    /// Rows of an error's code, its message, and perhaps the values that have caused it.
     pub failures: Vec<Change>,
     /// The size of the output, and a share for each row that was read.
     pub work_bytes: usize,
@@ -117,32 +117,37 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the result of a computation for a row, or records its error with the row's weight.
-    fn check<T>(&mut self, result: query::Result<T>, weight: i64) -> Result<Option<T>> {
+    fn check<T>(
+        &mut self,
+        result: query::Result<T>,
+        row: &[Value],
+        weight: i64,
+    ) -> Result<Option<T>> {
         match result {
             Ok(value) => Ok(Some(value)),
             Err(error) => {
-                self.fail(failure_row(error)?, weight);
+                self.fail(self.failure_row(error, row)?, weight);
                 Ok(None)
             }
         }
+    }
+
+    /// Turns an error into a row. Lack of memory stops the task instead, because the limit can differ
+    /// when the row is retracted.
+    fn failure_row(&self, error: query::Error, row: &[Value]) -> Result<Row> {
+        if error.code() == SqlState::OUT_OF_MEMORY {
+            return Err(Error::Limit(error));
+        }
+
+        let mut failure = vec![Value::text(error.code().0), Value::text(error.message())];
+        failure.extend(self.sink.names_rows().then(|| Value::Array(row.into())));
+        Ok(failure)
     }
 
     fn fail(&mut self, failure: Row, weight: i64) {
         self.work_bytes += row_bytes(&failure);
         self.failures.push(Change::new(failure, weight));
     }
-}
-
-/// Turns an error into a row. Lack of memory stops the task instead, because the limit can differ
-/// when the row is retracted.
-fn failure_row(error: query::Error) -> Result<Row> {
-    if error.code() == SqlState::OUT_OF_MEMORY {
-        return Err(Error::Limit(error));
-    }
-    Ok(vec![
-        Value::text(error.code().0),
-        Value::text(error.message()),
-    ])
 }
 
 /// Returns the operator for the step with this number.

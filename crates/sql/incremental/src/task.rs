@@ -12,6 +12,7 @@ use crate::{
     host::{Error, Progress, Result, Sink, State},
     operators::{self, Context, FAILURES, Operator, split_address},
     plan::StepKind,
+    row_names::RowNames,
     source_filter::{all_reject, first_conditions},
 };
 use backlog::{Backlog, Ending};
@@ -36,6 +37,9 @@ pub struct Task {
     source_filters: Option<Vec<Vec<Expression>>>,
     backlog: Backlog,
     evaluator: RowEvaluator,
+    plan: ViewPlan,
+    /// Is made when the first row fails.
+    row_names: Option<RowNames>,
 }
 
 struct Node {
@@ -127,6 +131,8 @@ impl Task {
                 .source
                 .and_then(|it| first_conditions(plan, it)),
             evaluator: plan.evaluator(max_memory_bytes),
+            plan: plan.clone(),
+            row_names: None,
         })
     }
 
@@ -288,8 +294,20 @@ impl Task {
             queues[reader.node].extend(changes.into_iter().map(addressed));
             self.nodes[reader.node].has_new_batch = true;
         }
-        queues[self.nodes.len() - 1].extend(failures);
+        if let Some(step) = self.nodes[index].step {
+            self.queue_failures(step, failures);
+        }
         Ok(work_bytes)
+    }
+
+    fn queue_failures(&mut self, step: usize, mut failures: Vec<Change>) {
+        if !failures.is_empty() {
+            let names = self
+                .row_names
+                .get_or_insert_with(|| RowNames::of(&self.plan));
+            names.name(step, &mut failures);
+            self.backlog.queues[self.nodes.len() - 1].extend(failures);
+        }
     }
 }
 

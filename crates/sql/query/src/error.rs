@@ -92,6 +92,13 @@ codes! {
     QUERY_CANCELED = "57014",
 }
 
+impl SqlState {
+    /// Whether it is in the class of data exceptions, or in that of cardinality violations.
+    pub fn is_caused_by_data(self) -> bool {
+        matches!(self.0.get(..2), Some("21" | "22"))
+    }
+}
+
 /// Why a query failed.
 #[derive(Clone, Debug)]
 pub struct Error(Box<Details>);

@@ -7,7 +7,7 @@ mod replica;
 mod snapshot;
 mod watch;
 
-pub(crate) use snapshot::ViewSnapshot;
+pub(crate) use snapshot::{ViewSnapshot, error_of};
 pub(crate) use watch::LaterEpochs;
 
 use crate::{

@@ -110,6 +110,12 @@ impl Given<'_> {
 
     fn records(self) -> Result<Vec<String>> {
         let parse = |record: &str| {
+            if let Some(hash) = record.trim().strip_prefix(incremental::ROW_ID_PREFIX) {
+                return u64::from_str_radix(hash, 16)
+                    .is_ok()
+                    .then(|| record.trim().to_owned());
+            }
+
             let (place, offset) = record.trim().split_once('@')?;
             let (topic, partition) = place.rsplit_once('-')?;
             Some(format!(
@@ -126,7 +132,9 @@ impl Given<'_> {
             .map(parse)
             .collect();
         records.ok_or_else(|| {
-            self.invalid("Name each record as its error does: TOPIC-PARTITION@OFFSET.".to_owned())
+            self.invalid(
+                "Name each record as its error does: TOPIC-PARTITION@OFFSET, or row:ID.".to_owned(),
+            )
         })
     }
 

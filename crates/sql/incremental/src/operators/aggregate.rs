@@ -3,7 +3,7 @@
 //! Sums are part of the group's entry. `min`, `max`, `DISTINCT` and aggregates that need all rows
 //! have an ordered, counted entry for each value, so that a change touches only its own.
 use super::{
-    Context, Operator, failure_row,
+    Context, Operator,
     group::{Group, Outcome, arguments},
     percentile::Ranks,
 };
@@ -166,7 +166,11 @@ impl AggregateOperator {
             };
             match result {
                 Ok(value) => row.push(value),
-                Err(error) => return failure_row(error).map(Outcome::Failure),
+                Err(error) => {
+                    return context
+                        .failure_row(error, &row[..self.key_columns.len()])
+                        .map(Outcome::Failure);
+                }
             }
         }
         Ok(Outcome::Row(row))

@@ -84,7 +84,7 @@ impl JoinOperator {
         let is_match = context
             .evaluator
             .satisfies(&self.join.conditions, &mut pair);
-        if context.check(is_match, weight)? != Some(true) {
+        if context.check(is_match, &pair, weight)? != Some(true) {
             return Ok(0);
         }
         if self.join.kind != JoinType::Mark {

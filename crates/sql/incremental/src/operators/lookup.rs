@@ -52,7 +52,7 @@ impl Lookup {
             let is_match = context
                 .evaluator
                 .satisfies(&self.join.conditions, &mut pair);
-            if context.check(is_match, weight)? == Some(true) {
+            if context.check(is_match, &pair, weight)? == Some(true) {
                 left.cursor.count += 1;
                 context.emit(pair, weight);
             }

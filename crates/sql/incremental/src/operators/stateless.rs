@@ -16,7 +16,7 @@ pub(super) struct Map(pub Vec<Expression>);
 impl Operator for Map {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
         let values = context.evaluator.values(&self.0, &mut change.row);
-        if let Some(row) = context.check(values, change.weight)? {
+        if let Some(row) = context.check(values, &change.row, change.weight)? {
             context.emit(row, change.weight);
         }
         Ok(Progress::Done)
@@ -28,7 +28,7 @@ pub(super) struct Filter(pub Vec<Expression>);
 impl Operator for Filter {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
         let passes = context.evaluator.satisfies(&self.0, &mut change.row);
-        if context.check(passes, change.weight)? == Some(true) {
+        if context.check(passes, &change.row, change.weight)? == Some(true) {
             context.emit(take(&mut change.row), change.weight);
         }
         Ok(Progress::Done)
@@ -121,7 +121,7 @@ impl Operator for Expand {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
         while !context.is_full() {
             let next = self.next_row(change, context.evaluator);
-            let Some(row) = context.check(next, change.weight)?.flatten() else {
+            let Some(row) = context.check(next, &change.row, change.weight)?.flatten() else {
                 self.running.clear();
                 return Ok(Progress::Done);
             };

@@ -197,7 +197,7 @@ impl WindowOperator {
             for (result, weight) in old.chain(new) {
                 changes.extend(
                     context
-                        .check(result, weight)?
+                        .check(result, &member.row, weight)?
                         .map(|values| Change::new(values, weight)),
                 );
             }

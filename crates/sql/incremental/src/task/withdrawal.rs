@@ -33,7 +33,7 @@ impl Task {
         let failures = self.nodes.len() - 1;
         let reader = failures - steps[number + 1..].len();
         self.backlog.queues[reader].extend(page.rows);
-        self.backlog.queues[failures].extend(page.failures);
+        self.queue_failures(number, page.failures);
 
         // Only these nodes end an epoch, and none of them reads its time.
         self.end_epoch(0);

@@ -80,6 +80,10 @@ impl Sink for Host {
         Ok(())
     }
 
+    fn names_rows(&self) -> bool {
+        true
+    }
+
     fn should_pause(&mut self) -> bool {
         self.below(4) == 1
     }
@@ -122,8 +126,8 @@ pub(super) struct Cluster {
     pub workers: BTreeMap<TaskId, Worker>,
     /// The result by the bytes of its keys, as a compacted topic has it.
     pub rows: BTreeMap<Vec<u8>, Row>,
-    /// The codes of the current errors, by partition and message.
-    pub failures: BTreeMap<(u32, String), String>,
+    /// The codes of the current errors, by task, message and row.
+    pub failures: BTreeMap<(TaskId, String, Option<String>), String>,
 }
 
 impl Cluster {
@@ -235,12 +239,17 @@ impl Cluster {
                 self.rows.extend(new.map(|row| (encoded(&key), row)));
             }
             Output::Failure {
-                message, count: 0, ..
+                message,
+                row,
+                count: 0,
+                ..
             } => {
-                self.failures.remove(&(writer.1, message)).unwrap();
+                self.failures.remove(&(writer, message, row)).unwrap();
             }
-            Output::Failure { code, message, .. } => {
-                self.failures.insert((writer.1, message), code);
+            Output::Failure {
+                code, message, row, ..
+            } => {
+                self.failures.insert((writer, message, row), code);
             }
         }
     }

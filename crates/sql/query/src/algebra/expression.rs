@@ -37,6 +37,14 @@ impl Expression {
         self.0.slot()
     }
 
+    /// Returns the name of the function or the operator that it calls last.
+    pub fn function_name(&self) -> Option<&str> {
+        match &self.0.op {
+            Op::Call(function) => Some(&function.name),
+            _ => None,
+        }
+    }
+
     /// Whether it does more than to compare columns and constants.
     pub fn may_fail(&self) -> bool {
         let mut pending = vec![&self.0];

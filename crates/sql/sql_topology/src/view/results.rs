@@ -1,7 +1,19 @@
 //! Pure: writes the records of a view's result log, whose format is in [`table::results`].
 use super::encoding::{split_field, write_field};
 use query::Value;
+use serde::{Deserialize, Serialize};
 pub use table::results::{FAILURE, Failure, LoggedRow, MARKER, Marker, ROW};
+
+/// A failure with the part that only those may see who can read the view's sources.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct DetailedFailure {
+    /// What all readers get.
+    #[serde(flatten)]
+    pub failure: Failure,
+    /// The values of its row or its group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub row: Option<String>,
+}
 
 /// Who reports a failure. It is the second byte of the key.
 #[derive(Clone, Copy)]
@@ -25,9 +37,10 @@ pub(super) fn record_key(record: &str) -> Vec<u8> {
     FailureOrigin::Operator.key(format!("@{record}").as_bytes())
 }
 
-/// Returns the record that the key of a failure names, as `TOPIC-PARTITION@OFFSET`.
+/// Returns the record that the key of a failure names, as `TOPIC-PARTITION@OFFSET`, or a row's id.
 pub fn failed_record(key: &[u8]) -> Option<&str> {
-    str::from_utf8(key.strip_prefix(&record_key("")[..])?).ok()
+    let name = str::from_utf8(key.strip_prefix(&record_key("")[..])?).ok()?;
+    name.split('/').next()
 }
 
 /// Returns the key of a row. The first columns of the view's key give a prefix of it.
@@ -69,7 +82,7 @@ impl<'a> ResultChange<'a> {
 }
 
 /// Returns the bytes of a [`ResultChange`] that sets a failure, or deletes it.
-pub(super) fn failure_change(key: &[u8], failure: Option<&Failure>) -> Vec<u8> {
+pub(super) fn failure_change(key: &[u8], failure: Option<&impl Serialize>) -> Vec<u8> {
     let value = failure.map(|it| serde_json::to_vec(it).expect("it has only texts and numbers"));
     ResultChange {
         key,

@@ -5,8 +5,11 @@ use super::{
     error::{Error, Result},
     exchange::Exchange,
     job::ViewJob,
-    results::{Failure, FailureOrigin, LoggedRow, ROW, ResultChange, failure_change, row_key},
-    store::{Context, host_error},
+    results::{
+        DetailedFailure, Failure, FailureOrigin, LoggedRow, ROW, ResultChange, failure_change,
+        record_key, row_key,
+    },
+    store::{Context, Format, host_error},
 };
 use incremental::{Output, Progress, Sink, State, Task};
 use query::Value;
@@ -72,6 +75,7 @@ impl Stage {
         let mut sink = StageSink {
             job: &self.job,
             worker: context.task.number(),
+            names_rows: context.store.format != Format::Entries,
             exchange,
             unfit_values: &mut self.unfit_values,
             result_bytes: &mut self.result_bytes,
@@ -178,6 +182,7 @@ impl State for StageState<'_> {
 struct StageSink<'a> {
     job: &'a ViewJob,
     worker: u32,
+    names_rows: bool,
     exchange: &'a mut Exchange,
     unfit_values: &'a mut i64,
     result_bytes: &'a mut i64,
@@ -186,6 +191,21 @@ struct StageSink<'a> {
 }
 
 impl StageSink<'_> {
+    fn failure_change(&self, mut failure: Failure, row: Option<String>) -> Vec<u8> {
+        let name = format!("{}{}/{}", failure.code, failure.message, self.worker);
+        let key = match &row {
+            Some(row) => {
+                let id = incremental::row_id(row, &self.job.result_log);
+                failure.is_warning |= self.job.skipped_records.contains(&id);
+                record_key(&format!("{id}/{name}"))
+            }
+            None => FailureOrigin::Operator.key(name.as_bytes()),
+        };
+
+        let detailed = (failure.count != 0).then_some(DetailedFailure { failure, row });
+        failure_change(&key, detailed.as_ref())
+    }
+
     fn row_change(&mut self, key: &[Value], row: Option<&[Value]>) -> Result<Vec<u8>> {
         let public_key = self.job.codec.key(key).map_err(Error::Unwritable)?;
         let (value, public_value) = match row {
@@ -239,23 +259,26 @@ impl Sink for StageSink<'_> {
             Output::Failure {
                 code,
                 message,
+                row,
                 count,
             } => {
-                let name = format!("{code}{message}/{}", self.worker);
-                let key = FailureOrigin::Operator.key(name.as_bytes());
                 let failure = Failure {
                     code,
                     message,
                     count,
                     is_warning: self.job.skips_errors,
                 };
-                failure_change(&key, (count != 0).then_some(&failure))
+                self.failure_change(failure, row)
             }
         };
 
         self.bytes += change.len();
         self.exchange.add_result(&change);
         Ok(())
+    }
+
+    fn names_rows(&self) -> bool {
+        self.names_rows
     }
 
     fn should_pause(&mut self) -> bool {

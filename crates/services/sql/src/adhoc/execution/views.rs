@@ -217,13 +217,31 @@ impl Execution {
             self.take_snapshots()?;
         }
 
-        let snapshot = self.views.snapshots.lock()[&id].clone()?;
+        let taken = self.views.snapshots.lock()[&id].clone();
+        let snapshot = taken.or_else(|error| Err(self.with_failing_row(id, error)?))?;
         if self.views.warned.lock().insert(id) {
             for warning in &snapshot.warnings {
                 self.control.warnings.push(warning.clone());
             }
         }
         Ok(snapshot)
+    }
+
+    /// A failing row can have columns that its view hides, so only readers of the sources see it.
+    fn with_failing_row(&self, id: ViewId, error: Error) -> Result<Error> {
+        let definition = self.engine.objects().views[&id].definition.as_ref();
+        let Some(view) = definition.filter(|_| error.code().is_caused_by_data()) else {
+            return Ok(error);
+        };
+
+        let topics = view.source_topics().into_iter();
+        let rights = Vec::from_iter(topics.map(|it| Operation::Read.on_topic(it)));
+        if self.has(&rights)?.contains(&false) {
+            return Ok(error);
+        }
+
+        let lookup = Box::pin(self.adhoc.materialized.detailed_error(view));
+        Ok(self.control.wait(lookup)??.unwrap_or(error))
     }
 
     /// Takes all materialized views of the statement together, so that they are at one moment.

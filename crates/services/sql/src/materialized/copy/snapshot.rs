@@ -7,7 +7,7 @@ use crate::{
 };
 use incremental::{Coverage, Cut};
 use query::{Error, Result, SqlState};
-use sql_topology::view::results::{FAILURE, Failure};
+use sql_topology::view::results::{FAILURE, Failure, failed_record};
 use std::collections::BTreeMap;
 use streams::backend::{Order, Snapshot};
 
@@ -47,7 +47,7 @@ impl ViewSnapshot {
         let end = position.end();
         let mut coverage = position.coverage;
         coverage.set(&view.result_log_id, 0, Cut::at(end));
-        let warnings = check_failures(rows.entries())?;
+        let warnings = check_failures(rows.entries(), view)?;
         Ok(Some(Self {
             rows,
             end,
@@ -58,7 +58,7 @@ impl ViewSnapshot {
 }
 
 /// Returns the first error of an epoch, or else some of its warnings.
-fn check_failures(entries: &dyn Snapshot) -> Result<Vec<String>> {
+fn check_failures(entries: &dyn Snapshot, view: &Definition) -> Result<Vec<String>> {
     // Several workers can report the same message.
     let mut counts = BTreeMap::<String, i64>::new();
     for entry in entries.scan(
@@ -69,18 +69,7 @@ fn check_failures(entries: &dyn Snapshot) -> Result<Vec<String>> {
         let (key, json) = entry.map_err(system_error)?;
         let failure: Failure = serde_json::from_slice(&json).map_err(system_error)?;
         if !failure.is_warning {
-            let hint = match sql_topology::view::results::failed_record(&key) {
-                Some(record) => format!(
-                    "To go on without it, run ALTER MATERIALIZED VIEW ... SKIP RECORD '{record}', \
-                     or SET (on_error = 'skip') for all such records."
-                ),
-                None => "Correct the rows that the materialized view reads, or replace it \
-                         WITH (on_error = 'skip')."
-                    .to_owned(),
-            };
-            return Err(
-                Error::new(SqlState::from_code(&failure.code), failure.message).with_hint(hint),
-            );
+            return Err(error_of(view, &key, failure));
         }
 
         let is_named = counts.len() < MAX_WARNINGS || counts.contains_key(&failure.message);
@@ -96,4 +85,22 @@ fn check_failures(entries: &dyn Snapshot) -> Result<Vec<String>> {
         format!("rows that the materialized view lacks, wholly or in part: {count} ({reason})")
     });
     Ok(warnings.collect())
+}
+
+/// `key` is that of the failure in the result log.
+pub(crate) fn error_of(view: &Definition, key: &[u8], failure: Failure) -> Error {
+    let hint = match failed_record(key) {
+        _ if view.is_frozen => {
+            "Correct the rows, or create the table WITH (on_error = 'skip').".to_owned()
+        }
+        Some(record) => format!(
+            "To go on without it, run ALTER MATERIALIZED VIEW ... SKIP RECORD '{record}', \
+             or SET (on_error = 'skip') for all such records."
+        ),
+        None => "Correct the rows that the materialized view reads, or run ALTER \
+                 MATERIALIZED VIEW ... SET (on_error = 'skip'). If it reads another view \
+                 that fails, a SELECT from that one names the row."
+            .to_owned(),
+    };
+    Error::new(SqlState::from_code(&failure.code), failure.message).with_hint(hint)
 }

@@ -4,7 +4,8 @@ use crate::view::{
     error::{Error, Result},
     job::ViewJob,
     results::{
-        FAILURE, Failure, FailureOrigin, LoggedRow, ROW, ResultChange, failure_change, record_key,
+        DetailedFailure, FAILURE, FailureOrigin, LoggedRow, ROW, ResultChange, failed_record,
+        failure_change,
     },
     store::{Context, successor},
 };
@@ -113,11 +114,15 @@ impl Publisher {
         }
 
         // The warning of another origin may never have been an error, so it stays a warning.
-        let mut failure: Failure = serde_json::from_slice(latest)?;
+        let mut detailed: DetailedFailure = serde_json::from_slice(latest)?;
+        let failure = &mut detailed.failure;
         if key.starts_with(&FailureOrigin::Operator.key(&[])) {
-            failure.is_warning = job.skipped_records.iter().any(|it| record_key(it) == key);
+            failure.is_warning = job
+                .skipped_records
+                .iter()
+                .any(|it| failed_record(key) == Some(it));
         }
         failure.is_warning |= job.skips_errors;
-        Ok(context.put(&staged_key, &failure_change(key, Some(&failure)))?)
+        Ok(context.put(&staged_key, &failure_change(key, Some(&detailed)))?)
     }
 }
