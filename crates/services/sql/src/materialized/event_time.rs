@@ -60,7 +60,26 @@ fn list_ends(cluster: Cluster) -> ListEnds {
     })
 }
 
-/// Like the other topics with the prefix of a generation, it is deleted with that.
+/// Whether an internal topic of a view has late records.
+pub(super) fn is_late_topic(name: &str) -> bool {
+    name.rsplit_once("-late-")
+        .is_some_and(|(_, source)| source.parse::<usize>().is_ok())
+}
+
+/// Returns the topics of late records of all generations of a view, the oldest first.
+pub(super) async fn all_late_topics(
+    context: &ViewContext,
+    view: &Definition,
+) -> Result<Vec<String>> {
+    let prefix = context.prefix(&view.id);
+    let listed = context.admin().list_topics().await.map_err(system_error)?;
+    let mut names = Vec::from_iter(listed.into_iter().map(|it| it.name));
+    names.retain(|it| it.starts_with(&prefix) && is_late_topic(it));
+    names.sort_unstable();
+    Ok(names)
+}
+
+/// It outlasts its generation, because the next one may not find these records in the source.
 pub(super) fn late_topic(context: &ViewContext, view: &Definition, source: usize) -> String {
     format!("{}-late-{source}", context.application_id(view))
 }

@@ -2,9 +2,14 @@
 //!
 //! Each transaction of a worker commits offsets, which only a member of its group can do. Brokers
 //! delete a group only when it has no members, so that deletion is the fence.
-use super::{context::ViewContext, copy::Content, progress::Progress};
+use super::{
+    context::ViewContext,
+    copy::Content,
+    event_time::{all_late_topics, is_late_topic},
+    progress::Progress,
+};
 use crate::{
-    cluster::brokers::{NOT_READY, pause, system_error, until_stable},
+    cluster::brokers::{NOT_READY, extent, pause, system_error, until_stable},
     engine::definition::Definition,
 };
 use client::ErrorCode;
@@ -58,7 +63,8 @@ pub(super) async fn take_over(context: &ViewContext, view: &Definition) -> Resul
     ))
 }
 
-/// Waits until no server runs a generation, and deletes its group and its internal topics.
+/// Waits until no server runs a generation, and deletes its group and its internal topics, except
+/// those that have late records.
 pub(super) async fn retire(context: &ViewContext, application_id: &str) -> Result<()> {
     let admin = context.admin();
     let began = Instant::now();
@@ -69,18 +75,48 @@ pub(super) async fn retire(context: &ViewContext, application_id: &str) -> Resul
             _ => return Err(system_error(error)),
         }
     }
-    delete_topics(context, &format!("{application_id}-")).await
-}
 
-pub(super) async fn delete_topics(context: &ViewContext, prefix: &str) -> Result<()> {
-    let admin = context.admin();
+    let prefix = format!("{application_id}-");
     for topic in admin.list_topics().await.map_err(system_error)? {
-        // Another server may have been faster, or the brokers may delete no topics at all.
-        if topic.name.starts_with(prefix)
-            && let Err(error) = admin.delete_topic(&topic.name).await
-        {
-            tracing::info!("topic {} was not deleted: {error}", topic.name);
+        if topic.name.starts_with(&prefix) && !has_late_records(context, &topic.name).await {
+            delete_topic(context, &topic.name).await;
         }
     }
     Ok(())
+}
+
+/// In doubt it has.
+async fn has_late_records(context: &ViewContext, topic: &str) -> bool {
+    is_late_topic(topic)
+        && !extent(context.cluster(), topic)
+            .await
+            .is_ok_and(|it| it.starts == it.ends)
+}
+
+/// Deletes the late records of a view that is gone for good.
+pub(super) async fn delete_late_topics(context: &ViewContext, view: &Definition) {
+    match all_late_topics(context, view).await {
+        Ok(topics) => {
+            for topic in topics {
+                delete_topic(context, &topic).await;
+            }
+        }
+        Err(error) => tracing::warn!("the late rows of {} are still there: {error}", view.topic),
+    }
+}
+
+pub(super) async fn delete_topics(context: &ViewContext, prefix: &str) -> Result<()> {
+    for topic in context.admin().list_topics().await.map_err(system_error)? {
+        if topic.name.starts_with(prefix) {
+            delete_topic(context, &topic.name).await;
+        }
+    }
+    Ok(())
+}
+
+/// Another server may have been faster, or the brokers may delete no topics at all.
+async fn delete_topic(context: &ViewContext, topic: &str) {
+    if let Err(error) = context.admin().delete_topic(topic).await {
+        tracing::info!("topic {topic} was not deleted: {error}");
+    }
 }

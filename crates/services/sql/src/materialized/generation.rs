@@ -2,7 +2,7 @@
 use super::{
     awaited_moment::AwaitedMoment,
     context::{SUSPENSION_MS, ViewContext, namespace},
-    fencing::{delete_topics, retire, take_over},
+    fencing::{delete_late_topics, delete_topics, retire, take_over},
     horizon::keep_current,
     launch::launch,
     losses,
@@ -235,6 +235,7 @@ impl Generation {
             ))
             .await;
             self.delete_state().await;
+            Box::pin(delete_late_topics(&self.context, &self.view)).await;
             return pending().await;
         }
         if self.is_finished().await? {
@@ -329,6 +330,9 @@ impl Generation {
 
     async fn forget(&self, is_last: bool) {
         self.delete_state().await;
+        if is_last {
+            Box::pin(delete_late_topics(&self.context, &self.view)).await;
+        }
         let log = self.context.result_log(&self.view.id);
         if is_last && let Err(error) = delete_topics(&self.context, &log).await {
             tracing::warn!("the topic {log} is still there: {error}");

@@ -1,5 +1,8 @@
 //! Reads the late records that the workers of a view have kept.
-use super::{event_time::late_topic, views::MaterializedViews};
+use super::{
+    event_time::{all_late_topics, late_topic},
+    views::MaterializedViews,
+};
 use crate::{
     cluster::{
         brokers::{extent, system_error, topic_id, until_stable},
@@ -9,7 +12,7 @@ use crate::{
 };
 use query::Result;
 use sql_topology::view::LateRecord;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use streams::InputRecord;
 
 /// A statement lists the late rows among so many last offsets, up to this size.
@@ -20,8 +23,24 @@ const MAX_LISTED_BYTES: usize = 8 << 20;
 #[derive(Default)]
 pub(crate) struct LateRecords {
     pub records: VecDeque<(LateRecord, InputRecord)>,
-    /// Whether their topic has earlier ones.
+    /// Whether their topics have earlier ones.
     pub is_cut: bool,
+    bytes: usize,
+}
+
+impl LateRecords {
+    fn push(&mut self, origin: LateRecord, record: InputRecord) {
+        let size = |record: &InputRecord| record.value.as_ref().map_or(0, |it| it.len());
+        self.bytes += size(&record);
+        self.records.push_back((origin, record));
+
+        while (self.bytes > MAX_LISTED_BYTES || self.records.len() as i64 > MAX_LISTED_OFFSETS)
+            && let Some((_, oldest)) = self.records.pop_front()
+        {
+            self.bytes -= size(&oldest);
+            self.is_cut = true;
+        }
+    }
 }
 
 impl MaterializedViews {
@@ -29,11 +48,50 @@ impl MaterializedViews {
         late_topic(&self.context, view, source)
     }
 
-    pub(crate) async fn late_records(&self, topic: &str) -> Result<LateRecords> {
-        let cluster = self.context.cluster();
+    /// Returns the topics with the late records from before a rebuild.
+    pub(crate) async fn earlier_late_topics(&self, view: &Definition) -> Result<Vec<String>> {
+        // Generations are times, so their names have the same length.
+        let own_prefix = self.context.application_id(view);
+        let mut topics = all_late_topics(&self.context, view).await?;
+        topics.retain(|it| *it < own_prefix);
+        Ok(topics)
+    }
+
+    pub(crate) async fn late_records(
+        &self,
+        view: &Definition,
+        source: usize,
+    ) -> Result<LateRecords> {
         let mut late = LateRecords::default();
+
+        // This generation has judged again what the source still had.
+        let read = &view.extents[source];
+        let mut listed = BTreeSet::new();
+        let mut is_only_copy = |it: &LateRecord| {
+            let start = read.starts.get(it.partition as usize);
+            it.topic == read.topic
+                && start.is_none_or(|start| it.offset < *start)
+                && listed.insert((it.partition, it.offset))
+        };
+        for topic in self.earlier_late_topics(view).await? {
+            self.read_late_topic(&topic, &mut is_only_copy, &mut late)
+                .await?;
+        }
+
+        self.read_late_topic(&self.late_topic(view, source), |_| true, &mut late)
+            .await?;
+        Ok(late)
+    }
+
+    async fn read_late_topic(
+        &self,
+        topic: &str,
+        mut is_wanted: impl FnMut(&LateRecord) -> bool,
+        late: &mut LateRecords,
+    ) -> Result<()> {
+        let cluster = self.context.cluster();
         if topic_id(cluster, topic).await?.is_none() {
-            return Ok(late);
+            return Ok(());
         }
 
         until_stable(cluster, &[topic]).await?;
@@ -45,23 +103,15 @@ impl MaterializedViews {
 
         let open = RangeReader::open(cluster, topic, &range.starts, &range.ends);
         let mut reader = open.await.map_err(system_error)?;
-        let size = |record: &InputRecord| record.value.as_ref().map_or(0, |it| it.len());
-        let mut bytes = 0;
         while let Some((_, records)) = reader.next().await.map_err(system_error)? {
             for record in records {
                 let key = record.key.as_deref().unwrap_or_default();
                 let origin = serde_json::from_slice(key).map_err(system_error)?;
-                bytes += size(&record);
-                late.records.push_back((origin, record));
-            }
-
-            while bytes > MAX_LISTED_BYTES
-                && let Some((_, oldest)) = late.records.pop_front()
-            {
-                bytes -= size(&oldest);
-                late.is_cut = true;
+                if is_wanted(&origin) {
+                    late.push(origin, record);
+                }
             }
         }
-        Ok(late)
+        Ok(())
     }
 }

@@ -68,7 +68,10 @@ pub struct Stall {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LateRecord {
-    /// Its partition in the source's topic.
+    /// The source's topic.
+    #[serde(default)]
+    pub topic: String,
+    /// Its partition there.
     pub partition: i32,
     /// Its offset there.
     pub offset: i64,
@@ -187,6 +190,7 @@ impl EventTime {
         }
 
         let late = LateRecord {
+            topic: self.job.sources[source].topic.clone(),
             partition,
             offset: record.offset,
             time_micros,
@@ -214,7 +218,7 @@ impl EventTime {
 
         let topic = &self.job.event_time.sources[&source].late_topic;
         for (record, value) in self.late.drain(..) {
-            let key = serde_json::to_vec(&record).expect("it has only numbers");
+            let key = serde_json::to_vec(&record).expect("it has only a text and numbers");
             self.unreported_late_bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
             task.write(topic, key.into(), value);
         }

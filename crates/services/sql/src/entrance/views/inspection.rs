@@ -210,6 +210,23 @@ fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
                     .late_topic(definition, index),
             ));
         }
+        let earlier = scope
+            .client
+            .adhoc
+            .materialized
+            .earlier_late_topics(definition);
+        // During an outage, the state below says that the brokers do not respond.
+        let listing = Box::pin(tokio::time::timeout(
+            std::time::Duration::from_secs(2),
+            earlier,
+        ));
+        if let Ok(Ok(topics)) = scope.client.control.wait(listing)? {
+            properties.extend(
+                topics
+                    .into_iter()
+                    .map(|it| ("late rows before a rebuild", it)),
+            );
+        }
         for field in PublicLayout::of(&definition.plan).rounded_fields() {
             properties.push((
                 "rounded in the topic",

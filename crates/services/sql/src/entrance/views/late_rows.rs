@@ -34,13 +34,11 @@ pub(super) fn list(scope: &Scope<'_>, view: &View) -> Result<Vec<Vec<String>>> {
             .require(vec![Operation::Read.on_topic(&source.topic)])?;
         client.access.caller.audit_read(&source.topic);
 
-        let topic = views.late_topic(definition, index);
         let late = client
             .control
-            .wait(Box::pin(views.late_records(&topic)))??;
+            .wait(Box::pin(views.late_records(definition, index)))??;
         if late.is_cut {
-            let warning = format!("these are only the latest rows; the topic {topic} has more");
-            client.control.warnings.push(warning);
+            client.warn("these are only the latest rows; DESCRIBE ... EXTENDED names their topics");
         }
 
         let decoder = client.adhoc.sources.decoder(source)?;
