@@ -1,6 +1,10 @@
 //! What a command stores about a deployment: the objects that its file has declared.
-use super::{Engine, objects::Privileges};
+use super::{
+    Engine,
+    objects::{Privileges, View},
+};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The objects that `--prune` may drop when they have left a file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -11,6 +15,23 @@ pub(crate) struct Deployment {
     pub members: Vec<Member>,
     /// The digest of the last file that a headless service has applied to its end.
     pub applied_file: Option<String>,
+    #[serde(default, skip_serializing_if = "Displaced::is_empty")]
+    pub displaced: Displaced,
+}
+
+/// The readers that were dropped to make way for a change, and are not yet created again. After a
+/// crash, only this has what the file does not say about them. The keys are their labels.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Displaced {
+    /// They have no definition, and their topic among their options.
+    pub views: BTreeMap<String, View>,
+    pub sinks: BTreeMap<String, Privileges>,
+}
+
+impl Displaced {
+    fn is_empty(&self) -> bool {
+        self.views.is_empty() && self.sinks.is_empty()
+    }
 }
 
 /// One object of a deployment.

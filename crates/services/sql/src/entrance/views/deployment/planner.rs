@@ -17,7 +17,7 @@ use crate::{
     commands::connect::Worker,
     engine::{
         Engine, Session, Topics,
-        deployments::{Deployment, Member, Removal},
+        deployments::{Deployment, Displaced, Member, Removal},
         objects::{View, ViewId},
     },
     entrance::views::{
@@ -54,6 +54,8 @@ struct Planner<'a> {
     topics: Topics,
     /// The deployment as it is stored.
     stored: Deployment,
+    /// The readers that are missing after the steps so far.
+    displaced: Displaced,
     /// What the file has declared so far.
     members: Vec<Member>,
     /// The session at the present statement, and where that is.
@@ -164,6 +166,7 @@ impl<'a> Planner<'a> {
             committed: Arc::clone(scope.engine()),
             engine: edits::after_swaps(Arc::clone(scope.engine()))?,
             topics: topics.map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?,
+            displaced: stored.displaced.clone(),
             stored,
             members: Vec::new(),
             client: Client {
@@ -282,6 +285,14 @@ impl<'a> Planner<'a> {
         });
     }
 
+    /// The step shares a transaction with the edit before it.
+    fn record_displaced(&mut self) {
+        self.push(Action::Displace(
+            self.request.name.clone(),
+            self.displaced.clone(),
+        ));
+    }
+
     /// A view can change with what it reads, and again with its own statement. The last note counts.
     fn note(&mut self, action: Verb, object: &str, loss: Option<String>) {
         let changes = &mut self.plan.report.changes;
@@ -313,6 +324,7 @@ impl<'a> Planner<'a> {
             privileges: self.stored.privileges.clone(),
             members: std::mem::take(&mut self.members),
             applied_file: is_headless.then(|| digest(&self.request.script)),
+            displaced: Displaced::default(),
         };
         // A headless service does not look at a recorded file again, so its connectors must exist.
         if is_headless {

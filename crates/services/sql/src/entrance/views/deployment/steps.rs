@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     engine::{
-        deployments::Deployment,
+        deployments::{Deployment, Displaced},
         managed::ManagedConnector,
         object_changes::Edit,
         objects::{Objects, View},
@@ -38,6 +38,8 @@ pub(super) enum Action {
     },
     /// Stores the members of the deployment with this name.
     Record(String, Deployment),
+    /// Stores the readers that the deployment with this name has yet to create again.
+    Displace(String, Displaced),
     /// Gives a new view the owner, the grants and the notes of this dropped one.
     Inherit(Arc<View>),
     /// Commits the edits so far, because the next step needs their effects.
@@ -64,7 +66,7 @@ pub(super) fn run(session: &ViewSession<'_>, steps: &[Step], report: &mut Report
     for step in steps {
         if !matches!(
             step.action,
-            Action::Edit { .. } | Action::Record(..) | Action::Inherit(_)
+            Action::Edit { .. } | Action::Record(..) | Action::Displace(..) | Action::Inherit(_)
         ) {
             commit(&mut session, report)?;
         }
@@ -91,6 +93,11 @@ fn take(session: &mut ViewSession<'_>, action: &Action) -> Result<()> {
             objects
                 .deployments
                 .insert(name.clone(), Arc::new(deployment.clone()));
+        }),
+        Action::Displace(name, displaced) => edit(session, |objects| {
+            if let Some(deployment) = objects.deployments.get_mut(name) {
+                Arc::make_mut(deployment).displaced.clone_from(displaced);
+            }
         }),
         Action::Inherit(old) => edit(session, |objects| inherit(objects, old)),
         Action::Commit => Ok(()),

@@ -18,7 +18,7 @@ use crate::{
 };
 use query::{
     Result,
-    definition::{Change, CreateDatabaseSource, CreateSink, Kind, SinkInput},
+    definition::{Change, CreateDatabaseSource, CreateSink, Kind, Name, SinkInput},
     quote_identifier,
 };
 use serde_json::{Map, Value};
@@ -77,19 +77,34 @@ impl Planner<'_> {
         if let Some(old) = self.engine.objects().find_sink(&name, &[]).cloned() {
             require_owner(&self.scope()?, &old)?;
             if self.is_same_sink(&old, create)? {
-                return self.provide(&label, &old).map(drop);
+                self.provide(&label, &old)?;
+                return self.restore_sink_owner(&name, &label);
             }
             self.edit_by(&format!("DROP SINK {name}"))?;
+            self.displaced
+                .sinks
+                .entry(label.clone())
+                .or_insert_with(|| old.privileges.clone());
+            self.record_displaced();
         }
 
         let running = self.committed.objects().find_sink(&name, &[]).cloned();
         let verb = running.as_ref().map_or(Verb::Create, |_| Verb::Rebuild);
         self.edit_as(verb, &label, text, Change::CreateSink(create.clone()))?;
+        self.restore_sink_owner(&name, &label)
+    }
 
-        if let Some(owner) = running.and_then(|it| it.privileges.owner()) {
+    /// Gives a sink that was created again the owner that it had before.
+    fn restore_sink_owner(&mut self, name: &Name, label: &str) -> Result<()> {
+        let Some(privileges) = self.displaced.sinks.remove(label) else {
+            return Ok(());
+        };
+
+        if let Some(owner) = privileges.owner() {
             let role = quote_identifier(owner.principal());
             self.edit_by(&format!("ALTER SINK {name} OWNER TO {role}"))?;
         }
+        self.record_displaced();
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use crate::{
     engine::{Engine, object_changes::Edit, objects::View},
     entrance::views::{
         commit::{define, next_to_define},
-        deployment::inheritance::inherit,
+        deployment::inheritance::{inherit, note_displaced},
         editor::Editor,
     },
     materialized::creation::{NewView, forecast::Forecast},
@@ -114,13 +114,23 @@ impl Planner<'_> {
                 view.full_name()
             ))?;
         }
-        self.edit(text, change).inspect_err(|_| {
-            self.engine = engine;
+
+        let without_readers = Arc::clone(&self.engine);
+        let has_changed = self.edit(text, change).inspect_err(|_| {
+            self.engine = Arc::clone(&engine);
             self.plan.steps.truncate(steps);
-        })
+        })?;
+
+        note_displaced(
+            &mut self.displaced,
+            engine.objects(),
+            without_readers.objects(),
+        );
+        self.record_displaced();
+        Ok(has_changed)
     }
 
-    /// Does nothing unless the plan has dropped this view.
+    /// Does nothing unless this plan or an interrupted one has dropped the view.
     pub(super) fn inherit_from(&mut self, old: &Arc<View>) -> Result<()> {
         if self.engine.objects().views.contains_key(&old.id) {
             return Ok(());
@@ -132,6 +142,8 @@ impl Planner<'_> {
         let edit = Edit::new("", self.engine.objects(), &objects);
         self.engine = Arc::clone(&self.engine).with_edits(&[edit])?;
         self.push(Action::Inherit(Arc::clone(old)));
+        self.displaced.views.remove(&label_of(old));
+        self.record_displaced();
         Ok(())
     }
 

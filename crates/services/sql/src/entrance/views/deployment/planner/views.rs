@@ -3,7 +3,7 @@ use super::{Action, Planner, Verb};
 use crate::{
     engine::objects::{View, ViewQuery},
     entrance::views::{
-        deployment::{export::names::present_text, file::is_same_sql},
+        deployment::{export::names::present_text, file::is_same_sql, inheritance::TOPIC},
         editor::Editor,
     },
 };
@@ -12,8 +12,6 @@ use query::{
     definition::{Change, CreateView, Existing, Kind},
 };
 use std::{collections::BTreeMap, sync::Arc};
-
-const TOPIC: &str = "kafka_topic";
 
 impl Planner<'_> {
     pub(super) fn view(&mut self, text: &str, mut create: CreateView) -> Result<()> {
@@ -29,7 +27,7 @@ impl Planner<'_> {
             .iter()
             .any(|(_, value)| value.eq_ignore_ascii_case("true"));
 
-        self.keep_skipped_records(&mut create);
+        self.keep_skipped_records(&mut create, &label);
         let query = Editor::new(&self.scope()?)?.new_view(&create)?.query;
         match old {
             Some(old) if self.is_unchanged(&old, &query)? => self.finish_swap(&old, &label),
@@ -51,12 +49,26 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// The offsets of SKIP RECORD belong to one cluster, so a file need not repeat them.
-    fn keep_skipped_records(&mut self, create: &mut CreateView) {
-        let path = self.client.state.search_path();
-        let Some(running) = self
+    /// Returns the view of this name that exists, or else the one that an interrupted run has dropped.
+    fn earlier_view(&self, create: &CreateView, label: &str) -> Option<Arc<View>> {
+        let running = self
             .committed
-            .find_view(&create.name, &path)
+            .find_view(&create.name, &self.client.state.search_path());
+        let displaced = || {
+            self.stored
+                .displaced
+                .views
+                .get(label)
+                .cloned()
+                .map(Arc::new)
+        };
+        running.cloned().or_else(displaced)
+    }
+
+    /// The offsets of SKIP RECORD belong to one cluster, so a file need not repeat them.
+    fn keep_skipped_records(&mut self, create: &mut CreateView, label: &str) {
+        let Some(running) = self
+            .earlier_view(create, label)
             .filter(|it| it.kind == create.kind)
         else {
             return;
@@ -87,17 +99,14 @@ impl Planner<'_> {
         label: &str,
     ) -> Result<()> {
         let kind = create.kind;
-        let running = self
-            .committed
-            .find_view(&create.name, &self.client.state.search_path())
-            .cloned();
+        let running = self.earlier_view(&create, label);
         create.existing = Existing::Replace;
 
         if let Some(old) = old {
             self.edit_below_readers(old, text, Change::CreateView(create))?;
         } else {
             // A view that an earlier step has dropped finds its state by its topic.
-            if let Some(topic) = running.as_ref().and_then(|it| it.topic())
+            if let Some(topic) = running.as_deref().and_then(topic_of)
                 && create.options.iter().all(|(name, _)| name != TOPIC)
             {
                 create.options.push((TOPIC.to_owned(), topic.to_owned()));
@@ -192,4 +201,9 @@ impl Planner<'_> {
             self.unswapped.clear();
         }
     }
+}
+
+fn topic_of(view: &View) -> Option<&str> {
+    let option = view.query.options.iter().find(|(name, _)| name == TOPIC);
+    view.topic().or(option.map(|(_, topic)| topic.as_str()))
 }
