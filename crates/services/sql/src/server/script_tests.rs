@@ -7,7 +7,7 @@ use crate::{
     entrance::views::{
         deployment::{
             Request, TEST_INPUT,
-            file::{needs_catalog, zone_of},
+            file::{needs_catalog, refuse_search_path, zone_of},
         },
         script::{failure, in_session},
     },
@@ -92,6 +92,7 @@ impl TestRun<'_> {
             | ["alter", "default", ..]
             | ["alter", .., "owner", "to", _, ";"] => self.declare(statement).await,
             ["set" | "unset" | "define" | "undefine", ..] => {
+                refuse_search_path(statement).map_err(|error| failure(statement, &error))?;
                 self.settings += statement;
                 if zone_of(statement).is_some() {
                     return Ok(());

@@ -2,7 +2,7 @@
 use crate::text::{self, Statement};
 use postgres_wire::parse_definition;
 use query::{
-    Error, TokenKind,
+    Error, SqlState, TokenKind,
     definition::{self, Change},
     tokenize,
 };
@@ -109,4 +109,24 @@ pub(super) fn terminated(statement: &impl std::fmt::Display) -> String {
         "{};",
         statement.to_string().trim_end().trim_end_matches(';')
     )
+}
+
+/// Refuses `SET search_path`, because a deployment knows its objects by their full names.
+pub(crate) fn refuse_search_path(statement: &str) -> query::Result<()> {
+    let tokens = tokenize(statement).unwrap_or_default();
+    let words = Vec::from_iter(tokens.iter().take(3).map(|it| it.text.as_str()));
+    let (["set", "search_path" | "schema", ..] | ["set", "session" | "local", "search_path"]) =
+        words[..]
+    else {
+        return Ok(());
+    };
+
+    let error = Error::new(
+        SqlState::FEATURE_NOT_SUPPORTED,
+        "a deployment cannot set search_path",
+    );
+    Err(error.with_hint(
+        "Write each name with its schema, as in shop.orders. To choose the schema later, write \
+         ${schema}.orders, and pass --define schema=shop.",
+    ))
 }

@@ -9,7 +9,7 @@ mod views;
 
 use super::{
     PlannedChange, Report, Request, Verb,
-    file::{digest, located, undefined_variable, zone_of},
+    file::{digest, located, refuse_search_path, undefined_variable, zone_of},
     steps::{Action, Step},
 };
 use crate::{
@@ -182,6 +182,7 @@ impl<'a> Planner<'a> {
     }
 
     fn statement(&mut self, piece: &str) -> Result<()> {
+        refuse_search_path(piece)?;
         if let Some(zone) = zone_of(piece) {
             let user = self.client.access.user_name();
             let state = SessionState::new(user.as_deref().unwrap_or(DATABASE), DATABASE, 0, 0);
