@@ -10,6 +10,7 @@ mod queries;
 mod records;
 mod script;
 
+pub(crate) use assertions::Judge;
 pub use compare::equal;
 pub use json::{Case, cases, definition, register_schemas};
 pub use records::record;

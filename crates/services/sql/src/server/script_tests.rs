@@ -1,6 +1,8 @@
 //! Runs the tests of `mainstem sql test` that have tables, sources or materialized views.
 //!
 //! Their declarations go through the same planner as a deployment's, on a server of their own.
+mod records;
+
 use super::Server;
 use crate::{
     engine::Session,
@@ -21,7 +23,8 @@ use crate::{
 };
 use postgres_wire::{PUBLIC, WriteTarget};
 use query::{Token, TokenKind, quote_identifier, tokenize};
-use std::path::Path;
+use records::Recording;
+use std::{collections::BTreeMap, path::Path};
 
 /// So many rows are shown when an assertion fails.
 const MAX_SHOWN_ROWS: usize = 20;
@@ -49,6 +52,7 @@ impl Server {
             server: self,
             session: Session::default(),
             settings: String::new(),
+            recordings: Recording::all(&statements),
         };
 
         for (index, statement) in statements.iter().enumerate() {
@@ -74,6 +78,7 @@ struct TestRun<'a> {
     session: Session,
     /// The statements so far that count for later declarations.
     settings: String,
+    recordings: BTreeMap<String, Recording>,
 }
 
 impl TestRun<'_> {
@@ -90,7 +95,10 @@ impl TestRun<'_> {
         match Vec::from_iter(tokens.iter().map(|it| it.text.as_str()))[..] {
             ["create" | "grant" | "revoke", ..]
             | ["alter", "default", ..]
-            | ["alter", .., "owner", "to", _, ";"] => self.declare(statement).await,
+            | ["alter", .., "owner", "to", _, ";"] => {
+                self.declare(statement).await?;
+                self.record().await
+            }
             ["set" | "unset" | "define" | "undefine", ..] => {
                 refuse_search_path(statement).map_err(|error| failure(statement, &error))?;
                 self.settings += statement;
@@ -99,13 +107,18 @@ impl TestRun<'_> {
                 }
                 self.execute(statement).await
             }
+            ["assert", "values" | "null" | "stream" | "table", ..] => {
+                self.assert_in_ksql(statement).await
+            }
             ["assert", next, ..] if !["topic", "schema", "not"].contains(&next) => {
                 Err(Failure::bad_request(
-                    "A test with tables, sources or materialized views compares rows with \
-                 ASSERT ROWS (query) VALUES (...), (...) and ASSERT NO ROWS (query).",
+                    "Write ASSERT ROWS (query) VALUES (...), (...) or ASSERT NO ROWS (query).",
                 ))
             }
-            _ => self.execute(&self.redirected(statement, &tokens)).await,
+            _ => {
+                self.execute(&self.redirected(statement, &tokens)).await?;
+                self.record().await
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     catalogue::{Catalogue, Source, WindowInfo, WindowKind},
-    engine::{ExternalRequest, insertion},
+    engine::{Engine, ExternalRequest, Session, insertion},
     eval::{Scope, Scratch, compile, parse_timestamp},
     functions::Functions,
     plan::{DdlCommand, Planner, TypeText},
@@ -14,6 +14,7 @@ use crate::{
 };
 use schema::{data::Value, registry::Registry};
 use serde_json::Value as Json;
+use std::sync::Arc;
 use streams::InputRecord;
 
 /// Shows one property of a source.
@@ -55,60 +56,12 @@ const PROPERTIES: [Property; 11] = [
 ];
 
 impl Bench {
-    fn source(&self, name: &str) -> Result<&Source> {
-        let source = self.catalogue().source(name).map(|source| &**source);
-        source.ok_or_else(|| Error::new(format!("Source {} does not exist.", quoted(name))))
-    }
-
-    /// ASSERT STREAM and ASSERT TABLE: the statement would make an equal source, if it were not an assertion.
-    pub(super) fn assert_source(
-        &self,
-        parsed: &ParsedStatement,
-        expected: &CreateSource,
-    ) -> Result<()> {
-        let found = self.source(&expected.name)?;
-        let mut catalogue = Catalogue::default();
-        for (name, kind) in self.catalogue().types() {
-            catalogue.apply(&DdlCommand::RegisterType {
-                type_name: name.into(),
-                kind: TypeText(kind.clone()),
-            })?;
+    pub(super) fn judge(&self) -> Judge<'_> {
+        Judge {
+            engine: &self.engine,
+            session: &self.session,
+            registry: self.registry(),
         }
-
-        let settings = self.engine.settings_for(&self.session);
-        let create = ParsedStatement {
-            statement: Statement::CreateSource(expected.clone()),
-            ..parsed.clone()
-        };
-        let create = with_columns(&create, &settings, &self.registry())?;
-        let planner = Planner {
-            catalogue: &catalogue,
-            functions: Functions::built_in(),
-            settings: &settings,
-        };
-        if let Some(command) = planner.plan(&create, 0)?.and_then(|plan| plan.ddl_command) {
-            catalogue.apply(&command)?;
-        }
-
-        let wanted = catalogue
-            .source(&expected.name)
-            .ok_or_else(|| Error::new("the assertion names no source"))?;
-
-        // ksqlDB does not compare windows, so its tests leave them out.
-        let compared = PROPERTIES
-            .iter()
-            .filter(|(name, _)| *name != "window" || wanted.window.is_some());
-        for (name, property) in compared {
-            let wanted = property(wanted);
-            let actual = property(found);
-            if wanted != actual {
-                return Err(Error::new(format!(
-                    "Expected {name} does not match actual for source {}.\n\tExpected: {wanted}\n\tActual: {actual}",
-                    found.name
-                )));
-            }
-        }
-        Ok(())
     }
 
     /// ASSERT TOPIC and ASSERT SCHEMA. Nothing changes while a test waits, so they do not wait.
@@ -165,16 +118,81 @@ impl Bench {
             _ => Ok(()),
         }
     }
+}
+
+/// Checks sources and records, of a bench or of a server.
+pub(crate) struct Judge<'a> {
+    pub engine: &'a Engine,
+    pub session: &'a Session,
+    pub registry: Arc<dyn Registry>,
+}
+
+impl Judge<'_> {
+    fn source(&self, name: &str) -> Result<&Source> {
+        let source = self.engine.catalogue().source(name).map(|source| &**source);
+        source.ok_or_else(|| Error::new(format!("Source {} does not exist.", quoted(name))))
+    }
+
+    /// ASSERT STREAM and ASSERT TABLE: the statement would make an equal source, if it were not an assertion.
+    pub(crate) fn assert_source(
+        &self,
+        parsed: &ParsedStatement,
+        expected: &CreateSource,
+    ) -> Result<()> {
+        let found = self.source(&expected.name)?;
+        let mut catalogue = Catalogue::default();
+        for (name, kind) in self.engine.catalogue().types() {
+            catalogue.apply(&DdlCommand::RegisterType {
+                type_name: name.into(),
+                kind: TypeText(kind.clone()),
+            })?;
+        }
+
+        let settings = self.engine.settings_for(self.session);
+        let create = ParsedStatement {
+            statement: Statement::CreateSource(expected.clone()),
+            ..parsed.clone()
+        };
+        let create = with_columns(&create, &settings, &self.registry)?;
+        let planner = Planner {
+            catalogue: &catalogue,
+            functions: Functions::built_in(),
+            settings: &settings,
+        };
+        if let Some(command) = planner.plan(&create, 0)?.and_then(|plan| plan.ddl_command) {
+            catalogue.apply(&command)?;
+        }
+
+        let wanted = catalogue
+            .source(&expected.name)
+            .ok_or_else(|| Error::new("the assertion names no source"))?;
+
+        // ksqlDB does not compare windows, so its tests leave them out.
+        let compared = PROPERTIES
+            .iter()
+            .filter(|(name, _)| *name != "window" || wanted.window.is_some());
+        for (name, property) in compared {
+            let wanted = property(wanted);
+            let actual = property(found);
+            if wanted != actual {
+                return Err(Error::new(format!(
+                    "Expected {name} does not match actual for source {}.\n\tExpected: {wanted}\n\tActual: {actual}",
+                    found.name
+                )));
+            }
+        }
+        Ok(())
+    }
 
     /// ASSERT VALUES and ASSERT NULL VALUES: compares the named columns of the record that follows `seen` others.
-    pub(super) fn assert_record(
+    pub(crate) fn assert_record(
         &self,
         values: &InsertValues,
         is_tombstone: bool,
-        seen: usize,
+        (seen, next): (usize, Option<&InputRecord>),
     ) -> Result<()> {
         let source = self.source(&values.target)?;
-        let registry = self.registry();
+        let registry = Arc::clone(&self.registry);
         let width = source.schema.key().count()
             + if is_tombstone {
                 0
@@ -213,7 +231,7 @@ impl Bench {
         }
 
         let inserted = insertion(source, &row, self.engine.functions(), 0, Some(&registry))?;
-        let Some(found) = self.records(&source.topic).nth(seen) else {
+        let Some(found) = next else {
             return Err(Error::new(format!(
                 "Expected another record, but all records have already been read: {} has only {seen} records",
                 quoted(&source.name)
@@ -259,7 +277,7 @@ impl Bench {
         (found, wanted): (&InputRecord, &InputRecord),
         names: &[String],
     ) -> std::result::Result<bool, String> {
-        let registry = self.registry();
+        let registry = Arc::clone(&self.registry);
         let keys = Part::key(source, &registry)?;
         let values = Part::value(source, &registry)?;
         let compared = |record: &InputRecord| {

@@ -154,7 +154,7 @@ impl ScriptRunner {
         match &parsed.statement {
             Statement::AssertValues(values) => self.next_record(values, false),
             Statement::AssertTombstone(values) => self.next_record(values, true),
-            Statement::AssertSource(expected) => self.bench.assert_source(parsed, expected),
+            Statement::AssertSource(expected) => self.bench.judge().assert_source(parsed, expected),
             Statement::RunScript(path) => self.run_file(path),
             _ => {
                 self.bench.run(parsed)?;
@@ -170,10 +170,14 @@ impl ScriptRunner {
             .bench
             .catalogue()
             .source(&values.target)
-            .map(|source| source.topic.clone());
-        let seen = self.seen.entry(topic.unwrap_or_default()).or_default();
+            .map(|source| source.topic.clone())
+            .unwrap_or_default();
+        let seen = self.seen.entry(topic.clone()).or_default();
+        let next = self.bench.records(&topic).nth(*seen);
         *seen += 1;
-        self.bench.assert_record(values, is_tombstone, *seen - 1)
+        self.bench
+            .judge()
+            .assert_record(values, is_tombstone, (*seen - 1, next))
     }
 }
 
