@@ -26,7 +26,7 @@ use crate::{
         transient::{SelectOptions, TransientQueries},
     },
     request::{
-        dialect::{DIALECT_SETTING, Dialect},
+        dialect::{DIALECT_SETTING, Dialect, names_postgres_relation},
         failure::{ExecutionError, Failure, FailureKind},
         reply::{Reply, Rows, StatementResponse, Warnings, with_hint},
         statement::{ClassifiedStatement, classify, split_script},
@@ -358,6 +358,7 @@ impl Entrance {
         };
 
         match self.select_in_postgres(access, text, session).await {
+            Ok(reply) if names_postgres_relation(&self.engine.current(), text) => Ok(reply),
             Ok(reply) => Ok(noted(reply, Dialect::Postgres)),
             Err(error) => {
                 let engine = self.engine.current();

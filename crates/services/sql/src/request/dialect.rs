@@ -51,6 +51,22 @@ impl Dialect {
     }
 }
 
+/// Whether a query names a relation of PostgreSQL's dialect. However it is worded, `auto` then has
+/// no choice to report.
+pub(crate) fn names_postgres_relation(engine: &Engine, query: &str) -> bool {
+    let is_relation = |name: &str| engine.postgres_view(&name.to_ascii_uppercase()).is_some();
+    let words = words_of(query);
+    let words = Vec::from_iter(words.iter().map(String::as_str));
+
+    (0..words.len()).any(|start| match words[start..] {
+        ["from" | "join", "topics", ".", ..] => true,
+        ["from" | "join", "public", ".", name, ..] => is_relation(name),
+        ["from" | "join", schema, ".", name, ..] => is_relation(&format!("{schema}.{name}")),
+        ["from" | "join" | "table", name, ..] => is_relation(name),
+        _ => false,
+    })
+}
+
 /// Warns a query in PostgreSQL's dialect of a user's function that would mean something else there.
 pub(crate) fn function_warning(engine: &Engine, name: &str) -> Option<String> {
     // This text also has the definitions of the functions that it calls.
