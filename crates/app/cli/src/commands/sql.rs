@@ -28,10 +28,11 @@ use std::{
     args_conflicts_with_subcommands = true,
     before_help = "Examples:
   mainstem sql                                  # opens a prompt
-  mainstem sql -e 'SHOW STREAMS;'
-  mainstem sql -e 'SELECT * FROM orders EMIT CHANGES LIMIT 3;' -o json
-  mainstem sql -e 'SELECT * FROM `any-topic`;'  # infers the columns
+  mainstem sql -e 'SELECT * FROM topics.sales'  # infers a topic's columns
+  mainstem sql -e 'SELECT * FROM revenue' -o csv
+  mainstem sql -e 'SUBSCRIBE revenue WITH (progress)' -o json
   mainstem sql -f statements.sql
+  mainstem sql apply shop.sql                   # deploys a file
   mainstem sql server                           # starts a server"
 )]
 pub(crate) struct Arguments {

@@ -287,7 +287,7 @@ fn nested_json(text: &str) -> query::Result<Value> {
     if !text.starts_with(['{', '[']) {
         let message = format!("{text:.80} is no object or array, as the sampled values were");
         return Err(query::Error::new(SqlState::DATA_EXCEPTION, message)
-            .with_hint("Declare the columns with CREATE STREAM."));
+            .with_hint("Declare the columns with CREATE SOURCE."));
     }
     let without_nul =
         |_| query::Json::parse(&text.replace(r"\\", r"\u005c").replace(r"\u0000", r"\ufffd"));

@@ -41,11 +41,16 @@ const MAX_SAMPLED_ROWS: usize = 500;
 
 const HELP: &str = "\
 Statements end with a semicolon and may have several lines.
-  SHOW STREAMS;                        streams, TABLES, QUERIES, TOPICS, FUNCTIONS
-  DESCRIBE orders;                     the columns of a stream or table
-  PRINT 'topic' FROM BEGINNING;        the records of a topic
-  SELECT * FROM orders EMIT CHANGES;   push query: rows as they come; Ctrl-C ends it
-  SELECT * FROM totals;                pull query: rows as they are now
+  CREATE SOURCE sales (city text, amount numeric) FROM WEBHOOK;
+  CREATE MATERIALIZED VIEW revenue AS
+    SELECT city, sum(amount) AS total FROM sales GROUP BY city;
+  CREATE SINK report FROM revenue INTO JDBC (url = 'sqlite:report.db');
+  SELECT * FROM revenue;               the rows as they are now
+  SUBSCRIBE revenue WITH (progress);   the rows and their changes, until Ctrl-C
+  SELECT * FROM topics.sales;          the records of any topic
+  DESCRIBE revenue;                    the columns
+  SHOW MATERIALIZED VIEWS;             also SOURCES, TABLES, SINKS, TOPICS
+ksqlDB's statements work too.
 Other commands: help, output table, output json, output csv, run script 'FILE', exit
 ";
 
@@ -384,7 +389,16 @@ pub(super) fn server_error(response: &Value) -> Failure {
         404 => Exit::NotFound,
         _ => Exit::Other,
     };
-    Failure::new(exit, message)
+
+    // A failure is one line, and PostgreSQL's messages have no full stop before their hint.
+    match message.split_once('\n') {
+        Some((what, hint))
+            if what.starts_with(char::is_lowercase) && !what.ends_with(['.', ':', '?']) =>
+        {
+            Failure::new(exit, format!("{what}. {hint}"))
+        }
+        _ => Failure::new(exit, message),
+    }
 }
 
 fn syntax_error(error: &text::Error) -> Failure {
