@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, afterEach, before, test } from "node:test";
 import { openBrowser } from "./browser.mjs";
-import { Client, eventually, mainstem, startDev } from "./platform.mjs";
+import { Client, eventually, mainstem, scratch, startDev } from "./platform.mjs";
 import { startPostgres } from "./postgres.mjs";
 
 const SALES =
@@ -47,6 +47,51 @@ async function downloaded(format) {
   const [download] = await Promise.all([page.waitForEvent("download"), ui.press(format)]);
   return readFileSync(await download.path(), "utf8");
 }
+
+test("the demo goes from sources through a view to a sink, and can be removed", async () => {
+  await ui.visit("");
+  await ui.press("Run a demo pipeline");
+  for (const name of [/^View demo.revenue/, /^Topic demo-revenue .*flows to demo-report-sink/])
+    await page.getByRole("link", { name }).waitFor();
+
+  await follow("SUBSCRIBE demo.revenue;", "bars");
+  await drawn("Lima · total");
+  await page.locator("#catalogue summary", { hasText: "demo.orders" }).press("Enter");
+  await page.getByRole("rowheader", { name: "quantity" }).waitFor();
+  await eventually("the file has all cities", async () =>
+    /revenue +equal +7 /.test(
+      await mainstem(["sql", "--url", dev.sql, "-e", "CHECK SINK demo.report"]),
+    ),
+  );
+
+  await ui.visit("");
+  await ui.press("Remove the demo");
+  await ui.confirm("Remove the demo");
+  const api = new Client(dev.console);
+  for (const path of ["api/topics", "connect/default/connectors", "registry/subjects"]) {
+    await eventually(
+      `${path} has nothing of it`,
+      async () => !/demo/.test(JSON.stringify(await api.get(path))),
+    );
+  }
+  ui.assertQuiet(/status of 404/);
+});
+
+test("the examples of the SQL page run in their order", async () => {
+  await ui.visit("sql");
+  await ui.seen("Begin here");
+  const examples = await page.locator(".welcome button").allTextContents();
+  const editor = page.getByRole("textbox", { name: "SQL statements" });
+  await editor.fill(examples.join("\n").replace("sqlite:", `sqlite:${scratch}/`));
+  await editor.press("Control+A");
+  await editor.press("Control+Enter");
+  await ui.seen("7.50", page.getByRole("grid"));
+  await editor.fill("");
+  await ui.visit("topics");
+  await sql(
+    "DROP SINK spending_copy; DROP MATERIALIZED VIEW spending DELETE TOPIC; DROP TABLE purchases;",
+  );
+});
 
 for (const width of [1360, 360]) {
   test(`a dropped file becomes a live chart at ${width} pixels`, async () => {

@@ -40,7 +40,7 @@ async function downloaded(action) {
   return readFileSync(await download.path(), "utf8");
 }
 
-test("one click starts the demo, and the flow shows it", async () => {
+test("one click starts the demo in ksqlDB's dialect, and the flow shows it", async () => {
   await visit("");
   await press("Start the demo");
   for (const name of [

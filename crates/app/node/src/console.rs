@@ -10,6 +10,7 @@ use config::{
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
+    path::PathBuf,
 };
 
 /// The name of the role in messages.
@@ -79,6 +80,15 @@ impl Settings {
             server: server.with_demo(),
             address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(),
         })
+    }
+
+    /// Lets the demo write this SQLite file, if the build has the connectors for databases.
+    #[must_use]
+    pub fn with_demo_database(mut self, file: PathBuf) -> Self {
+        if cfg!(feature = "databases") {
+            self.server = self.server.with_demo_database(file);
+        }
+        self
     }
 
     /// Returns the settings without effect, which the caller must show.

@@ -11,6 +11,7 @@ export type Setup = Clusters & {
   isReadOnly: boolean;
   refusesUnmasked: boolean;
   offersDemo: boolean;
+  demoDatabase: string | null;
   hasRegistry: boolean;
   hasSql: boolean;
   connect: string[];

@@ -5,6 +5,9 @@ use axum::http::StatusCode;
 use serde::Deserialize;
 use sql_plan::text::{self, Statement};
 
+/// What the page's catalogue sends. Other lists of PostgreSQL's dialect can quote rows in errors.
+const LIST_OF_SOURCES: &str = "SHOW SOURCES;";
+
 pub(crate) fn refusal() -> Error {
     Error::new(StatusCode::FORBIDDEN, "this console is read-only")
 }
@@ -34,7 +37,9 @@ pub(crate) fn allows_sql_post(path: &str, body: &[u8]) -> bool {
 
 /// Whether a request to SQL neither returns records nor copies them to another topic.
 pub(crate) fn sql_post_reads_no_records(path: &str, body: &[u8]) -> bool {
-    has_only(path, body, &|text| are_all(text, is_about_metadata))
+    has_only(path, body, &|text| {
+        text == LIST_OF_SOURCES || are_all(text, is_about_metadata)
+    })
 }
 
 fn are_all(statements: &str, is_allowed: fn(&Statement) -> bool) -> bool {

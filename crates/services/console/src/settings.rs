@@ -18,7 +18,7 @@ use config::{
     policy::{Notice, Policy, Refusal, Refusals},
 };
 use rules::TopicRules;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 use web::{Dialect, Security, SecuritySettings, Url};
 
 /// The port of a console unless another is chosen.
@@ -66,6 +66,7 @@ pub struct Settings {
     pub(crate) is_read_only: bool,
     pub(crate) samples_offsets_only: bool,
     pub(crate) offers_demo: bool,
+    pub(crate) demo_database: Option<PathBuf>,
     pub(crate) security: Security,
     pub(crate) provider: Option<Arc<Provider>>,
     pub(crate) masks: TopicRules<Mask>,
@@ -181,6 +182,7 @@ impl Settings {
                 internal_decoder: None,
                 others: Vec::new(),
                 offers_demo: false,
+                demo_database: None,
                 security,
                 notices: std::mem::take(&mut notices),
             })
@@ -222,6 +224,13 @@ impl Settings {
     #[must_use]
     pub fn with_demo(mut self) -> Self {
         self.offers_demo = true;
+        self
+    }
+
+    /// Gives the demo a sink, which writes this SQLite file on the Connect worker.
+    #[must_use]
+    pub fn with_demo_database(mut self, file: PathBuf) -> Self {
+        self.demo_database = Some(file);
         self
     }
 

@@ -247,6 +247,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
             connect,
             sql,
         })?;
+        let settings = settings.with_demo_database(data_dir.path().join("demo.db"));
         let console = local(node.add(console::start(settings, console)?));
         node.ready().await?;
 

@@ -1,10 +1,11 @@
-/** Creates and removes a demo: generated orders and customers, a join, and a table of totals. It uses the public APIs only. */
+/** Creates and removes a demo: generated orders and customers, and SQL that adds them up. It uses the public APIs only. */
 /** @import { Overview } from "../types.js" */
 import { Failure, explain, get, runSql, send, setup, url } from "../api.js";
 import { address, go } from "../router.js";
 import { announce, ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
 import { button, callout } from "../ui/layout.js";
+import { DROP_KSQL_PIPELINE, DROP_PIPELINE, KSQL_PIPELINE, pipeline } from "./demo-statements.js";
 
 /** In milliseconds. */
 const SCHEMA_TIMEOUT = 60_000;
@@ -15,33 +16,6 @@ const CONNECTORS = {
   demo_orders: { quickstart: "shop_orders", "max.interval": "200" },
 };
 
-/** Kind, name and definition, in the order of their creation. */
-const SOURCES = [
-  [
-    "TABLE",
-    "demo_customers",
-    "(id STRING PRIMARY KEY, name STRING, city STRING, level STRING) WITH (kafka_topic='demo_customers', value_format='AVRO')",
-  ],
-  [
-    "STREAM",
-    "demo_orders",
-    "(order_id BIGINT, customer_id STRING KEY, item STRING, quantity INT, price DOUBLE) WITH (kafka_topic='demo_orders', value_format='AVRO')",
-  ],
-  [
-    "STREAM",
-    "demo_sales",
-    `WITH (kafka_topic='demo_sales', value_format='JSON') AS
-     SELECT o.customer_id, c.name, c.city, o.item, ROUND(o.quantity * o.price, 2) AS amount
-     FROM demo_orders o JOIN demo_customers c ON o.customer_id = c.id EMIT CHANGES`,
-  ],
-  [
-    "TABLE",
-    "demo_totals",
-    `WITH (kafka_topic='demo_totals', value_format='JSON') AS
-     SELECT city, COUNT(*) AS orders, ROUND(SUM(amount), 2) AS total FROM demo_sales GROUP BY city EMIT CHANGES`,
-  ],
-];
-
 /** @param {Promise<unknown>} request */
 function unlessMissing(request) {
   return request.catch((error) => {
@@ -49,11 +23,14 @@ function unlessMissing(request) {
   });
 }
 
-async function create() {
+/** @param {string} statements */
+async function create(statements) {
   const { topics } = await get("api/topics");
   for (const [name, settings] of Object.entries(CONNECTORS)) {
     const exists = topics.some((/** @type {{ name: string }} */ topic) => topic.name === name);
-    if (!exists) await send("POST", "api/topics", { name, partitions: 3 });
+    // The customers are written only once.
+    const configs = name === "demo_customers" ? { "retention.ms": "-1" } : {};
+    if (!exists) await send("POST", "api/topics", { name, partitions: 3, configs });
     await send("PUT", url`connect/${setup.connect[0]}/connectors/${name}/config`, {
       "connector.class": "io.confluent.kafka.connect.datagen.DatagenConnector",
       "kafka.topic": name,
@@ -63,11 +40,7 @@ async function create() {
     });
   }
   await awaitSchemas();
-  await runSql(
-    SOURCES.map(
-      ([kind, name, definition]) => `CREATE ${kind} IF NOT EXISTS ${name} ${definition};`,
-    ).join("\n"),
-  );
+  await runSql(statements);
 }
 
 /** SQL would register schemas of its own, and those of the connectors would then be refused. */
@@ -81,13 +54,22 @@ async function awaitSchemas() {
 }
 
 async function remove() {
+  // Beside the demo in ksqlDB's dialect, a schema of this name would be somebody's own.
+  const [{ rows }] = await send("POST", "sql/ksql?adhoc=true", { ksql: "SHOW SOURCES;" });
+  const hasPipeline = rows.some(
+    (/** @type {string[]} */ [name, , topic]) =>
+      name === "demo.customers" && topic === "demo_customers",
+  );
+  if (hasPipeline) await runSql(DROP_PIPELINE);
+  await runSql(DROP_KSQL_PIPELINE);
+
   for (const name of Object.keys(CONNECTORS)) {
     // Without its offsets, a connector of the same name begins again.
     const path = url`connect/${setup.connect[0]}/connectors/${name}`;
     await unlessMissing(send("PUT", `${path}/stop`).then(() => send("DELETE", `${path}/offsets`)));
     await unlessMissing(send("DELETE", path));
   }
-  for (const [kind, name] of SOURCES.toReversed()) await runSql(`DROP ${kind} IF EXISTS ${name};`);
+
   // The topic of the orders goes last, because it says that there is a demo.
   for (const name of ["demo_totals", "demo_sales", "demo_customers", "demo_orders"]) {
     await unlessMissing(send("DELETE", url`registry/subjects/${name}-value`));
@@ -98,20 +80,34 @@ async function remove() {
 
 export function demoOffer() {
   const problem = h("div");
-  const start = async () => {
-    if (starter.ariaBusy) return;
-    starter.ariaBusy = "true";
+  let isBusy = false;
+
+  /** @param {HTMLElement} pressed @param {string} statements */
+  const start = async (pressed, statements) => {
+    if (isBusy) return;
+    isBusy = true;
+    pressed.ariaBusy = "true";
     fill(problem);
+
     try {
-      await create();
+      await create(statements);
       announce("The demo is running.");
       if (element.isConnected) go(address(["flow"]));
     } catch (error) {
       fill(problem, callout("bad", explain(error)));
     }
-    starter.ariaBusy = null;
+    isBusy = false;
+    pressed.ariaBusy = null;
   };
-  const starter = button("Start the demo", start, { class: "main", icon: "play" });
+
+  /** @type {HTMLElement} */
+  const starter = button(
+    "Run a demo pipeline",
+    () => start(starter, pipeline(setup.demoDatabase)),
+    { class: "main", icon: "play" },
+  );
+  /** @type {HTMLElement} */
+  const ksqlStarter = button("Start the demo", () => start(ksqlStarter, KSQL_PIPELINE));
   const element = h(
     "section",
     { class: "card offer-demo" },
@@ -122,16 +118,20 @@ export function demoOffer() {
       h(
         "p",
         {},
-        "The demo generates orders and customers, joins them with SQL, and keeps a table of totals. One click removes it again.",
+        "Generated orders flow from a source through a materialized view",
+        setup.demoDatabase && " into a SQLite file",
+        ". One click removes the demo again.",
       ),
+      h("p", { class: "quiet" }, "Coming from ksqlDB? ", ksqlStarter, " in its dialect."),
       problem,
     ),
     starter,
   );
+
   const body = h(
     "p",
     {},
-    `This deletes ${SOURCES.map(([, name]) => name).join(", ")}: the topics with their records, and their connectors, schemas and queries.`,
+    "This deletes the demo's topics with their records, and its connectors, schemas and SQL objects. A sink's file stays in the data folder.",
   );
   const askToRemove = () =>
     ask({
@@ -147,7 +147,7 @@ export function demoOffer() {
     removal,
     /** @param {Overview} overview */
     update({ topics, hasDemo }) {
-      const isStarting = starter.ariaBusy !== null || (hasDemo && problem.hasChildNodes());
+      const isStarting = isBusy || (hasDemo && problem.hasChildNodes());
       element.hidden = !setup.offersDemo || (topics > 0 && !isStarting);
       removal.hidden = !setup.offersDemo || !hasDemo;
     },

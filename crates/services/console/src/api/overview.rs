@@ -39,6 +39,7 @@ pub(super) async fn console(
         "hasSession": session.is_some(),
         "isReadOnly": settings.is_read_only,
         "offersDemo": settings.offers_demo,
+        "demoDatabase": settings.demo_database.as_ref().map(|path| path.to_string_lossy()),
         "hasRegistry": settings.registry.is_some(),
         "hasSql": settings.sql.is_some(),
         "connect": settings.connect.keys().collect::<Vec<_>>(),

@@ -6,7 +6,7 @@ import { inPostgres, literal, quoted } from "./tokens.js";
 /** Entries of a kind that are drawn. The filter finds the others. */
 const MOST = 200;
 
-/** A stored table or a materialized view. */
+/** A source, a stored table or a materialized view. */
 async function relation(catalogue, name, topic) {
   const statements = [`SELECT * FROM ${name} LIMIT 100;`, `SUBSCRIBE ${name};`];
   return { columns: await catalogue.columns(name), facts: [["Topic", topic]], statements };
@@ -40,31 +40,22 @@ const source = (catalogue, isTable) => ({
 });
 
 const kinds = (catalogue, queryTopic) => [
-  { title: "Streams", part: catalogue.streams, ...source(catalogue, false) },
+  {
+    title: "Sources",
+    part: catalogue.sources,
+    about: ({ system }) => system,
+    // A database has a topic for each of its tables, and no columns of its own.
+    describe: ({ name, topic }) =>
+      topic.endsWith("*")
+        ? { statements: [`SHOW SOURCE ${name};`] }
+        : relation(catalogue, name, topic),
+  },
   { title: "Tables", part: catalogue.tables, ...source(catalogue, true) },
   {
     title: "Materialized views",
     part: catalogue.views,
     about: ({ state }) => state,
     describe: ({ name, topic }) => relation(catalogue, name, topic),
-  },
-  {
-    title: "Queries",
-    part: catalogue.queries,
-    about: ({ state }) => state,
-    describe: ({ id, state, owner, sinks, queryString, reason }) => ({
-      facts: [
-        ["Writes to", sinks.join(", ")],
-        ["Owner", owner],
-        ["Error", reason],
-        ["Statement", queryString],
-      ],
-      statements: [
-        `EXPLAIN ${id};`,
-        state === "PAUSED" ? `RESUME ${id};` : `PAUSE ${id};`,
-        `TERMINATE ${id};`,
-      ],
-    }),
   },
   {
     title: "Topics",
@@ -85,6 +76,31 @@ const kinds = (catalogue, queryTopic) => [
     describe: ({ name, className }) => ({
       facts: [["Class", className]],
       statements: [`DESCRIBE CONNECTOR ${quoted(name)};`],
+    }),
+  },
+  {
+    title: "Streams of ksqlDB",
+    hidesIfEmpty: true,
+    part: catalogue.streams,
+    ...source(catalogue, false),
+  },
+  {
+    title: "Queries of ksqlDB",
+    hidesIfEmpty: true,
+    part: catalogue.queries,
+    about: ({ state }) => state,
+    describe: ({ id, state, owner, sinks, queryString, reason }) => ({
+      facts: [
+        ["Writes to", sinks.join(", ")],
+        ["Owner", owner],
+        ["Error", reason],
+        ["Statement", queryString],
+      ],
+      statements: [
+        `EXPLAIN ${id};`,
+        state === "PAUSED" ? `RESUME ${id};` : `PAUSE ${id};`,
+        `TERMINATE ${id};`,
+      ],
     }),
   },
 ];
@@ -109,10 +125,11 @@ export function catalogueView(catalogue, offer, queryTopic) {
   return element("section", { id: "catalogue", "aria-label": "Catalogue" }, details);
 }
 
-function section({ title, part, about, describe }, filter, offer) {
+function section({ title, part, about, describe, hidesIfEmpty = false }, filter, offer) {
   const count = element("small");
   const list = element("ul");
   const note = element("p", { class: "note" });
+  const main = element("section", {}, element("h2", {}, title, " ", count), list, note);
   let entries = new Map();
 
   /** An entry that has not changed stays as it is, and one that has stays open. */
@@ -131,13 +148,14 @@ function section({ title, part, about, describe }, filter, offer) {
     entries = new Map(shown.map((item) => [item.name, renewed(old.get(item.name), item)]));
     const nodes = Array.from(entries.values(), ({ node }) => node);
     arrange(list, nodes);
+    main.hidden = hidesIfEmpty && items.length === 0;
     count.textContent = items.length;
     const more = found.length - shown.length;
     note.textContent = problem || (more > 0 ? `${more} more. Filter to find them.` : "");
   };
   part.watch(draw);
   filter.addEventListener("input", draw);
-  return element("section", {}, element("h2", {}, title, " ", count), list, note);
+  return main;
 }
 
 function entry(item, about, describe, offer, isOpen) {

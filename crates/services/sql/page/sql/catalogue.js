@@ -1,4 +1,4 @@
-/** What the server knows: streams, tables, views, queries, topics and connectors. It draws nothing. */
+/** What the server knows: sources, tables, views, topics, connectors, streams and queries. It draws nothing. */
 import { materializedViews } from "../server.js";
 import { Watched } from "../watched.js";
 import { askSql } from "./session.js";
@@ -12,6 +12,7 @@ const PATIENCE = 15_000;
 const NONE = { items: [], problem: "" };
 
 export class Catalogue {
+  sources = new Watched(NONE);
   streams = new Watched(NONE);
   tables = new Watched(NONE);
   views = new Watched(NONE);
@@ -21,19 +22,32 @@ export class Catalogue {
 
   /** Asks again and again, as long as somebody looks at the page. */
   keepUp(isShown) {
-    every(OFTEN, () => isShown() && this.#renewSources());
+    every(OFTEN, () => isShown() && this.#renewRelations());
     every(SELDOM, () => isShown() && this.#renewConnectors());
   }
 
   renew() {
-    this.#renewSources();
+    this.#renewRelations();
     this.#renewConnectors();
   }
 
   async #renewSources() {
+    const answers = await list("SHOW SOURCES;", this.sources, "/ksql?adhoc=true");
+    if (!answers) return;
+    const sources = answers[0].rows.map(([name, system, topic]) => ({
+      name: name.replace(/^public\./, ""),
+      system,
+      topic,
+    }));
+    set(this.sources, sources);
+  }
+
+  async #renewRelations() {
+    await this.#renewSources();
+
     const answers = await list(
       "LIST STREAMS; LIST TABLES; LIST QUERIES; LIST TOPICS;",
-      this.streams,
+      this.tables,
     );
     if (!answers) return;
     const [{ streams }, { tables }, { queries }, { topics }] = answers;
@@ -92,9 +106,9 @@ function every(interval, ask) {
 }
 
 /** Returns the answers. If there are none, what is known stays, and a part says why it is not renewed. */
-async function list(statements, part) {
+async function list(statements, part, path = "/ksql") {
   try {
-    return await (await askSql("/ksql", statements, AbortSignal.timeout(PATIENCE))).json();
+    return await (await askSql(path, statements, AbortSignal.timeout(PATIENCE))).json();
   } catch (error) {
     part.value = { ...part.value, problem: error.message };
   }

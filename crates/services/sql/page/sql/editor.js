@@ -20,7 +20,7 @@ export class Editor {
     this.field = element("textarea", {
       "aria-label": "SQL statements",
       "aria-describedby": "editor-keys",
-      placeholder: "SELECT * FROM orders EMIT CHANGES;",
+      placeholder: "SELECT * FROM topics.orders LIMIT 10;",
       spellcheck: "false",
       autocapitalize: "off",
       autocomplete: "off",

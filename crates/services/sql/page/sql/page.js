@@ -1,6 +1,7 @@
 /** The page for SQL: the catalogue, the editor, and the answers. */
 import { element } from "../elements.js";
 import { presence } from "../server.js";
+import { Watched } from "../watched.js";
 import { answersView } from "./answers.js";
 import { catalogueView } from "./catalogue-view.js";
 import { Catalogue } from "./catalogue.js";
@@ -21,18 +22,22 @@ import {
 } from "./session.js";
 
 const EXAMPLES = [
-  `CREATE STREAM orders (id INT KEY, item STRING, price DOUBLE)
-  WITH (kafka_topic='orders', partitions=1, value_format='JSON');`,
-  `INSERT INTO orders VALUES (1, 'tea', 4.5);`,
-  `CREATE TABLE totals AS
-  SELECT item, COUNT(*) AS orders, SUM(price) AS total FROM orders GROUP BY item;`,
-  `SELECT * FROM orders EMIT CHANGES;`,
+  `CREATE TABLE purchases (item text, price numeric);`,
+  `INSERT INTO purchases VALUES ('tea', 4.50), ('coffee', 6), ('tea', 3);`,
+  `CREATE MATERIALIZED VIEW spending AS
+  SELECT item, sum(price) AS total FROM purchases GROUP BY item;`,
+  `CREATE SINK spending_copy FROM spending INTO JDBC (url = 'sqlite:spending.db');`,
+  `SUBSCRIBE spending;`,
 ];
 
 export function sqlPage() {
   const runner = new Runner();
   const catalogue = new Catalogue();
-  const editor = new Editor(history.draft(), history.keepDraft);
+  const draft = new Watched(history.draft());
+  const editor = new Editor(draft.value, (text) => {
+    history.keepDraft(text);
+    draft.value = text;
+  });
   const completion = new Completion(editor);
 
   const run = async () => {
@@ -66,7 +71,7 @@ export function sqlPage() {
       "section",
       { class: "work", "aria-label": "Editor" },
       editor.main,
-      toolbar(runner, run, offer),
+      toolbar(runner, run, offer, startChoice(catalogue, draft)),
     ),
     answersView(runner, welcome(offer)),
     catalogueView(catalogue, offer, queryTopic),
@@ -108,7 +113,7 @@ export function sqlPage() {
   return main;
 }
 
-function toolbar(runner, run, offer) {
+function toolbar(runner, run, offer, startChooser) {
   const button = (name, onclick, more) =>
     element("button", { type: "button", onclick, ...more }, name);
   const title = "Run the selected text, or the statement at the cursor";
@@ -129,7 +134,7 @@ function toolbar(runner, run, offer) {
     { class: "toolbar" },
     start,
     stop,
-    startChoice(),
+    startChooser,
     past,
     dialectChoice(),
     keys,
@@ -137,7 +142,7 @@ function toolbar(runner, run, offer) {
 }
 
 /** Where queries begin to read, which is ksqlDB's setting `auto.offset.reset`. */
-function startChoice() {
+function startChoice(catalogue, draft) {
   const choose = () => remember({ properties: { "auto.offset.reset": select.value } });
   const select = element(
     "select",
@@ -146,7 +151,21 @@ function startChoice() {
     element("option", { value: "earliest" }, "all rows"),
   );
   session.watch(() => (select.value = offsetReset()));
-  return element("label", { title: "The setting auto.offset.reset" }, "Queries read ", select);
+  const label = element(
+    "label",
+    { title: "The setting auto.offset.reset" },
+    "ksqlDB's queries read ",
+    select,
+  );
+
+  // PostgreSQL's dialect always reads all rows, so there the choice would mislead.
+  const showForKsql = () => {
+    const hasKsqlWords = /\b(EMIT|STREAM)\b|\bTABLE\b[^;]*\bAS\b/i.test(draft.value);
+    label.hidden = !hasKsqlWords && catalogue.streams.value.items.length === 0;
+  };
+  draft.watch(showForKsql);
+  catalogue.streams.watch(showForKsql);
+  return label;
 }
 
 /** The dialect of a SELECT without EMIT. */
@@ -180,7 +199,7 @@ function welcome(offer) {
     element(
       "p",
       {},
-      "Open a stream or a topic in the catalogue to select from it, or begin with these statements:",
+      "Open a source, a table or a topic in the catalogue to select from it, or begin with these statements:",
     ),
     element("ol", {}, ...EXAMPLES.map(example)),
   );
