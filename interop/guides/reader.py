@@ -3,26 +3,30 @@
 Follows one page as a reader would: starts the platform that it is about, and types its examples.
 """
 
+import atexit
 import os
 import re
+import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 from examples import File, Step, examples
 
 from suitekit.ports import is_listening
-from suitekit.processes import run, start
+from suitekit.processes import run, start, stop
 from suitekit.waiting import attempts, eventually, until
 
 ROOT = Path(__file__).resolve().parents[2]
 CLUSTER_PAGES = ("clusters.md", "moving-data.md")
+POSTGRES = Path("/usr/lib/postgresql/15/bin")
 TIMEOUT_S = 60
 # With `--write`, a result counts as final after this time.
 SETTLE_S = 5
 # What a reader would repeat until its result is there.
 ONLY_READS = re.compile(
-    r"SELECT|SHOW|cat |curl "
+    r"SELECT|SHOW|CHECK|cat |curl |psql .*'SELECT"
     r"|mainstem (consume(?!.* -g )|doctor|audit|\w+ (status|list|describe|info))"
 )
 # Even with `--write`, a step may fail only if its page already says so.
@@ -41,7 +45,32 @@ def prepare(folder: Path) -> None:
     run("ip", "link", "set", "lo", "up")
 
 
+def start_postgres() -> None:
+    """Starts the reader's own PostgreSQL, with its usual port and user."""
+    data = tempfile.mkdtemp()
+    atexit.register(shutil.rmtree, data)
+    shutil.chown(data, "postgres")
+    run(
+        POSTGRES / "initdb",
+        "--no-sync",
+        "--encoding=UTF8",
+        "--locale=C",
+        data,
+        user="postgres",
+        cwd=data,
+    )
+
+    command = [POSTGRES / "postgres", "-D", data, "-k", data, "-F", "--wal_level=logical"]
+    server = start(*command, log=Path("postgres.log"), user="postgres", cwd=data)
+    atexit.register(stop, server)
+    eventually(run, POSTGRES / "pg_isready", "--host=localhost")
+
+
 def start_platform(page: Path) -> None:
+    if page.name == "copy-a-database.md":
+        os.environ.update(re.findall(r"(?m)^export (\w+)=(.*)", page.read_text("utf-8")))
+        start_postgres()
+
     # The data is in memory there, because `doctor` would report a disk that is nearly full.
     if page.name == "health.md":
         os.environ["TMPDIR"] = "/dev/shm"

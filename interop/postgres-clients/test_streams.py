@@ -45,7 +45,7 @@ class Streams(Case):
         self.execute(
             "INSERT INTO takings VALUES ('Bern', 2514.75), ('Lyon', 1650.10), ('Porto', 2099.99)"
         )
-        self.execute(re.search(r"CREATE MATERIALIZED VIEW [^']*", readme)[0])
+        self.execute(re.search(r"CREATE MATERIALIZED VIEW takings[^']*", readme)[0])
         self.addCleanup(self.execute, "DROP MATERIALIZED VIEW takings_by_shop DELETE TOPIC")
         command, shown = re.search(
             r"^(psql .*?)```.*?```text(.*?)```", readme, re.MULTILINE | re.DOTALL

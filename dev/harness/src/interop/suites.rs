@@ -1334,7 +1334,7 @@ pub(super) const SUITES: &[Suite] = &[
         name: "guides",
         about: "the examples of the manual print what their pages show",
         set: Set::Gate,
-        needs: &[Need::Hosts],
+        needs: &[Need::Hosts, Need::PostgresClients],
         minutes: 2,
         placement: Placement::Shared,
         run: tutorials::run_guides,

@@ -100,11 +100,21 @@ fn the_tutorial_is_real() {
 }
 
 #[test]
-fn the_tutorial_quotes_the_statements_that_it_runs() {
-    let tutorial = read("docs/tutorial.md");
-    let quoted = tutorial
-        .split("```")
-        .find_map(|block| block.strip_prefix("sql\n"))
-        .unwrap();
-    assert!(read("examples/shop/sales.sql").contains(quoted), "{quoted}");
+fn the_tutorial_in_the_dialect_of_ksqldb_is_real() {
+    check_page("docs/ksqldb/tutorial.md", 10);
+}
+
+#[test]
+fn the_tutorials_quote_the_statements_that_they_run() {
+    for (page, file) in [
+        ("docs/tutorial.md", "examples/shop/revenue.sql"),
+        ("docs/ksqldb/tutorial.md", "examples/shop/sales.sql"),
+    ] {
+        let tutorial = read(page);
+        let quoted = tutorial
+            .split("```")
+            .find_map(|block| block.strip_prefix("sql\n"))
+            .unwrap();
+        assert!(read(file).contains(quoted), "{quoted}");
+    }
 }
