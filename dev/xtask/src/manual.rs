@@ -1,14 +1,14 @@
 //! Builds the manual as a site with search, from the Markdown files of the repository.
 //!
-//! The site has the README and everything that its links lead to, each under its path in the
-//! repository. So the same relative links work in both places.
+//! The site has the pages of the table of contents and everything that their links lead to, each
+//! under its path in the repository. So the same relative links work in both places.
 
 mod contents;
 mod site_links;
 
 use crate::{markdown, steps, tidy, workspace};
 use anyhow::{Context, Result, ensure};
-use contents::Page;
+use contents::{Contents, Page};
 use std::{
     collections::{BTreeSet, VecDeque},
     fs,
@@ -18,7 +18,7 @@ use std::{
 
 const MDBOOK: &str = "mdbook=0.5.2";
 const FRONT_PAGE: &str = "README.md";
-const OVERVIEW: &str = "docs/README.md";
+const CONTENTS: &str = "docs/README.md";
 
 /// Runs `cargo xtask manual`. Without micromamba, it uses the `mdbook` on the path.
 pub(crate) fn run() -> Result<()> {
@@ -37,31 +37,38 @@ pub(crate) fn check() -> Result<()> {
 }
 
 fn build(mdbook: &Path) -> Result<()> {
+    let files = tidy::committed_files()?;
+    let text = fs::read_to_string(CONTENTS)?;
+    let contents = Contents::parse(&text, &files);
+    let problems = contents.problems();
+    ensure!(problems.is_empty(), "{}", problems.join("\n"));
+
     let book = workspace::target().join("manual");
     if book.exists() {
         fs::remove_dir_all(&book)?;
     }
 
     let source = book.join("source");
-    let files = tidy::committed_files()?;
-    let pages = copy_linked_files(&files, &source)?;
-    write(&source.join("SUMMARY.md"), contents::summary(&pages))?;
+    let pages = copy_linked_files(&contents, &files, &source)?;
+    write(&source.join("SUMMARY.md"), contents.summary(&pages))?;
     fs::copy("docs/book.toml", book.join("book.toml"))?;
     steps::quiet(Command::new(mdbook).arg("build").arg(&book))?;
 
     let site = book.join("site");
-    let mut problems = site_links::problems(&site, &pages)?;
-    problems.extend(unlinked_pages(&files, &pages));
+    let problems = site_links::problems(&site, &pages)?;
     ensure!(problems.is_empty(), "{}", problems.join("\n"));
 
     println!("    {} pages are in {}", pages.len(), site.display());
     Ok(())
 }
 
-/// Copies all files that links lead to. Returns the pages in the order in which a reader of the
-/// overview meets them.
-fn copy_linked_files(files: &[String], source: &Path) -> Result<Vec<Page>> {
-    let mut queue = VecDeque::from([OVERVIEW.to_owned(), FRONT_PAGE.to_owned()]);
+/// Copies the listed pages, and all files that links lead to. Returns the pages.
+fn copy_linked_files(
+    contents: &Contents<'_>,
+    files: &[String],
+    source: &Path,
+) -> Result<Vec<Page>> {
+    let mut queue: VecDeque<String> = contents.paths().map(str::to_owned).collect();
     let mut seen = BTreeSet::new();
     let mut pages = Vec::new();
 
@@ -94,14 +101,6 @@ fn linked_files(page: &Page) -> impl Iterator<Item = String> {
         .flat_map(|(_, line)| markdown::links(line))
         .filter(|link| !link.contains(':') && !link.starts_with('#'))
         .filter_map(|link| markdown::resolve(&page.path, link.split('#').next()?))
-}
-
-fn unlinked_pages(files: &[String], pages: &[Page]) -> impl Iterator<Item = String> {
-    files
-        .iter()
-        .filter(|file| file.starts_with("docs/") && file.ends_with(".md"))
-        .filter(|file| !pages.iter().any(|page| page.path == **file))
-        .map(|file| format!("{file}: no link leads here; add one to {OVERVIEW} or to a guide"))
 }
 
 fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {

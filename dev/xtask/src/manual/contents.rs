@@ -1,25 +1,14 @@
-//! Pure: the site's table of contents. A page belongs to the section of its folder.
+//! Pure: the site's table of contents, from the one that is written by hand.
+//!
+//! There, a heading begins a part, and a list item that begins with a link is an entry. Further
+//! links of an item are only references.
 
-use super::FRONT_PAGE;
+use super::{CONTENTS, FRONT_PAGE};
 use crate::markdown;
+use std::collections::BTreeSet;
 
-/// The folders and titles of the sections, in their order. The last takes all remaining pages.
-const SECTIONS: &[(&str, &str)] = &[
-    ("docs/", "Overview"),
-    ("docs/programs/", "First programs"),
-    ("docs/broker/", "Broker"),
-    ("docs/connect/", "Connect"),
-    ("docs/sql/", "SQL"),
-    ("docs/registry/", "Schema registry"),
-    ("docs/client/", "Rust client"),
-    ("docs/streams/", "Streams"),
-    ("docs/security/", "Security"),
-    ("docs/operations/", "Operations"),
-    ("docs/reference/", "Reference"),
-    ("docs/reference/commands/", "Commands"),
-    ("docs/reference/connectors/", "Connectors"),
-    ("", "The project and its examples"),
-];
+/// Folders of generated pages. These need no entries, and follow that of their README.
+const GENERATED_FOLDERS: [&str; 2] = ["docs/reference/commands/", "docs/reference/connectors/"];
 
 /// A Markdown page of the site.
 pub(super) struct Page {
@@ -48,51 +37,175 @@ impl Page {
             .find_map(|(_, line)| line.strip_prefix("# "))
             .unwrap_or(&self.path)
     }
+}
 
-    /// Returns the innermost folder of `SECTIONS` that has this page.
-    fn section_folder(&self) -> &'static str {
-        SECTIONS
-            .iter()
-            .map(|(folder, _)| *folder)
-            .filter(|folder| self.path.starts_with(folder))
-            .max_by_key(|folder| folder.len())
-            .unwrap_or_default()
+/// A line of the table of contents.
+enum Line<'a> {
+    Part(&'a str),
+    Entry {
+        indent: String,
+        title: &'a str,
+        path: String,
+    },
+}
+
+impl<'a> Line<'a> {
+    fn parse(text: &'a str) -> Option<Self> {
+        if let Some(title) = text.strip_prefix("## ") {
+            return Some(Self::Part(title));
+        }
+
+        let item = text.trim_start();
+        let (title, rest) = item.strip_prefix("- [")?.split_once("](")?;
+        let (link, _) = rest.split_once(')')?;
+        Some(Self::Entry {
+            indent: text.strip_suffix(item)?.to_owned(),
+            title,
+            path: markdown::resolve(CONTENTS, link)?,
+        })
+    }
+
+    /// Returns the entries that belong below this line without being written there.
+    fn generated_entries(&self, files: &'a [String]) -> Vec<Self> {
+        let Self::Entry { indent, path, .. } = self else {
+            return Vec::new();
+        };
+        let folder = path.trim_end_matches("README.md");
+        if !GENERATED_FOLDERS.contains(&folder) {
+            return Vec::new();
+        }
+
+        // Several connectors have the same title, and only their file names tell them apart.
+        let entry = |file: &'a String| {
+            Some(Self::Entry {
+                indent: format!("{indent}  "),
+                title: file.strip_prefix(folder)?.strip_suffix(".md")?,
+                path: file.clone(),
+            })
+        };
+        let others = files.iter().filter(|file| *file != path);
+        others.filter_map(entry).collect()
     }
 }
 
-/// Returns mdBook's `SUMMARY.md`. The pages of a section keep their order, and a folder's README is
-/// the page of the section itself.
-pub(super) fn summary(pages: &[Page]) -> String {
-    let mut lines = vec![format!("[Mainstem]({FRONT_PAGE})\n")];
+/// The parts and the entries of the manual, in their order.
+pub(super) struct Contents<'a> {
+    lines: Vec<Line<'a>>,
+    files: &'a [String],
+}
 
-    for (folder, title) in SECTIONS {
-        let (readme, others): (Vec<&Page>, Vec<&Page>) = pages
-            .iter()
-            .filter(|page| page.section_folder() == *folder && page.path != FRONT_PAGE)
-            .partition(|page| page.path == format!("{folder}README.md"));
-
-        let link = readme.first().map_or("", |page| &page.path);
-        lines.push(format!("- [{title}]({link})"));
-        for page in others {
-            lines.push(format!("  - [{}]({})", page.title(), page.path));
+impl<'a> Contents<'a> {
+    /// Reads the table of contents in `text`. `files` are all those of the repository.
+    pub(super) fn parse(text: &'a str, files: &'a [String]) -> Self {
+        let mut lines = Vec::new();
+        for line in markdown::prose(text).filter_map(|(_, line)| Line::parse(line)) {
+            let generated = line.generated_entries(files);
+            lines.push(line);
+            lines.extend(generated);
         }
+        Self { lines, files }
     }
-    lines.join("\n")
+
+    pub(super) fn paths(&self) -> impl Iterator<Item = &str> {
+        let entries = self.lines.iter().filter_map(|line| match line {
+            Line::Part(_) => None,
+            Line::Entry { path, .. } => Some(path.as_str()),
+        });
+        [FRONT_PAGE, CONTENTS].into_iter().chain(entries)
+    }
+
+    /// Names the pages of the manual without exactly one entry, and the entries without a page.
+    pub(super) fn problems(&self) -> Vec<String> {
+        let mut problems = Vec::new();
+        let mut listed = BTreeSet::new();
+
+        for path in self.paths() {
+            if !self.files.iter().any(|file| file == path) {
+                problems.push(format!("{CONTENTS}: the entry {path} is no whole page"));
+            } else if !listed.insert(path) {
+                problems.push(format!("{CONTENTS}: {path} has two entries"));
+            }
+        }
+
+        for file in self.files {
+            let is_page = file.starts_with("docs/") && file.ends_with(".md");
+            if is_page && !listed.contains(file.as_str()) {
+                problems.push(format!("{CONTENTS}: add an entry for {file}"));
+            }
+        }
+        problems
+    }
+
+    /// Returns mdBook's `SUMMARY.md`.
+    pub(super) fn summary(&self, pages: &[Page]) -> String {
+        let mut lines = vec![
+            format!("[Mainstem]({FRONT_PAGE})"),
+            format!("[Contents]({CONTENTS})"),
+        ];
+        lines.extend(self.lines.iter().map(|line| match line {
+            Line::Part(title) => format!("\n# {title}\n"),
+            Line::Entry {
+                indent,
+                title,
+                path,
+            } => format!("{indent}- [{title}]({path})"),
+        }));
+
+        // mdBook builds only the pages that are listed, and guides also link to those of examples.
+        lines.push("\n# Examples and other files\n".to_owned());
+        for page in pages {
+            if self.paths().all(|path| path != page.path) {
+                lines.push(format!("- [{}]({})", page.title(), page.path));
+            }
+        }
+        lines.join("\n")
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn each_page_is_listed_once_under_its_innermost_section() {
-        let paths = ["README.md", "docs/sql/joins.md", "docs/sql/README.md"];
-        let summary = summary(&paths.map(|path| Page {
-            path: path.to_owned(),
-            text: "```sh\n# A comment\n```\n# Title".to_owned(),
-        }));
+    const TEXT: &str = "## Work\n\n- [B](b.md), before [A](a.md)\n  - [A](a.md)\n\
+                        - [Commands](reference/commands/README.md)\n";
+    const FILES: [&str; 6] = [
+        FRONT_PAGE,
+        CONTENTS,
+        "docs/a.md",
+        "docs/b.md",
+        "docs/reference/commands/README.md",
+        "docs/reference/commands/top.md",
+    ];
 
-        assert!(summary.contains("- [SQL](docs/sql/README.md)\n  - [Title](docs/sql/joins.md)"));
-        assert_eq!(summary.matches(".md").count(), paths.len());
+    #[test]
+    fn the_site_has_the_written_order_and_the_generated_pages() {
+        let files = FILES.map(str::to_owned);
+        let summary = Contents::parse(TEXT, &files).summary(&[]);
+
+        let expected = "# Work\n\n- [B](docs/b.md)\n  - [A](docs/a.md)\n\
+                        - [Commands](docs/reference/commands/README.md)\n  \
+                        - [top](docs/reference/commands/top.md)\n";
+        assert!(summary.contains(expected), "{summary}");
+    }
+
+    #[test]
+    fn each_page_needs_exactly_one_entry() {
+        let files = FILES.map(str::to_owned);
+        for (entries, expected) in [
+            ("- [A](a.md)", None),
+            ("", Some("add an entry for docs/a.md")),
+            (
+                "- [A](a.md)\n- [B](b.md)",
+                Some("docs/b.md has two entries"),
+            ),
+            (
+                "- [A](a.md)\n- [C](b.md#c)",
+                Some("the entry docs/b.md#c is no whole page"),
+            ),
+        ] {
+            let text = TEXT.replace("- [A](a.md)", entries);
+            let expected = Vec::from_iter(expected.map(|it| format!("{CONTENTS}: {it}")));
+            assert_eq!(Contents::parse(&text, &files).problems(), expected);
+        }
     }
 }
