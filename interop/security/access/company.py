@@ -4,6 +4,9 @@ import json
 import os
 import subprocess
 from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import psycopg
@@ -16,8 +19,13 @@ from suitekit.processes import stop
 PASSWORD = "secret"
 MARK = "marked-row"
 SMALL_BUDGET = 40_000_000
+TINY_BUDGET = 1_000_000
 # What a user may not see does not exist.
 REFUSALS = (psycopg.errors.InsufficientPrivilege, psycopg.errors.UndefinedTable)
+AS_TEXT = {
+    f"{part}.converter": "org.apache.kafka.connect.storage.StringConverter"
+    for part in ("key", "value")
+}
 
 
 class Company(Platform):
@@ -53,7 +61,7 @@ class Company(Platform):
         }
         sql = {
             "mainstem.postgres.listeners": f"127.0.0.1:{self.ports['postgres']}",
-            "mainstem.sql.team.budgets": f"*=10737418240;Group:lab={SMALL_BUDGET}",
+            "mainstem.sql.team.budgets": f"*=10737418240;Group:lab={SMALL_BUDGET};Group:desk={TINY_BUDGET}",
         }
         connect = {
             "mainstem.team.all.members": "User:*",
@@ -72,6 +80,23 @@ class Company(Platform):
         stop(self.processes["sql"])
         self.start("sql")
         wait("SQL is ready", lambda: set(self.probes()) == {200})
+
+    @contextmanager
+    def sql_with(self, settings: dict[str, str]) -> Iterator[None]:
+        file = Path("secure/sql/server.properties")
+        earlier = file.read_text()
+        self.configure("sql", settings)
+        try:
+            self.restart_sql()
+            yield
+        finally:
+            file.write_text(earlier)
+            self.restart_sql()
+
+    def create_connector(self, user: str, name: str, settings: dict[str, str]) -> None:
+        body = {"name": name, "config": AS_TEXT | settings}
+        status, text = self.http(user, "connect", "/connectors", body)
+        assert status == 201, text
 
     def add_user(self, name: str, *acl_commands: str) -> None:
         self.command(f"user create {name} --password-stdin", PASSWORD)

@@ -7,7 +7,7 @@ from contextlib import closing
 from company import MARK, REFUSALS, Company
 from secured import FOLDER
 
-SINK_NUMBERS = itertools.count()
+COPY_NUMBERS = itertools.count()
 
 
 def has_mark(response: tuple[int, str]) -> bool:
@@ -51,7 +51,7 @@ def subscribe_with_progress(company: Company, user: str, name: str) -> bool:
 
 def sink(company: Company, user: str, name: str) -> bool:
     """The user needs a schema of their own name."""
-    own = f"{user}.copy{next(SINK_NUMBERS)}"
+    own = f"{user}.copy{next(COPY_NUMBERS)}"
     try:
         create_sink(company, user, own, name)
     except REFUSALS:
@@ -60,6 +60,19 @@ def sink(company: Company, user: str, name: str) -> bool:
     company.sql(user, f"CHECK SINK {own}")
     company.sql(user, f"DROP SINK {own}")
     return MARK in delivered(own)
+
+
+def materialize(company: Company, user: str, name: str) -> bool:
+    """The user needs a schema of their own name."""
+    own = f"{user}.copy{next(COPY_NUMBERS)}"
+    try:
+        company.sql(user, f"CREATE MATERIALIZED VIEW {own} AS SELECT note FROM {name}")
+    except REFUSALS:
+        return False
+
+    has_rows = company.reads("admin", own)
+    company.sql("admin", f"DROP MATERIALIZED VIEW {own} DELETE TOPIC")
+    return has_rows
 
 
 def create_sink(company: Company, user: str, name: str, relation: str) -> None:

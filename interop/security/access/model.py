@@ -67,3 +67,9 @@ class Model:
         if relation.topic:
             return self.allows(reader, relation.topic)
         return all(self.reads(reader, it) for it in relation.inputs)
+
+    def materializes(self, reader: str, relation: Relation) -> bool:
+        """A grant on a plain view does not count for a materialized one."""
+        if relation.topic:
+            return self.reads(reader, relation)
+        return all(self.materializes(reader, it) for it in relation.inputs)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from company import SMALL_BUDGET, Company
+from company import SMALL_BUDGET, TINY_BUDGET, Company
 from secured import wait
 
 from suitekit.processes import peak_memory_mib
@@ -57,13 +57,13 @@ def test_a_join_stops_at_the_budget_of_its_team(company: Company) -> None:
 
         company.sql("lab", "INSERT INTO lab.small VALUES (1)")
         wait("the small view goes on", lambda: company.sql("lab", "TABLE lab.size") == [(1,)])
-        company.sql("lab", "DROP MATERIALIZED VIEW lab.early")
+        company.sql("lab", "DROP MATERIALIZED VIEW lab.early DELETE TOPIC")
 
         with pytest.raises(psycopg.Error, match=rf"Group:lab .* budget of {SMALL_BUDGET} .*Join"):
             company.sql(
                 "lab", f"CREATE MATERIALIZED VIEW lab.late WITH (partitions = 2) AS {PAIRS}"
             )
-        company.sql("lab", "DROP MATERIALIZED VIEW lab.late")
+        company.sql("lab", "DROP MATERIALIZED VIEW lab.late DELETE TOPIC")
 
     # Each has a result of 12 MB, and needs more while it is built.
     def create(number: int) -> None:
@@ -75,6 +75,67 @@ def test_a_join_stops_at_the_budget_of_its_team(company: Company) -> None:
         for number in range(1, 5):
             create(number)
     company.sql("lab", "DROP SCHEMA lab CASCADE")
+
+
+@pytest.fixture(scope="module")
+def desk(company: Company) -> Callable[[str], list]:
+    company.add_team("desk")
+    return lambda statement: company.sql("desk", statement)
+
+
+def test_a_dropped_view_counts_until_it_is_deleted(company: Company, desk: Callable) -> None:
+    desk("CREATE TABLE desk.ids (id int PRIMARY KEY)")
+    desk("INSERT INTO desk.ids SELECT generate_series(100, 199)")
+    query = f"SELECT id, repeat(id::text, {TINY_BUDGET // 1200}) FROM desk.ids"
+    with pytest.raises(psycopg.Error, match="of a dropped view") as refusal:
+        for number in range(5):
+            desk(f"CREATE MATERIALIZED VIEW desk.v{number} WITH (family = false) AS {query}")
+            desk(f"DROP MATERIALIZED VIEW desk.v{number}")
+
+    advice = str(refusal.value).split("`")[1]
+    with pytest.raises(psycopg.errors.UndefinedTable):
+        company.sql("pay", advice)
+    before = set(company.command("topic list --internal -o name").split())
+    desk(advice)
+
+    def state_is_gone() -> bool:
+        gone = before - set(company.command("topic list --internal -o name").split())
+        return all(part in str(gone) for part in ("desk-v", "changelog", "results"))
+
+    wait("its topics are deleted", state_is_gone)
+    wait("the last view goes on", lambda: not company.view(f"desk.v{number}")["error"])
+    assert len(desk(f"TABLE desk.v{number}")) == 100
+    for name in {f"desk.v{it}" for it in range(number + 1)} - set(advice.split()):
+        desk(f"DROP MATERIALIZED VIEW {name} DELETE TOPIC")
+
+
+def test_late_rows_count_while_they_are_kept(company: Company, desk: Callable) -> None:
+    def send(day: int, rows: int) -> None:
+        row = {"seen": f"2024-05-0{day} 09:00:00", "body": "x" * (TINY_BUDGET // 100)}
+        company.command("produce desk-visits", (json.dumps(row) + "\n") * rows)
+
+    company.command("topic create desk-visits")
+    watermark = "WATERMARK FOR seen AS seen - INTERVAL '5 seconds'"
+    desk(f"CREATE SOURCE desk.visits (seen timestamp, {watermark}) FROM KAFKA")
+    windows = "TUMBLE(desk.visits, seen, INTERVAL '1 day') GROUP BY window_start"
+    desk(f"CREATE MATERIALIZED VIEW desk.days AS SELECT count(*) FROM {windows}")
+    for day, rows in [(2, 1), (1, 60)]:
+        send(day, rows)
+        desk("FLUSH desk.days")
+
+    send(1, 60)
+    send(2, 1)
+    wait("it stops", lambda: "bytes of late rows" in str(company.view("desk.days")["error"]))
+    kept = len(desk("SHOW LATE ROWS FROM desk.days"))
+    assert 60 <= kept < 100
+
+    (topic,) = {
+        it["object"] for it in company.who("desk-visits", "--all") if "-late-" in it["object"]
+    }
+    company.command(f"topic empty {topic} --yes")
+    wait("it goes on", lambda: desk("TABLE desk.days") == [(2,)])
+    assert len(desk("SHOW LATE ROWS FROM desk.days")) == 120 - kept
+    desk("DROP MATERIALIZED VIEW desk.days DELETE TOPIC")
 
 
 def test_a_view_leaves_free_space_on_the_disk(start_dev: Callable[..., Dev]) -> None:

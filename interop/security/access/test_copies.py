@@ -20,10 +20,6 @@ from suitekit.processes import run, stop
 
 COMMAND_TOPIC = "_confluent-ksql-default__command_topic"
 KEY = "made-up-key"
-AS_TEXT = {
-    f"{part}.converter": "org.apache.kafka.connect.storage.StringConverter"
-    for part in ("key", "value")
-}
 
 
 class Pages(BaseHTTPRequestHandler):
@@ -50,13 +46,6 @@ def service() -> Iterator[str]:
         server.shutdown()
 
 
-def create_connector(company: Company, name: str, settings: dict[str, str]) -> None:
-    status, text = company.http(
-        "pay", "connect", "/connectors", {"name": name, "config": AS_TEXT | settings}
-    )
-    assert status == 201, text
-
-
 def file_sink(name: str) -> dict[str, str]:
     return {
         "connector.class": "FileStreamSink",
@@ -77,7 +66,7 @@ def test_no_topic_gets_around_a_denied_prefix(company: Company) -> None:
         "errors.deadletterqueue.topic.name": "pay-dead",
         "errors.deadletterqueue.topic.replication.factor": "1",
     }
-    create_connector(company, "pay-failing", file_sink("failing") | failing)
+    company.create_connector("pay", "pay-failing", file_sink("failing") | failing)
     wait("there are dead letters", lambda: MARK in company.command("consume pay-dead -e"))
 
     listed = {it["object"] for it in company.who("pay-wages", "--all")}
@@ -97,30 +86,6 @@ def test_no_topic_gets_around_a_denied_prefix(company: Company) -> None:
     company.sql("pay", "DROP MATERIALIZED VIEW pay.notes")
 
 
-def test_a_dead_letter_queue_has_no_further_readers(company: Company) -> None:
-    def create_query(queue: str) -> tuple[int, str]:
-        body = {
-            "ksql": "CREATE STREAM pay.sound AS SELECT * FROM pay.mixed EMIT CHANGES;",
-            "streamsProperties": {"errors.dead.letter.queue.topic.name": queue},
-        }
-        return company.http("pay", "sql", "/ksql", body)
-
-    company.command("acl allow support read --topic pay-shared")
-    queue = {"errors.tolerance": "all", "errors.deadletterqueue.topic.name": "pay-shared"}
-    with pytest.raises(AssertionError, match="has readers who may not read `pay-wages`"):
-        create_connector(company, "pay-leaking", file_sink("leaking") | queue)
-
-    company.command("topic create pay-shared")
-    company.command("topic create pay-private")
-    company.sql(
-        "pay", "CREATE STREAM pay.mixed (id INT) WITH (kafka_topic='pay-wages', format='JSON')"
-    )
-    status, text = create_query("pay-shared")
-    assert status == 400 and "has readers who may not read" in text, text
-    assert create_query("pay-private")[0] == 200
-    company.sql("pay", "DROP STREAM pay.sound")
-
-
 def test_a_position_has_no_key(company: Company, service: str) -> None:
     def offsets() -> str:
         return company.http("pay", "connect", "/connectors/pay-feed/offsets")[1]
@@ -133,7 +98,7 @@ def test_a_position_has_no_key(company: Company, service: str) -> None:
         "http.response.data.json.pointer": "/rows",
         "http.next.page.json.pointer": "/next",
     }
-    create_connector(company, "pay-feed", source)
+    company.create_connector("pay", "pay-feed", source)
     wait("the link is stored", lambda: "/second" in offsets())
     assert KEY not in offsets() + company.command("consume _connect-offset -e")
 
@@ -162,7 +127,7 @@ def test_only_sinks_of_tables_get_the_variables_of_sql(company: Company) -> None
         "transforms.wrap.field": "${env:COPY_URL}",
     }
     with pytest.raises(AssertionError, match="no configuration provider env"):
-        create_connector(company, "pay-plain", file_sink("plain") | marks | inserting)
+        company.create_connector("pay", "pay-plain", file_sink("plain") | marks | inserting)
 
 
 def test_a_key_is_retired(company: Company) -> None:

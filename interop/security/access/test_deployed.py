@@ -111,3 +111,13 @@ def test_a_strangers_file_does_not_prevent_pruning(company: Company) -> None:
     with pytest.raises(RefusedError, match="must be owner of deployment"):
         apply(company, "auditor", "", "spare")
     assert "drop view depot.spare" in apply(company, "depot", "", "spare")
+
+
+def test_a_file_has_default_privileges(company: Company) -> None:
+    line = "ALTER DEFAULT PRIVILEGES IN SCHEMA depot GRANT SELECT ON TABLES TO auditor;"
+    assert len(apply(company, "depot", line, "defaults")) == 1
+    assert apply(company, "depot", line, "defaults") == []
+    assert export(company, "depot").strip().endswith(line)
+
+    apply(company, "depot", "", "defaults")
+    assert line not in export(company, "depot")

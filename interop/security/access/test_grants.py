@@ -113,6 +113,18 @@ def test_the_advice_of_a_refusal_is_enough(company: Company, command: str) -> No
     wait("it works", lambda: company.attempt(user, command).returncode == 0)
 
 
+def test_a_load_into_the_teams_prefix_is_no_denial(company: Company) -> None:
+    Path("shop-towns.csv").write_text("id\n1\n")
+    done = company.attempt("shop", "load shop-towns.csv")
+    assert done.returncode == 0, done.stderr
+
+    # Entries are in order, so this one comes after all of the load.
+    assert not company.consumes("shop", "foreign-towns")
+    search = "audit towns --event denial --user shop"
+    wait("it is recorded", lambda: "foreign-towns" in company.command(search))
+    assert "shop_towns" not in company.command(search)
+
+
 def test_the_list_of_a_mistyped_topic_says_so(company: Company) -> None:
     assert "does not exist" in company.attempt("admin", "acl who pay-wagez").stderr
 
@@ -151,9 +163,7 @@ def test_a_prefix_with_a_dot_has_a_schema(company: Company) -> None:
 def test_without_the_protection_only_a_denial_of_all_topics_wins(company: Company) -> None:
     company.add_user("excepted", "deny excepted all --topic pay-*")
     company.add_user("stopped", "deny stopped all --topic *")
-    company.configure("sql", {"mainstem.sql.protect.grants": "false"})
-    company.restart_sql()
-    try:
+    with company.sql_with({"mainstem.sql.protect.grants": "false"}):
         company.sql("viewer", "CREATE VIEW public.passed AS TABLE pay.wages")
         company.sql("viewer", "GRANT SELECT ON passed TO excepted, stopped")
         assert company.reads("excepted", "passed")
@@ -164,6 +174,3 @@ def test_without_the_protection_only_a_denial_of_all_topics_wins(company: Compan
         )
         assert company.reads("shop", "again")
         assert "REVOKE ALL ON" in company.attempt("admin", "user delete stopped").stderr
-    finally:
-        company.configure("sql", {"mainstem.sql.protect.grants": "true"})
-        company.restart_sql()

@@ -159,6 +159,10 @@ class World:
         )
         self.expect(self.model.reads(reader, relation), entrances.sink, user, relation.name)
 
+        relation = self.dice.choice(self.relations)
+        expected = self.model.materializes(reader, relation)
+        self.expect(expected, entrances.materialize, user, relation.name)
+
     def compare_with_who(self, topic: str) -> None:
         topics = {topic} | COPIES[topic]
         expected = set()
