@@ -1,7 +1,9 @@
 """Joins that explode, and workbooks that unpack to much, on servers with a cap on their memory."""
 
+import base64
 import io
 import json
+import random
 import resource
 import shutil
 import zipfile
@@ -109,10 +111,15 @@ def test_a_dropped_view_counts_until_it_is_deleted(company: Company, desk: Calla
         desk(f"DROP MATERIALIZED VIEW {name} DELETE TOPIC")
 
 
-def test_late_rows_count_while_they_are_kept(company: Company, desk: Callable) -> None:
+def test_late_rows_count_while_they_are_kept(
+    company: Company, desk: Callable, dice: random.Random
+) -> None:
     def send(day: int, rows: int) -> None:
-        row = {"seen": f"2024-05-0{day} 09:00:00", "body": "x" * (TINY_BUDGET // 100)}
-        company.command("produce desk-visits", (json.dumps(row) + "\n") * rows)
+        bodies = [
+            base64.b85encode(dice.randbytes(TINY_BUDGET // 125)).decode() for _ in range(rows)
+        ]
+        lines = [json.dumps({"seen": f"2024-05-0{day} 09:00:00", "body": it}) for it in bodies]
+        company.command("produce desk-visits", "\n".join(lines))
 
     company.command("topic create desk-visits")
     watermark = "WATERMARK FOR seen AS seen - INTERVAL '5 seconds'"
@@ -135,6 +142,15 @@ def test_late_rows_count_while_they_are_kept(company: Company, desk: Callable) -
     company.command(f"topic empty {topic} --yes")
     wait("it goes on", lambda: desk("TABLE desk.days") == [(2,)])
     assert len(desk("SHOW LATE ROWS FROM desk.days")) == 120 - kept
+
+    # A rebuild keeps them, so this would fit only if they were forgotten.
+    company.command("topic empty desk-visits --yes")
+    replace = "CREATE OR REPLACE MATERIALIZED VIEW desk.days WITH (accept_loss = true)"
+    desk(f"{replace} AS SELECT max(seen) FROM {windows}")
+    send(2, 1)
+    desk("FLUSH desk.days")
+    send(1, 90)
+    wait("it stops again", lambda: "late rows" in str(company.view("desk.days")["error"]))
     desk("DROP MATERIALIZED VIEW desk.days DELETE TOPIC")
 
 

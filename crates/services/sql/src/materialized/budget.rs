@@ -5,18 +5,19 @@
 //! history, so only its owner deletes it earlier.
 use super::{
     context::{BytesByWorker, SUSPENSION_MS, ViewContext, ViewSize},
-    event_time::late_topic,
+    event_time::{all_late_topics, late_topic},
     family::trunks_and_views,
     progress::Progress,
 };
 use crate::{
-    cluster::brokers::{extent, topic_id},
+    cluster::brokers::{extent, system_error, topic_id},
     engine::{
         Session,
         budgets::{self, Budgets},
         definition::{Definition, ViewRole, WantedView},
     },
 };
+use client::TopicPartition;
 use parking_lot::Mutex;
 use query::Result;
 use sql_topology::view::{Allowance, Remedy, Report, Shortage};
@@ -114,7 +115,7 @@ impl ViewAllowance {
 
         let mut sizes = Vec::new();
         for view in views {
-            let size = view_size(context, &view.definition).await?;
+            let size = view_size(context, &view).await?;
             sizes.push((view, size));
         }
 
@@ -168,7 +169,8 @@ impl Allowance for ViewAllowance {
 }
 
 /// All views of an owner ask for each other, and share one request.
-async fn view_size(context: &ViewContext, view: &Definition) -> Result<ViewSize> {
+async fn view_size(context: &ViewContext, wanted: &WantedView) -> Result<ViewSize> {
+    let view = &*wanted.definition;
     let application_id = context.application_id(view);
     let mut known = context.view_sizes.lock().await;
     known.retain(|_, (read_at, _)| read_at.elapsed() < REFRESH_INTERVAL);
@@ -178,7 +180,11 @@ async fn view_size(context: &ViewContext, view: &Definition) -> Result<ViewSize>
 
     let progress = Box::pin(Progress::of(context, view)).await?;
     let written_bytes = progress.sum(|report| report.late_bytes);
-    let late_bytes = Box::pin(kept_late_bytes(context, view, written_bytes)).await?;
+    let mut late_bytes = Box::pin(kept_late_bytes(context, view, written_bytes)).await?;
+    if wanted.role != ViewRole::Building && view.timed_sources().next().is_some() {
+        late_bytes += Box::pin(inherited_late_bytes(context, view)).await?;
+    }
+
     let size = ViewSize {
         bytes: progress.sum(Report::charged_bytes) + late_bytes,
         late_bytes,
@@ -214,6 +220,30 @@ async fn kept_late_bytes(
 
     let kept_part = (all_offsets - deleted_offsets) as f64 / i64::max(all_offsets, 1) as f64;
     Ok((written_bytes as f64 * kept_part) as i64)
+}
+
+/// Returns the size on disk of the late rows of earlier generations, which no worker reports.
+async fn inherited_late_bytes(context: &ViewContext, view: &Definition) -> Result<i64> {
+    let application_id = context.application_id(view);
+    let mut topics = all_late_topics(context, view).await?;
+    topics.retain(|it| *it < application_id);
+
+    let admin = context.admin();
+    let mut bytes = 0;
+    for topic in topics {
+        let leader = [context
+            .cluster()
+            .leader(&topic, 0)
+            .await
+            .map_err(system_error)?];
+        let partition = [TopicPartition::new(topic.as_str(), 0)];
+        let described = admin.describe_log_dirs(&leader, Some(&partition)).await;
+        for folder in described.only().map_err(system_error)? {
+            let replica = folder.replicas.get(&partition[0]).and_then(|it| it.current);
+            bytes += replica.map_or(0, |it| it.size.0.cast_signed());
+        }
+    }
+    Ok(bytes)
 }
 
 /// Names the largest use of a budget that no list of views shows.

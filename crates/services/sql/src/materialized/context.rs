@@ -1,6 +1,7 @@
 //! What all materialized views of a server share, and the names of what they keep.
 use super::{
     copy::{IndexList, ResultCopy},
+    source_writers::WriterDirectory,
     tick_relay::TickRelay,
 };
 use crate::{
@@ -42,7 +43,7 @@ pub(crate) type BytesByWorker = BTreeMap<u32, i64>;
 pub(crate) struct ViewSize {
     /// As the workers count, with all late rows that they have ever kept.
     pub reported: BytesByWorker,
-    /// The sum of these, without the late rows that have expired.
+    /// Its state, its results, and the late rows that are still kept.
     pub bytes: i64,
     /// The late rows among that sum.
     pub late_bytes: i64,
@@ -63,7 +64,7 @@ pub(crate) struct DecoderRequest {
 
 pub(crate) struct ViewContext {
     /// Its owner, through which a view waits for the writers of its sources.
-    pub views: Weak<super::views::MaterializedViews>,
+    pub writers: Weak<dyn WriterDirectory>,
     pub environment: Arc<Environment>,
     pub engine: Arc<SharedEngine>,
     pub services: Arc<Services>,

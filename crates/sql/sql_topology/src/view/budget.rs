@@ -63,7 +63,7 @@ impl fmt::Display for Remedy {
             ),
             Self::LateRows(view, bytes) => write!(
                 f,
-                "free the {bytes} bytes of late rows by building {view} anew with a longer delay"
+                "free the {bytes} bytes of late rows by dropping {view} with DELETE TOPIC"
             ),
         }
     }
