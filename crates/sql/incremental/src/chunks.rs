@@ -19,6 +19,8 @@ mod block;
 mod buffer;
 mod cache;
 mod cursor;
+mod fork;
+mod layers;
 mod manifest;
 mod merge;
 mod run;
@@ -26,15 +28,15 @@ mod run;
 mod simulation;
 
 pub use cache::ChunkCache;
+pub use fork::Fork;
 
 use crate::host::{Entry, Error, Result, State};
-use block::{Block, BlockWriter, Version};
-use buffer::{Buffer, Search};
-use cursor::{Direction, MergedRuns};
+use block::{Block, BlockWriter};
+use cursor::Direction;
+use layers::{Layers, TopLayer};
 use manifest::{Manifest, journal_key};
-use run::{Chunks, Run, SEGMENT_BYTES, SegmentWriter};
-use std::{fmt, ops::Range, sync::Arc};
-use xxhash_rust::xxh3::xxh3_64;
+use run::{Run, SEGMENT_BYTES, SegmentWriter};
+use std::{fmt, sync::Arc};
 
 const DAMAGED: Error = Error::Corrupt("a chunk is missing or cannot be read");
 
@@ -48,23 +50,12 @@ const MERGE_CREDIT: usize = 8;
 /// An ordered store within another one. After an error, it must be opened again.
 pub struct ChunkStore {
     manifest: Manifest,
-    buffer: Buffer,
+    top: TopLayer,
     max_buffer_bytes: usize,
     cache: Arc<ChunkCache>,
-    /// The key that was read last. Most writes follow a read of their key, and need no second search.
-    last_key: Vec<u8>,
-    last_lookup: Option<Lookup>,
     /// How many bytes merges should read before the next changes come.
     merge_credit: usize,
     is_saved: bool,
-}
-
-/// What a write must know about its key.
-#[derive(Clone, Copy)]
-struct Lookup {
-    in_buffer: Search,
-    /// 0 if it has no value.
-    value_bytes: usize,
 }
 
 impl ChunkStore {
@@ -76,7 +67,8 @@ impl ChunkStore {
     ) -> Result<Self> {
         let manifest = Manifest::load(space)?;
 
-        let mut buffer = Buffer::default();
+        let mut top = TopLayer::default();
+        let buffer = &mut top.buffer;
         for number in 0..manifest.journal_chunks {
             let block = Block::read(&space.get(&journal_key(number))?.ok_or(DAMAGED)?)?;
             for version in block.versions() {
@@ -87,11 +79,9 @@ impl ChunkStore {
 
         Ok(Self {
             manifest,
-            buffer,
+            top,
             max_buffer_bytes,
             cache: Arc::clone(cache),
-            last_key: Vec::new(),
-            last_lookup: None,
             merge_credit: 0,
             is_saved: true,
         })
@@ -113,7 +103,7 @@ impl ChunkStore {
             return Ok(());
         }
 
-        if self.buffer.bytes() > MAX_SAVED_BUFFER_BYTES
+        if self.top.buffer.bytes() > MAX_SAVED_BUFFER_BYTES
             || self.manifest.journal_chunks >= MAX_JOURNAL_CHUNKS
         {
             self.write_run(space)?;
@@ -142,7 +132,7 @@ impl ChunkStore {
 
     fn append_to_journal(&mut self, space: &mut dyn State) -> Result<()> {
         let mut block = BlockWriter::default();
-        self.buffer.take_unsaved(|version| block.push(version));
+        self.top.buffer.take_unsaved(|version| block.push(version));
         if block.bytes() > 0 {
             space.put(&journal_key(self.manifest.journal_chunks), &block.finish())?;
             self.manifest.journal_chunks += 1;
@@ -152,8 +142,7 @@ impl ChunkStore {
 
     /// Replaces the buffer and the journal by a run.
     fn write_run(&mut self, space: &mut dyn State) -> Result<()> {
-        let buffer = std::mem::take(&mut self.buffer);
-        self.last_lookup = None;
+        let buffer = std::mem::take(&mut self.top).buffer;
 
         let mut run = self.manifest.new_run();
         let mut writer = SegmentWriter::new(&mut run);
@@ -196,10 +185,7 @@ pub struct ChunkState<'a> {
 
 impl State for ChunkState<'_> {
     fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        let (lookup, value) = self.look_up(key)?;
-        key.clone_into(&mut self.store.last_key);
-        self.store.last_lookup = Some(lookup);
-        Ok((!value.is_empty()).then_some(value))
+        self.layers().get(key)
     }
 
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
@@ -212,120 +198,38 @@ impl State for ChunkState<'_> {
     }
 
     fn scan(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>> {
-        self.page(from..to, limit, Direction::Forward)
+        self.layers().page(from..to, limit, Direction::Forward)
     }
 
     fn scan_backward(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>> {
-        self.page(from..to, limit, Direction::Backward)
+        self.layers().page(from..to, limit, Direction::Backward)
     }
 }
 
 impl ChunkState<'_> {
-    /// The value is empty if the key has none.
-    fn look_up(&mut self, key: &[u8]) -> Result<(Lookup, Vec<u8>)> {
-        let in_buffer = self.store.buffer.search(key);
-        let value = match in_buffer {
-            Ok(place) => self.store.buffer.value_at(place).to_vec(),
-            Err(_) => self.value_in_runs(key)?,
-        };
-        let value_bytes = value.len();
-        Ok((
-            Lookup {
-                in_buffer,
-                value_bytes,
-            },
-            value,
-        ))
-    }
-
-    fn value_in_runs(&mut self, key: &[u8]) -> Result<Vec<u8>> {
-        let hash = xxh3_64(key);
-        let mut chunks = Chunks {
+    fn layers(&mut self) -> Layers<'_> {
+        Layers {
+            top: &mut self.store.top,
+            lower: None,
+            runs: &self.store.manifest.runs,
+            live_bytes: &mut self.store.manifest.live_bytes,
             space: self.space,
-            cache: Some(&self.store.cache),
-        };
-        for run in self.store.manifest.runs.iter().rev() {
-            if let Some(value) = run.get(key, hash, &mut chunks)? {
-                return Ok(value);
-            }
+            cache: &self.store.cache,
         }
-        Ok(Vec::new())
     }
 
     fn write(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
-        let old = match self.store.last_lookup.take() {
-            Some(lookup) if self.store.last_key == key => lookup,
-            _ => self.look_up(key)?.0,
-        };
-        if old.value_bytes == 0 && value.is_empty() {
-            return Ok(());
-        }
-
-        let store = &mut *self.store;
-        let size = |value_bytes: usize| match value_bytes {
-            0 => 0,
-            _ => key.len() + value_bytes,
-        };
-        let grown = store.manifest.live_bytes + size(value.len());
-        store.manifest.live_bytes = grown.checked_sub(size(old.value_bytes)).ok_or(DAMAGED)?;
-        store.is_saved = false;
-
-        let hides_older = old.value_bytes > 0;
-        store.buffer.set(
-            old.in_buffer,
-            Version {
-                key,
-                value,
-                hides_older,
-            },
-        );
-        if store.buffer.bytes() > store.max_buffer_bytes {
-            store.write_run(self.space)?;
+        if self.layers().write(key, value)? {
+            self.note_write()?;
         }
         Ok(())
     }
 
-    fn page(
-        &mut self,
-        keys: Range<&[u8]>,
-        limit: usize,
-        direction: Direction,
-    ) -> Result<Vec<Entry>> {
-        let ChunkStore {
-            manifest,
-            buffer,
-            cache,
-            ..
-        } = &*self.store;
-        let mut chunks = Chunks {
-            space: self.space,
-            cache: Some(cache),
-        };
-        let mut stored = MergedRuns::seek(&manifest.runs, &keys, direction, &mut chunks)?;
-        let buffered: &mut dyn Iterator<Item = Version<'_>> = match direction {
-            Direction::Forward => &mut buffer.ascending_from(keys.start),
-            Direction::Backward => &mut buffer.descending_before(keys.end),
-        };
-        let mut buffered = buffered.peekable();
-
-        let mut page = Vec::new();
-        while page.len() < limit {
-            let older = stored.current();
-            let is_next = |newer: &Version<'_>| {
-                older.is_none_or(|older| direction.compare(newer.key, older.key).is_le())
-            };
-            let next = buffered.next_if(is_next).or(older);
-            let Some(version) = next.filter(|it| keys.contains(&it.key)) else {
-                break;
-            };
-
-            if !version.value.is_empty() {
-                page.push((version.key.to_vec(), version.value.to_vec()));
-            }
-            if older.is_some_and(|older| older.key == version.key) {
-                stored.advance(&mut chunks)?;
-            }
+    fn note_write(&mut self) -> Result<()> {
+        self.store.is_saved = false;
+        if self.store.top.buffer.bytes() > self.store.max_buffer_bytes {
+            self.store.write_run(self.space)?;
         }
-        Ok(page)
+        Ok(())
     }
 }

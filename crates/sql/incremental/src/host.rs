@@ -8,7 +8,7 @@ pub(crate) type Entry = (Vec<u8>, Vec<u8>);
 /// The ordered store of one task. Reads see earlier writes.
 ///
 /// No value is empty, and no key begins with `0xff`.
-pub trait State {
+pub trait State: Send {
     /// Returns the value of a key.
     fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>>;
 
@@ -23,7 +23,21 @@ pub trait State {
 
     /// Returns the last `limit` entries with `from <= key < to`, in descending order.
     fn scan_backward(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>>;
+
+    /// Returns how many jobs it could run side by side just now.
+    fn threads(&self) -> usize {
+        1
+    }
+
+    /// Runs jobs side by side. None may depend on a key that another one writes. This is called
+    /// only if [`Self::threads`] has returned more than 1.
+    fn run_jobs(&mut self, _: Vec<Job<'_>>) -> Result<()> {
+        unreachable!("it has only one thread")
+    }
 }
+
+/// Work on some keys of a [`State`], which any thread can do.
+pub type Job<'a> = Box<dyn FnOnce(&mut dyn State) -> Result<()> + Send + 'a>;
 
 /// Receives the output of a task.
 pub trait Sink {

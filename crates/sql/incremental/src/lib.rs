@@ -15,7 +15,7 @@
 //! A [`ChunkStore`] holds the state. [`Coverage`] and [`Ticks`] bring several views to one moment.
 //! A [`SharedPart`] is the work that views over the same tables can do once.
 //!
-//! Not here: topics, transactions, clocks, and when an epoch starts.
+//! Not here: threads, topics, transactions, clocks, and when an epoch starts.
 //! Source: Budiu and others, "DBSP: Automatic Incremental View Maintenance for Rich Query
 //! Languages" (2023).
 #![forbid(unsafe_code)]
@@ -33,6 +33,7 @@ mod plan;
 mod probe;
 mod row_names;
 mod screen;
+mod shares;
 mod source_filter;
 mod table;
 mod task;
@@ -41,9 +42,9 @@ mod timers;
 mod watermarks;
 
 pub use change::decode_row;
-pub use chunks::{ChunkCache, ChunkState, ChunkStore};
+pub use chunks::{ChunkCache, ChunkState, ChunkStore, Fork};
 pub use coverage::{Coverage, Cut};
-pub use host::{Error, Output, Progress, Sink, State};
+pub use host::{Error, Job, Output, Progress, Sink, State};
 pub use plan::{PlanOptions, Plans, SharedPart, Stage, ViewPlan, compile};
 pub use query::algebra::{Source, encode_key, encode_row};
 pub use row_names::{ROW_ID_PREFIX, row_id};

@@ -33,10 +33,16 @@ use query::{
     SqlState, Value,
     algebra::{JoinTiming, Operation, RowEvaluator, row_bytes},
 };
+use std::collections::VecDeque;
 
 pub(crate) trait Operator: Send {
     /// Puts a batch of changes into the order that is cheapest to apply. None of them is begun.
     fn arrange(&mut self, _batch: &mut [Change]) {}
+
+    /// Takes all changes of its queue at once, if it has no output before the end of the epoch.
+    fn apply_batch(&mut self, _: &mut VecDeque<Change>, _: &mut Context<'_>) -> Result<()> {
+        Ok(())
+    }
 
     /// Applies a change. After a pause it gets the same change again, with the cursor that it left.
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress>;
@@ -219,6 +225,11 @@ fn open_without_expiry(
             state,
         )?),
     })
+}
+
+/// Returns an operator for a node that never runs.
+pub(crate) fn placeholder() -> Box<dyn Operator> {
+    Box::new(stateless::Filter(Vec::new()))
 }
 
 /// Returns the operator that takes the errors of a task. They travel on to the last stage.

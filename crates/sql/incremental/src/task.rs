@@ -4,12 +4,13 @@
 //! is consumed before more is made, and the queues stay short. When an epoch ends, one operator
 //! after the other completes its output.
 mod backlog;
+mod helpers;
 mod withdrawal;
 
 use crate::{
     ViewPlan, Watermarks,
     change::{BUFFER_BYTES, Change, consolidate, decode_row},
-    host::{Error, Progress, Result, Sink, State},
+    host::{Error, Output, Progress, Result, Sink, State},
     operators::{self, Context, FAILURES, Operator, split_address},
     plan::StepKind,
     row_names::RowNames,
@@ -40,6 +41,12 @@ pub struct Task {
     plan: ViewPlan,
     /// Is made when the first row fails.
     row_names: Option<RowNames>,
+    /// What helpers have made for the sink.
+    helper_outputs: Vec<Output>,
+    /// What the sink of the last run has said. A helper must word its errors in the same way.
+    names_rows: Option<bool>,
+    partition: u32,
+    max_memory_bytes: usize,
 }
 
 struct Node {
@@ -131,6 +138,10 @@ impl Task {
                 .source
                 .and_then(|it| first_conditions(plan, it)),
             evaluator: plan.evaluator(max_memory_bytes),
+            helper_outputs: Vec::new(),
+            names_rows: None,
+            partition,
+            max_memory_bytes,
             plan: plan.clone(),
             row_names: None,
         })
@@ -190,9 +201,23 @@ impl Task {
     /// Works until nothing is queued, or until the sink asks for a pause. Either way, the sink then
     /// has all output so far. After a pause, nothing may be queued until it is done.
     pub fn run(&mut self, state: &mut dyn State, sink: &mut dyn Sink) -> Result<Progress> {
+        self.names_rows = Some(sink.names_rows());
+        self.emit_helper_outputs(sink)?;
+
         let mut work_bytes = 0;
         while !self.backlog.is_empty() {
-            work_bytes += self.take_turn(state, sink)?;
+            let node = self
+                .backlog
+                .queues
+                .iter()
+                .rposition(|queue| !queue.is_empty());
+            if let Some(index) = node
+                && let Some(shared) = self.share_queue(index, state, sink)?
+            {
+                work_bytes += shared;
+            } else {
+                work_bytes += self.take_turn(node, state, sink)?;
+            }
 
             // A commit in a pause stores the queues, which must not cost more than the work before.
             if work_bytes > MIN_WORK_BYTES && sink.should_pause() {
@@ -200,10 +225,7 @@ impl Task {
             }
         }
 
-        let mut context = Context::new(state, sink, &mut self.evaluator);
-        for node in &mut self.nodes {
-            node.operator.flush(&mut context)?;
-        }
+        self.flush(state, sink)?;
         Ok(if self.backlog.is_empty() {
             Progress::Done
         } else {
@@ -235,18 +257,34 @@ impl Task {
             .filter_map(|node| Some((node.step?, node.output_rows)))
     }
 
-    /// Lets one operator work, queues its output, and returns the amount of that work.
-    fn take_turn(&mut self, state: &mut dyn State, sink: &mut dyn Sink) -> Result<usize> {
+    fn flush(&mut self, state: &mut dyn State, sink: &mut dyn Sink) -> Result<()> {
+        let mut context = Context::new(state, sink, &mut self.evaluator);
+        for node in &mut self.nodes {
+            node.operator.flush(&mut context)?;
+        }
+        Ok(())
+    }
+
+    /// Lets a node work on its queue, or else the next one end the epoch. Queues the output, and
+    /// returns the amount of that work.
+    fn take_turn(
+        &mut self,
+        node: Option<usize>,
+        state: &mut dyn State,
+        sink: &mut dyn Sink,
+    ) -> Result<usize> {
         let Backlog { queues, ending, .. } = &mut self.backlog;
         let mut context = Context::new(state, sink, &mut self.evaluator);
 
-        let index = if let Some(index) = queues.iter().rposition(|queue| !queue.is_empty()) {
+        let index = if let Some(index) = node {
             // A queue gets changes only while none of it is begun.
             let node = &mut self.nodes[index];
             if std::mem::take(&mut node.has_new_batch) {
                 node.operator.arrange(queues[index].make_contiguous());
             }
 
+            node.operator
+                .apply_batch(&mut queues[index], &mut context)?;
             while !context.is_full()
                 && let Some(change) = queues[index].front_mut()
                 && node.operator.apply(change, &mut context)? == Progress::Done

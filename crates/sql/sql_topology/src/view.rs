@@ -26,6 +26,7 @@
 mod alignment;
 mod budget;
 mod control;
+mod cores;
 mod decoders;
 mod deletions;
 mod encoding;
@@ -54,8 +55,8 @@ pub use budget::{Allowance, Remedy, Shortage};
 pub use event_time::{EventTimeJob, LateRecord, ListEnds, Stall, TimedSource};
 pub use growth::Growth;
 pub use job::{
-    Decoded, Fault, Gate, Horizon, JobSource, LatestHorizon, ListEnd, MakeDecoder, RowDecoder,
-    SharedTicks, SourceFormat, SourceRow, TableHorizon, TableSource, ViewJob,
+    Decoded, EncodedRow, Fault, Gate, Horizon, JobSource, LatestHorizon, ListEnd, MakeDecoder,
+    RowDecoder, SharedTicks, SourceFormat, SourceRow, TableHorizon, TableSource, ViewJob,
 };
 pub use marker::CoveringMarker;
 pub use public::{PublicCodec, PublicLayout};

@@ -364,7 +364,7 @@ impl SourceDecoder {
         let usual = partition_for_key(&change.partition_key, self.partitions);
         Ok(SourceRow::Upsert {
             key: [&change.key[..], window].concat(),
-            row,
+            row: row.map(Into::into),
             is_stray: usize::try_from(partition) != Ok(usual),
         })
     }

@@ -22,7 +22,7 @@ use sql_topology::view::{
     self, Gate, JobSource, LatestHorizon, PublicCodec, SourceFormat, ViewJob,
 };
 use std::sync::{Arc, atomic::AtomicI64};
-use streams::{Application, Config, Settings, backend::Backend};
+use streams::{Application, Config, Settings};
 
 /// These replace what the server's file says for persistent queries, also behind a client's prefix.
 const FIXED_SETTINGS: [(&str, &str); 5] = [
@@ -56,11 +56,11 @@ pub(super) async fn launch(
     latest_branch_start: &Arc<AtomicI64>,
 ) -> Result<Application> {
     Box::pin(create_late_topics(context, view)).await?;
-    let settings = settings(context, view)?;
+    let mut settings = settings(context, view)?;
     let mut job = job(
         context,
         view,
-        settings.config.state.backend(),
+        &settings.config,
         gate,
         horizon,
         wait,
@@ -77,6 +77,9 @@ pub(super) async fn launch(
         }];
     }
 
+    // A stream thread without a worker would only be one more member of the group.
+    settings.config.threads = settings.config.threads.min(view.plan.partitions() as usize);
+
     let topology = view::topology(&Arc::new(job)).map_err(system_error)?;
     let start = Box::pin(Application::start_with(&topology, settings));
     start.await.map_err(system_error)
@@ -85,7 +88,7 @@ pub(super) async fn launch(
 fn job(
     context: &ViewContext,
     view: &Definition,
-    backend: &dyn Backend,
+    config: &Config,
     gate: &Gate,
     horizon: &LatestHorizon,
     wait: &Arc<RegistryWait>,
@@ -145,6 +148,7 @@ fn job(
         });
     }
 
+    let backend = config.state.backend();
     let buffer_bytes = backend.memory_for_changes() / BUFFERS_PER_BUDGET;
     let new_cache = || Arc::new(ChunkCache::new(backend.memory_for_reads() as usize));
     let codec = PublicCodec::new(&view.plan, &view.topic, &view.formats, registry.as_ref());
@@ -156,7 +160,7 @@ fn job(
         job(
             context,
             &earlier,
-            backend,
+            config,
             gate,
             horizon,
             wait,
@@ -185,6 +189,7 @@ fn job(
         max_state_bytes: view.max_state_bytes,
         allowance,
         max_buffer_bytes: buffer_bytes.clamp(MIN_BUFFER_BYTES, MAX_BUFFER_BYTES) as usize,
+        max_threads: config.threads,
         cache: Arc::clone(context.chunk_cache.get_or_init(new_cache)),
         ticks: Arc::clone(&context.relay.ticks),
         max_memory_bytes: context.max_memory_bytes,
@@ -229,8 +234,6 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
         .apply(given)
         .map_err(|refusals| system_error(refusals.to_string()))?;
 
-    // A thread without a worker would only be one more member of the group.
-    settings.config.threads = settings.config.threads.min(view.plan.partitions() as usize);
     for extent in &view.extents {
         settings.read_from_start(&extent.topic);
     }

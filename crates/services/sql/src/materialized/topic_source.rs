@@ -17,7 +17,7 @@ impl RowDecoder for TopicDecoder {
     fn decode(&mut self, partition: i32, record: &InputRecord) -> Result<Decoded, BoxError> {
         let change = self.decoder.decode(partition, record)?;
         let fault = change.row.is_err().then_some(Fault::Skipped);
-        let values = change.row.unwrap_or_default().map(|mut all| {
+        let values: Option<Vec<_>> = change.row.unwrap_or_default().map(|mut all| {
             self.columns
                 .iter()
                 .map(|it| std::mem::take(&mut all[*it]))
@@ -27,7 +27,7 @@ impl RowDecoder for TopicDecoder {
         let row = match change.key.zip(record.key.as_ref()) {
             Some((key, bytes)) => Some(SourceRow::Upsert {
                 key: key.into(),
-                row: values,
+                row: values.map(Into::into),
                 is_stray: usize::try_from(partition)
                     != Ok(partition_for_key(bytes, self.partitions)),
             }),

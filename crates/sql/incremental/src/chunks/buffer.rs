@@ -45,6 +45,11 @@ impl Buffer {
     }
 
     pub(super) fn search(&self, key: &[u8]) -> Search {
+        self.search_near(key, &mut 0)
+    }
+
+    /// Tries the leaf `hint` first, and sets it to that of the key. Most batches are sorted.
+    pub(super) fn search_near(&self, key: &[u8], hint: &mut usize) -> Search {
         let Some((_, later_leaves)) = self.leaves.split_first() else {
             return Err(Place::default());
         };
@@ -60,7 +65,14 @@ impl Buffer {
             }
         };
 
-        let leaf = later_leaves.partition_point(|slots| compare(&slots[0]).is_le());
+        let begins_before = |slots: &Vec<Slot>| compare(&slots[0]).is_le();
+        if !self.leaves.get(*hint).is_some_and(begins_before)
+            || later_leaves.get(*hint).is_some_and(begins_before)
+        {
+            *hint = later_leaves.partition_point(begins_before);
+        }
+
+        let leaf = *hint;
         let place = |slot| Place { leaf, slot };
         self.leaves[leaf]
             .binary_search_by(compare)

@@ -5,7 +5,7 @@ use crate::{
     host::{Entry, Error, Result},
     tests::{cluster::Store, database::Random},
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 const END: &[u8] = &[u8::MAX];
 type Map = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -84,7 +84,11 @@ impl Process {
     fn work(&mut self, commit: &mut Commit, key_count: usize) -> Result<()> {
         let mut random = Random(commit.number);
         for _ in 0..[1, 5, 20, 120][random.below(4)] {
-            self.operate(&mut random, key_count)?;
+            let mut state = self.store.state(&mut self.space);
+            Self::operate(&mut state, &mut self.judge, &mut random, 0..key_count)?;
+        }
+        if random.below(3) == 0 {
+            self.work_in_forks(&mut random, key_count)?;
         }
         for _ in 0..random.below(16) {
             self.store.maintain(&mut self.space)?;
@@ -99,12 +103,39 @@ impl Process {
         Ok(())
     }
 
-    fn operate(&mut self, random: &mut Random, key_count: usize) -> Result<()> {
-        let [key, other] = [(); 2].map(|()| key_of(random.below(key_count)));
+    /// Each of two forks writes half of the keys, and sees the old values of the others.
+    fn work_in_forks(&mut self, random: &mut Random, key_count: usize) -> Result<()> {
+        let before = self.judge.entries.clone();
+        let halves = [0..key_count / 2, key_count / 2..key_count];
+        let expected = &mut self.judge.entries;
+
+        self.store.state(&mut self.space).with_forks(2, |forks| {
+            for (fork, numbers) in forks.iter_mut().zip(halves) {
+                let mut judge = Store {
+                    entries: before.clone(),
+                    ..Store::default()
+                };
+                for _ in 0..numbers.len().min(20) {
+                    Self::operate(fork, &mut judge, random, numbers.clone())?;
+                }
+                for key in numbers.map(key_of) {
+                    expected.remove(&key);
+                    expected.extend(judge.entries.remove_entry(&key));
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn operate(
+        state: &mut dyn State,
+        judge: &mut Store,
+        random: &mut Random,
+        numbers: Range<usize>,
+    ) -> Result<()> {
+        let [key, other] = [(); 2].map(|()| key_of(numbers.start + random.below(numbers.len())));
         let (from, to) = ((&key).min(&other), (&key).max(&other));
         let limit = random.below(12);
-        let mut state = self.store.state(&mut self.space);
-        let judge = &mut self.judge;
 
         if random.below(2) == 0 {
             assert_eq!(state.get(&key)?, judge.get(&key)?);

@@ -2,6 +2,8 @@
 //!
 //! Sums are part of the group's entry. `min`, `max`, `DISTINCT` and aggregates that need all rows
 //! have an ordered, counted entry for each value, so that a change touches only its own.
+mod batch;
+
 use super::{
     Context, Operator,
     group::{Group, Outcome, arguments},
@@ -19,7 +21,7 @@ use query::{
     Value,
     algebra::{Aggregate, Aggregation, Method, encode_key, row_bytes},
 };
-use std::collections::btree_map::Entry;
+use std::collections::{VecDeque, btree_map::Entry};
 
 /// One scan reads a smaller group, which is cheaper than moving the cursors of a percentile.
 const MIN_RANKED_ROWS: i64 = if cfg!(test) { 3 } else { 32 };
@@ -62,20 +64,58 @@ impl AggregateOperator {
         })
     }
 
-    fn load(&mut self, key: &[u8], state: &mut dyn State) -> Result<Group> {
+    /// Returns a group, and the memory that it takes in the cache.
+    fn load(&self, key: &[u8], state: &mut dyn State) -> Result<(Group, usize)> {
         let count = self.aggregates.len();
-        let stored = state.get(key)?;
-        self.cache_bytes +=
-            2 * key.len() + (1 + count) * ENTRY_BYTES + stored.as_ref().map_or(0, Vec::len);
-        stored.map_or_else(
-            || Ok(Group::new(count)),
-            |bytes| Group::decode(&bytes, count),
-        )
+        let overhead = 2 * key.len() + (1 + count) * ENTRY_BYTES;
+        Ok(match state.get(key)? {
+            Some(bytes) => (Group::decode(&bytes, count)?, overhead + bytes.len()),
+            None => (Group::new(count), overhead),
+        })
+    }
+
+    /// Takes a group out of the cache, or else notes its change for the end of the epoch.
+    fn take_cached(
+        &mut self,
+        key: &[u8],
+        change: &Change,
+        state: &mut dyn State,
+    ) -> Result<Option<Group>> {
+        let group = self.cache.remove(key);
+        if group.is_none() {
+            self.changed
+                .add(self.changed.table().adopt(key), 1, state)?;
+            self.cache_bytes += row_bytes(&change.row);
+        }
+        Ok(group)
+    }
+
+    fn add_change(
+        &self,
+        key: &[u8],
+        group: &mut Group,
+        change: &Change,
+        state: &mut dyn State,
+    ) -> Result<()> {
+        match change.row.split_at(self.key_columns.len()) {
+            (values, [count, totals @ ..]) if self.is_partial[change.port] => {
+                group.count_rows(values, multiply(count.as_int(), change.weight)?);
+                group.merge(totals, change.weight)
+            }
+            (values, _) => {
+                group.count_rows(values, change.weight);
+                self.add_row(key, group, change, state)
+            }
+        }
     }
 
     fn write_cache(&mut self, state: &mut dyn State) -> Result<()> {
         self.cache_bytes = 0;
-        std::mem::take(&mut self.cache)
+
+        // The store is fastest in the order of its keys.
+        let mut groups = Vec::from_iter(std::mem::take(&mut self.cache));
+        groups.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        groups
             .into_iter()
             .try_for_each(|(key, group)| state.put(&key, &group.encode()))
     }
@@ -193,28 +233,28 @@ impl AggregateOperator {
 }
 
 impl Operator for AggregateOperator {
+    fn apply_batch(
+        &mut self,
+        queue: &mut VecDeque<Change>,
+        context: &mut Context<'_>,
+    ) -> Result<()> {
+        context.work_bytes += queue.len() * ENTRY_BYTES;
+        self.apply_by_groups(queue.make_contiguous(), context.state)?;
+        queue.clear();
+        Ok(())
+    }
+
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
         let key = self.groups.group(&change.row, &self.key_columns);
-        let mut group = match self.cache.remove(&key) {
+        let mut group = match self.take_cached(&key, change, context.state)? {
             Some(group) => group,
             None => {
-                self.changed
-                    .add(self.changed.table().adopt(&key), 1, context.state)?;
-                self.cache_bytes += row_bytes(&change.row);
-                self.load(&key, context.state)?
+                let (group, bytes) = self.load(&key, context.state)?;
+                self.cache_bytes += bytes;
+                group
             }
         };
-
-        match change.row.split_at(self.key_columns.len()) {
-            (values, [count, totals @ ..]) if self.is_partial[change.port] => {
-                group.count_rows(values, multiply(count.as_int(), change.weight)?);
-                group.merge(totals, change.weight)?;
-            }
-            (values, _) => {
-                group.count_rows(values, change.weight);
-                self.add_row(&key, &mut group, change, context.state)?;
-            }
-        }
+        self.add_change(&key, &mut group, change, context.state)?;
 
         self.cache.insert(key, group);
         if self.cache_bytes > BUFFER_BYTES {
@@ -228,7 +268,7 @@ impl Operator for AggregateOperator {
             let key = self.groups.adopt(&key);
             let mut group = match self.cache.remove(&key) {
                 Some(group) => group,
-                None => self.load(&key, context.state)?,
+                None => self.load(&key, context.state)?.0,
             };
 
             let outcome = self.outcome(&key, &mut group, context)?;

@@ -28,12 +28,16 @@ pub(super) struct Ending {
 }
 
 impl Backlog {
-    pub(super) fn load(node_count: usize, state: &mut dyn State) -> Result<Self> {
-        let mut backlog = Self {
+    pub(super) fn empty(node_count: usize) -> Self {
+        Self {
             queues: vec![VecDeque::new(); node_count],
             ending: None,
             stored_chunks: 0,
-        };
+        }
+    }
+
+    pub(super) fn load(node_count: usize, state: &mut dyn State) -> Result<Self> {
+        let mut backlog = Self::empty(node_count);
         let mut bytes = Vec::new();
         while let Some(chunk) = state.get(&chunk_key(backlog.stored_chunks))? {
             bytes.extend(chunk);

@@ -1,7 +1,7 @@
 //! All tasks of a view in one thread. They pause, restart and interleave at random.
 use super::database::{MAX_MEMORY_BYTES, Random, Update};
 use crate::{
-    Output, Progress, Sink, SourceFilter, State, Task, ViewPlan, Watermarks,
+    Job, Output, Progress, Sink, SourceFilter, State, Task, ViewPlan, Watermarks,
     change::{Row, encoded},
     host::{Entry, Result},
 };
@@ -13,6 +13,7 @@ pub(crate) struct Store {
     /// The number of entries that were read or written.
     pub accesses: usize,
     pub scans: usize,
+    pub spare_threads: usize,
 }
 
 impl State for Store {
@@ -42,6 +43,33 @@ impl State for Store {
     fn scan_backward(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>> {
         let range = self.entries.range(from.to_vec()..to.to_vec());
         Ok(self.counted(copied(range.rev().take(limit))))
+    }
+
+    fn threads(&self) -> usize {
+        1 + self.spare_threads
+    }
+
+    /// No job sees the writes of another one, and no two may write the same key.
+    fn run_jobs(&mut self, jobs: Vec<Job<'_>>) -> Result<()> {
+        let before = self.entries.clone();
+        for job in jobs {
+            let mut fork = Self {
+                entries: before.clone(),
+                ..Self::default()
+            };
+            job(&mut fork)?;
+
+            for key in before.keys().filter(|it| !fork.entries.contains_key(*it)) {
+                assert_eq!(self.entries.remove(key).as_ref(), before.get(key));
+            }
+            for (key, value) in fork.entries {
+                let old = before.get(&key);
+                if old != Some(&value) {
+                    assert_eq!(self.entries.insert(key, value).as_ref(), old);
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -103,6 +131,7 @@ impl Worker {
     fn run(&mut self, plan: &ViewPlan, (stage, partition): TaskId, host: &mut Host) -> Result<()> {
         loop {
             self.task.set_watermarks(&host.watermarks);
+            self.store.spare_threads = host.below(3);
             let progress = self.task.run(&mut self.store, host)?;
 
             // A commit follows some runs, and a restart some commits.

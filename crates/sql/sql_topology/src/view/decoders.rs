@@ -1,17 +1,55 @@
 //! Decodes the records of a source, and those of a backlog on several cores.
 use super::{
+    cores,
     error::{Error, Result},
-    job::{Decoded, MakeDecoder, RowDecoder},
+    job::{Decoded, EncodedRow, MakeDecoder, RowDecoder, TableSource, ViewJob},
 };
-use std::{panic::resume_unwind, sync::LazyLock, thread};
 use streams::InputRecord;
 
 /// Fewer records are not worth the start of a thread.
 const MIN_RECORDS_PER_THREAD: usize = 512;
 
-/// The other cores are left to the network, the disk and other views.
-static MAX_THREADS: LazyLock<usize> =
-    LazyLock::new(|| thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2)));
+/// Returns how many threads should decode these records.
+pub(super) fn threads_for(job: &ViewJob, records: &[InputRecord]) -> usize {
+    (records.len() / MIN_RECORDS_PER_THREAD).clamp(1, cores::threads(job))
+}
+
+/// What a record of a table with a journal has. The error is that of a value which SQL lacks.
+pub(super) type TableRow = table::Result<Option<EncodedRow>>;
+
+/// Returns the row of each record. All other errors end the work at once.
+pub(super) fn decode_table(
+    job: &ViewJob,
+    source: usize,
+    table: &TableSource,
+    records: &[InputRecord],
+) -> Result<Vec<TableRow>> {
+    let topic = &job.sources[source].topic;
+    let columns = &job.plan.sources()[source].columns;
+    let decode = |record: &InputRecord| match table.row(topic, record, columns) {
+        Ok(row) => Ok(Ok(row.map(EncodedRow::from))),
+        Err(unreadable @ table::Error::Host(_)) => Ok(Err(unreadable)),
+        Err(error) => Err(error.into()),
+    };
+
+    let shares = shares(records, threads_for(job, records));
+    joined(cores::map(shares, &|share| {
+        share.iter().map(decode).collect()
+    }))
+}
+
+fn joined<T>(shares: std::io::Result<Vec<Result<Vec<T>>>>) -> Result<Vec<T>> {
+    let mut all = Vec::new();
+    for share in shares.map_err(Error::Thread)? {
+        all.extend(share?);
+    }
+    Ok(all)
+}
+
+/// Divides records among so many threads.
+fn shares(records: &[InputRecord], threads: usize) -> impl Iterator<Item = &[InputRecord]> {
+    records.chunks(records.len().div_ceil(threads).max(1))
+}
 
 /// One decoder for each thread that has been needed so far.
 pub(super) struct Decoders(Vec<Box<dyn RowDecoder>>);
@@ -24,16 +62,6 @@ impl Decoders {
     /// Returns what each record means, in their order.
     pub(super) fn decode(
         &mut self,
-        make: &MakeDecoder,
-        partition: i32,
-        records: &[InputRecord],
-    ) -> Result<Vec<Decoded>> {
-        let threads = (records.len() / MIN_RECORDS_PER_THREAD).clamp(1, *MAX_THREADS);
-        self.decode_on(threads, make, partition, records)
-    }
-
-    fn decode_on(
-        &mut self,
         threads: usize,
         make: &MakeDecoder,
         partition: i32,
@@ -43,30 +71,12 @@ impl Decoders {
             self.0.push(make().map_err(Error::Host)?);
         }
 
-        let decode = |(decoder, records): (&mut Box<dyn RowDecoder>, &[InputRecord])| -> Result<Vec<Decoded>> {
-records.iter().map(|record| decoder.decode(partition, record).map_err(Error::Host)).collect()
-};
-        let mut shares = self
-            .0
-            .iter_mut()
-            .zip(records.chunks(records.len().div_ceil(threads).max(1)));
-        let Some(first) = shares.next() else {
-            return Ok(Vec::new());
-        };
-
-        thread::scope(|scope| {
-            let mut others = Vec::new();
-            for share in shares {
-                let started = thread::Builder::new().spawn_scoped(scope, move || decode(share));
-                others.push(started.map_err(|error| Error::Host(error.into()))?);
-            }
-
-            let mut decoded = decode(first)?;
-            for other in others {
-                decoded.extend(other.join().unwrap_or_else(|panic| resume_unwind(panic))?);
-            }
-            Ok(decoded)
-        })
+        let assigned = self.0.iter_mut().zip(shares(records, threads));
+        let results = cores::map(assigned, &|(decoder, records)| -> Result<Vec<Decoded>> {
+            let decode = |record| decoder.decode(partition, record).map_err(Error::Host);
+            records.iter().map(decode).collect()
+        });
+        joined(results)
     }
 }
 
@@ -101,7 +111,7 @@ mod tests {
             offset,
             ..InputRecord::default()
         }));
-        let decoded = Decoders::new(&make)?.decode_on(threads, &make, 0, &records)?;
+        let decoded = Decoders::new(&make)?.decode(threads, &make, 0, &records)?;
 
         assert_eq!(decoded.len(), records.len());
         Ok(format!("{decoded:?}"))

@@ -16,6 +16,8 @@ pub(super) enum Error {
     /// The disk or the schema registry has failed.
     #[error("{0}")]
     Host(BoxError),
+    #[error("a thread cannot be started")]
+    Thread(#[source] std::io::Error),
     #[error("a row cannot be written to its topic")]
     Unwritable(#[from] RowError),
     #[error("its state or one of its internal topics is damaged")]

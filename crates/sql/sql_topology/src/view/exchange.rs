@@ -148,6 +148,11 @@ impl Exchange {
         self.queues[lane].pop_front()
     }
 
+    /// Takes as many packs as there are, up to `limit`.
+    pub(super) fn take_many(&mut self, lane: usize, limit: usize) -> Vec<Bytes> {
+        std::iter::from_fn(|| self.take(lane)).take(limit).collect()
+    }
+
     /// Sends the packs for others, and stores those for this worker.
     pub(super) fn checkpoint(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
         self.close_packs();

@@ -52,6 +52,8 @@ pub struct ViewJob {
     pub max_memory_bytes: usize,
     /// The memory in which one worker sorts the changes of its state.
     pub max_buffer_bytes: usize,
+    /// A worker takes further threads for a large batch, while fewer than these work for views.
+    pub max_threads: usize,
     /// Keeps the chunks that the workers of all views have read.
     pub cache: Arc<ChunkCache>,
     /// Says where epochs should end, so that they meet those of other views.
@@ -206,10 +208,22 @@ pub enum SourceRow {
         /// The same bytes for all records of the key.
         key: Vec<u8>,
         /// `None` deletes it.
-        row: Option<Vec<Value>>,
+        row: Option<EncodedRow>,
         /// Whether Kafka's partitioner would have chosen another partition.
         is_stray: bool,
     },
+}
+
+/// The row of a table, in the form in which it is sent and stored.
+#[derive(Debug)]
+pub struct EncodedRow(pub(super) Vec<u8>);
+
+impl From<Vec<Value>> for EncodedRow {
+    fn from(row: Vec<Value>) -> Self {
+        let mut bytes = Vec::with_capacity(64);
+        incremental::encode_row(&row, &mut bytes);
+        Self(bytes)
+    }
 }
 
 /// What an unreadable record means for an ad-hoc query, and so for the readers of a view.

@@ -3,12 +3,13 @@ mod screening;
 
 use super::{
     alignment::{Alignment, Reading},
-    decoders::Decoders,
+    cores,
+    decoders::{Decoders, TableRow, decode_table, threads_for},
     deletions::Retention,
     error::{Error, Result},
     event_time::{EventTime, Times},
     exchange::{Exchange, unpack},
-    job::{Decoded, Fault, Horizon, SourceFormat, SourceRow, TableSource, ViewJob},
+    job::{Decoded, EncodedRow, Fault, Horizon, SourceFormat, SourceRow, ViewJob},
     marker::CoveringMarker,
     moments::JournalInputs,
     results::{
@@ -26,7 +27,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use streams::{InputRecord, WorkerContext, WorkerInput};
 use table::Follower;
 
-/// So many records of a partition are read before the stages run.
+/// So many records of a partition are read for each thread, before the stages run.
 const CHUNK_RECORDS: usize = 2048;
 /// Each checkpoint has the keys of unreadable rows, so more of them stop the view.
 const MAX_UNREADABLE_ROWS: usize = 10_000;
@@ -256,9 +257,13 @@ impl Sources {
         let records = self.take_records(index, &mut context.task.sources, is_completing)?;
         for source in self.readers[index].clone() {
             self.event_time.look_for_writers(source);
-            for row in self.read(source, partition, &records, exchange)? {
-                stages[source].task.push_source(row, 1);
-            }
+            let mut rows = self.read(source, partition, &records, exchange)?;
+            stages[source]
+                .task
+                .push_all(&mut rows, context, |row, task, _| {
+                    task.push_source(std::mem::take(row), 1);
+                    Ok(())
+                })?;
             self.event_time
                 .keep_late_rows(source, context.task, exchange);
             stages[source].run(context, exchange)?;
@@ -307,8 +312,9 @@ impl Sources {
         inputs: &mut [WorkerInput<'_>],
         is_completing: bool,
     ) -> Result<Vec<InputRecord>> {
-        let mut records = Vec::with_capacity(inputs[index].waiting().min(CHUNK_RECORDS));
-        while records.len() < CHUNK_RECORDS
+        let limit = CHUNK_RECORDS * cores::threads(&self.job);
+        let mut records = Vec::with_capacity(inputs[index].waiting().min(limit));
+        while records.len() < limit
             && self.may_read(index, inputs, is_completing)
             && let Some(record) = inputs[index].take()
         {
@@ -360,8 +366,8 @@ impl Sources {
         let mut rows = Vec::new();
         match &job.sources[source].format {
             SourceFormat::Table(table) => {
-                for place in places {
-                    self.read_table(table, place, exchange)?;
+                for (place, row) in places.zip(decode_table(&job, source, table, records)?) {
+                    self.read_table(row, place, exchange)?;
                 }
             }
             SourceFormat::View { .. } => {
@@ -374,7 +380,12 @@ impl Sources {
                 let decoders = self.decoders[source]
                     .as_mut()
                     .expect("`open` has made them");
-                for (place, decoded) in places.zip(decoders.decode(make, partition, records)?) {
+                for (place, decoded) in places.zip(decoders.decode(
+                    threads_for(&job, records),
+                    make,
+                    partition,
+                    records,
+                )?) {
                     rows.extend(self.route(place, decoded, exchange));
                 }
             }
@@ -402,7 +413,7 @@ impl Sources {
 
             Some(SourceRow::Upsert { key, row, is_stray }) => {
                 self.states[place.source].has_strays |= is_stray;
-                self.send_upsert(place, &key, row.as_deref(), exchange);
+                self.send_upsert(place, &key, row.as_ref(), exchange);
             }
             None => {}
         }
@@ -412,12 +423,11 @@ impl Sources {
     /// A row with a value such as the numeric NaN fails the view's readers until it is corrected.
     fn read_table(
         &mut self,
-        table: &TableSource,
+        decoded: TableRow,
         place: Place<'_>,
         exchange: &mut Exchange,
     ) -> Result<()> {
         let topic = &self.job.sources[place.source].topic;
-        let columns = &self.job.plan.sources()[place.source].columns;
         let key = place.record.key.as_deref().unwrap_or_default();
 
         let unreadable = &mut self.states[place.source].unreadable;
@@ -425,7 +435,7 @@ impl Sources {
         if count_before > 0 {
             unreadable.remove(&*String::from_utf8_lossy(key));
         }
-        let row = match table.row(topic, place.record, columns) {
+        let row = match decoded {
             Err(table::Error::Host(_)) if unreadable.len() < MAX_UNREADABLE_ROWS => {
                 unreadable.insert(String::from_utf8_lossy(key).into_owned());
                 None
@@ -446,7 +456,7 @@ impl Sources {
                 failure.as_ref(),
             ));
         }
-        self.send_upsert(place, key, row.as_deref(), exchange);
+        self.send_upsert(place, key, row.as_ref(), exchange);
         Ok(())
     }
 
@@ -470,7 +480,12 @@ impl Sources {
             let row = value
                 .map(|it| self.view_row(place.source, it))
                 .transpose()?;
-            self.send_upsert(place, key, row.flatten().as_deref(), exchange);
+            self.send_upsert(
+                place,
+                key,
+                row.flatten().map(EncodedRow::from).as_ref(),
+                exchange,
+            );
         }
         Ok(())
     }
@@ -494,7 +509,7 @@ impl Sources {
         &self,
         place: Place<'_>,
         key: &[u8],
-        row: Option<&[Value]>,
+        row: Option<&EncodedRow>,
         exchange: &mut Exchange,
     ) {
         // A backfill reads each partition at its own pace, and has yet to find the strays.
@@ -515,7 +530,10 @@ impl Sources {
             timestamp: place.record.timestamp,
             retention,
         };
-        let owner = partition_for_key(key, self.job.plan.partitions() as usize);
+        let owner = match self.job.plan.partitions() {
+            1 => 0,
+            workers => partition_for_key(key, workers as usize),
+        };
         exchange.add(owner as u32, place.source, &upsert.to_bytes(), 1);
     }
 

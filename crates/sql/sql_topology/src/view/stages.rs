@@ -11,7 +11,7 @@ use super::{
     },
     store::{Context, Format, host_error},
 };
-use incremental::{Output, Progress, Sink, State, Task};
+use incremental::{Job, Output, Progress, Sink, State, Task};
 use query::Value;
 use std::{
     sync::Arc,
@@ -120,6 +120,7 @@ impl Stage {
 
 /// The entries of one stage among those of its worker.
 struct StageState<'a> {
+    number: usize,
     worker: &'a mut dyn State,
     /// The prefix of the stage, and after it the last key that was used.
     key: Vec<u8>,
@@ -130,6 +131,7 @@ impl<'a> StageState<'a> {
     fn new(number: usize, worker: &'a mut dyn State) -> Self {
         let key = Area::Stage.key(number, &[]);
         Self {
+            number,
             worker,
             prefix_length: key.len(),
             key,
@@ -176,6 +178,21 @@ impl State for StageState<'_> {
         let [from, to] = [from, to].map(|key| self.set_key(key).to_vec());
         let page = self.worker.scan_backward(&from, &to, limit)?;
         Ok(self.without_prefixes(page))
+    }
+
+    fn threads(&self) -> usize {
+        self.worker.threads()
+    }
+
+    fn run_jobs(&mut self, jobs: Vec<Job<'_>>) -> OperatorResult<()> {
+        let number = self.number;
+        let mut prefixed = Vec::<Job<'_>>::new();
+        for job in jobs {
+            prefixed.push(Box::new(move |fork| {
+                job(&mut StageState::new(number, fork))
+            }));
+        }
+        self.worker.run_jobs(prefixed)
     }
 }
 

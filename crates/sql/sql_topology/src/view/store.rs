@@ -3,10 +3,16 @@
 //! Release 0.2.0 has kept each entry under its own key there. Such a store is converted in place,
 //! at whatever point of an epoch it is, once no member of the group runs that release. The entries
 //! stay as they are, so no source is read again, and no row is published again.
-use super::{encoding::Area, error::Result, job::ViewJob};
+use super::{
+    cores,
+    encoding::Area,
+    error::{Error, Result},
+    job::ViewJob,
+};
 use bytes::Bytes;
-use incremental::{ChunkStore, State};
+use incremental::{ChunkStore, Job, State};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use streams::{BoxError, WorkerContext, backend::Entry};
 
 type StateResult<T> = std::result::Result<T, incremental::Error>;
@@ -35,6 +41,7 @@ pub(super) enum Format {
 
 pub(super) struct Store {
     pub format: Format,
+    job: Arc<ViewJob>,
     chunks: ChunkStore,
     /// From where the conversion goes on deleting. A scan would be slow over the deleted keys.
     uncleared_from: Vec<u8>,
@@ -42,7 +49,7 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn open(
-        job: &ViewJob,
+        job: &Arc<ViewJob>,
         format: Format,
         task: &mut WorkerContext<'_>,
     ) -> Result<Self> {
@@ -53,6 +60,7 @@ impl Store {
         )?;
         Ok(Self {
             format,
+            job: Arc::clone(job),
             chunks,
             uncleared_from: FIRST_ENTRY.to_vec(),
         })
@@ -162,6 +170,27 @@ impl State for Context<'_, '_> {
 
     fn scan_backward(&mut self, from: &[u8], to: &[u8], limit: usize) -> StateResult<Page> {
         self.with_entries(|entries| entries.scan_backward(from, to, limit))
+    }
+
+    fn threads(&self) -> usize {
+        match self.store.format {
+            Format::Chunks => cores::threads(&self.store.job),
+            Format::Entries | Format::Copying | Format::Clearing => 1,
+        }
+    }
+
+    fn run_jobs(&mut self, jobs: Vec<Job<'_>>) -> StateResult<()> {
+        let mut space = TaskStore::chunks(self.task);
+        self.store
+            .chunks
+            .state(&mut space)
+            .with_forks(jobs.len(), |forks| {
+                let results = cores::map(jobs.into_iter().zip(forks), &|(job, fork)| job(fork));
+                results
+                    .map_err(|error| host_error(Error::Thread(error)))?
+                    .into_iter()
+                    .collect()
+            })
     }
 }
 

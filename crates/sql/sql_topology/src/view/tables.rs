@@ -7,10 +7,10 @@ use super::{
     deletions::{Deletions, ExpiryIndex, Retention},
     encoding::{Area, split_field, split_number, write_field, write_number},
     error::{Error, Result},
-    store::Context,
+    job::EncodedRow,
+    store::{Context, host_error},
 };
-use incremental::{State, Task, decode_row, encode_row};
-use query::Value;
+use incremental::{State, Task, decode_row};
 use std::borrow::Cow;
 
 const DELETION: u8 = 0;
@@ -24,7 +24,7 @@ const REJECTED_ROW: u8 = 4;
 /// A record of a table on its way to the owner of its key.
 pub(super) struct Upsert<'a> {
     pub key: &'a [u8],
-    pub row: Option<&'a [Value]>,
+    pub row: Option<&'a EncodedRow>,
     pub partition: i32,
     pub timestamp: i64,
     /// How long a deletion must stay. `None` if there is no other partition with an older row.
@@ -41,7 +41,7 @@ impl Upsert<'_> {
         match self.row {
             Some(row) => {
                 bytes.push(ROW);
-                encode_row(row, &mut bytes);
+                bytes.extend_from_slice(&row.0);
             }
             None => bytes.push(match self.retention {
                 Some(Retention::OfTopic) => LASTING_DELETION,
@@ -100,7 +100,8 @@ enum Outcome<'a> {
 }
 
 impl<'a> Outcome<'a> {
-    fn of(mut current: Option<Version<'a>>, upserts: impl Iterator<Item = Version<'a>>) -> Self {
+    fn of(stored: Option<Version<'_>>, upserts: impl Iterator<Item = Version<'a>>) -> Self {
+        let mut current = stored;
         let mut outcome = Self::Unchanged;
         for new in upserts {
             let elsewhere = current.filter(|old| old.partition != new.partition);
@@ -142,30 +143,67 @@ impl StoredTable<'_> {
 
         // The sort is stable, so the upserts of a key keep their order.
         batch.sort_by_key(|(key, _)| *key);
-        for upserts in batch.chunk_by(|(one, _), (next, _)| one == next) {
-            let key = Area::Table.key(self.source, upserts[0].0);
-            let stored = context.get(&key)?;
-            let old = stored.as_deref().map(Version::read).transpose()?;
+        let by_key = batch.chunk_by(|(one, _), (next, _)| one == next);
+        let mut keys = Vec::from_iter(by_key.map(|upserts| KeyUpserts {
+            source: self.source,
+            is_contested: self.is_contested,
+            upserts,
+            deletion: None,
+        }));
+        self.task.push_all(&mut keys, context, |key, task, state| {
+            key.apply(task, state).map_err(host_error)
+        })?;
 
-            let versions = upserts.iter().map(|(_, version)| *version);
-            let outcome = Outcome::of(old, versions);
-            let new = self.push_difference(old, outcome)?;
-
-            if new.as_deref() != stored.as_deref() {
-                context.set(&key, new.as_deref())?;
-            }
-            if let (Outcome::Deletion(_, retention), Some(deletion)) = (outcome, new) {
-                let source = self.source;
+        for key in keys {
+            if let Some((deletion, retention)) = key.deletion {
+                let index = ExpiryIndex {
+                    source: self.source,
+                    retention,
+                };
                 self.deletions
-                    .add(ExpiryIndex { source, retention }, &key, &deletion, context)?;
+                    .add(index, &key.stored_key(), deletion, context)?;
             }
+        }
+        Ok(())
+    }
+}
+
+/// The work for one key, which any thread can do.
+struct KeyUpserts<'a> {
+    source: usize,
+    is_contested: bool,
+    upserts: &'a [(&'a [u8], Version<'a>)],
+    /// Set if they have left a stored deletion, which must expire.
+    deletion: Option<(&'a [u8], Retention)>,
+}
+
+impl KeyUpserts<'_> {
+    fn stored_key(&self) -> Vec<u8> {
+        Area::Table.key(self.source, self.upserts[0].0)
+    }
+
+    fn apply(&mut self, task: &mut Task, state: &mut dyn State) -> Result<()> {
+        let key = self.stored_key();
+        let stored = state.get(&key)?;
+        let old = stored.as_deref().map(Version::read).transpose()?;
+
+        let outcome = Outcome::of(old, self.upserts.iter().map(|(_, version)| *version));
+        if let Outcome::Deletion(deletion, retention) = outcome {
+            self.deletion = Some((deletion.bytes, retention));
+        }
+
+        match self.push_difference(task, old, outcome)?.as_deref() {
+            new if new == stored.as_deref() => {}
+            Some(new) => state.put(&key, new)?,
+            None => state.delete(&key)?,
         }
         Ok(())
     }
 
     /// Gives the change of a key to the task, and returns what to store.
     fn push_difference<'v>(
-        &mut self,
+        &self,
+        task: &mut Task,
         old: Option<Version<'v>>,
         outcome: Outcome<'v>,
     ) -> Result<Option<Cow<'v, [u8]>>> {
@@ -179,14 +217,14 @@ impl StoredTable<'_> {
         let [old_row, new_row] = [old, new].map(|version| version?.row);
         if old_row != new_row {
             if let Some(row) = old_row {
-                self.task.push_source(decode_row(row)?, -1);
+                task.push_source(decode_row(row)?, -1);
             }
             if let Some(row) = new_row {
                 let mut row = decode_row(row)?;
-                if self.task.rejects(&mut row) {
+                if task.rejects(&mut row) {
                     return Ok(new.filter(|_| self.is_contested).map(Version::rejected));
                 }
-                self.task.push_source(row, 1);
+                task.push_source(row, 1);
             }
         }
         Ok(new.map(|version| Cow::Borrowed(version.bytes)))

@@ -4,6 +4,7 @@ mod revision;
 use super::{
     budget::check_growth,
     control::{Control, Phase, Revising},
+    cores::{self, BusyThread},
     deletions::Deletions,
     error::{Error, Result},
     exchange::{Barrier, Exchange, PUBLISHER, unpack},
@@ -131,8 +132,14 @@ impl Epochs {
         {
             self.save_stages(context)?;
             context.store.format = Format::Copying;
+
+            // Each task learns in its next run what the new format allows.
+            for stage in &mut self.stages {
+                stage.is_paused = true;
+            }
         }
 
+        let _busy = BusyThread::begin();
         let began = Instant::now();
         let mut step = WorkerStep::default();
         step.next_step = loop {
@@ -283,10 +290,13 @@ impl Epochs {
 
         for (lane, stage) in self.stages.iter_mut().enumerate().rev() {
             if !stage.is_paused {
-                let Some(pack) = self.exchange.take(lane) else {
+                let packs = self.exchange.take_many(lane, cores::threads(&self.job));
+                if packs.is_empty() {
                     continue;
-                };
-                let rows = unpack(&pack)?.into_iter();
+                }
+
+                let rows: Result<Vec<_>> = packs.iter().map(|pack| unpack(pack)).collect();
+                let rows = rows?.into_iter().flatten();
                 if let Some(source) = self.job.sources.get(lane) {
                     let mut table = StoredTable {
                         source: lane,
