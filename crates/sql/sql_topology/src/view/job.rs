@@ -61,6 +61,12 @@ pub struct ViewJob {
 }
 
 impl ViewJob {
+    /// Whether its operators complete their output only once for the whole backfill. Others need the
+    /// ends of epochs to forget rows, but a view of tables keeps their rows in any case.
+    pub(super) fn backfills_in_one_epoch(&self) -> bool {
+        !self.plan.uses_event_time() && self.plan.sources().iter().all(|it| !it.is_append_only)
+    }
+
     pub(super) fn is_branch(&self) -> bool {
         self.sources
             .first()

@@ -2,7 +2,8 @@
 //!
 //! Usually each change is written as it comes. Those of partial epochs are staged in the store, so
 //! after the backfill that has the whole result. The first publication compares it with what
-//! earlier generations have left, whether they stopped within an epoch or not.
+//! earlier generations have left, whether they stopped within an epoch or not. If they have left
+//! nothing, there is nothing to compare, and the first result too is written as it comes.
 mod rewrite;
 
 use super::{
@@ -11,7 +12,7 @@ use super::{
     job::ViewJob,
     marker::CoveringMarker,
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, ROW, ResultChange},
-    store::{Context, successor},
+    store::{Context, Format, successor},
     trunk::TrunkWriter,
 };
 use bytes::Bytes;
@@ -30,6 +31,9 @@ pub(super) struct Publisher {
     pub published: u64,
     pub failing_rows: i64,
     has_staged: bool,
+    /// Whether it has found the log empty, after earlier generations were fenced.
+    #[serde(default)]
+    began_empty: bool,
     /// Whether the log has records after its last marker, or the view covers other ones.
     pub needs_marker: bool,
     /// Whether the rows that only earlier generations had are deleted.
@@ -44,7 +48,12 @@ pub(super) struct Publisher {
 impl Publisher {
     /// Whether it must wait until earlier generations are fenced.
     pub(super) fn is_blocked(&self, job: &ViewJob) -> bool {
-        self.published == 0 && job.gate.get().is_none() && self.trunk.is_none()
+        !self.knows_log() && job.gate.get().is_none() && self.trunk.is_none()
+    }
+
+    /// Whether the log has just what this generation has written or confirmed.
+    fn knows_log(&self) -> bool {
+        self.published > 0 || self.began_empty
     }
 
     /// Takes the bytes of a [`ResultChange`]. `is_final` says that its epoch will be published.
@@ -63,13 +72,25 @@ impl Publisher {
             self.count_failure(change, context)?;
         }
 
-        if is_final && self.published > 0 && !self.has_staged {
+        // Release 0.2.0 would take the rows that are written so for those of an earlier generation.
+        let is_next = is_final && !self.has_staged;
+        if is_next
+            && !self.knows_log()
+            && context.store.format == Format::Chunks
+            && let Some(log) = job.gate.get()
+        {
+            let mut entries =
+                log.backend()
+                    .scan(Bytes::new(), Bytes::from_static(END), Order::Ascending);
+            self.began_empty = entries.next().is_none();
+        }
+        if is_next && self.knows_log() {
             self.write(job, change, context);
             return Ok(());
         }
 
         self.has_staged = true;
-        let is_needed = self.published > 0 || !change.value.is_empty();
+        let is_needed = self.knows_log() || !change.value.is_empty();
         let staged = is_needed.then_some(bytes);
         Ok(context.set(&self.staged_key(change.key), staged)?)
     }
@@ -102,7 +123,7 @@ impl Publisher {
         let earlier = job
             .gate
             .get()
-            .filter(|_| is_first)
+            .filter(|_| !self.knows_log())
             .map(streams::State::backend);
 
         // Deletions come first, because a new row can have the public key of an old one.

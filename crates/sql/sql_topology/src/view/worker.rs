@@ -540,8 +540,9 @@ impl Epochs {
 
             // For the operators, the epoch goes on. So rows that were never true cancel out in them.
             let control = &mut self.control;
-            let is_past_backfill = control.coverage.is_some() && control.report.completed > 0;
-            if control.barrier.is_partial && (is_past_backfill || self.job.is_branch()) {
+            let may_go_on = control.coverage.is_some()
+                && (control.report.completed > 0 || self.job.backfills_in_one_epoch());
+            if control.barrier.is_partial && (may_go_on || self.job.is_branch()) {
                 control.is_completing = true;
                 control.phase = Phase::Idle;
                 return Ok(());
