@@ -211,6 +211,7 @@ pub(crate) fn decoder(request: &DecoderRequest) -> Result<Box<dyn RowDecoder>, B
         scanner,
         has_cut_fraction,
         keys: keys.transpose()?,
+        scanned_key: None,
         parts: parts.transpose()?,
         partitions: request.partitions.max(1),
         wait: Arc::clone(&request.wait),
@@ -235,6 +236,8 @@ struct SourceDecoder {
     has_cut_fraction: Arc<AtomicBool>,
     /// Set for a table.
     keys: Option<SourceReader>,
+    /// The key of the current record, if the scanner has read it.
+    scanned_key: Option<Vec<u8>>,
     /// Set for an undeclared topic.
     parts: Option<PartReader>,
     partitions: usize,
@@ -268,6 +271,7 @@ impl RowDecoder for SourceDecoder {
 
 impl SourceDecoder {
     fn read(&mut self, partition: i32, record: &InputRecord) -> Result<Decoded, Fault> {
+        self.scanned_key = None;
         let filled = self.scan(partition, record)?;
         let mut has_row = filled != FilledColumns::NoRow;
         let mut has_misfits = self.has_cut_fraction.swap(false, Relaxed);
@@ -298,9 +302,14 @@ impl SourceDecoder {
             .iter()
             .map(|it| std::mem::take(&mut self.row[*it]));
         let row: Option<Vec<Value>> = has_row.then(|| values.collect());
-        let row = match &self.keys {
-            Some(keys) => Some(self.upsert(keys, (partition, record), row)?),
-            None => row.map(SourceRow::Append),
+        let row = match (&self.keys, self.scanned_key.take().zip(record.key.as_ref())) {
+            (_, Some((key, bytes))) => Some(SourceRow::Upsert {
+                key,
+                row: row.map(Into::into),
+                is_stray: self.is_stray(partition, bytes),
+            }),
+            (Some(keys), None) => Some(self.upsert(keys, (partition, record), row)?),
+            (None, None) => row.map(SourceRow::Append),
         };
         Ok(Decoded {
             row,
@@ -327,11 +336,16 @@ impl SourceDecoder {
                 Err(Fault::Rejected)
             };
         };
-        let Some(values) = found else {
+        let has_row = found.is_some();
+        if let (Some(keys), Some(columns)) = (&self.keys, self.scanner.last_key()) {
+            self.scanned_key = keys.key_bytes(columns).map(Vec::from);
+        }
+        if !has_row {
             return Ok(FilledColumns::NoRow);
-        };
+        }
 
         // The plan relies on unique keys, and replacing a zero byte can make two of them equal.
+        let values = self.scanner.last_row();
         let mut key = self.table.table.key.iter();
         if key.any(|column| has_zero_byte(&values[self.table.fields[*column].index])) {
             return Err(Fault::Skipped);
@@ -343,6 +357,13 @@ impl SourceDecoder {
             parts.add_unlisted_members((partition, record), &mut self.row);
         }
         Ok(FilledColumns::Eager)
+    }
+
+    fn is_stray(&self, partition: i32, key: &[u8]) -> bool {
+        match self.partitions {
+            1 => partition != 0,
+            count => usize::try_from(partition) != Ok(partition_for_key(key, count)),
+        }
     }
 
     /// Skips a record without a key, which no table has.
@@ -361,11 +382,10 @@ impl SourceDecoder {
         };
 
         let window = &bytes[change.partition_key.len()..];
-        let usual = partition_for_key(&change.partition_key, self.partitions);
         Ok(SourceRow::Upsert {
             key: [&change.key[..], window].concat(),
             row: row.map(Into::into),
-            is_stray: usize::try_from(partition) != Ok(usual),
+            is_stray: self.is_stray(partition, &change.partition_key),
         })
     }
 }

@@ -148,6 +148,12 @@ impl RowScanner {
         Ok(Some(row))
     }
 
+    /// Returns the key columns of the record that [`read`](Self::read) has just taken, unless the
+    /// source has windows or columns of headers.
+    pub fn last_key(&self) -> Option<&[Value]> {
+        matches!(self.decoder, Decoder::Plain(_)).then(|| &self.row[self.time_index + 3..])
+    }
+
     /// Returns the row that [`read`](Self::read) has just returned.
     #[inline]
     pub fn last_row(&mut self) -> &mut [Value] {
