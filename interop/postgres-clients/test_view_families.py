@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+from base64 import b64encode
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -259,6 +260,40 @@ class TestLimits:
         until(lambda: all(it["state"] == "ERROR" for it in statuses(server).values()))
         create(server, **sound, **huge)
         check(server, sound | huge)
+        server.stop()
+
+    def test_a_joined_row_of_any_size_stops_no_member(
+        self, start_sql_server: StartServer, dice: Random
+    ) -> None:
+        server = start_sql_server(kafka(), service="wide")
+        tables = [MirroredTable(name, "id INT, body VARCHAR") for name in ["fronts", "backs"]]
+        for table in tables:
+            table.declare(server, partitions=1)
+            command("topic", "alter", table.name, "--config", f"max.message.bytes={8 << 20}")
+
+        def write(table: Table) -> None:
+            body = b64encode(dice.randbytes(7 << 19)).decode()
+            produce(table.name, [f'1|{{"body": "{body}"}}'], "-X", f"max.request.size={8 << 20}")
+            postgres().query(f"TRUNCATE {table.name}")
+            postgres().query(f"INSERT INTO {table.name} VALUES (1, %s)", [body])
+
+        join = "fronts f JOIN backs b ON f.id = b.id"
+        queries = {
+            "digests": f"SELECT md5(f.body) AS front, md5(b.body) AS back FROM {join}",
+            "pairs": f"SELECT count(*) FROM {join}",
+        }
+        for table in tables:
+            write(table)
+        create(server, "family = true", **queries)
+        assert families(server)["digests"] == families(server)["pairs"]
+        check(server, queries)
+
+        # The row must also come back from the changelog, to be retracted.
+        server.stop()
+        shutil.rmtree(server.home / "state")
+        server.start()
+        write(tables[0])
+        check(server, queries)
         server.stop()
 
     def test_a_family_has_one_owner(self) -> None:

@@ -37,6 +37,7 @@ mod growth;
 mod job;
 mod marker;
 mod moments;
+mod pieces;
 mod public;
 mod publisher;
 mod report;

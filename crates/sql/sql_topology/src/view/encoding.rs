@@ -8,7 +8,7 @@ pub(super) enum Area {
     Control = 0,
     /// Messages that the worker has sent to itself.
     Queue = 1,
-    /// The current rows of each source that is a table.
+    /// The current rows of each source that is a table. A branch has the fragments of a row here.
     Table = 2,
     /// What the operators of each stage keep.
     Stage = 3,
@@ -20,6 +20,8 @@ pub(super) enum Area {
     Deletions = 6,
     /// The chunks in which the areas from `Table` to `Deletions` are stored.
     Chunks = 7,
+    /// The further pieces of large chunks and messages.
+    Pieces = 8,
 }
 
 impl Area {

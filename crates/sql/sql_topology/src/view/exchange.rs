@@ -7,6 +7,8 @@ use super::{
     encoding::{Area, split_field, split_number, write_field, write_number},
     error::{Error, Result},
     event_time::Times,
+    pieces,
+    store::Format,
 };
 use base::varint::{split_varint, write_varint};
 use bytes::Bytes;
@@ -70,7 +72,7 @@ impl Exchange {
             queues: vec![VecDeque::new(); plan.stages().len() + 1],
             stored: 0,
         };
-        while let Some(pack) = context.get(&Area::Queue.key(exchange.stored, &[]))? {
+        while let Some(pack) = pieces::get(&Area::Queue.key(exchange.stored, &[]), context)? {
             exchange.receive(pack)?;
             exchange.stored += 1;
         }
@@ -154,7 +156,11 @@ impl Exchange {
     }
 
     /// Sends the packs for others, and stores those for this worker.
-    pub(super) fn checkpoint(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+    pub(super) fn checkpoint(
+        &mut self,
+        format: Format,
+        context: &mut WorkerContext<'_>,
+    ) -> Result<()> {
         self.close_packs();
         self.deliver(context)?;
 
@@ -162,8 +168,13 @@ impl Exchange {
         for index in 0..packs.len().max(self.stored) {
             let key = Area::Queue.key(index, &[]);
             let pack = packs.get(index).copied();
-            if context.get(&key)?.as_ref() != pack {
-                context.put(&key, pack.cloned())?;
+            if pieces::get(&key, context)?.as_ref() == pack {
+                continue;
+            }
+            match format {
+                // Release 0.2.0 knows no pieces.
+                Format::Entries => context.put(&key, pack.cloned())?,
+                _ => pieces::put(&key, pack.map_or(&[], |it| &it[..]), context)?,
             }
         }
         self.stored = packs.len();

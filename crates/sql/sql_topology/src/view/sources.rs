@@ -1,4 +1,5 @@
 //! Reads a worker's partitions of the sources, and decides where an epoch may end in them.
+mod branch;
 mod screening;
 
 use super::{
@@ -8,17 +9,15 @@ use super::{
     deletions::Retention,
     error::{Error, Result},
     event_time::{EventTime, Times},
-    exchange::{Exchange, unpack},
+    exchange::Exchange,
     job::{Decoded, EncodedRow, Fault, Horizon, SourceFormat, SourceRow, ViewJob},
     marker::CoveringMarker,
     moments::JournalInputs,
-    results::{
-        FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, ROW, ResultChange, failure_change,
-    },
+    results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, failure_change},
     stages::Stage,
     store::Context,
     tables::Upsert,
-    trunk_log::{Action, BranchPosition},
+    trunk_log::BranchPosition,
 };
 use client::partition_for_key;
 use query::{SqlState, Value};
@@ -269,41 +268,6 @@ impl Sources {
             stages[source].run(context, exchange)?;
         }
         Ok(records.len())
-    }
-
-    /// Reads one record, and returns the number of its rows, but at least 1.
-    fn read_trunk(
-        &mut self,
-        index: usize,
-        context: &mut Context<'_, '_>,
-        stage: &mut Stage,
-        exchange: &mut Exchange,
-    ) -> Result<usize> {
-        let record = context.task.sources[index]
-            .take()
-            .expect("the input may be read");
-        let value = record.value.as_deref().unwrap_or_default();
-
-        let position = self.states[0].branch.get_or_insert_default();
-        let rows = match position.advance(record.key.as_deref().unwrap_or_default())? {
-            Action::ApplyRows => unpack(value)?,
-            Action::Skip => return Ok(1),
-            Action::NoteMarker => {
-                self.alignment
-                    .note_marker(index, record.offset, serde_json::from_slice(value)?);
-                return Ok(1);
-            }
-        };
-
-        for &(change, weight) in &rows {
-            match ResultChange::read(change).ok_or(Error::Damaged)?.key {
-                [ROW, row @ ..] => stage.task.push_shared(row, weight)?,
-                // The readers of each view learn of the records that the trunk could not read.
-                _ => exchange.add_result(change),
-            }
-        }
-        stage.run(context, exchange)?;
-        Ok(rows.len().max(1))
     }
 
     fn take_records(

@@ -8,6 +8,7 @@ use super::{
     encoding::Area,
     error::{Error, Result},
     job::ViewJob,
+    pieces,
 };
 use bytes::Bytes;
 use incremental::{ChunkStore, Job, State};
@@ -228,12 +229,15 @@ impl<'a, 'b> TaskStore<'a, 'b> {
 
 impl State for TaskStore<'_, '_> {
     fn get(&mut self, key: &[u8]) -> StateResult<Option<Vec<u8>>> {
-        let found = self.task.get(&self.key(key)).map_err(host_error)?;
+        let found = pieces::get(&self.key(key), self.task).map_err(host_error)?;
         Ok(found.map(Vec::from))
     }
 
     fn put(&mut self, key: &[u8], value: &[u8]) -> StateResult<()> {
         let key = self.key(key);
+        if self.prefix == CHUNKS {
+            return pieces::put(&key, value, self.task).map_err(host_error);
+        }
         self.task
             .put(&key, Some(Bytes::copy_from_slice(value)))
             .map_err(host_error)
@@ -241,7 +245,7 @@ impl State for TaskStore<'_, '_> {
 
     fn delete(&mut self, key: &[u8]) -> StateResult<()> {
         let key = self.key(key);
-        self.task.put(&key, None).map_err(host_error)
+        pieces::put(&key, &[], self.task).map_err(host_error)
     }
 
     fn scan(&mut self, from: &[u8], to: &[u8], limit: usize) -> StateResult<Page> {

@@ -4,6 +4,7 @@ use super::{
     error::{Error, Result},
     exchange::{MAX_PACK_BYTES, append_to_pack, unpack},
     job::ViewJob,
+    pieces::PIECE_BYTES,
     results::{FAILURE, ResultChange},
     store::{Context, successor},
     trunk_log::Kind,
@@ -107,7 +108,17 @@ impl TrunkWriter {
         Ok(())
     }
 
-    fn write(&mut self, job: &ViewJob, kind: Kind, value: Bytes, context: &mut Context<'_, '_>) {
+    fn write(
+        &mut self,
+        job: &ViewJob,
+        kind: Kind,
+        mut value: Bytes,
+        context: &mut Context<'_, '_>,
+    ) {
+        while value.len() > PIECE_BYTES {
+            self.write(job, Kind::Fragment, value.split_to(PIECE_BYTES), context);
+        }
+
         context.task.write(
             &job.result_log,
             kind.key(self.next_sequence).into(),

@@ -4,7 +4,8 @@
 //! then a marker. A branch loads the first snapshot that it meets, and later takes only changes.
 //!
 //! A key is a [`Kind`] and a sequence number, by which a branch notices a gap or a trunk that has
-//! begun anew. Rows travel in the packs of the exchange, each as a weighted `ResultChange`.
+//! begun anew. Rows travel in the packs of the exchange, each as a weighted `ResultChange`. Of a
+//! value that is too large for a record, all but the end comes before it, in *fragments*.
 use super::error::{Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -14,14 +15,16 @@ pub(super) enum Kind {
     SnapshotStart = 1,
     Snapshot = 2,
     Marker = 3,
+    Fragment = 4,
 }
 
 impl Kind {
-    const ALL: [Self; 4] = [
+    const ALL: [Self; 5] = [
         Self::Changes,
         Self::SnapshotStart,
         Self::Snapshot,
         Self::Marker,
+        Self::Fragment,
     ];
 
     pub(super) fn key(self, sequence: u64) -> Vec<u8> {
@@ -35,6 +38,9 @@ impl Kind {
 pub(super) struct BranchPosition {
     phase: Phase,
     next_sequence: u64,
+    /// How many fragments of the next value it has stored.
+    #[serde(default)]
+    pub fragments: u32,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +56,7 @@ enum Phase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     Skip,
+    KeepFragment,
     ApplyRows,
     NoteMarker,
 }
@@ -74,6 +81,7 @@ impl BranchPosition {
         let (phase, action) = match (self.phase, kind) {
             (Phase::BeforeSnapshot, Kind::SnapshotStart) => (Phase::InSnapshot, Action::Skip),
             (Phase::BeforeSnapshot, _) => (Phase::BeforeSnapshot, Action::Skip),
+            (phase, Kind::Fragment) => (phase, Action::KeepFragment),
             (_, Kind::Marker) => (Phase::AtMarker, Action::NoteMarker),
             (Phase::InSnapshot, Kind::Snapshot) => (Phase::InSnapshot, Action::ApplyRows),
             (Phase::InSnapshot, _) => return Err(Error::Damaged),

@@ -175,7 +175,8 @@ impl Epochs {
 
     fn checkpoint(&mut self, context: &mut Context<'_, '_>) -> Result<String> {
         self.save_stages(context)?;
-        self.exchange.checkpoint(context.task)?;
+        self.exchange
+            .checkpoint(context.store.format, context.task)?;
 
         let control = &mut self.control;
         let inputs = context.task.sources.iter().chain([&context.task.inbox]);

@@ -1,0 +1,81 @@
+//! Reads the log of a trunk, which is the only source of a branch.
+use super::Sources;
+use crate::view::{
+    encoding::Area,
+    error::{Error, Result},
+    exchange::{Exchange, unpack},
+    results::{ROW, ResultChange},
+    stages::Stage,
+    store::Context,
+    trunk_log::{Action, BranchPosition},
+};
+use bytes::Bytes;
+use incremental::State;
+
+impl Sources {
+    /// Reads one record, and returns the number of its rows, but at least 1.
+    pub(super) fn read_trunk(
+        &mut self,
+        index: usize,
+        context: &mut Context<'_, '_>,
+        stage: &mut Stage,
+        exchange: &mut Exchange,
+    ) -> Result<usize> {
+        let record = context.task.sources[index]
+            .take()
+            .expect("the input may be read");
+        let value = record.value.unwrap_or_default();
+
+        let position = self.states[0].branch.get_or_insert_default();
+        let action = position.advance(record.key.as_deref().unwrap_or_default())?;
+        let value = match action {
+            Action::KeepFragment => value,
+            _ => whole_value(value, position, context)?,
+        };
+
+        let rows = match action {
+            Action::ApplyRows => unpack(&value)?,
+            Action::Skip => return Ok(1),
+            Action::KeepFragment if value.is_empty() => return Err(Error::Damaged),
+            Action::KeepFragment => {
+                context.put(&fragment_key(position.fragments), &value)?;
+                position.fragments += 1;
+                return Ok(1);
+            }
+            Action::NoteMarker => {
+                self.alignment
+                    .note_marker(index, record.offset, serde_json::from_slice(&value)?);
+                return Ok(1);
+            }
+        };
+
+        for &(change, weight) in &rows {
+            match ResultChange::read(change).ok_or(Error::Damaged)?.key {
+                [ROW, row @ ..] => stage.task.push_shared(row, weight)?,
+                // The readers of each view learn of the records that the trunk could not read.
+                _ => exchange.add_result(change),
+            }
+        }
+        stage.run(context, exchange)?;
+        Ok(rows.len().max(1))
+    }
+}
+
+/// Puts the stored fragments before the end of their value, and deletes them.
+fn whole_value(end: Bytes, position: &mut BranchPosition, state: &mut dyn State) -> Result<Bytes> {
+    if position.fragments == 0 {
+        return Ok(end);
+    }
+
+    let mut value = Vec::new();
+    for key in (0..std::mem::take(&mut position.fragments)).map(fragment_key) {
+        value.extend(state.get(&key)?.ok_or(Error::Damaged)?);
+        state.delete(&key)?;
+    }
+    value.extend_from_slice(&end);
+    Ok(value.into())
+}
+
+fn fragment_key(number: u32) -> Vec<u8> {
+    Area::Table.key(0, &number.to_be_bytes())
+}
