@@ -209,6 +209,31 @@ class TestLimits:
         until(lambda: both("error") == {"the topic forms was deleted after the view was created"})
         assert "out of date" in read(server, "TABLE member")[1]
 
+    def test_the_group_of_a_member_has_the_offsets_of_its_tables(self, server: SqlServer) -> None:
+        table = accounts(server, "watched")
+        server.query("CREATE TABLE noted (id int PRIMARY KEY)")
+        query = "SELECT count(*) FROM watched JOIN noted USING (id)"
+        create(server, unshared=query)
+        create(server, "family = true", sharing=query, halted=query)
+        groups = {name: it["group"] for name, it in statuses(server).items()}
+
+        def lags(view: str) -> dict[tuple[str, int], int]:
+            group = json.loads(command("group", "describe", groups[view], "-o", "json"))
+            sources = (it for it in group["partitions"] if "query_view." not in it["topic"])
+            return {(it["topic"], it["partition"]): it["lag"] for it in sources}
+
+        server.query("INSERT INTO noted VALUES (1)")
+        server.query("FLUSH unshared")
+        caught_up = dict.fromkeys(lags("unshared"), 0)
+        assert len(caught_up) > 3
+        until(lambda: lags("sharing") == lags("halted") == caught_up)
+
+        server.query("DROP MATERIALIZED VIEW halted")
+        until(lambda: not members(groups["halted"]))
+        table.write([{"id": key} for key in range(7)])
+        until(lambda: lags("sharing") == caught_up)
+        assert sum(lags("halted").values()) == 7
+
     def test_a_new_view_does_not_inherit_skipped_records(self, server: SqlServer) -> None:
         accounts(server, "smudged")
         produce("smudged", ["1|{"])

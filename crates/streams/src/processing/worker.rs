@@ -16,7 +16,13 @@ use crate::{
 };
 use bytes::Bytes;
 use client::TopicPartition;
-use std::{cell::Cell, collections::VecDeque, fmt, sync::Arc, time::Instant};
+use std::{
+    cell::Cell,
+    collections::{BTreeMap, VecDeque},
+    fmt,
+    sync::Arc,
+    time::Instant,
+};
 
 /// The name of the workers' store.
 pub(crate) const STORE: &str = "state";
@@ -113,6 +119,7 @@ pub struct WorkerContext<'a> {
     pub(super) store: StoreId,
     pub(super) deadline: Option<Instant>,
     pub(super) common_version: u16,
+    pub(super) upstream_offsets: &'a mut BTreeMap<TopicPartition, i64>,
     /// The last key that was read since a write, and its value. Most writes follow a read of their
     /// key, and the store would ask its backend for the old value again.
     pub(super) last_read: Cell<Option<(CompactKey, Option<Bytes>)>>,
@@ -209,6 +216,12 @@ impl WorkerContext<'_> {
             value,
             headers: Headers::default(),
         });
+    }
+
+    /// Adds an offset to the next commit, for a partition that another application reads on behalf
+    /// of this one. Monitors of the group then see how far its results lag behind that partition.
+    pub fn commit_upstream_offset(&mut self, at: TopicPartition, offset: i64) {
+        self.upstream_offsets.insert(at, offset);
     }
 
     /// Sends a message to a worker. With transactions, it arrives after the next commit.

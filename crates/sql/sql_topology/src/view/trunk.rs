@@ -7,12 +7,13 @@ use super::{
     pieces::PIECE_BYTES,
     results::{FAILURE, ResultChange},
     store::{Context, successor},
-    trunk_log::Kind,
+    trunk_log::{Kind, Positions, TrunkMarker},
 };
 use bytes::Bytes;
 use incremental::{Coverage, State};
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::Ordering::Relaxed;
+use streams::WorkerContext;
 
 const PAGE_ENTRIES: usize = 256;
 
@@ -25,12 +26,20 @@ pub(super) struct TrunkWriter {
     /// The key from which an unfinished snapshot goes on.
     cursor: Option<Vec<u8>>,
     has_unmarked_records: bool,
+    /// Those of the last marker. Each start repeats them.
+    #[serde(skip)]
+    positions: Positions,
 }
 
 impl TrunkWriter {
     /// Whether a branch starts too late for the snapshots so far.
     pub(super) fn owes_snapshot(&self, job: &ViewJob) -> bool {
         self.snapshot_offset < Some(job.latest_branch_start.load(Relaxed))
+    }
+
+    /// Whether its inputs have moved since the last marker, if only past the ends of transactions.
+    pub(super) fn has_moved(&self, task: &WorkerContext<'_>) -> bool {
+        self.positions != positions(task)
     }
 
     /// Takes a pack of rows and failures.
@@ -89,7 +98,7 @@ impl TrunkWriter {
         Ok(true)
     }
 
-    /// Ends an epoch. Without changes, it needs a marker only if it covers further records.
+    /// Ends an epoch. Without changes, it needs a marker only if it covers further offsets.
     pub(super) fn mark(
         &mut self,
         job: &ViewJob,
@@ -97,11 +106,16 @@ impl TrunkWriter {
         covers_more: bool,
         context: &mut Context<'_, '_>,
     ) -> Result<()> {
-        if covers_more || self.has_unmarked_records {
+        if covers_more || self.has_unmarked_records || self.has_moved(context.task) {
+            self.positions = positions(context.task);
+            let marker = TrunkMarker {
+                coverage: coverage.clone(),
+                positions: self.positions.clone(),
+            };
             self.write(
                 job,
                 Kind::Marker,
-                serde_json::to_vec(coverage)?.into(),
+                serde_json::to_vec(&marker)?.into(),
                 context,
             );
         }
@@ -127,6 +141,16 @@ impl TrunkWriter {
         self.next_sequence += 1;
         self.has_unmarked_records = kind != Kind::Marker;
     }
+}
+
+fn positions(task: &WorkerContext<'_>) -> Positions {
+    let mut positions = Positions::new();
+    for input in &task.sources {
+        let at = input.partition();
+        let of_topic = positions.entry(at.topic.to_string()).or_default();
+        of_topic.extend(input.position().map(|offset| (at.partition, offset)));
+    }
+    positions
 }
 
 /// The value is the number of a row's copies, or the text of a failure.

@@ -7,7 +7,22 @@
 //! begun anew. Rows travel in the packs of the exchange, each as a weighted `ResultChange`. Of a
 //! value that is too large for a record, all but the end comes before it, in *fragments*.
 use super::error::{Error, Result};
+use incremental::Coverage;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The next offset of each partition, by its topic and its number.
+pub(super) type Positions = BTreeMap<String, BTreeMap<i32, i64>>;
+
+/// The value of a marker, as JSON.
+#[derive(Serialize, Deserialize)]
+pub(super) struct TrunkMarker {
+    #[serde(flatten)]
+    pub coverage: Coverage,
+    /// Each branch commits these, so that its group has the lag of a view that runs alone.
+    #[serde(default)]
+    pub positions: Positions,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {

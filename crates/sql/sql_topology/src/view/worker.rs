@@ -25,6 +25,8 @@ const BACKLOG_RECORDS: usize = 5000;
 const GATE_INTERVAL_MS: i64 = 20;
 /// How often an idle trunk looks for a new branch.
 const BRANCH_INTERVAL_MS: i64 = 200;
+/// How often it tells its branches of offsets that have no records.
+const POSITIONS_INTERVAL_MS: i64 = 1000;
 /// How often a worker looks for the tick that its records wait for.
 const TICK_INTERVAL_MS: i64 = 10;
 /// How often it asks where its sources end, while the brokers do not answer.
@@ -416,7 +418,8 @@ impl Epochs {
             .as_ref()
             .filter(|_| !control.is_completing);
         let for_branch = trunk.map(|it| {
-            if it.owes_snapshot(&self.job) {
+            let is_quiet = now - control.report.began_ms >= POSITIONS_INTERVAL_MS;
+            if it.owes_snapshot(&self.job) || (is_quiet && it.has_moved(context)) {
                 now
             } else {
                 now + BRANCH_INTERVAL_MS

@@ -8,7 +8,7 @@ use crate::{
     processing::worker::{MakeWorker, STORE, Worker, WorkerContext, WorkerInput, WorkerStep},
 };
 use client::TopicPartition;
-use std::{cell::Cell, sync::Arc, time::Instant};
+use std::{cell::Cell, collections::BTreeMap, sync::Arc, time::Instant};
 
 pub(super) struct WorkerSlot {
     make: MakeWorker,
@@ -18,6 +18,7 @@ pub(super) struct WorkerSlot {
     /// That of the last checkpoint.
     pub(super) report: String,
     common_version: u16,
+    upstream_offsets: BTreeMap<TopicPartition, i64>,
 }
 
 impl WorkerSlot {
@@ -28,6 +29,7 @@ impl WorkerSlot {
             committed_reports: Vec::new(),
             report: String::new(),
             common_version: 0,
+            upstream_offsets: BTreeMap::new(),
         }
     }
 }
@@ -67,6 +69,12 @@ impl Task {
         Ok((step, std::mem::take(&mut self.engine.outputs)))
     }
 
+    /// Returns what was given to [`WorkerContext::commit_upstream_offset`] since the last call.
+    pub(crate) fn take_upstream_offsets(&mut self) -> BTreeMap<TopicPartition, i64> {
+        let offsets = self.worker.as_mut().map(|slot| &mut slot.upstream_offsets);
+        offsets.map(std::mem::take).unwrap_or_default()
+    }
+
     pub(super) fn checkpoint_worker(&mut self) -> Result<(), Error> {
         let report = self.with_worker(None, |worker, context| worker.checkpoint(context))?;
         if let Some(slot) = &mut self.worker {
@@ -99,6 +107,7 @@ impl Task {
             engine: &mut self.engine,
             deadline,
             common_version: slot.common_version,
+            upstream_offsets: &mut slot.upstream_offsets,
             last_read: Cell::default(),
         };
 

@@ -95,6 +95,8 @@ pub(super) struct PendingCommit {
     scope: Scope,
     commits: Vec<(TaskId, Commit, LastLogged)>,
     offsets: BTreeMap<TopicPartition, CommittedOffset>,
+    /// The offsets of partitions that are no inputs. Only monitors read them.
+    upstream: BTreeMap<TopicPartition, CommittedOffset>,
 }
 
 impl StreamThread {
@@ -218,6 +220,7 @@ impl StreamThread {
             scope,
             commits: Vec::new(),
             offsets: BTreeMap::new(),
+            upstream: BTreeMap::new(),
         };
         let is_exactly_once = self.shared.config.is_exactly_once();
 
@@ -263,6 +266,14 @@ impl StreamThread {
                         },
                     );
                 }
+            }
+            for (at, offset) in running.task.take_upstream_offsets() {
+                let committed = CommittedOffset {
+                    offset,
+                    leader_epoch: -1,
+                    metadata: String::new(),
+                };
+                pending.upstream.insert(at, committed);
             }
             pending.commits.push((id, commit, logged));
         }
@@ -349,6 +360,7 @@ impl StreamThread {
             scope,
             commits,
             offsets,
+            ..
         }) = self.commits.pending.take()
         else {
             return Ok(None);
@@ -396,7 +408,10 @@ impl StreamThread {
 
     /// Returns why the offsets of the pending commit must be committed again later, if they must.
     async fn commit_offsets(&mut self) -> Result<Option<client::Error>, Error> {
-        let Some(PendingCommit { offsets, .. }) = &mut self.commits.pending else {
+        let Some(PendingCommit {
+            offsets, upstream, ..
+        }) = &mut self.commits.pending
+        else {
             return Ok(None);
         };
 
@@ -409,9 +424,11 @@ impl StreamThread {
         let is_outdated =
             |layout: &Layout| offsets.keys().any(|at| !layout.inputs.contains(&at.topic));
         let member = self.group.member.metadata();
+        let mut all = upstream.clone();
+        all.extend(offsets.clone());
         tokio::select! {
             biased;
-            committed = self.outputs.commit(&member, offsets) => return Ok(committed?),
+            committed = self.outputs.commit(&member, &all) => return Ok(committed?),
             () = self.shared.wait_for_layout(is_outdated) => {}
         }
         let reason = client::Error::Awaited {

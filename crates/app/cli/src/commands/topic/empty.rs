@@ -145,13 +145,13 @@ async fn count_views(admin: &Admin, topic: &str) -> Option<u64> {
             .collect()
     };
 
-    let mut count = 0;
+    // A member has offsets of the topic too, once it has loaded its trunk's rows.
+    let mut views = std::collections::BTreeSet::new();
     for id in readers(topic) {
-        count += family_log(admin, id)
-            .await
-            .map_or(1, |log| readers(&log).len() as u64);
+        let log = family_log(admin, id).await;
+        views.extend(log.map_or_else(|| vec![id], |log| readers(&log)));
     }
-    Some(count)
+    Some(views.len() as u64)
 }
 
 /// Returns the topic that the members of a family read, if this is the group of its trunk. Unlike

@@ -7,10 +7,12 @@ use crate::view::{
     results::{ROW, ResultChange},
     stages::Stage,
     store::Context,
-    trunk_log::{Action, BranchPosition},
+    trunk_log::{Action, BranchPosition, Positions, TrunkMarker},
 };
 use bytes::Bytes;
+use client::TopicPartition;
 use incremental::State;
+use streams::WorkerContext;
 
 impl Sources {
     /// Reads one record, and returns the number of its rows, but at least 1.
@@ -43,8 +45,10 @@ impl Sources {
                 return Ok(1);
             }
             Action::NoteMarker => {
+                let marker: TrunkMarker = serde_json::from_slice(&value)?;
+                commit_positions(marker.positions, context.task);
                 self.alignment
-                    .note_marker(index, record.offset, serde_json::from_slice(&value)?);
+                    .note_marker(index, record.offset, marker.coverage);
                 return Ok(1);
             }
         };
@@ -58,6 +62,14 @@ impl Sources {
         }
         stage.run(context, exchange)?;
         Ok(rows.len().max(1))
+    }
+}
+
+fn commit_positions(positions: Positions, task: &mut WorkerContext<'_>) {
+    for (topic, offsets) in positions {
+        for (partition, offset) in offsets {
+            task.commit_upstream_offset(TopicPartition::new(topic.as_str(), partition), offset);
+        }
     }
 }
 
