@@ -115,6 +115,7 @@ pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
         check(session, &format!("test_view_faults.py::{class}"));
     }
     check(session, "test_view_moments.py::TestFaults");
+    check(session, "test_view_cores.py");
 
     let tools = session.tools;
     let path = process::python_path([
