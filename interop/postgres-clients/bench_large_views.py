@@ -76,7 +76,7 @@ def memory(size: int) -> None:
     peak = peak_memory_mib(server.process.pid)
 
     assert server.query("SELECT count(*) FROM huge") == [(size,)]
-    report(f"peak memory in the backfill of a join of {size:,} rows", "MiB", peak)
+    report(f"peak resident memory in the backfill of a join of {size:,} rows", "MiB", peak)
     server.stop()
 
 

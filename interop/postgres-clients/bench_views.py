@@ -24,6 +24,8 @@ from suitekit.servers import MAINSTEM, Server, SqlServer, folder
 STATE_BUDGET = 32 << 20
 PANELS = 20
 TPCH_QUERIES = [1, 3, 5, 10, 18]
+TPCH_SCALE = 0.05
+PANEL_ROWS = 50_000
 CHANGES_PER_SECOND = 5000
 
 
@@ -113,15 +115,39 @@ def run_panels(server: SqlServer, name: str, count: int, size: int) -> float:
 
 
 def panels(server: SqlServer, scale: float) -> None:
-    one, many = (run_panels(server, f"panel{it}", it, int(50_000 * scale)) for it in [1, PANELS])
-    report(f"{PANELS} views over the same tables", "CPU-s", many)
-    report(f"{PANELS} views, against one", "times", many / one)
+    """The start of a view costs the same at any size, so the ratio depends on that."""
+    for size in [int(it * PANEL_ROWS * scale) for it in [1, 10]]:
+        one, many = (run_panels(server, f"panel{it}_{size}", it, size) for it in [1, PANELS])
+        report(f"{PANELS} views over the same {size:,} rows, against one", "times", many / one)
+
+
+def cores(server: SqlServer, scale: float) -> None:
+    """Builds the same view with the default threads, and with one."""
+    single = SqlServer(kafka(), "ksql.streams.num.stream.threads=1", service="single")
+    tables = tpch.generate(TPCH_SCALE * scale, Table)
+    for table, rows in tables.items():
+        table.name = f"cores_{table.name}"
+        for each in [server, single]:
+            table.declare(each, partitions=1)
+            each.query(f"CREATE VIEW {table.name.removeprefix('cores_')} AS TABLE {table.name}")
+        table.write(rows)
+
+    for number, (each, threads) in enumerate(3 * [(server, "all cores"), (single, "one thread")]):
+        with measured(each) as cost:
+            began = time.monotonic()
+            each.query(
+                f"CREATE MATERIALIZED VIEW cores{number} WITH (family = false) AS {tpch.statements(5)[-1]}"
+            )
+            seconds = time.monotonic() - began
+        report(f"backfill of TPC-H 5 on {threads}", "s", seconds)
+        report(f"backfill of TPC-H 5 on {threads}", "CPU-s", cost.seconds)
+    single.stop()
 
 
 def servers(server: SqlServer, scale: float) -> None:
     def busiest(name: str, service: list[SqlServer]) -> float:
         timers = [CpuTimer(it.process.pid) for it in service]
-        run_panels(server, name, PANELS, int(50_000 * scale))
+        run_panels(server, name, PANELS, int(PANEL_ROWS * scale))
         return max(timer.seconds() for timer in timers)
 
     alone = busiest("alone", [server])
@@ -195,7 +221,7 @@ def state(server: SqlServer, _scale: float) -> None:
     assert server.query("SELECT * FROM texts") == [(rows - rows // 10,)]
 
     report("state with a budget of 32 MiB", "MiB", size / 2**20)
-    report("peak memory with that state", "MiB", peak_memory_mib(server.process.pid))
+    report("peak resident memory with that state", "MiB", peak_memory_mib(server.process.pid))
 
 
 def idle(server: SqlServer, _scale: float) -> None:
@@ -248,8 +274,8 @@ def run_in_flink(port: int, tables: list[str], query: str) -> None:
     assert response == "done", response
 
 
-def backfills(server: SqlServer, tables: list[Table]) -> None:
-    """Another service asks each query once, and reads the same topics as streams."""
+def backfills(server: SqlServer, tables: list[Table]) -> dict[int, float]:
+    """Returns the cost of each. Another service asks each query once, over the topics as streams."""
     other = SqlServer(kafka(), service="streams")
     for table in tables:
         columns = ", ".join(f"{name} {kind}" for name, kind in table.columns.items())
@@ -258,38 +284,55 @@ def backfills(server: SqlServer, tables: list[Table]) -> None:
             f"WITH (KAFKA_TOPIC='{table.name}', VALUE_FORMAT='JSON')"
         )
 
+    costs = {}
     for number in TPCH_QUERIES:
         query = tpch.statements(number)[-1]
         with measured(other) as once:
             rows = other.query(query)
         with measured(server) as backfill:
-            server.query(f"CREATE MATERIALIZED VIEW backfill{number} AS {query}")
-        assert set(server.query(f"TABLE backfill{number}")) == set(rows)
-        server.query(f"DROP MATERIALIZED VIEW backfill{number}")
+            server.query(f"CREATE MATERIALIZED VIEW q{number} AS {query}")
+        assert set(server.query(f"TABLE q{number}")) == set(rows)
+
+        # It keeps its state, and later takes the changes while no other view runs.
+        server.query(f"DROP MATERIALIZED VIEW q{number}")
+        costs[number] = backfill.seconds
         ratio = backfill.seconds / once.seconds
         report(f"backfill of TPC-H {number}, against its query", "times", ratio)
     other.stop()
+    return costs
 
 
 def queries(server: SqlServer, scale: float) -> None:
     """Both read the rows of TPC-H, and after them a change for every second one."""
-    tables = tpch.generate(0.05 * scale, SharedTable)
+    tables = tpch.generate(TPCH_SCALE * scale, SharedTable)
     for table, rows in tables.items():
         table.declare(server, partitions=1)
         table.write(rows)
-    backfills(server, list(tables))
+    costs = backfills(server, list(tables))
     tpch.change(tables, 0.5, random.Random(1))
 
-    texts = {f"TPC-H {it} under updates": tpch.statements(it)[-1] for it in TPCH_QUERIES}
-    for number, (name, query) in enumerate(texts.items()):
-        with measured(server) as cost:
+    for number in TPCH_QUERIES:
+        query = tpch.statements(number)[-1]
+        with measured(server) as changes:
             server.query(f"CREATE MATERIALIZED VIEW q{number} AS {query}")
-        report(name, "CPU-s", cost.seconds)
+            server.query(f"FLUSH q{number}")
+        assert set(server.query(f"TABLE q{number}")) == set(server.query(query))
+        costs[number] += changes.seconds
 
+    of_flink = costs_in_flink(list(tables))
+    for side, seconds in [("mainstem", costs), ("peer", of_flink)]:
+        for number in TPCH_QUERIES:
+            report(f"TPC-H {number} under changes", "CPU-s", seconds[number], side)
+        name = f"five views of TPC-H at scale {TPCH_SCALE * scale:g} under changes, with the broker"
+        report(name, "CPU-s", sum(seconds.values()), side)
+
+
+def costs_in_flink(tables: list[SharedTable]) -> dict[int, float]:
     port, classes = free_port(), os.environ["FLINK_CLASSES"]
     flink = start(
         "java",
         "-Xmx3g",
+        "-XX:-UseDynamicNumberOfCompilerThreads",
         f"-Djava.io.tmpdir={folder()}",
         "-cp",
         classes,
@@ -302,23 +345,25 @@ def queries(server: SqlServer, scale: float) -> None:
 
     full = [table.for_flink("flink") for table in tables]
     empty = [table.for_flink("empty") for table in tables]
-    for name, query in texts.items():
-        # The first run warms the JVM up. Planning and starting a job do not count.
-        run_in_flink(port, full, query)
-        timer = CpuTimer(flink.pid)
-        run_in_flink(port, empty, query)
-        startup = timer.seconds()
 
+    def cost(declarations: list[str], query: str) -> float:
         timer = CpuTimer(flink.pid)
         of_broker = CpuTimer(broker().process.pid)
+        run_in_flink(port, declarations, query)
+        return timer.seconds() * (1 - timer.jit_share()) + of_broker.seconds()
+
+    # The first run warms the JVM up. Its compilers, and planning and starting a job, do not count.
+    costs = {}
+    for number in TPCH_QUERIES:
+        query = tpch.statements(number)[-1]
         run_in_flink(port, full, query)
-        seconds = timer.seconds() - startup + of_broker.seconds()
-        report(name, "CPU-s", seconds, "peer", timer.jit_share())
+        costs[number] = cost(full, query) - cost(empty, query)
     kill(flink)
+    return costs
 
 
 def main() -> None:
-    functions = [queries, change, panels, servers, load, delay, state, idle]
+    functions = [queries, change, panels, cores, servers, load, delay, state, idle]
     parts = {part.__name__: part for part in functions}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help=", ".join(parts))
