@@ -3,7 +3,7 @@
 //!
 //! Each [group](groups) is a process of its own, so one that fails does not stop the others. The
 //! results are in a folder that is named after the binary's hash. So a second run continues the
-//! first, and figures of different binaries never meet.
+//! first. The manual keeps its rows of the groups that a binary lacks, and names the build of each.
 
 mod groups;
 mod headlines;
@@ -122,26 +122,24 @@ pub(super) fn run(options: &Options) -> Result<()> {
     report::write_chart(&sections, &run.folder)?;
 
     if options.for_docs {
-        report::write_docs(&sections, &setup, &summary(&run, &sections, options)?)?;
+        let parts = for_docs(&sections, &setup)?;
+        report::write_docs(&parts, &(headlines::table(&parts) + "\n## All rows\n\n"))?;
     }
 
     ensure!(failed.is_empty(), "failed: {}", failed.join(","));
     Ok(())
 }
 
-/// Returns the beginning of the page. Only a run with a time limit may lack groups, and says so.
-fn summary(run: &Run, sections: &[Results], options: &Options) -> Result<String> {
-    let mut summary = headlines::table(sections) + "\n## All rows\n\n";
-    let missing = GROUPS.iter().filter(|group| !run.is_complete(group));
-    let missing = Vec::from_iter(missing.map(|group| group.title)).join("; ");
-    if !missing.is_empty() {
-        ensure!(
-            options.time_limit.is_some(),
-            "the manual would lose rows ({missing}); run the command again to measure them"
-        );
-        summary += &format!("This run did not finish these groups: {missing}.\n\n");
+/// Returns the complete sections of this run, and what the manual has of the other groups.
+fn for_docs(sections: &[Results], setup: &str) -> Result<Vec<Results>> {
+    let mut known = sections.to_vec();
+    for section in &mut known {
+        setup.clone_into(&mut section.setup);
     }
-    Ok(summary)
+    known.extend(report::read_docs()?);
+
+    let latest = |group: &Group| known.iter().find(|it| it.part == group.title).cloned();
+    Ok(GROUPS.iter().filter_map(latest).collect())
 }
 
 /// The measurements of one binary.

@@ -338,7 +338,7 @@ fn one_node(bench: &mut Bench<'_>) -> Result<()> {
             );
             thread::sleep(options.time);
             bench.add(
-                &Row::cost("memory when idle", "MiB"),
+                &Row::cost("resident memory when idle", "MiB"),
                 kind,
                 resident(broker.pid())?,
             );

@@ -28,7 +28,7 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
         [flag] if flag == "--docs" => true,
         _ => bail!("no option `{}`; there is `--docs`", arguments.join(" ")),
     };
-    let parts = read_parts()?;
+    let mut parts = read_parts()?;
     write_chart(&parts, &results::folder())?;
     println!(
         "{}\nThe chart is {}.",
@@ -36,7 +36,10 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
         results::folder().join(CHART).display()
     );
     if for_docs {
-        write_docs(&parts, "in separate runs", "")
+        for part in &mut parts {
+            "in separate runs".clone_into(&mut part.setup);
+        }
+        write_docs(&parts, "")
     } else {
         Ok(())
     }
@@ -61,11 +64,12 @@ fn read_parts() -> Result<Vec<Results>> {
 
 /// Replaces the marked part of `docs/performance.md`, and the chart and the values beside that
 /// page. The summary stands before the table.
-pub(super) fn write_docs(parts: &[Results], setup: &str, summary: &str) -> Result<()> {
+pub(super) fn write_docs(parts: &[Results], summary: &str) -> Result<()> {
     let folder = workspace::root().join("docs");
     let section = format!(
-        "These rows were measured {setup}.\n\n{summary}{}\n\
+        "{summary}{}\n{}\n\
          ![How many times better Mainstem is than its peers, row by row]({CHART})\n",
+        setups(parts),
         table(parts)
     );
     let path = folder.join("performance.md");
@@ -77,9 +81,32 @@ pub(super) fn write_docs(parts: &[Results], setup: &str, summary: &str) -> Resul
     let values: Value = parts.iter().map(Results::to_json).collect();
     fs::write(
         folder.join("performance.json"),
-        format!("{:#}\n", json!({ "setup": setup, "parts": values })),
+        format!("{:#}\n", json!({ "parts": values })),
     )?;
     write_chart(parts, &folder)
+}
+
+/// Returns the parts that the manual has now.
+pub(super) fn read_docs() -> Result<Vec<Results>> {
+    let json: Value =
+        serde_json::from_slice(&fs::read(workspace::root().join("docs/performance.json"))?)?;
+    let parts = json["parts"].as_array().context("`parts` is missing")?;
+    parts.iter().map(Results::from_json).collect()
+}
+
+/// Returns a list that says how each part was measured.
+fn setups(parts: &[Results]) -> String {
+    let mut list = String::new();
+    for alike in parts.chunk_by(|one, next| one.setup == next.setup) {
+        let last = alike[1..].last().map(|it| format!(" to *{}*", it.part));
+        list += &format!(
+            "- *{}*{}: measured {}.\n",
+            alike[0].part,
+            last.unwrap_or_default(),
+            alike[0].setup
+        );
+    }
+    list
 }
 
 pub(super) fn write_chart(parts: &[Results], folder: &Path) -> Result<()> {

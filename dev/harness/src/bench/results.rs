@@ -102,6 +102,8 @@ pub(super) struct Results {
     pub(super) limit: String,
     /// The command that has measured the rows.
     pub(super) command: String,
+    /// The build and the machine, once the rows are in the manual.
+    pub(super) setup: String,
     pub(super) rows: Vec<Measured>,
 }
 
@@ -117,6 +119,7 @@ impl Results {
             peer,
             limit,
             command,
+            setup: String::new(),
             rows: Vec::new(),
         }
     }
@@ -197,10 +200,10 @@ impl Results {
             object
         };
         let rows: Vec<Value> = self.rows.iter().map(row).collect();
-        json!({ "part": self.part, "peer": self.peer, "limit": self.limit, "command": self.command, "rows": rows })
+        json!({ "part": self.part, "peer": self.peer, "limit": self.limit, "command": self.command, "setup": self.setup, "rows": rows })
     }
 
-    fn from_json(json: &Value) -> Result<Self> {
+    pub(super) fn from_json(json: &Value) -> Result<Self> {
         let text = |object: &Value, key: &str| {
             object[key]
                 .as_str()
@@ -237,6 +240,7 @@ impl Results {
             peer: text(json, "peer")?,
             limit: text(json, "limit")?,
             command: text(json, "command")?,
+            setup: text(json, "setup").unwrap_or_default(),
             rows: rows.iter().map(measured).collect::<Result<_>>()?,
         })
     }

@@ -17,7 +17,7 @@ pub(super) const GROUPS: &[Group] = &[
     Group {
         name: "views",
         title: "Materialized views",
-        command: "views queries change panels servers load",
+        command: "views queries change panels cores servers load",
         size: "--scale 1",
         smoke_size: "--scale 0.02",
         seconds: 600,
@@ -32,7 +32,7 @@ pub(super) const GROUPS: &[Group] = &[
     },
     Group {
         name: "sql",
-        title: "SQL",
+        title: "Persistent queries in ksqlDB's dialect",
         command: "sql-queries --only pass,filter,count,stream-table",
         size: "--runs 2",
         smoke_size: "--runs 1 --events 10000",
@@ -80,7 +80,7 @@ pub(super) const GROUPS: &[Group] = &[
     },
     Group {
         name: "sql-more",
-        title: "SQL, further queries",
+        title: "Further persistent queries",
         command: "sql-queries --only Top-N,dedup,OVER,MAX,function,interval,temporal",
         size: "--runs 2 --events 1000000",
         smoke_size: "--runs 1 --events 10000",
@@ -104,7 +104,7 @@ pub(super) const GROUPS: &[Group] = &[
     },
     Group {
         name: "sql-wide",
-        title: "SQL, wide records with decimals and times",
+        title: "Persistent queries, wide records with decimals and times",
         command: "sql-queries --bids wide --only filter,tumbling",
         size: "--runs 2 --events 500000",
         smoke_size: "--runs 1 --events 10000",

@@ -1,4 +1,4 @@
-//! The ten rows with which `docs/performance.md` begins.
+//! The rows with which `docs/performance.md` begins.
 
 use crate::bench::{
     report::number,
@@ -6,13 +6,14 @@ use crate::bench::{
 };
 
 /// The end of each row's name. Of several such rows, the first counts.
-const ROWS: [&str; 10] = [
+const ROWS: [&str; 11] = [
     "unflushed produce, batches of 1 MB",
     "consume, batches of 1 MB",
     "flushed single records, 1 partition",
     "3 replicas: end to end at 1,000/s, p99",
     "pause of our producer after a leader falls silent",
     "memory when idle",
+    "under changes, with the broker",
     "tumbling count, with the broker",
     "stream-table join, with the broker",
     "CPU of TPC-H's 22 queries at scale 0.1",
@@ -28,7 +29,9 @@ pub(super) fn table(parts: &[Results]) -> String {
         })
     };
     let lines: String = ROWS.iter().filter_map(line_of).collect();
-    format!("| row | unit | Mainstem | other | which is |\n|---|---|---:|---:|---|\n{lines}")
+    format!(
+        "| of | row | unit | Mainstem | other | which is |\n|---|---|---|---:|---:|---|\n{lines}"
+    )
 }
 
 fn line(part: &Results, measured: &Measured) -> Option<String> {
@@ -40,7 +43,7 @@ fn line(part: &Results, measured: &Measured) -> Option<String> {
 
     let row = &measured.row;
     Some(format!(
-        "| {} | {} | {ours} | {theirs} | {whose} |\n",
-        row.name, row.unit
+        "| {} | {} | {} | {ours} | {theirs} | {whose} |\n",
+        part.part, row.name, row.unit
     ))
 }
