@@ -5,7 +5,7 @@
 //! history, so only its owner deletes it earlier.
 use super::{
     context::{BytesByWorker, SUSPENSION_MS, ViewContext, ViewSize},
-    event_time::{all_late_topics, late_topic},
+    event_time::{earlier_late_topics, late_topic},
     family::trunks_and_views,
     progress::Progress,
 };
@@ -224,9 +224,7 @@ async fn kept_late_bytes(
 
 /// Returns the size on disk of the late rows of earlier generations, which no worker reports.
 async fn inherited_late_bytes(context: &ViewContext, view: &Definition) -> Result<i64> {
-    let application_id = context.application_id(view);
-    let mut topics = all_late_topics(context, view).await?;
-    topics.retain(|it| *it < application_id);
+    let topics = earlier_late_topics(context, view).await?;
 
     let admin = context.admin();
     let mut bytes = 0;

@@ -29,7 +29,7 @@ pub(super) fn event_time_job(context: &ViewContext, view: &Definition) -> EventT
                 has_schema_ids: source.format.is_registered(),
                 late_topic,
                 writers: Box::new(TopicWriters::new(
-                    &context.views,
+                    &context.writers,
                     &source.topic,
                     &watermark.rules,
                 )),
@@ -73,10 +73,22 @@ pub(super) async fn all_late_topics(
 ) -> Result<Vec<String>> {
     let prefix = context.prefix(&view.id);
     let listed = context.admin().list_topics().await.map_err(system_error)?;
-    let mut names = Vec::from_iter(listed.into_iter().map(|it| it.name));
+    let mut names = Vec::from_iter(listed.into_iter().map(|it| it.name.to_string()));
     names.retain(|it| it.starts_with(&prefix) && is_late_topic(it));
     names.sort_unstable();
     Ok(names)
+}
+
+/// Returns those with the late records from before a rebuild.
+pub(super) async fn earlier_late_topics(
+    context: &ViewContext,
+    view: &Definition,
+) -> Result<Vec<String>> {
+    // Generations are times, so their names have the same length.
+    let own_prefix = context.application_id(view);
+    let mut topics = all_late_topics(context, view).await?;
+    topics.retain(|it| *it < own_prefix);
+    Ok(topics)
 }
 
 /// It outlasts its generation, because the next one may not find these records in the source.

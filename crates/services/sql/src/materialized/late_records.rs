@@ -1,6 +1,6 @@
 //! Reads the late records that the workers of a view have kept.
 use super::{
-    event_time::{all_late_topics, late_topic},
+    event_time::{earlier_late_topics, late_topic},
     views::MaterializedViews,
 };
 use crate::{
@@ -50,11 +50,7 @@ impl MaterializedViews {
 
     /// Returns the topics with the late records from before a rebuild.
     pub(crate) async fn earlier_late_topics(&self, view: &Definition) -> Result<Vec<String>> {
-        // Generations are times, so their names have the same length.
-        let own_prefix = self.context.application_id(view);
-        let mut topics = all_late_topics(&self.context, view).await?;
-        topics.retain(|it| *it < own_prefix);
-        Ok(topics)
+        earlier_late_topics(&self.context, view).await
     }
 
     pub(crate) async fn late_records(
