@@ -45,12 +45,12 @@ pub use change::decode_row;
 pub use chunks::{ChunkCache, ChunkState, ChunkStore, Fork};
 pub use coverage::{Coverage, Cut};
 pub use host::{Error, Job, Output, Progress, Sink, State};
-pub use plan::{PlanOptions, Plans, SharedPart, Stage, ViewPlan, compile};
+pub use plan::{PlanOptions, Plans, Refill, RefillOrigin, SharedPart, Stage, ViewPlan, compile};
 pub use query::algebra::{Source, encode_key, encode_row};
 pub use row_names::{ROW_ID_PREFIX, row_id};
 pub use screen::Screen;
 pub use source_filter::SourceFilter;
-pub use task::Task;
+pub use task::{KeptRows, Task};
 pub use ticks::{TickMessage, Ticks};
 pub use watermarks::{Arrival, Holder, SourceClock, TimeSpread, WatermarkRules, Watermarks};
 

@@ -13,6 +13,7 @@ mod join;
 mod lookup;
 mod percentile;
 mod publish;
+pub(crate) mod replay;
 mod share;
 mod stateless;
 mod threshold;
@@ -138,22 +139,26 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Turns an error into a row. Lack of memory stops the task instead, because the limit can differ
-    /// when the row is retracted.
     fn failure_row(&self, error: query::Error, row: &[Value]) -> Result<Row> {
-        if error.code() == SqlState::OUT_OF_MEMORY {
-            return Err(Error::Limit(error));
-        }
-
-        let mut failure = vec![Value::text(error.code().0), Value::text(error.message())];
-        failure.extend(self.sink.names_rows().then(|| Value::Array(row.into())));
-        Ok(failure)
+        failure_row(error, self.sink.names_rows().then_some(row))
     }
 
     fn fail(&mut self, failure: Row, weight: i64) {
         self.work_bytes += row_bytes(&failure);
         self.failures.push(Change::new(failure, weight));
     }
+}
+
+/// Turns an error into a row. Lack of memory stops the task instead, because the limit can differ
+/// when the row is retracted.
+pub(crate) fn failure_row(error: query::Error, cause: Option<&[Value]>) -> Result<Row> {
+    if error.code() == SqlState::OUT_OF_MEMORY {
+        return Err(Error::Limit(error));
+    }
+
+    let mut failure = vec![Value::text(error.code().0), Value::text(error.message())];
+    failure.extend(cause.map(|row| Value::Array(row.into())));
+    Ok(failure)
 }
 
 /// Returns the operator for the step with this number.
@@ -238,8 +243,11 @@ pub(crate) fn open_failures(
     stage: usize,
     state: &mut dyn State,
 ) -> Result<Box<dyn Operator>> {
-    Ok(match plan.stages()[stage].downstream.last() {
-        Some(next) => Box::new(Exchange::for_failures(*next)),
-        None => Box::new(failures::Failures::open(state)?),
-    })
+    let stage = &plan.stages()[stage];
+    Ok(
+        match stage.downstream.last().filter(|_| !stage.counts_failures) {
+            Some(next) => Box::new(Exchange::for_failures(*next)),
+            None => Box::new(failures::Failures::open(state)?),
+        },
+    )
 }

@@ -6,10 +6,13 @@
 mod comparison;
 mod event_time;
 mod explain;
+mod graft;
+mod lineage;
 mod placement;
 mod sharing;
 mod succession;
 
+pub use graft::{Refill, RefillOrigin};
 pub use sharing::SharedPart;
 
 use crate::{
@@ -26,7 +29,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 const VERSION: u32 = 1;
 
-/// Only plans with event time have it. An earlier release would ignore their new fields.
+/// Only grafts and plans with event time have it. An earlier release would ignore their new fields.
 const EVENT_TIME_VERSION: u32 = 2;
 
 /// What a plan depends on, besides its query.
@@ -87,6 +90,7 @@ fn plan_of(graph: Graph, options: &Options, plan: &PlanOptions<'_>) -> query::Re
         key,
         partitions,
         layout,
+        graft: None,
     }));
 
     if plan.uses_event_time() {
@@ -111,6 +115,8 @@ pub(crate) struct Content {
     partitions: u32,
     pub key: ResultKey,
     pub layout: Layout,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    graft: Option<Box<graft::Graft>>,
 }
 
 /// What identifies a row of the result.
@@ -138,6 +144,9 @@ pub struct Stage {
     pub upstream: Vec<usize>,
     /// The later stages to which it may send rows.
     pub downstream: Vec<usize>,
+    /// Whether it was the last one before a graft, and so still has the counts of errors.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub counts_failures: bool,
 }
 
 /// One operator of a plan.
@@ -203,7 +212,7 @@ impl ViewPlan {
         let without_warnings = |plan: &Self| {
             let content = Content {
                 warnings: Vec::new(),
-                ..Content::clone(&plan.0)
+                ..Content::clone(&plan.declared().0)
             };
             Self(Arc::new(content)).to_stored()
         };

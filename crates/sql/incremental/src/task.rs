@@ -4,8 +4,11 @@
 //! is consumed before more is made, and the queues stay short. When an epoch ends, one operator
 //! after the other completes its output.
 mod backlog;
-mod helpers;
+mod parallel;
+mod refill;
 mod withdrawal;
+
+pub use refill::KeptRows;
 
 use crate::{
     ViewPlan, Watermarks,
@@ -138,12 +141,12 @@ impl Task {
                 .source
                 .and_then(|it| first_conditions(plan, it)),
             evaluator: plan.evaluator(max_memory_bytes),
+            plan: plan.clone(),
+            row_names: None,
             helper_outputs: Vec::new(),
             names_rows: None,
             partition,
             max_memory_bytes,
-            plan: plan.clone(),
-            row_names: None,
         })
     }
 

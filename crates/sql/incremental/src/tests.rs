@@ -3,6 +3,7 @@ mod clock;
 pub(crate) mod cluster;
 pub(crate) mod database;
 mod event_time;
+mod grafts;
 mod join_order;
 mod percentile;
 mod source_filter;

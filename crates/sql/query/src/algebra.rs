@@ -11,6 +11,7 @@
 //! Not here: state, partitions and epochs.
 mod clock;
 mod clock_bound;
+mod composition;
 mod decorrelation;
 mod event_time;
 mod expiry;

@@ -40,6 +40,9 @@ pub(crate) const COMPACTION_LAG_MS: i64 = 600_000;
 
 pub(crate) const PROTECT_HISTORY: &str = "mainstem.sql.views.protect.history";
 
+const LEFTOVER_WARNING: &str = "to keep its history, the view still computes expressions of its \
+    earlier query, so a row that fails in those is still an error";
+
 /// What a statement asks for.
 pub(crate) struct NewView {
     pub plan: ViewPlan,
@@ -62,6 +65,12 @@ pub(crate) struct NewView {
 }
 
 impl NewView {
+    /// Whether somebody has asked for a result of only the records that are left.
+    fn wants_rebuild(&self) -> bool {
+        self.options.accepts_loss
+            || (self.dropped_at_ms.is_some() && self.protects_history == Some(false))
+    }
+
     fn meaning(&self) -> Meaning<'_> {
         Meaning {
             plan: &self.plan,
@@ -113,6 +122,9 @@ impl MaterializedViews {
             if new.dropped_at_ms.is_some() && loss.is_some() {
                 warnings.push("the view keeps the history of the dropped one; to count only the records that \
                      are left, replace it WITH (accept_loss = true)".to_owned());
+            }
+            if revised.plan.refill().is_some() && revised.plan.has_leftover_expressions() {
+                warnings.push(LEFTOVER_WARNING.to_owned());
             }
             return Ok((revised, warnings));
         }
@@ -209,7 +221,8 @@ impl MaterializedViews {
             let in_place = if previous.family.is_some() {
                 "max_state_bytes or its owner, because it is in a family"
             } else {
-                "its options other than partitions, or what it computes from its last aggregates"
+                "its options other than partitions, or what it computes from the columns of its \
+                 result or of its last aggregation, inner join or LIMIT"
             };
             return Err(Error::new(NOT_READY, loss).with_hint(format!(
                 "{ACCEPT}. To keep its history, change only {in_place}; or create a second view \

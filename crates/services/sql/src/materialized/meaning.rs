@@ -68,8 +68,9 @@ fn source_difference(previous: &Definition, new: &Meaning<'_>, index: usize) -> 
             Difference::None
         }
         (ViewSource::Records(before), ViewSource::Records(now)) => {
-            let read_before = read_columns(before, &previous.plan.sources()[index].columns);
-            let read_now = read_columns(now, &new.plan.sources()[index].columns);
+            let read_before =
+                read_columns(before, &previous.plan.declared().sources()[index].columns);
+            let read_now = read_columns(now, &new.plan.declared().sources()[index].columns);
             if have_same_records(before, now) && read_before == read_now {
                 Difference::UnreadColumns
             } else {

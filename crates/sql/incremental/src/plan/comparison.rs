@@ -12,7 +12,7 @@ impl ViewPlan {
 
     /// The steps need no change, because a scan returns only the columns that are read.
     fn without_unread_columns(&self) -> Self {
-        let mut content = Content::clone(&self.0);
+        let mut content = Content::clone(&self.declared().0);
         for Source { table, columns, .. } in &mut content.sources {
             let key_length = table.key.len();
             let kept = table.key.iter().chain(&*columns);

@@ -22,7 +22,7 @@ impl ViewPlan {
 
         let fits = all_pairs(&old[..last], &new[..last], has_same_output)
             && has_same_groups(&old[last], &new[last]);
-        (fits && !self.has_rows_of(earlier)).then_some(last)
+        (fits && self.0.graft.is_none() && !self.has_rows_of(earlier)).then_some(last)
     }
 
     /// Whether both give the same values, under whatever names.

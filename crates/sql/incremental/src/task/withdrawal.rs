@@ -5,6 +5,7 @@ use crate::{
     host::{Result, State},
     operators::withdrawal::withdraw,
     plan::StepKind,
+    table::{Table, after},
 };
 use query::algebra::Operation;
 
@@ -13,13 +14,17 @@ impl Task {
     /// Returns the `cursor` for the next call, unless these were the last. The first one is empty.
     ///
     /// It is for the last stage, between two epochs, and [`Self::run`] must follow each call. The
-    /// task is then opened with the successor, whose first epoch emits the new rows.
+    /// task is then opened with the successor, whose first epoch emits the new rows. One with a
+    /// [refill](ViewPlan::refill) emits all its rows, so the caller must delete the others.
     pub fn withdraw(
         &mut self,
         [plan, successor]: [&ViewPlan; 2],
         cursor: &[u8],
         state: &mut dyn State,
     ) -> Result<Option<Vec<u8>>> {
+        if successor.refill().is_some() {
+            return forget_published_rows(plan, cursor, state);
+        }
         let Some(number) = successor.step_to_withdraw(plan) else {
             return Ok(None);
         };
@@ -42,4 +47,22 @@ impl Task {
         }
         Ok(page.next)
     }
+}
+
+/// Deletes a page of the last step's state, whose number another step is about to get.
+fn forget_published_rows(
+    plan: &ViewPlan,
+    cursor: &[u8],
+    state: &mut dyn State,
+) -> Result<Option<Vec<u8>>> {
+    const PAGE_ENTRIES: usize = 1024;
+
+    let steps = plan.0.layout.steps.len();
+    let [first] = Table::of(steps - 1);
+    let [end] = Table::of(steps);
+    let page = state.scan(cursor.max(first.prefix()), end.prefix(), PAGE_ENTRIES)?;
+    for (key, _) in &page {
+        state.delete(key)?;
+    }
+    Ok(page.last().map(|(key, _)| after(key)))
 }

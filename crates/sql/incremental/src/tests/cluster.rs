@@ -1,7 +1,8 @@
 //! All tasks of a view in one thread. They pause, restart and interleave at random.
 use super::database::{MAX_MEMORY_BYTES, Random, Update};
 use crate::{
-    Job, Output, Progress, Sink, SourceFilter, State, Task, ViewPlan, Watermarks,
+    Job, KeptRows, Output, Progress, RefillOrigin, Sink, SourceFilter, State, Task, ViewPlan,
+    Watermarks,
     change::{Row, encoded},
     host::{Entry, Result},
 };
@@ -190,6 +191,51 @@ impl Cluster {
             rows: BTreeMap::new(),
             failures: BTreeMap::new(),
         }
+    }
+
+    /// Goes on with a graft, as the workers of a view do. It keeps no tables for that.
+    pub(super) fn switch_to(&mut self, graft: &ViewPlan) -> Result<()> {
+        let graft = ViewPlan::from_stored(&graft.to_stored())?;
+        let earlier = std::mem::replace(&mut self.plan, graft.clone());
+        let mut old_workers = std::mem::replace(&mut self.workers, Self::new(&graft, None).workers);
+        for (&(stage, partition), old) in &mut old_workers {
+            let mut next = (stage + 1 == earlier.stages().len()).then(Vec::new);
+            while let Some(cursor) = next {
+                next = old
+                    .task
+                    .withdraw([&earlier, &graft], &cursor, &mut old.store)?;
+            }
+
+            let new = self.workers.get_mut(&(stage, partition)).unwrap();
+            new.store = std::mem::take(&mut old.store);
+            new.task = Task::open(&graft, stage, partition, MAX_MEMORY_BYTES, &mut new.store)?;
+        }
+
+        let Some(refill) = graft.refill() else {
+            return Ok(());
+        };
+        for id in (0..graft.partitions()).map(|it| (refill.stage, it)) {
+            let worker = self.workers.get_mut(&id).unwrap();
+            let mut next = Some(Vec::new());
+            while let Some(cursor) = next {
+                let result = std::mem::take(&mut self.rows).into_values();
+                let page = match refill.origin {
+                    RefillOrigin::Result => KeptRows {
+                        rows: result.map(|row| (row, 1)).collect(),
+                        next: None,
+                    },
+                    _ => worker.task.kept_rows(refill, &cursor, &mut worker.store)?,
+                };
+                worker.task.refill(refill, &earlier, page.rows)?;
+                worker.run(&graft, id, &mut self.host)?;
+                next = page.next;
+            }
+
+            for output in std::mem::take(&mut self.host.outputs) {
+                self.deliver(id, output);
+            }
+        }
+        Ok(())
     }
 
     /// Sets the watermark of all sources for the end of the next epoch.

@@ -25,7 +25,7 @@ const MAX_NODES: usize = 5000;
 /// The maximum number of expressions and columns of all nodes, including the planner's copies.
 const MAX_SIZE: usize = 1_000_000;
 /// Expressions are evaluated on threads with an ordinary stack.
-const MAX_DEPTH: usize = 200;
+pub(super) const MAX_DEPTH: usize = 200;
 /// A larger constant is computed for each row instead of being stored in the plan.
 const MAX_CONSTANT_BYTES: usize = 1 << 20;
 

@@ -237,12 +237,17 @@ impl Operation {
     }
 
     fn read_from(&mut self, input: &Location) {
+        self.renumber(&|column| input.position(column));
+    }
+
+    /// Gives each column that it names another number. The keys of an aggregation are not named.
+    pub fn renumber(&mut self, number: &dyn Fn(usize) -> usize) {
         let (columns, expressions) = self.inputs_mut();
         for column in columns {
-            *column = input.position(*column);
+            *column = number(*column);
         }
         for expression in expressions {
-            renumber(&mut expression.0, &|column| input.position(column));
+            renumber(&mut expression.0, number);
         }
     }
 }

@@ -47,6 +47,8 @@ pub(super) enum Revising {
     Withdrawing(Vec<u8>),
     /// It can open the operators of the new revision.
     Switching,
+    /// It gives the new tail of a graft its rows, from this cursor on.
+    Refilling(Vec<u8>),
     /// Worker 0 converts the result log before it publishes again.
     Rewriting,
 }

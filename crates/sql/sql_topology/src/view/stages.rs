@@ -11,7 +11,7 @@ use super::{
     },
     store::{Context, Format, host_error},
 };
-use incremental::{Job, Output, Progress, Sink, State, Task};
+use incremental::{Job, KeptRows, Output, Progress, Refill, Sink, State, Task};
 use query::Value;
 use std::{
     sync::Arc,
@@ -75,6 +75,7 @@ impl Stage {
         let mut sink = StageSink {
             job: &self.job,
             worker: context.task.number(),
+            stage: number,
             names_rows: context.store.format != Format::Entries,
             exchange,
             unfit_values: &mut self.unfit_values,
@@ -101,6 +102,17 @@ impl Stage {
         Ok(self
             .task
             .withdraw([&self.job.plan, successor], cursor, &mut state)?)
+    }
+
+    /// See [`Task::kept_rows`].
+    pub(super) fn kept_rows(
+        &mut self,
+        refill: Refill,
+        cursor: &[u8],
+        context: &mut Context<'_, '_>,
+    ) -> Result<KeptRows> {
+        let mut state = StageState::new(self.number, context);
+        Ok(self.task.kept_rows(refill, cursor, &mut state)?)
     }
 
     /// Stores its unfinished work, because the worker commits.
@@ -199,6 +211,7 @@ impl State for StageState<'_> {
 struct StageSink<'a> {
     job: &'a ViewJob,
     worker: u32,
+    stage: usize,
     names_rows: bool,
     exchange: &'a mut Exchange,
     unfit_values: &'a mut i64,
@@ -209,7 +222,15 @@ struct StageSink<'a> {
 
 impl StageSink<'_> {
     fn failure_change(&self, mut failure: Failure, row: Option<String>) -> Vec<u8> {
-        let name = format!("{}{}/{}", failure.code, failure.message, self.worker);
+        let mut name = format!("{}{}/{}", failure.code, failure.message, self.worker);
+        // After a graft, two stages of a worker can count the same error.
+        if self.job.plan.stages()[..self.stage]
+            .iter()
+            .any(|it| it.counts_failures)
+        {
+            name += "/graft";
+        }
+
         let key = match &row {
             Some(row) => {
                 let id = incremental::row_id(row, &self.job.result_log);

@@ -8,9 +8,9 @@ use super::{
     encoding::{Area, split_field, split_number, write_field, write_number},
     error::{Error, Result},
     job::EncodedRow,
-    store::{Context, host_error},
+    store::{Context, host_error, successor},
 };
-use incremental::{State, Task, decode_row};
+use incremental::{KeptRows, State, Task, decode_row};
 use std::borrow::Cow;
 
 const DELETION: u8 = 0;
@@ -116,6 +116,22 @@ impl<'a> Outcome<'a> {
         }
         outcome
     }
+}
+
+/// Returns a page of the rows of a source, for a view that changes in place.
+pub(super) fn stored_rows(source: usize, cursor: &[u8], state: &mut dyn State) -> Result<KeptRows> {
+    const PAGE_ENTRIES: usize = 256;
+
+    let first = Area::Table.key(source, &[]);
+    let end = Area::Table.key(source + 1, &[]);
+    let mut page = KeptRows::default();
+    for (key, value) in state.scan(cursor.max(&first), &end, PAGE_ENTRIES)? {
+        if let Some(row) = Version::read(&value)?.row {
+            page.rows.push((decode_row(row)?, 1));
+        }
+        page.next = Some(successor(&key));
+    }
+    Ok(page)
 }
 
 /// The stored rows of one source, and the task that gets their changes.

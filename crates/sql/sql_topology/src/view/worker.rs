@@ -237,7 +237,7 @@ impl Epochs {
         }
 
         match self.control.phase {
-            Phase::Idle if self.must_revise() => self.revise(context)?,
+            Phase::Idle if self.must_revise() => return self.revise(context),
             Phase::Publishing if self.control.revising == Revising::Rewriting => {
                 return self.rewrite(context);
             }

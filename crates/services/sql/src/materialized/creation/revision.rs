@@ -25,14 +25,13 @@ impl MaterializedViews {
         };
         let skips_others = previous.skipped_records != new.options.skipped_records
             && previous.sources.iter().any(ViewSource::is_append_only);
-        let wants_rebuild = new.options.accepts_loss
-            || (new.dropped_at_ms.is_some() && new.protects_history == Some(false));
-        if wants_rebuild || !(would_lose || skips_others) || !self.has_state(new) {
+        if new.wants_rebuild() || !(would_lose || skips_others) || !self.has_state(new) {
             return Ok(None);
         }
 
         let now = self.context.environment.now().unsigned_abs();
-        let Some(revised) = revised(previous, &new.meaning(), now) else {
+        let is_worthwhile = |it: &Definition| would_lose || it.plan.refill().is_none();
+        let Some(revised) = revised(previous, &new.meaning(), now).filter(is_worthwhile) else {
             return Ok(None);
         };
         let progress = Progress::of(&self.context, previous).await?;
@@ -53,10 +52,18 @@ impl MaterializedViews {
 
 /// Returns `None` unless the state of a generation fits the new view.
 fn revised(previous: &Definition, new: &Meaning<'_>, now_ms: u64) -> Option<Definition> {
-    let plan = [new.plan, new.original_plan]
-        .into_iter()
-        .find(|it| it.can_succeed(&previous.plan))?;
-    let has_same_sources = (0..new.sources.len()).all(|it| continues_source(previous, new, it));
+    let plans = [new.plan, new.original_plan];
+    let plan = match plans.into_iter().find(|it| it.can_succeed(&previous.plan)) {
+        Some(plan) => plan.clone(),
+        None => plans.iter().find_map(|it| it.grafted_on(&previous.plan))?,
+    };
+
+    let running = Meaning {
+        plan: &plan,
+        ..*new
+    };
+    let has_same_sources =
+        (0..new.sources.len()).all(|it| continues_source(previous, &running, it));
     if previous.is_frozen || previous.family.is_some() || new.is_frozen || !has_same_sources {
         return None;
     }
@@ -78,7 +85,7 @@ fn revised(previous: &Definition, new: &Meaning<'_>, now_ms: u64) -> Option<Defi
     let number = now_ms.max(earlier.generation + 1);
 
     let mut view = Definition {
-        plan: plan.clone(),
+        plan,
         sources: sources.collect(),
         formats: new.options.formats(),
         skips_errors: new.options.skips_errors,

@@ -36,7 +36,9 @@ impl Publisher {
                 self.rewrite_failure(job, key, value, context)?;
             } else if key.starts_with(&[ROW]) {
                 let row = LoggedRow::read(value).ok_or(Error::Damaged)?;
-                if row.layout != job.layout {
+                if job.plan.refill().is_some() {
+                    self.delete_old_key(job, (key, row), context)?;
+                } else if row.layout != job.layout {
                     self.stage_row(job, (key, row), unfit_values, context)?;
                     self.delete_old_key(job, (key, row), context)?;
                 }
@@ -79,8 +81,12 @@ impl Publisher {
         context: &mut Context<'_, '_>,
     ) -> Result<()> {
         let staged_key = self.staged_key(key);
-        let staged = context.get(&staged_key)?.ok_or(Error::Damaged)?;
-        let new = ResultChange::read(&staged).ok_or(Error::Damaged)?;
+        let staged = context.get(&staged_key)?;
+        let new = match &staged {
+            Some(bytes) => ResultChange::read(bytes).ok_or(Error::Damaged)?,
+            // A graft has emitted all rows that it has.
+            None => ResultChange::default(),
+        };
 
         if new.value.is_empty() {
             context.delete(&staged_key)?;

@@ -4,15 +4,24 @@
 //! 2. After that epoch, each retracts the rows that will be computed differently, and opens the new
 //!    operators. The publisher stages these retractions.
 //! 3. The next epoch emits the new rows. The publisher converts all others, and writes one marker.
+//!
+//! A graft retracts nothing in the second step, and is refilled after it. The publisher then deletes
+//! all rows that it has not emitted.
 use super::{Epochs, GATE_INTERVAL_MS, Turn};
 use crate::view::{
     control::{Control, Revising},
     error::{Error, Result},
     exchange::PUBLISHER,
     job::ViewJob,
-    store::Context,
+    results::{LoggedRow, ROW},
+    store::{Context, successor},
+    tables::stored_rows,
 };
+use incremental::{KeptRows, Refill, RefillOrigin, decode_row};
 use std::sync::Arc;
+use streams::backend::{Backend, Order};
+
+const PAGE_ROWS: usize = 256;
 
 pub(super) fn number_of(job: &ViewJob) -> u64 {
     job.earlier.as_ref().map_or(0, |_| job.generation)
@@ -41,11 +50,12 @@ impl Epochs {
         let Control {
             barrier, report, ..
         } = &self.control;
-        barrier.revision > report.revision && report.completed == barrier.epoch
+        (barrier.revision > report.revision && report.completed == barrier.epoch)
+            || matches!(self.control.revising, Revising::Refilling(_))
     }
 
     /// Does a part of the second step.
-    pub(super) fn revise(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
+    pub(super) fn revise(&mut self, context: &mut Context<'_, '_>) -> Result<Turn> {
         match std::mem::take(&mut self.control.revising) {
             Revising::Nothing | Revising::Rewriting => {
                 self.control.publisher.hold_back();
@@ -59,15 +69,63 @@ impl Epochs {
             }
             Revising::Switching => {
                 self.control.report.revision = self.control.barrier.revision;
-                if context.task.number() == PUBLISHER {
-                    self.control.revising = Revising::Rewriting;
-                }
+                self.control.revising = Revising::Refilling(Vec::new());
 
                 self.checkpoint(context)?;
+                if self.latest.plan.refill().is_some() {
+                    self.control.report.result_bytes = 0;
+                }
                 *self = Self::open(&self.latest, std::mem::take(&mut self.control), context)?;
             }
+            Revising::Refilling(cursor) => return self.refill(cursor, context),
         }
-        Ok(())
+        Ok(Turn::Worked)
+    }
+
+    fn refill(&mut self, cursor: Vec<u8>, context: &mut Context<'_, '_>) -> Result<Turn> {
+        let mut next = None;
+        if let (Some(refill), Some(earlier)) = (self.job.plan.refill(), self.job.earlier.clone()) {
+            let Some(page) = self.kept_rows(refill, &cursor, context)? else {
+                self.control.revising = Revising::Refilling(cursor);
+                return Ok(Turn::Waits(Some(
+                    context.task.wall_time() + GATE_INTERVAL_MS,
+                )));
+            };
+
+            let stage = &mut self.stages[refill.stage];
+            stage.task.refill(refill, &earlier.plan, page.rows)?;
+            stage.run(context, &mut self.exchange)?;
+            next = page.next;
+        }
+
+        self.control.revising = match next {
+            Some(cursor) => Revising::Refilling(cursor),
+            None if context.task.number() == PUBLISHER => Revising::Rewriting,
+            None => Revising::Nothing,
+        };
+        Ok(Turn::Worked)
+    }
+
+    /// Returns `None` while the server has yet to provide the result log.
+    fn kept_rows(
+        &mut self,
+        refill: Refill,
+        cursor: &[u8],
+        context: &mut Context<'_, '_>,
+    ) -> Result<Option<KeptRows>> {
+        match refill.origin {
+            RefillOrigin::Operator => self.stages[refill.stage]
+                .kept_rows(refill, cursor, context)
+                .map(Some),
+            RefillOrigin::Table => stored_rows(refill.stage, cursor, context).map(Some),
+            RefillOrigin::Result if context.task.number() != PUBLISHER => {
+                Ok(Some(KeptRows::default()))
+            }
+            RefillOrigin::Result => {
+                let log = self.job.gate.get();
+                log.map(|it| logged_rows(it.backend(), cursor)).transpose()
+            }
+        }
     }
 
     /// Converts a part of the result log, which the server provides when it sees the new report.
@@ -89,4 +147,18 @@ impl Epochs {
         }
         Ok(Turn::Worked)
     }
+}
+
+fn logged_rows(log: &dyn Backend, cursor: &[u8]) -> Result<KeptRows> {
+    let from = cursor.max(&[ROW]).to_vec();
+    let entries = log.scan(from.into(), vec![ROW + 1].into(), Order::Ascending);
+
+    let mut page = KeptRows::default();
+    for entry in entries.take(PAGE_ROWS) {
+        let (key, value) = entry.map_err(Error::Host)?;
+        let row = LoggedRow::read(&value).ok_or(Error::Damaged)?;
+        page.rows.push((decode_row(row.columns)?, 1));
+        page.next = Some(successor(&key));
+    }
+    Ok(page)
 }
