@@ -1,5 +1,6 @@
 //! Turns a plan into the definition that a command stores, and creates the topics that it needs.
 pub(crate) mod forecast;
+mod new_branch;
 mod revision;
 
 use super::{
@@ -20,7 +21,7 @@ use crate::{
     },
     engine::{
         NewTopic,
-        definition::{Definition, Extent, ViewSource},
+        definition::{Definition, Extent, Membership, ViewSource},
         find_setting,
     },
     rights::read_only::check_topic,
@@ -71,6 +72,12 @@ impl NewView {
             || (self.dropped_at_ms.is_some() && self.protects_history == Some(false))
     }
 
+    fn resumption_warning(&self) -> Option<String> {
+        const WARNING: &str = "the view keeps the history of the dropped one; to count only the \
+            records that are left, replace it WITH (accept_loss = true)";
+        self.dropped_at_ms.map(|_| WARNING.to_owned())
+    }
+
     fn meaning(&self) -> Meaning<'_> {
         Meaning {
             plan: &self.plan,
@@ -119,14 +126,21 @@ impl MaterializedViews {
 
         if let Some(revised) = Box::pin(self.revise(&new, loss.is_some())).await? {
             self.register_schemas(&new).await?;
-            if new.dropped_at_ms.is_some() && loss.is_some() {
-                warnings.push("the view keeps the history of the dropped one; to count only the records that \
-                     are left, replace it WITH (accept_loss = true)".to_owned());
-            }
+            warnings.extend(new.resumption_warning().filter(|_| loss.is_some()));
             if revised.plan.refill().is_some() && revised.plan.has_leftover_expressions() {
                 warnings.push(LEFTOVER_WARNING.to_owned());
             }
             return Ok((revised, warnings));
+        }
+
+        if loss.is_some()
+            && let Some(branch) = Box::pin(self.new_branch(&new)).await?
+        {
+            let view =
+                Box::pin(self.next_generation(&new, branch.extents, Some(branch.family))).await?;
+            warnings.extend(new.resumption_warning());
+            warnings.extend(new.relatives.warnings_for_staying(&view));
+            return Ok((view, warnings));
         }
 
         if let Some(loss) = loss {
@@ -136,7 +150,7 @@ impl MaterializedViews {
             warnings.extend(Box::pin(self.check_abandoned_history(&new)).await?);
         }
         Ok((
-            Box::pin(self.next_generation(new, extents)).await?,
+            Box::pin(self.next_generation(&new, extents, None)).await?,
             warnings,
         ))
     }
@@ -219,7 +233,7 @@ impl MaterializedViews {
         };
         if new.dropped_at_ms.is_none() {
             let in_place = if previous.family.is_some() {
-                "max_state_bytes or its owner, because it is in a family"
+                "what it computes from the joins and the columns of its family"
             } else {
                 "its options other than partitions, or what it computes from the columns of its \
                  result or of its last aggregation, inner join or LIMIT"
@@ -281,19 +295,24 @@ impl MaterializedViews {
         Ok(extents)
     }
 
-    async fn next_generation(&self, new: NewView, extents: Vec<Extent>) -> Result<Definition> {
-        let previous = self.predecessor(&new).await?;
+    async fn next_generation(
+        &self,
+        new: &NewView,
+        extents: Vec<Extent>,
+        family: Option<Membership>,
+    ) -> Result<Definition> {
+        let previous = self.predecessor(new).await?;
         let found = topic_id(self.context.cluster(), &new.topic).await?;
         if found.is_some() && found.as_ref() != previous.map(|it| &it.topic_id) {
             self.check_unused(&new.topic).await?;
         }
-        self.register_schemas(&new).await?;
+        self.register_schemas(new).await?;
 
         // The time keeps it apart from generations that were cancelled.
         let now = self.context.environment.now().unsigned_abs();
         let generation = now.max(previous.map_or(0, Definition::marker_generation) + 1);
         let id = previous.map_or_else(|| format!("{:016x}", random_seed()), |it| it.id.clone());
-        let [public, log] = self.topics(&new, &id);
+        let [public, log] = self.topics(new, &id);
         let topic_id = self.create(&public).await?;
         let result_log_id = self.create(&log).await?;
 
@@ -313,10 +332,13 @@ impl MaterializedViews {
             skipped_records: new.options.skipped_records.clone(),
             revision: None,
             max_state_bytes: new.options.max_state_bytes,
-            family: None,
+            family: family.map(Box::new),
         };
         if let Some(previous) = previous.filter(|it| has_same_layout(it, &view)) {
             view.layout = previous.layout;
+        }
+        if view.family.is_some() {
+            return Ok(view);
         }
 
         let request = FamilyRequest {

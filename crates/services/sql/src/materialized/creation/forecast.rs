@@ -34,6 +34,10 @@ impl MaterializedViews {
             return Ok((revised, Forecast::KeepsState));
         }
 
+        if loss.is_some() && self.new_branch(&new).await?.is_some() {
+            return Ok((sketch(new), Forecast::Rebuild { loss: None }));
+        }
+
         // A topic that is gone has no extent.
         let loss = loss.or(self.sole_history(previous).await?);
         Ok((sketch(new), Forecast::Rebuild { loss }))

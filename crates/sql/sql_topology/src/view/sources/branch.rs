@@ -4,7 +4,7 @@ use crate::view::{
     encoding::Area,
     error::{Error, Result},
     exchange::{Exchange, unpack},
-    results::{ROW, ResultChange},
+    results::{Failure, ROW, ResultChange, failure_change},
     stages::Stage,
     store::Context,
     trunk_log::{Action, BranchPosition, Positions, TrunkMarker},
@@ -57,6 +57,7 @@ impl Sources {
             match ResultChange::read(change).ok_or(Error::Damaged)?.key {
                 [ROW, row @ ..] => stage.task.push_shared(row, weight)?,
                 // The readers of each view learn of the records that the trunk could not read.
+                _ if self.job.skips_errors => exchange.add_result(&as_warning(change)?),
                 _ => exchange.add_result(change),
             }
         }
@@ -90,4 +91,18 @@ fn whole_value(end: Bytes, position: &mut BranchPosition, state: &mut dyn State)
 
 fn fragment_key(number: u32) -> Vec<u8> {
     Area::Table.key(0, &number.to_be_bytes())
+}
+
+/// A view can have begun to skip errors after its trunk was made.
+fn as_warning(change: &[u8]) -> Result<Vec<u8>> {
+    let ResultChange { key, value, .. } = ResultChange::read(change).ok_or(Error::Damaged)?;
+    if value.is_empty() {
+        return Ok(change.to_vec());
+    }
+
+    let failure = Failure {
+        is_warning: true,
+        ..serde_json::from_slice(value)?
+    };
+    Ok(failure_change(key, Some(&failure)))
 }
