@@ -2,6 +2,7 @@
 
 import json
 import random
+import re
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +12,8 @@ from itertools import count
 import psycopg
 import pytest
 from history_fixtures import expire, latest_records
+from subscriber import with_warnings
+from team_platform import Platform
 
 from suitekit.processes import kill
 from suitekit.servers import Dev, Server, SqlServer, until
@@ -108,6 +111,87 @@ def test_other_shapes_change(sales: Sales, before: str, after: str) -> None:
     sales.check()
 
 
+PAIRS = "FROM {0} a JOIN {0} b USING (city)"
+OUTER = "FROM {0} a LEFT JOIN {0} b ON a.city = b.city AND a.amount < b.amount"
+BEST = "FROM {} ORDER BY amount DESC, city LIMIT 3"
+SUCCESSIONS = {
+    "join": [
+        f"a.amount * b.amount {PAIRS}",
+        f"city, a.amount - b.amount {PAIRS}",
+        f"b.amount {PAIRS} WHERE a.amount > 5",
+    ],
+    "outer join": [
+        f"a.*, b.amount AS more {OUTER}",
+        f"upper(a.city), b.amount - a.amount {OUTER}",
+        f"upper(a.city) {OUTER}",
+    ],
+    "top": [f"city {BEST}", f"amount + 1, lower(city) {BEST}"],
+    "distinct": [
+        "DISTINCT city, amount FROM {}",
+        "DISTINCT amount, city FROM {}",
+        "amount % 2 FROM (SELECT DISTINCT city, amount FROM {}) d",
+    ],
+    "aggregates": [
+        TOTALS.removeprefix("SELECT"),
+        "count(*) FROM {} GROUP BY city",
+        "count(*), sum(amount), city FROM {} GROUP BY city",
+    ],
+    "filter": [
+        "* FROM {} WHERE amount > 3",
+        "amount * 2, city FROM {} WHERE amount > 3",
+        "amount * 2 + 1 FROM {} WHERE amount > 3 AND city <> 'Rome'",
+    ],
+}
+
+
+@pytest.mark.parametrize("partitions", [1, 3])
+@pytest.mark.parametrize("shape", SUCCESSIONS)
+def test_a_projection_changes_after_any_operator(sales: Sales, shape: str, partitions: int) -> None:
+    for round_number, query in enumerate(SUCCESSIONS[shape]):
+        sales.define(f"SELECT {query}", f"partitions = {partitions}")
+        sales.check()
+        sales.add(("Oslo", 21 + round_number), ("Rome", 4), (None, 9))
+        sales.check()
+        sales.age()
+
+    records = sales.dev.command("consume", sales.view, "-e")
+    sales.define(sales.text, f"partitions = {partitions}")
+    sales.define(sales.text, f"partitions = {partitions}, on_error = 'skip'")
+    assert len(sales.dev.command("consume", sales.view, "-e")) == len(records)
+    sales.check()
+
+
+def test_a_removed_expression_no_longer_fails(sales: Sales) -> None:
+    sales.define("SELECT city, 100 / amount FROM {}")
+    sales.age()
+    sales.define("SELECT city FROM {}")
+    sales.add(("Bern", 0))
+    sales.check()
+    with pytest.raises(psycopg.Error, match="offsets are deleted"):
+        sales.define("SELECT city, amount FROM {}")
+
+
+@pytest.mark.parametrize("options", ["family = true", "partitions = 2"])
+def test_the_kept_rows_of_a_table_get_another_projection(dev: Dev, options: str) -> None:
+    table = f"stock{next(NUMBERS)}"
+    dev.create("TABLE", table, "id INT PRIMARY KEY, n INT, unread INT", 2)
+    dev.query(f"INSERT INTO {table} VALUES (1, 10, 0), (2, 20, 0), (3, 0, 0)")
+    define = f"CREATE OR REPLACE MATERIALIZED VIEW {table}_view WITH ({options}) AS SELECT"
+    dev.query(f"{define} id / n FROM {table}")
+    dev.command("topic", "alter", table, "--config", "cleanup.policy=compact,delete")
+    expire(dev, table)
+
+    dev.query(f"{define} n FROM {table}")
+    dev.query(f"{define} id, n + 1 FROM {table} WHERE id > 1")
+    dev.query(f"ALTER MATERIALIZED VIEW {table}_view SET (format = 'avro', on_error = 'skip')")
+    with pytest.raises(psycopg.Error, match="offsets are deleted"):
+        dev.query(f"{define} unread FROM {table}")
+
+    dev.query(f"INSERT INTO {table} VALUES (2, 30, 0)")
+    dev.query(f"FLUSH {table}_view")
+    assert with_warnings(dev, f"TABLE {table}_view") == ([(2, 31), (3, 1)], "")
+
+
 @pytest.mark.parametrize("query", [TOTALS, "SELECT * FROM {}"], ids=["key", "copies"])
 def test_the_topic_gets_another_format(sales: Sales, query: str) -> None:
     sales.define(query)
@@ -183,6 +267,34 @@ def test_an_error_names_its_record_which_can_be_skipped(sales: Sales) -> None:
     assert first in str(warnings)
 
 
+@pytest.mark.parametrize(
+    ("query", "culprit"),
+    [
+        ("SELECT city, count(*) / (min(amount) - 5) FROM {} GROUP BY city", "group (city = '{}')"),
+        (f"SELECT city, 99 / (a.amount + b.amount - 10) {PAIRS}", "row (city = '{}', amount = 5"),
+    ],
+    ids=["aggregate", "join"],
+)
+def test_a_later_error_names_its_row(sales: Sales, query: str, culprit: str) -> None:
+    def skip(city: str) -> None:
+        with pytest.raises(psycopg.errors.DivisionByZero) as caught:
+            sales.rows()
+        assert culprit.format(city) in str(caught.value)
+        remedy = re.search(r"SKIP RECORD '[^']*'", str(caught.value))[0]
+        sales.dev.query(f"ALTER MATERIALIZED VIEW {sales.view} {remedy}")
+
+        sales.add((city, 5), ("Bern", 8))
+        sales.postgres.query(f"DELETE FROM {sales.name} WHERE city = %s", [city])
+        sales.check()
+
+    sales.define(query, "partitions = 2")
+    sales.age()
+    skip("Oslo")
+    sales.add(("Rome", 5))
+    skip("Rome")
+    assert "division by zero" in with_warnings(sales.dev, f"TABLE {sales.view}")[1]
+
+
 @pytest.mark.parametrize("kind", ["source", "stream"])
 def test_a_column_widens(sales: Sales, kind: str) -> None:
     query = "SELECT city, sum(amount * 2), max(amount) FROM {} WHERE amount > 4 GROUP BY city"
@@ -206,36 +318,56 @@ def test_a_column_widens(sales: Sales, kind: str) -> None:
         sales.dev.query(declare.format("int"))
 
 
-def test_closed_windows_stay(dev: Dev) -> None:
-    dev.command("topic", "create", "ticks", "--partitions", 1)
-    dev.query(
-        "CREATE SOURCE ticks (t timestamp, WATERMARK FOR t AS t - INTERVAL '1 second') FROM KAFKA"
-    )
-    dev.produce("ticks", (json.dumps({"t": f"2020-01-0{day} 12:00:00"}) for day in (1, 2, 3)))
-    define = (
-        "CREATE OR REPLACE MATERIALIZED VIEW daily AS SELECT window_start, {} "
-        "FROM TUMBLE(ticks, t, INTERVAL '1 day') GROUP BY window_start"
-    )
+@pytest.mark.parametrize("emit", ["", "EMIT ON WINDOW CLOSE"])
+def test_closed_windows_stay(dev: Dev, emit: str) -> None:
+    ticks = f"ticks{next(NUMBERS)}"
+    daily = f"daily_{ticks}"
+    dev.command("topic", "create", ticks, "--partitions", 1)
+    dev.query(f"CREATE SOURCE {ticks} (t timestamp, WATERMARK FOR t AS t) FROM KAFKA")
+    dev.produce(ticks, (json.dumps({"t": f"2020-01-0{day} 12:00:00"}) for day in (1, 2, 3)))
+    define = f"""CREATE OR REPLACE MATERIALIZED VIEW {daily} AS SELECT window_start, {{}}
+        FROM TUMBLE({ticks}, t, INTERVAL '1 day') GROUP BY window_start {emit}"""
     dev.query(define.format("count(*)"))
-    expire(dev, "ticks")
+    expire(dev, ticks)
 
     dev.query(define.format("count(*) AS n"))
+    dev.query(define.format("count(*) * 2 AS n"))
     with pytest.raises(psycopg.Error, match="offsets are deleted"):
-        dev.query(define.format("count(*) * 2 AS n"))
-    assert dev.query("SELECT n FROM daily") == [(1,)] * 3
+        dev.query(define.format("max(t) AS n"))
+
+    dev.produce(ticks, ['{"t": "2020-01-03 13:00"}', '{"t": "2020-01-04 13:00"}'])
+    dev.query(f"FLUSH {daily}")
+    counts = [n for (n,) in dev.query(f"SELECT n FROM {daily} ORDER BY window_start")]
+    assert counts == ([2, 2, 4] if emit else [2, 2, 4, 2])
 
 
+@pytest.mark.parametrize(
+    ("before", "query"),
+    [
+        (TOTALS, TOTALS.replace("AS total", "+ 1 AS raised")),
+        (TOTALS, "SELECT sum(amount) + 1 AS raised FROM {} GROUP BY city"),
+        ("TABLE {}", "SELECT amount + 1 AS raised FROM {}"),
+    ],
+    ids=["same groups", "from the state", "from the result"],
+)
 def test_a_kill_during_the_change_loses_nothing(
-    dev: Dev, postgres: Server, start_sql_server: Callable[..., SqlServer], dice: random.Random
+    dev: Dev,
+    postgres: Server,
+    start_sql_server: Callable[..., SqlServer],
+    dice: random.Random,
+    before: str,
+    query: str,
 ) -> None:
     short = "ksql.streams.session.timeout.ms=6000"
-    first, second = (start_sql_server(dev.addresses["kafka"], short) for _ in range(2))
+    service = f"killed{next(NUMBERS)}"
+    first, second = (
+        start_sql_server(dev.addresses["kafka"], short, service=service) for _ in range(2)
+    )
     sales = Sales(dev, postgres, first)
     sales.add(*((f"city {it}", dice.randrange(100)) for it in range(8000)))
-    sales.define(TOTALS, "partitions = 2")
+    sales.define(before, "partitions = 2")
     sales.age()
 
-    query = TOTALS.replace("AS total", "+ 1 AS raised")
     with ThreadPoolExecutor() as pool, suppress(psycopg.OperationalError):
         statement = pool.submit(sales.define, query, "partitions = 2")
         until(lambda: "raised" in str(second.query(f"DESCRIBE {sales.view}")))
@@ -247,6 +379,7 @@ def test_a_kill_during_the_change_loses_nothing(
     sales.server = second
     sales.text = query.format(sales.name)
     sales.check()
+    second.stop()
 
 
 def test_a_rebuild_does_not_reprice_what_was_looked_up(sales: Sales) -> None:
@@ -284,3 +417,19 @@ def test_a_warning_tells_what_becomes_of_the_history(sales: Sales) -> None:
         session.execute("SET mainstem.sql.views.protect.history = false")
         session.execute(create + TOTALS.format("other_sales"))
         assert "earlier result is discarded" in str(notices)
+
+
+def test_a_grantee_sees_no_values_of_a_failing_row() -> None:
+    site = Platform()
+    for statement in [
+        "CREATE TABLE wages (name text, hours int)",
+        "INSERT INTO wages VALUES ('Grace', 0)",
+        "CREATE MATERIALIZED VIEW rates AS SELECT 100 / sum(hours) FROM wages GROUP BY name",
+        "GRANT SELECT ON rates TO ada",
+    ]:
+        site.query("admin", statement)
+
+    for user in ["admin", "ada"]:
+        with pytest.raises(psycopg.errors.DivisionByZero) as caught:
+            site.query(user, "TABLE rates")
+        assert ("Grace" in str(caught.value)) == (user == "admin")

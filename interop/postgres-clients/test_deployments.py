@@ -204,6 +204,26 @@ def test_a_wrong_assertion_fails(tmp_path: Path, expected: str) -> None:
         run(MAINSTEM, "sql", "test", tmp_path / "test.sql")
 
 
+def test_records_are_asserted_beside_views(tmp_path: Path) -> None:
+    stream = "STREAM s (k STRING KEY, n INT) WITH (KAFKA_TOPIC='s', PARTITIONS=3, FORMAT='AVRO')"
+    text = f"""CREATE {stream};
+        CREATE TABLE small AS SELECT k, SUM(n) AS total FROM s GROUP BY k HAVING SUM(n) < 9;
+        CREATE MATERIALIZED VIEW sums AS SELECT k, sum(n) AS total FROM s GROUP BY k;
+        INSERT INTO s VALUES ('a', 1); INSERT INTO s VALUES ('b', 5);
+        INSERT INTO s VALUES ('a', 2); INSERT INTO s VALUES ('a', 7);
+        ASSERT {stream};
+        ASSERT VALUES small VALUES ('a', 1); ASSERT VALUES small VALUES ('b', 5);
+        ASSERT VALUES small VALUES ('a', 3); ASSERT NULL VALUES small (k) KEY ('a');
+        ASSERT VALUES sums (k, total) VALUES ('a', 1);"""
+    path = tmp_path / "test.sql"
+    path.write_text(text)
+    run(MAINSTEM, "sql", "test", path)
+
+    path.write_text(f"{text} ASSERT VALUES sums (k, total) VALUES ('b', 6);")
+    with pytest.raises(CommandError, match="Expected record does not match"):
+        run(MAINSTEM, "sql", "test", path)
+
+
 def test_edits_pruning_and_losses(dev: Dev, tmp_path: Path) -> None:
     stock = "CREATE TABLE stock (id int PRIMARY KEY, spare text); GRANT SELECT ON stock TO bob;"
     file = Deployment(
@@ -266,6 +286,7 @@ def test_edits_pruning_and_losses(dev: Dev, tmp_path: Path) -> None:
         ("CREATE TABLE early (n int);", "twice"),
         ("CREATE MATERIALIZED VIEW v AS SELECT x FROM early;", '"x" does not exist'),
         ("CREATE STREAM s AS SELECT * FROM nothing;", "does not exist"),
+        ("SET search_path = shop;", "cannot set search_path"),
         ("CREATE SCHEMA cut", "semicolon"),
     ],
 )
@@ -398,6 +419,44 @@ def test_kills_during_an_apply_do_no_harm(
         assert ("topic", f"kt{it}") in server.query(f"DESCRIBE kt{it} EXTENDED")
     file.path.write_text("")
     assert len(file.apply("--prune", "--accept-loss")) == 12
+    server.stop()
+
+
+def test_a_reader_keeps_its_grants_through_a_kill(
+    dev: Dev, start_sql_server: StartServer, tmp_path: Path
+) -> None:
+    server = start_sql_server(dev.addresses["kafka"], SHORT_SESSIONS, service="displaced")
+    text = """CREATE SOURCE fees (n int) FROM KAFKA;
+        CREATE VIEW public.net_fees AS SELECT n AS before FROM fees; -- streams
+        CREATE MATERIALIZED VIEW fee_sum AS SELECT sum(before) FROM net_fees;"""
+    file = Deployment(server.http, tmp_path / "fees.sql", text)
+    file.apply()
+    dev.produce("fees", ['{"n": 7}'])
+    additions = [
+        "GRANT SELECT ON public.fee_sum TO bob;",
+        "CREATE INDEX by_sum ON public.fee_sum (sum);",
+    ]
+    server.psql("FLUSH fee_sum", *additions)
+    expire(dev, "fees")
+
+    # Each stream is a command of its own, between the reader's drop and its creation.
+    stream = (
+        "CREATE STREAM gap{0} (n INT) WITH (KAFKA_TOPIC='gap{0}', PARTITIONS=1, FORMAT='JSON');"
+    )
+    file.edit("-- streams", "".join(map(stream.format, range(30))))
+    file.edit("before", "after")
+    client = start(MAINSTEM, "sql", "apply", file.path, "--url", file.url)
+    while not Path(dev.addresses["data_dir"], "gap0-0").exists():
+        assert client.poll() is None
+        time.sleep(0.002)
+    kill(server.process)
+    client.wait()
+    server.start()
+    assert server.query("SHOW MATERIALIZED VIEWS") == []
+
+    file.apply()
+    assert all(it in server.psql("SHOW CREATE fee_sum") for it in additions)
+    assert server.query("TABLE fee_sum") == [(7,)]
     server.stop()
 
 

@@ -2,9 +2,12 @@
 
 import json
 import random
+import re
+import subprocess
 import time
 from collections.abc import Callable
 from datetime import timedelta
+from itertools import product
 from pathlib import Path
 
 import psycopg
@@ -14,6 +17,7 @@ from timed_fixtures import Row, TimedSource, assert_same, at, flushed, in_standa
 
 from suitekit.processes import CommandError, run
 from suitekit.servers import MAINSTEM, Dev, Server, SqlServer, until
+from suitekit.waiting import until_matches
 
 NEVER_IDLE = ", idle_timeout = 'unlimited'"
 NEAR = "a.k = b.k AND b.ts BETWEEN a.ts - interval '20 s' AND a.ts + interval '1 min'"
@@ -183,6 +187,7 @@ def test_only_an_idle_partition_is_left_behind(dev: Dev, declare: Declare) -> No
 
     until(lambda: dev.query("TABLE idling_minutes") == [(at(60), 1)])
     assert flushed(dev, "waiting_minutes") == []
+    assert "in partition" in status(dev, "waiting_minutes")["stalledWatermark"]["waitsFor"]
 
     for source in [waiting, idling]:
         source.write(events(20, 70, partition=1) + events(70, partition=2))
@@ -324,15 +329,74 @@ def test_growth_is_announced(dev: Dev, query: str, remedy: str | None) -> None:
     assert (remedy or "") in warnings
 
 
-def test_a_writer_with_its_own_backlog_is_announced(dev: Dev) -> None:
-    dev.create("STREAM", "raw", "n INT", 1)
-    dev.query("CREATE STREAM copied WITH (KAFKA_TOPIC='copies') AS SELECT * FROM raw")
-    dev.query("CREATE SOURCE copies (n int, WATERMARK FOR rowtime AS rowtime) FROM KAFKA")
-    query = "SELECT count(*) FROM TUMBLE(copies, rowtime, '1 s') GROUP BY window_end"
-    assert "can make rows late" in create(dev, "arrivals", query)
+def test_the_backlog_of_persistent_queries_makes_no_row_late(dev: Dev, declare: Declare) -> None:
+    source = declare("merged", 2)
+    for name in ["merged_in", "fast", "slow"]:
+        topic = name.removesuffix("_in")
+        dev.query(f"""CREATE STREAM {name} (k INT, ts STRING)
+            WITH (KAFKA_TOPIC='{topic}', FORMAT='JSON', PARTITIONS=2)""")
+    dev.query("CREATE STREAM relayed AS SELECT * FROM slow")
+    relay = re.search(r"CSAS_RELAYED_\d+", str(dev.query("SHOW QUERIES")))
+    create(dev, "arrivals", final_minutes("merged"), 2)
+    for name in ["fast", "relayed"]:
+        dev.query(f"INSERT INTO merged_in SELECT * FROM {name}")
+    dev.query("FLUSH arrivals")
+    dev.query(f"PAUSE {relay[0]}")
 
-    dev.query("INSERT INTO raw VALUES (1)")
-    assert flushed(dev, "arrivals") == [(1,)]
+    for topic, partition in product(["slow", "fast"], "01"):
+        rows = (json.dumps({"ts": str(at(it))}) for it in range(610))
+        dev.produce(topic, rows, "-p", partition)
+    time.sleep(30)  # The health view ignores a shorter wait.
+    until(lambda: "has a stalled watermark: `merged`" in doctor(dev))
+    assert "write its topic" in status(dev, "arrivals")["stalledWatermark"]["waitsFor"]
+    assert dev.query("TABLE arrivals") == []
+
+    dev.query(f"RESUME {relay[0]}")
+    minutes = [(at(60 * it), 240) for it in range(1, 11)]
+    until_matches(lambda: sorted(dev.query("TABLE arrivals")), minutes)
+    until(lambda: "stalledWatermark" not in status(dev, "arrivals"))
+
+    # The disorder stays in the topic when its writers are gone.
+    dev.query("TERMINATE ALL")
+    create(dev, "afterwards", final_minutes("merged"))
+    until_matches(lambda: sorted(dev.query("TABLE afterwards")), minutes)
+
+    source.write(events(1))
+    assert sorted(flushed(dev, "arrivals")) == minutes
+    assert status(dev, "arrivals")["lateRows"] == 1
+
+
+def test_the_topic_of_a_view_can_have_a_watermark(dev: Dev, declare: Declare) -> None:
+    declare("unsorted").write(events(*range(130)))
+    create(dev, "hashed", "SELECT ts FROM unsorted")
+    with pytest.raises(psycopg.Error, match=r"public\.hashed passes no watermark on"):
+        create(dev, "rehashed", final_minutes("hashed"))
+
+    dev.query("""CREATE SOURCE hashes (ts timestamptz, WATERMARK FOR ts AS ts)
+        FROM KAFKA (topic = 'hashed', timestamp_unit = 'milliseconds')""")
+    create(dev, "rehashed", final_minutes("hashes"))
+    until_matches(lambda: sorted(dev.query("TABLE rehashed")), [(at(60), 60), (at(120), 60)])
+
+
+def test_late_rows_outlast_a_rebuild(dev: Dev, declare: Declare) -> None:
+    source = declare("tardy")
+    source.write(events(100, 1))
+    create(dev, "tardies", "SELECT count(*) FROM tardy")
+    prefix = dict(dev.query("DESCRIBE tardies EXTENDED"))["late rows"].rpartition(".")[0]
+
+    def late_offsets_after_rebuild(aggregate: str) -> list[str]:
+        dev.query(f"""CREATE OR REPLACE MATERIALIZED VIEW tardies WITH (accept_loss = true)
+            AS SELECT {aggregate} FROM tardy""")
+        return [it[2] for it in dev.query("SHOW LATE ROWS FROM tardies")]
+
+    assert late_offsets_after_rebuild("sum(n)") == ["1"]
+    dev.command("topic", "empty", "tardy", "--yes")
+    source.write(events(200, 2))
+    assert late_offsets_after_rebuild("max(n)") == ["1", "3"]
+    assert "late rows before a rebuild" in dict(dev.query("DESCRIBE tardies EXTENDED"))
+
+    dev.query("DROP MATERIALIZED VIEW tardies DELETE TOPIC")
+    until(lambda: not list(Path(dev.addresses["data_dir"]).glob(f"{prefix}*-late-0-0")))
 
 
 def test_health_says_when_the_disk_is_full(dev: Dev, dice: random.Random) -> None:
@@ -417,15 +481,43 @@ def test_an_offset_shifts_windows(dev: Dev) -> None:
     "join",
     [
         "JOIN u USING (id)",
+        "JOIN u ON a >= b",
+        "LEFT JOIN u t ON a >= t.b",
         "LEFT JOIN u ON a = b WHERE a < 3",
         "FULL JOIN u ON (a = b)",
         "JOIN (SELECT * FROM u WHERE b > 0) u ON a = b JOIN u v ON a >= v.b",
     ],
 )
-def test_asof_without_an_inequality_is_an_alias(dev: Dev, postgres: Server, join: str) -> None:
+def test_asof_is_an_alias_wherever_it_can_be(dev: Dev, postgres: Server, join: str) -> None:
     query = f"""WITH t (id, a) AS (VALUES (1, 1), (2, 2)), u (id, b) AS (TABLE t)
         SELECT * FROM t asof {join}"""
-    assert_same(dev.query(query), postgres.query(query), query)
+    rows, warnings = with_warnings(dev, query)
+    assert_same(rows, postgres.query(query), query)
+    assert "give the left side an alias" in warnings
+    assert with_warnings(dev, query.replace("asof", "AS asof")) == (rows, "")
+
+
+def test_every_client_is_warned_of_asof_as_an_alias(dev: Dev) -> None:
+    for name, column in [("lefts", "a"), ("rights", "b")]:
+        dev.create("STREAM", name, f"{column} INT", 1)
+        dev.query(f"INSERT INTO {name} VALUES (1), (2)")
+    query = "SELECT a, b FROM lefts asof JOIN rights ON a >= b"
+
+    assert "is an alias here" in create(dev, "all_pairs", query)
+    assert len(dev.query("TABLE all_pairs")) == 3
+    for statement in [query, f"CREATE VIEW plain_pairs AS {query}"]:
+        prompt = [MAINSTEM, "sql", "--url", dev.addresses["sql"], "-e", statement]
+        assert b"is an alias here" in subprocess.run(prompt, capture_output=True, check=True).stderr
+
+    # An alias would hide the name `lefts`.
+    assert with_warnings(dev, query.replace("ON a", "ON lefts.a")) == ([(1, 1), (2, 2)], "")
+
+
+def test_a_function_can_have_the_name_of_a_window(dev: Dev) -> None:
+    dev.query("CREATE FUNCTION hop(x INT) RETURNS INT RETURN x + 1")
+    windows = "HOP((SELECT date '2020-01-01' AS d), d, INTERVAL '1 day', INTERVAL '2 days')"
+    assert dev.query(f"SELECT n FROM hop(1) n, {windows}") == [(2,), (2,)]
+    dev.query("DROP FUNCTION hop")
 
 
 def test_growth_behind_a_materialized_view_is_announced(dev: Dev, declare: Declare) -> None:

@@ -15,6 +15,11 @@ impl ViewPlan {
             format!("Key: {}", key.join(", ")),
             format!("Partitions: {}", self.partitions()),
         ];
+        if self.0.graft.is_some() {
+            lines.push(
+                "It has the operators of an earlier query, to keep their history.".to_owned(),
+            );
+        }
 
         let steps = &self.0.layout.steps;
         for stage in 0..self.stages().len() {
