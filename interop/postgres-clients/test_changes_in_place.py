@@ -164,7 +164,9 @@ def test_a_projection_changes_after_any_operator(sales: Sales, shape: str, parti
 def test_a_removed_expression_no_longer_fails(sales: Sales) -> None:
     sales.define("SELECT city, 100 / amount FROM {}")
     sales.age()
-    sales.define("SELECT city FROM {}")
+    sales.text = f"SELECT city FROM {sales.name}"
+    replace = f"CREATE OR REPLACE MATERIALIZED VIEW {sales.view} AS {sales.text}"
+    assert "cannot be undone" in with_warnings(sales.dev, replace)[1]
     sales.add(("Bern", 0))
     sales.check()
     with pytest.raises(psycopg.Error, match="offsets are deleted"):
@@ -182,7 +184,7 @@ def test_the_kept_rows_of_a_table_get_another_projection(dev: Dev, options: str)
     expire(dev, table)
 
     dev.query(f"{define} n FROM {table}")
-    dev.query(f"{define} id, n + 1 FROM {table} WHERE id > 1")
+    dev.query(f"{define} id, n + 1 AS m FROM {table} WHERE id > 1")
     dev.query(f"ALTER MATERIALIZED VIEW {table}_view SET (format = 'avro', on_error = 'skip')")
     with pytest.raises(psycopg.Error, match="offsets are deleted"):
         dev.query(f"{define} unread FROM {table}")

@@ -1,7 +1,7 @@
 //! Turns a plan into the definition that a command stores, and creates the topics that it needs.
 pub(crate) mod forecast;
 mod new_branch;
-mod revision;
+pub(crate) mod revision;
 
 use super::{
     context::{MAX_RECORD_BYTES, SUSPENSION_MS},
@@ -40,9 +40,6 @@ const RESUMPTION_MS: i64 = SUSPENSION_MS - 3_600_000;
 pub(crate) const COMPACTION_LAG_MS: i64 = 600_000;
 
 pub(crate) const PROTECT_HISTORY: &str = "mainstem.sql.views.protect.history";
-
-const LEFTOVER_WARNING: &str = "to keep its history, the view still computes expressions of its \
-    earlier query, so a row that fails in those is still an error";
 
 /// What a statement asks for.
 pub(crate) struct NewView {
@@ -127,9 +124,7 @@ impl MaterializedViews {
         if let Some(revised) = Box::pin(self.revise(&new, loss.is_some())).await? {
             self.register_schemas(&new).await?;
             warnings.extend(new.resumption_warning().filter(|_| loss.is_some()));
-            if revised.plan.refill().is_some() && revised.plan.has_leftover_expressions() {
-                warnings.push(LEFTOVER_WARNING.to_owned());
-            }
+            warnings.extend(revision::graft_warnings(&revised));
             return Ok((revised, warnings));
         }
 

@@ -50,6 +50,39 @@ impl MaterializedViews {
     }
 }
 
+/// Returns what the latest change in place has cost.
+pub(crate) fn graft_warnings(view: &Definition) -> Vec<String> {
+    let Some(revision) = view
+        .revision
+        .as_ref()
+        .filter(|_| view.plan.refill().is_some())
+    else {
+        return Vec::new();
+    };
+
+    let topic = &view.topic;
+    let mut warnings = Vec::new();
+    if revision
+        .earlier
+        .plan
+        .declared()
+        .grafted_on(&view.plan)
+        .is_none()
+    {
+        warnings.push(format!(
+            "the view of {topic} keeps its history only in the new rows and columns, so this \
+             change cannot be undone"
+        ));
+    }
+    if view.plan.has_leftover_expressions() {
+        warnings.push(format!(
+            "to keep its history, the view of {topic} still computes expressions of its earlier \
+             query, so a row that fails in those is still an error"
+        ));
+    }
+    warnings
+}
+
 /// Returns `None` unless the state of a generation fits the new view.
 fn revised(previous: &Definition, new: &Meaning<'_>, now_ms: u64) -> Option<Definition> {
     let plans = [new.plan, new.original_plan];

@@ -7,7 +7,7 @@ use crate::{
         deployment::inheritance::{inherit, note_displaced},
         editor::Editor,
     },
-    materialized::creation::{NewView, forecast::Forecast},
+    materialized::creation::{NewView, forecast::Forecast, revision::graft_warnings},
     materialized::detours::running_warnings,
 };
 use postgres_wire::{codes, parse_definition};
@@ -157,12 +157,16 @@ impl Planner<'_> {
                 .or(committed.dropped.get(&new.topic).map(|(view, _)| view));
             new.previous = previous.and_then(|it| it.definition.clone()).map(Arc::new);
 
+            let running = new.previous.as_ref().map(|it| it.marker_generation());
             let mut warnings = new.plan.warnings().to_vec();
             warnings.extend(running_warnings(engine, &new.plan, &new.sources));
             let (definition, forecast) = self
                 .client
                 .control
                 .wait(Box::pin(self.client.adhoc.materialized.forecast(new)))??;
+            if running != Some(definition.marker_generation()) {
+                warnings.extend(graft_warnings(&definition));
+            }
             found = forecast;
             Ok((definition, warnings))
         };
