@@ -45,12 +45,13 @@ class Sales:
             [list(column) for column in zip(*rows, strict=True)],
         )
 
-    def define(self, query: str, options: str = "partitions = 1") -> None:
+    def define(self, query: str, options: str = "partitions = 1") -> str:
+        """Returns the warnings."""
         text = query.format(self.name)
-        self.server.query(
-            f"CREATE OR REPLACE MATERIALIZED VIEW {self.view} WITH ({options}) AS {text}"
-        )
+        statement = f"CREATE OR REPLACE MATERIALIZED VIEW {self.view} WITH ({options}) AS {text}"
+        _, warnings = with_warnings(self.server, statement)
         self.text = text
+        return warnings
 
     def age(self) -> None:
         self.server.query(f"FLUSH {self.view}")
@@ -158,6 +159,32 @@ def test_a_projection_changes_after_any_operator(sales: Sales, shape: str, parti
     sales.define(sales.text, f"partitions = {partitions}")
     sales.define(sales.text, f"partitions = {partitions}, on_error = 'skip'")
     assert len(sales.dev.command("consume", sales.view, "-e")) == len(records)
+    sales.check()
+
+
+@pytest.mark.parametrize(
+    "guarded",
+    ["100 / amount FROM {} WHERE amount <> 0", "CASE WHEN amount <> 0 THEN 100 / amount END FROM {}"],
+)
+def test_a_new_condition_guards_an_old_expression(sales: Sales, guarded: str) -> None:
+    sales.define("SELECT amount, 100 / amount FROM {}")
+    sales.age()
+    assert "still computes" not in sales.define(f"SELECT amount, {guarded}")
+    sales.add(("Bern", 0))
+    sales.check()
+
+
+@pytest.mark.parametrize(
+    ("template", "guard"),
+    [
+        ("SELECT city, 100 / amount FROM {} #", "WHERE city <> 'Rome'"),
+        ("SELECT amount FROM {} WHERE # 100 / amount > 1", "amount <> 0 AND"),
+    ],
+)
+def test_a_condition_that_cannot_guard_is_announced(sales: Sales, template: str, guard: str) -> None:
+    sales.define(template.replace("#", ""))
+    sales.age()
+    assert "still computes" in sales.define(template.replace("#", guard))
     sales.check()
 
 

@@ -101,7 +101,7 @@ impl ViewPlan {
         self.0.graft.as_ref()?.refill
     }
 
-    /// Whether it can fail in an expression that only an earlier query had.
+    /// Whether it can fail in an expression that its query lacks, or evaluates for fewer rows.
     pub fn has_leftover_expressions(&self) -> bool {
         let symbols = Symbols::default();
         let (Some(own), Some(declared)) = (symbols.trace(self), symbols.trace(&self.declared()))
@@ -109,13 +109,24 @@ impl ViewPlan {
             return false;
         };
 
-        let wanted = Vec::from_iter(
-            declared
-                .iter()
-                .flat_map(|it| it.columns.iter().chain(&it.conditions)),
-        );
-        let mut computed = own.iter().flat_map(|it| &it.columns);
-        computed.any(|column| column.may_fail() && !wanted.iter().any(|it| it.contains(column)))
+        let is_leftover = |expression: &Expression, guards: &[Expression]| {
+            expression.may_fail() && !declared.iter().any(|it| it.evaluates(expression, guards))
+        };
+        let mut steps = self.0.layout.steps.iter().zip(&own);
+        steps.any(|(step, output)| {
+            let conditions = &output.conditions;
+            match &step.kind {
+                StepKind::Compute(Operation::Map(expressions)) => {
+                    let mut columns = expressions.iter().zip(&output.columns);
+                    columns.any(|(it, column)| it.may_fail() && is_leftover(column, conditions))
+                }
+                StepKind::Compute(Operation::Filter(added)) => {
+                    let mut positions = conditions.len() - added.len()..conditions.len();
+                    positions.any(|it| is_leftover(&conditions[it], &conditions[..it]))
+                }
+                _ => false,
+            }
+        })
     }
 }
 

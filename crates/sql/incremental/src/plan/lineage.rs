@@ -38,6 +38,21 @@ impl Lineage {
                 .all(|it| self.conditions.contains(it))
     }
 
+    /// Whether it evaluates an expression for each row that meets the `guards`.
+    pub(super) fn evaluates(&self, expression: &Expression, guards: &[Expression]) -> bool {
+        for condition in &self.conditions {
+            if condition.always_evaluates(expression) {
+                return true;
+            }
+            if !guards.contains(condition) {
+                return false;
+            }
+        }
+        self.columns
+            .iter()
+            .any(|it| it.always_evaluates(expression))
+    }
+
     /// Returns the operations that compute it from other rows, if those have all that it needs.
     pub(super) fn derive_from(&self, known: &Self) -> Option<Vec<Operation>> {
         if !self.is_part_of(known) {
@@ -108,7 +123,7 @@ impl Symbols {
         match operation {
             Operation::Map(columns) => output.columns = output.compose(columns)?,
             Operation::Filter(conditions) => {
-                output.conditions.extend(inputs[0].compose(conditions)?)
+                output.conditions.extend(inputs[0].compose(conditions)?);
             }
             // Its column decides only when a row is shown.
             Operation::Close(_) => output.relation = self.symbol(("close", output.relation)),
@@ -144,7 +159,7 @@ impl Symbols {
             Operation::Union => {
                 columns = (0..columns.len())
                     .map(|it| self.column(relation, value(it)))
-                    .collect()
+                    .collect();
             }
             Operation::Aggregate(aggregation) => {
                 let keys = Vec::from_iter((0..aggregation.key_count).map(value));
@@ -167,7 +182,7 @@ impl Symbols {
                 };
             }
             Operation::Expand(calls) => {
-                columns.extend((0..=calls.len()).map(|it| self.column(relation, it)))
+                columns.extend((0..=calls.len()).map(|it| self.column(relation, it)));
             }
             Operation::Threshold(_) => columns.push(self.column(relation, "comparison")),
             _ => {}

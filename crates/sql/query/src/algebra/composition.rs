@@ -26,10 +26,19 @@ impl Expression {
         decompose(&self.0, known).map(Self)
     }
 
-    /// Whether the other one is a part of it.
-    pub fn contains(&self, other: &Self) -> bool {
-        self.0.find(&|part| *part == other.0).is_some()
+    /// Whether the other one is a part of it that no condition guards.
+    pub fn always_evaluates(&self, other: &Self) -> bool {
+        always_evaluates(&self.0, &other.0)
     }
+}
+
+fn always_evaluates(expr: &Expr, part: &Expr) -> bool {
+    let unguarded = match expr.op {
+        Op::Case | Op::Coalesce | Op::And | Op::Or => 1,
+        _ => expr.operands.len(),
+    };
+    let mut operands = expr.operands.iter().take(unguarded);
+    expr == part || operands.any(|it| always_evaluates(it, part))
 }
 
 fn compose(expr: &Expr, inputs: &[Expression], room: &mut usize) -> Option<Expr> {
@@ -52,14 +61,15 @@ fn decompose(expr: &Expr, known: &[Expression]) -> Option<Expr> {
         return Some(expr.clone());
     }
 
-    let position = match expr.slot() {
-        Some(column) => Some(known.iter().position(|it| it.as_column() == Some(column))?),
-        None => known.iter().position(|it| it.0 == *expr),
+    let position = if let Some(column) = expr.slot() {
+        known.iter().position(|it| it.as_column() == Some(column))
+    } else if let Some(computed) = with_operands(expr, |it| decompose(it, known)) {
+        // A known value would have to be computed for all rows, also where a condition guards it.
+        return Some(computed);
+    } else {
+        known.iter().position(|it| it.0 == *expr)
     };
-    match position {
-        Some(position) => Some(expr.stand_in(Op::Column(position))),
-        None => with_operands(expr, |it| decompose(it, known)),
-    }
+    Some(expr.stand_in(Op::Column(position?)))
 }
 
 fn with_operands(expr: &Expr, convert: impl FnMut(&Expr) -> Option<Expr>) -> Option<Expr> {
