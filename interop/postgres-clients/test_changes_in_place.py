@@ -188,6 +188,20 @@ def test_a_condition_that_cannot_guard_is_announced(sales: Sales, template: str,
     sales.check()
 
 
+@pytest.mark.parametrize("rest", ["FROM {} a", OUTER], ids=["stream", "outer join"])
+@pytest.mark.parametrize("options", ["partitions = 2", "on_error = 'skip'"])
+def test_a_mistaken_expression_costs_no_history(sales: Sales, rest: str, options: str) -> None:
+    sales.define(f"SELECT a.city {rest}", options)
+    sales.age()
+    with pytest.raises(psycopg.errors.InvalidTextRepresentation, match="would be lost"):
+        sales.define(f"SELECT a.city, a.city::int AS code {rest}", options)
+    sales.check()
+
+    sales.dev.query(f"DROP MATERIALIZED VIEW {sales.view}")
+    sales.define(f"SELECT a.city, length(a.city) AS code {rest}", options)
+    sales.check()
+
+
 def test_a_removed_expression_no_longer_fails(sales: Sales) -> None:
     sales.define("SELECT city, 100 / amount FROM {}")
     sales.age()

@@ -1,12 +1,12 @@
-//! Finds the error of a stream's row while its reader still knows the record.
-use crate::{ViewPlan, plan::StepKind};
+//! Finds the error of a row before the operators get it, as while its record is still known.
+use crate::{RefillOrigin, ViewPlan, plan::StepKind};
 use query::{
     SqlState, Value,
     algebra::{Operation, RowEvaluator},
 };
 
-/// The first steps after a stream, as far as each row takes one way through them on its own. A row
-/// that fails in them has no other effect than its error.
+/// The first steps after a stream or a result, as far as each row takes one way through them on its
+/// own. A row that fails in them has no other effect than its error.
 #[derive(Debug)]
 pub struct Screen {
     steps: Vec<Operation>,
@@ -19,11 +19,27 @@ impl Screen {
         plan.sources().get(source).filter(|it| it.is_append_only)?;
         let all = &plan.0.layout.steps;
         let scan = StepKind::Compute(Operation::Scan(source));
+        Self::after(
+            plan,
+            all.iter().position(|step| step.kind == scan)?,
+            max_memory_bytes,
+        )
+    }
+
+    /// Returns the steps that a graft applies to the earlier result, if one of them can fail.
+    pub fn of_earlier_result(plan: &ViewPlan, max_memory_bytes: usize) -> Option<Self> {
+        let refill = plan
+            .refill()
+            .filter(|it| it.origin == RefillOrigin::Result)?;
+        Self::after(plan, refill.step - 1, max_memory_bytes)
+    }
+
+    fn after(plan: &ViewPlan, mut last: usize, max_memory_bytes: usize) -> Option<Self> {
+        let all = &plan.0.layout.steps;
         let readers = |step: usize| {
             Vec::from_iter((0..all.len()).filter(|it| all[*it].inputs.contains(&step)))
         };
 
-        let mut last = all.iter().position(|step| step.kind == scan)?;
         let mut steps = Vec::new();
         while let [only] = readers(last)[..]
             && let StepKind::Compute(step @ (Operation::Map(_) | Operation::Filter(_))) =

@@ -1,6 +1,7 @@
 //! Turns a plan into the definition that a command stores, and creates the topics that it needs.
 pub(crate) mod forecast;
 mod new_branch;
+mod rehearsal;
 pub(crate) mod revision;
 
 use super::{

@@ -46,6 +46,8 @@ impl MaterializedViews {
                 ),
             );
         }
+
+        Box::pin(self.rehearse(previous, &revised)).await?;
         Ok(Some(revised))
     }
 }
