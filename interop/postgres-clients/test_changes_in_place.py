@@ -164,7 +164,10 @@ def test_a_projection_changes_after_any_operator(sales: Sales, shape: str, parti
 
 @pytest.mark.parametrize(
     "guarded",
-    ["100 / amount FROM {} WHERE amount <> 0", "CASE WHEN amount <> 0 THEN 100 / amount END FROM {}"],
+    [
+        "100 / amount FROM {} WHERE amount <> 0",
+        "CASE WHEN amount <> 0 THEN 100 / amount END FROM {}",
+    ],
 )
 def test_a_new_condition_guards_an_old_expression(sales: Sales, guarded: str) -> None:
     sales.define("SELECT amount, 100 / amount FROM {}")
@@ -181,7 +184,9 @@ def test_a_new_condition_guards_an_old_expression(sales: Sales, guarded: str) ->
         ("SELECT amount FROM {} WHERE # 100 / amount > 1", "amount <> 0 AND"),
     ],
 )
-def test_a_condition_that_cannot_guard_is_announced(sales: Sales, template: str, guard: str) -> None:
+def test_a_condition_that_cannot_guard_is_announced(
+    sales: Sales, template: str, guard: str
+) -> None:
     sales.define(template.replace("#", ""))
     sales.age()
     assert "still computes" in sales.define(template.replace("#", guard))
@@ -336,6 +341,23 @@ def test_a_later_error_names_its_row(sales: Sales, query: str, culprit: str) -> 
     sales.add(("Rome", 5))
     skip("Rome")
     assert "division by zero" in with_warnings(sales.dev, f"TABLE {sales.view}")[1]
+
+
+def test_an_id_skips_just_its_row_in_a_view_with_relatives(dev: Dev) -> None:
+    dev.query("CREATE TABLE tagged (id int PRIMARY KEY, tags text[], n int)")
+    dev.query("INSERT INTO tagged VALUES (1, '{a b}', 0), (2, '{a,b}', 0), (3, '{}', 1)")
+    dev.query("CREATE TABLE chosen (id int PRIMARY KEY)")
+    dev.query("INSERT INTO chosen VALUES (1), (2), (3)")
+    for number in range(4):
+        dev.query(f"""CREATE MATERIALIZED VIEW ratios{number} AS
+            SELECT {number} / sum(n) FROM tagged JOIN chosen USING (id) GROUP BY tags""")
+
+    for _ in range(2):
+        with pytest.raises(psycopg.errors.DivisionByZero, match=r"tags = \['a") as caught:
+            dev.query("TABLE ratios0")
+        remedy = re.search(r"SKIP RECORD '[^']*'", str(caught.value))[0]
+        dev.query(f"ALTER MATERIALIZED VIEW ratios0 {remedy}")
+    assert dev.query("TABLE ratios0") == [(0,)]
 
 
 @pytest.mark.parametrize("kind", ["source", "stream"])

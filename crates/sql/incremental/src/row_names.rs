@@ -75,6 +75,10 @@ fn field(name: &str, value: &Value) -> String {
     let text = match value {
         Value::Null => "NULL".to_owned(),
         Value::Text(_) => format!("'{}'", value.as_str().replace('\'', "''")),
+        Value::Array(_) => {
+            let items = Vec::from_iter(value.items().iter().map(|it| field("", it)));
+            format!("[{}]", items.join(", "))
+        }
         // Of all types, only that of a float matters for this text.
         _ => value.to_text(Type::Float8, &Zone::utc()),
     };

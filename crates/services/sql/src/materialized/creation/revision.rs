@@ -23,8 +23,12 @@ impl MaterializedViews {
         let Some(previous) = new.previous.as_deref() else {
             return Ok(None);
         };
+
+        // A rebuild can get another plan, as in a family, whose rows have other ids.
+        let mut skipped = new.options.skipped_records.iter();
+        let skips_rows = skipped.any(|it| it.starts_with(incremental::ROW_ID_PREFIX));
         let skips_others = previous.skipped_records != new.options.skipped_records
-            && previous.sources.iter().any(ViewSource::is_append_only);
+            && (skips_rows || previous.sources.iter().any(ViewSource::is_append_only));
         if new.wants_rebuild() || !(would_lose || skips_others) || !self.has_state(new) {
             return Ok(None);
         }
