@@ -86,6 +86,8 @@ test("the examples of the SQL page run in their order", async () => {
   await editor.press("Control+A");
   await editor.press("Control+Enter");
   await ui.seen("7.50", page.getByRole("grid"));
+  await page.getByRole("columnheader", { name: /total\s*numeric/ }).waitFor();
+  await page.locator("#catalogue summary", { hasText: /^purchases\s*JSON/ }).waitFor();
   await editor.fill("");
   await ui.visit("topics");
   await sql(

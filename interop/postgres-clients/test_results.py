@@ -138,6 +138,16 @@ class Results(Case):
         self.check(port("SET mainstem.sql.dialect = ksql", query), [(4,)])
         self.check(port("SET 'mainstem.sql.dialect'='auto'", query), [(4,)], "ksqlDB's dialect")
 
+    def test_a_stored_table_has_the_names_and_types_of_its_dialect(self) -> None:
+        port("CREATE TABLE rain (mm numeric(4, 1), place text)", "TABLE rain")
+        for path, name in [("/ksql", "RAIN"), ("/ksql?adhoc=true", "rain")]:
+            with post("sql", path, {"ksql": "SHOW TABLES;"}) as response:
+                self.assertIn(name, [it["name"] for it in json.load(response)[0]["tables"]])
+
+        for flags, types in [("", None), ("?adhoc=true", ["numeric(4,1)", "text"])]:
+            with post("sql", f"/query-stream{flags}", {"sql": "SELECT * FROM rain;"}) as response:
+                self.assertEqual(json.loads(response.readline()).get("postgresTypes"), types)
+
     def test_a_drivers_own_queries_work_in_every_dialect(self) -> None:
         for dialect in ["ksql", "auto"]:
             for query in [

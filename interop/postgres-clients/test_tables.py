@@ -136,7 +136,7 @@ class OwnRules(TableCase):
         return run(MAINSTEM, "sql", "--url", ours().addresses["sql"], *options, "-e", text)
 
     def test_show_tables_lists_it(self) -> None:
-        self.assertIn(("A", "a", "JSON", "JSON", "false"), ours().query("SHOW TABLES"))
+        self.assertIn(("a", "a", "JSON", "JSON", "false"), ours().query("SHOW TABLES"))
 
     def test_what_is_not_built_is_refused(self) -> None:
         ours().query("CREATE SCHEMA other; CREATE TABLE other.t (n int)")

@@ -1,10 +1,12 @@
 /** Draws the catalogue: a list of each kind, whose entries open and offer statements. */
 import { arrange, element } from "../elements.js";
 import { role, typeText } from "./entities.js";
-import { inPostgres, literal, quoted } from "./tokens.js";
+import { literal, quoted } from "./tokens.js";
 
 /** Entries of a kind that are drawn. The filter finds the others. */
 const MOST = 200;
+/** It has capitals only in double quotes. One of ksqlDB's in backticks can look the same. */
+const POSTGRES_NAME = /^([a-z0-9_$.]|"[^"]*")+$/;
 
 /** A source, a stored table or a materialized view. */
 async function relation(catalogue, name, topic) {
@@ -16,12 +18,12 @@ const source = (catalogue, isTable) => ({
   about: ({ isWindowed, valueFormat }) => (isWindowed ? `${valueFormat}, windowed` : valueFormat),
   describe: async ({ name, topic }) => {
     // The list has the stored tables too, which only PostgreSQL's dialect describes.
-    const description = await catalogue
-      .describe(quoted(name))
-      .catch((error) => (isTable ? undefined : Promise.reject(error)));
-    if (!description) return relation(catalogue, inPostgres(name), topic);
+    if (isTable && POSTGRES_NAME.test(name)) {
+      const stored = await relation(catalogue, name, topic).catch(() => undefined);
+      if (stored?.columns) return stored;
+    }
 
-    const { fields, readQueries, writeQueries } = description;
+    const { fields, readQueries, writeQueries } = await catalogue.describe(quoted(name));
     const isQueried = isTable && writeQueries.length > 0;
     return {
       columns: fields.map((field) => [field.name, typeText(field.schema), role(field)]),

@@ -32,7 +32,7 @@ export class Catalogue {
   }
 
   async #renewSources() {
-    const answers = await list("SHOW SOURCES;", this.sources, "/ksql?adhoc=true");
+    const answers = await list("SHOW SOURCES;", this.sources);
     if (!answers) return;
     const sources = answers[0].rows.map(([name, system, topic]) => ({
       name: name.replace(/^public\./, ""),
@@ -106,9 +106,10 @@ function every(interval, ask) {
 }
 
 /** Returns the answers. If there are none, what is known stays, and a part says why it is not renewed. */
-async function list(statements, part, path = "/ksql") {
+async function list(statements, part) {
   try {
-    return await (await askSql(path, statements, AbortSignal.timeout(PATIENCE))).json();
+    const response = await askSql("/ksql?adhoc=true", statements, AbortSignal.timeout(PATIENCE));
+    return await response.json();
   } catch (error) {
     part.value = { ...part.value, problem: error.message };
   }

@@ -15,7 +15,7 @@ const MARGIN = 8;
 const LONGEST = 300;
 /** Columns grow with what they have shown, up to this many letters. */
 const WIDEST = 40;
-const ONE_TEXT = [{ name: "RECORD", type: "" }];
+const ONE_TEXT = [{ name: "RECORD", type: "", shownType: "" }];
 
 export class Grid {
   #table;
@@ -38,11 +38,14 @@ export class Grid {
     this.#table = table;
     this.follows.value = table.isEndless;
     this.#columns = table.columns.length > 0 ? table.columns : ONE_TEXT;
-    this.#widths = this.#columns.map(({ name, type }) => Math.max(name.length, type.length, 4));
+    this.#widths = this.#columns.map(({ name, shownType }) =>
+      Math.max(name.length, shownType.length, 4),
+    );
     const heading = (column) => {
-      const about = isInstant(column) ? `${column.type}, shown as a time in UTC` : column.type;
+      const { name, shownType } = column;
+      const about = isInstant(column) ? `${shownType}, shown as a time in UTC` : shownType;
       const attributes = { scope: "col", title: about, class: isNumber(column) ? "number" : "" };
-      return element("th", attributes, column.name, element("small", {}, column.type));
+      return element("th", attributes, name, element("small", {}, shownType));
     };
     this.#cols = this.#columns.map(() => element("col"));
     this.#body = element("tbody", {}, this.#above, this.#below);

@@ -23,7 +23,7 @@ const CHANGED = "40001";
 
 /** The answer to a query. */
 class Table {
-  /** `{ name, type }` of each column. PRINT has lines of text and no columns. */
+  /** `{ name, type, shownType }` of each column. PRINT has lines of text and no columns. */
   columns = [];
   /** @type {Rows | LiveRows} */
   rows = new Rows();
@@ -164,8 +164,13 @@ export class Query {
     }
   }
 
-  #takeHeader({ columnNames, columnTypes = [], orderBy = undefined, dialectNote = "" }) {
-    const all = columnNames.map((name, place) => ({ name, type: columnTypes[place] }));
+  #takeHeader(header) {
+    const { columnNames, columnTypes = [], postgresTypes, orderBy, dialectNote = "" } = header;
+    const all = columnNames.map((name, place) => ({
+      name,
+      type: columnTypes[place],
+      shownType: (postgresTypes ?? columnTypes)[place],
+    }));
     const columns = orderBy ? all.slice(CONTROL_COLUMNS) : all;
     const layout = JSON.stringify([columns, orderBy]);
 

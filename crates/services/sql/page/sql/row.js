@@ -5,7 +5,7 @@ import { cells, readable } from "./rows.js";
 export function showRow(columns, line) {
   const found = cells(line);
   const entries = columns.flatMap((column, place) => [
-    element("dt", {}, column.name, element("small", {}, column.type)),
+    element("dt", {}, column.name, element("small", {}, column.shownType)),
     element("dd", {}, whole(found[place], column)),
   ]);
   const dialog = element(

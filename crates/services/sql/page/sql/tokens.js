@@ -65,17 +65,6 @@ export function quoted(name) {
   return isPlain ? name : `\`${name.replaceAll("`", "``")}\``;
 }
 
-/** Turns ksqlDB's name of a relation, which is in upper case unless it has both cases, into PostgreSQL's. */
-export function inPostgres(name) {
-  const part = (text) => {
-    const folded = /[a-z]/.test(text)
-      ? text
-      : text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
-    return quoted(text) === text ? folded : `"${folded.replaceAll('"', '""')}"`;
-  };
-  return name.split(".").map(part).join(".");
-}
-
 /** Text in single quotes. */
 export function literal(text) {
   return `'${text.replaceAll("'", "''")}'`;

@@ -36,7 +36,7 @@ pub(crate) async fn start_adhoc(
     statement: &str,
     session: &Session,
     purpose: AdHocPurpose,
-) -> Result<Reply<(Schema, mpsc::Receiver<Item>)>> {
+) -> Result<Reply<(Vec<Column>, mpsc::Receiver<Item>)>> {
     let text = adhoc
         .engine
         .current()
@@ -59,8 +59,8 @@ pub(crate) async fn start_adhoc(
     };
     spawn_limited(adhoc, &control, move || query.run(&text, purpose, started))?;
 
-    let schema = start.await.map_err(|_| thread_failed())??;
-    Ok(Reply::new((schema, items), control.warnings.clone()))
+    let columns = start.await.map_err(|_| thread_failed())??;
+    Ok(Reply::new((columns, items), control.warnings.clone()))
 }
 
 /// Starts the thread of a statement that came over HTTP, unless too many run.
@@ -107,13 +107,17 @@ struct HttpQuery {
 }
 
 impl HttpQuery {
-    fn run(&self, text: &str, purpose: AdHocPurpose, started: oneshot::Sender<Result<Schema>>) {
+    fn run(
+        &self,
+        text: &str,
+        purpose: AdHocPurpose,
+        started: oneshot::Sender<Result<Vec<Column>>>,
+    ) {
         let (columns, cursor) = match self.open(text, purpose) {
             Ok(opened) => opened,
             Err(error) => return drop(started.send(Err(error))),
         };
-        let schema = schema_of(&columns);
-        let (Ok(()), Some(cursor)) = (started.send(Ok(schema)), cursor) else {
+        let (Ok(()), Some(cursor)) = (started.send(Ok(columns.clone())), cursor) else {
             return;
         };
         let last = match self.send_rows(cursor, &columns) {

@@ -1,9 +1,31 @@
 //! Shows a stored table in the lists of ksqlDB's dialect, which cannot read it.
-use super::objects::View;
+use super::{Engine, Response, objects::View};
 use crate::{
     catalogue::{Format, FormatInfo, Formats, Schema, Source},
     text::{ColumnRole, SourceKind},
 };
+use postgres_wire::PUBLIC;
+use std::sync::Arc;
+
+impl Engine {
+    /// Spells the stored tables in the response to SHOW TABLES as their own dialect does.
+    pub(crate) fn respell_stored_tables(&self, response: &mut Response) {
+        let Response::Sources(SourceKind::Table, tables) = response else {
+            return;
+        };
+
+        for table in tables {
+            if let Some(view) = self.objects.by_topic(&table.topic)
+                && view.stored.is_some()
+                && view.ksql_name() == table.name
+            {
+                let mut name = view.full_name();
+                name.schema.take_if(|schema| schema == PUBLIC);
+                Arc::make_mut(table).name = name.to_string();
+            }
+        }
+    }
+}
 
 /// Returns `None` for any other relation.
 pub(super) fn listed_table(view: &View) -> Option<Source> {

@@ -36,7 +36,7 @@ pub(super) fn as_push_query(
         .map(|&(column, direction)| (column, subscription.columns[column].kind, direction));
     let reply = Reply {
         order: Some(order.collect()),
-        ..Reply::new(rows, options.warnings.clone())
+        ..Reply::new(rows, options.warnings.clone()).with_postgres_types(&subscription.columns)
     };
 
     let convert = if options.wants_text { text_cell } else { cell };

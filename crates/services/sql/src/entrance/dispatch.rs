@@ -15,7 +15,7 @@ use crate::{
     adhoc::{
         control::Control,
         execution::Execution,
-        http_query::{AdHocPurpose, start_adhoc},
+        http_query::{AdHocPurpose, schema_of, start_adhoc},
         queries::AdHocQueries,
     },
     commands::{executor::Executor, log::CommandLog, log_stream::LogStream},
@@ -81,9 +81,24 @@ impl Entrance {
 
             rest = &rest[count..];
             if rest.is_empty() {
-                return Ok(responses.into());
+                return Ok(self.reply(responses, dialect));
             }
         }
+    }
+
+    /// Only ksqlDB's clients get the names of stored tables in capitals.
+    fn reply(
+        &self,
+        mut responses: Vec<StatementResponse>,
+        dialect: Dialect,
+    ) -> Reply<Vec<StatementResponse>> {
+        if dialect != Dialect::Ksql {
+            let engine = self.engine.current();
+            for statement in &mut responses {
+                engine.respell_stored_tables(&mut statement.response);
+            }
+        }
+        responses.into()
     }
 
     /// Runs one statement about views, or all of ksqlDB's before the next. Returns how many.
@@ -127,7 +142,8 @@ impl Entrance {
         self.accept(session).await?;
         let pieces = split_script(statement)?;
         self.log_stream.provide_log_stream(statement).await?;
-        Ok(self.run_in_ksql(access, &pieces, session).await?.into())
+        let responses = self.run_in_ksql(access, &pieces, session).await?;
+        Ok(self.reply(responses, Dialect::Postgres))
     }
 
     async fn run_in_ksql(
@@ -378,11 +394,11 @@ impl Entrance {
     ) -> query::Result<Reply<Rows>> {
         let start = start_adhoc(&self.adhoc, access, text, session, AdHocPurpose::Run);
         let reply = Box::pin(start).await?;
-        let (schema, items) = reply.content;
-        Ok(Reply::new(
-            self.selects.forward_rows(access, schema, items),
-            reply.warnings,
-        ))
+        let (columns, items) = reply.content;
+        let rows = self
+            .selects
+            .forward_rows(access, schema_of(&columns), items);
+        Ok(Reply::new(rows, reply.warnings).with_postgres_types(&columns))
     }
 
     /// Opens an ad-hoc query whose port plans it and pulls its rows itself. It blocks, so it must

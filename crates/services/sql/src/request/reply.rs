@@ -2,7 +2,7 @@
 use crate::{catalogue::Schema, engine::Response, topology::ResultRow};
 use config::policy::Notice;
 use parking_lot::Mutex;
-use query::{Direction, Error, Type};
+use query::{Column, Direction, Error, Type};
 use std::{
     collections::VecDeque,
     sync::{Arc, OnceLock},
@@ -18,6 +18,8 @@ pub(crate) struct Reply<T> {
     pub warnings: Warnings,
     /// Says which dialect answers, if the server has chosen it.
     pub dialect_note: Option<String>,
+    /// The type of each column, if PostgreSQL's dialect answers. [`Rows`] has ksqlDB's nearest.
+    pub postgres_types: Option<Vec<String>>,
     /// Set for a subscription with moments, whose client sorts its own copy.
     pub order: Option<Vec<(usize, Type, Direction)>>,
     pub failure: LateFailure,
@@ -53,9 +55,16 @@ impl<T> Reply<T> {
             content,
             warnings,
             dialect_note: None,
+            postgres_types: None,
             order: None,
             failure: LateFailure::default(),
         }
+    }
+
+    pub(crate) fn with_postgres_types(mut self, columns: &[Column]) -> Self {
+        let types = columns.iter().map(|it| it.kind.format(it.modifier));
+        self.postgres_types = Some(types.collect());
+        self
     }
 }
 

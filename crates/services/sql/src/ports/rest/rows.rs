@@ -50,7 +50,7 @@ struct Writer {
 /// The body ends with the query, and the query with the body.
 pub(super) fn body(reply: Reply<Rows>, form: Form, wants_warnings: bool) -> Body {
     let writer = Writer {
-        notes: notes(&reply),
+        notes: notes(&reply, wants_warnings),
         rows: reply.content,
         messages: Messages::new(reply.warnings, wants_warnings),
         failure: reply.failure,
@@ -161,11 +161,16 @@ fn begin(text: &mut String, rows: &Rows, form: Form, notes: &str) {
     text.push_str(if form == Form::Array { "" } else { "\n" });
 }
 
-fn notes(reply: &Reply<Rows>) -> String {
+fn notes(reply: &Reply<Rows>, wants_warnings: bool) -> String {
     let mut text = String::new();
     if let Some(note) = &reply.dialect_note {
         text.push_str(",\"dialectNote\":");
         write_text(&mut text, note);
+    }
+
+    // A client that takes warnings is not one of ksqlDB's.
+    if wants_warnings && let Some(types) = &reply.postgres_types {
+        text += &format!(",\"postgresTypes\":{}", json!(types));
     }
 
     if let Some(order) = &reply.order {
