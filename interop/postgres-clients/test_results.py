@@ -166,6 +166,27 @@ class Results(Case):
         ]:
             self.check(prompt(statement), [], step)
 
+    def test_a_newcomers_mistake_leads_to_postgresqls_dialect(self) -> None:
+        port("CREATE SCHEMA clinic", "CREATE TABLE beds (n int)", "TABLE beds")
+        dev().command("topic", "create", "unused")
+        self.check(prompt("SELECT 1"), [(1,)])
+
+        for statement, step in [
+            ("SELECT * FROM misspelled", 'relation "misspelled" does not exist'),
+            ("SELECT * FROM unused", "CREATE SOURCE, or ksqlDB's CREATE STREAM.$"),
+            ("CREATE TABLE spare AS SELECT * FROM beds", "CREATE TABLE public.NAME AS"),
+            ("CREATE SINK s FROM clinic INTO JDBC (url = 'sqlite:s.db')", "FROM SCHEMA clinic"),
+        ]:
+            self.check(prompt(statement), [], step)
+
+    def test_a_table_without_its_topic_advises_undo(self) -> None:
+        port("CREATE TABLE wards (n int)", "INSERT INTO wards VALUES (1)", "TABLE wards")
+        dev().command("topic", "delete", "wards", "--yes")
+        until(lambda: "mainstem undo topic" in prompt("SELECT * FROM wards")[1])
+
+        dev().command("undo", "topic", "wards")
+        until(lambda: prompt("SELECT * FROM wards")[0] == [(1,)])
+
     def test_backticks_find_a_field_as_the_data_spells_it(self) -> None:
         topic("spelled", [{"@level": 1, "userId": 2, "req": {"tookMs": 3}}])
         for columns in [

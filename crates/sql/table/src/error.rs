@@ -92,6 +92,11 @@ impl From<Error> for query::Error {
             Error::Cluster(_) | Error::Disk(_) => {
                 ("58000", "Nothing was changed. Try again later.")
             }
+            Error::Loss(Loss::Deleted(_)) | Error::DamagedTable(Loss::Deleted(_)) => (
+                "55000",
+                "If the brokers keep the topic, `mainstem undo topic` brings it back. Otherwise \
+                 drop the table and create it again, or run REFRESH TABLE if a source writes it.",
+            ),
             Error::Loss(_) | Error::DamagedTable(_) => (
                 "55000",
                 "Drop the table and create it again, or run REFRESH TABLE if a source writes it. \

@@ -160,9 +160,10 @@ impl Engine {
             let error = Error::new(format!(
                 "{name} is a table that only PostgreSQL's dialect reads."
             ));
-            return Err(
-                error.advise("To follow its changes, use SUBSCRIBE or a materialized view.")
-            );
+            return Err(error.advise(
+                "To follow its changes, use SUBSCRIBE or a materialized view. To copy its rows \
+                 once, name the schema: CREATE TABLE public.NAME AS SELECT ...",
+            ));
         }
 
         let is_plain = |name: &String| self.postgres_view(name).is_some_and(|it| it.is_plain());

@@ -43,6 +43,14 @@ pub(super) fn explanation(
             with_hint(error)
         )),
         Err(_) => Some(with_hint(error)),
+        // The engine has no advice, and its word "source" means something else in PostgreSQL's.
+        Ok(_)
+            if error.code() == SqlState::UNDEFINED_TABLE
+                && refusal.ends_with("` does not exist.")
+                && !statement.contains('`') =>
+        {
+            Some(with_hint(error))
+        }
         Ok(_) if is_syntax || repeats(error, statement, refusal) => None,
         Ok(_) => Some(format!(
             "{refusal}\nAs an ad-hoc query: {}",
@@ -65,7 +73,9 @@ fn reserved_name(statement: &str, error: &text::Error) -> Option<String> {
 /// Whether an error would tell the reader nothing new: the refusal has its text, or its name.
 fn repeats(error: &Error, statement: &str, refusal: &str) -> bool {
     let mut words = refusal.split(|it: char| it.is_whitespace() || "'`\".,:()".contains(it));
-    refusal.contains(error.message())
+    refusal
+        .to_lowercase()
+        .contains(&error.message().to_lowercase())
         || unresolved_name(error, statement)
             .is_some_and(|name| words.any(|word| word.eq_ignore_ascii_case(&name)))
 }

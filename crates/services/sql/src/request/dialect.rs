@@ -36,6 +36,11 @@ impl Dialect {
     /// Says that `auto` has chosen this dialect, and where the other can answer differently.
     /// There is no note if ksqlDB's answers a query that has none of those constructs.
     pub(crate) fn note(self, query: &str) -> Option<String> {
+        // ksqlDB's dialect has no query without FROM, so there was no choice.
+        if !words_of(query).iter().any(|word| word == "from") {
+            return None;
+        }
+
         let choice = match self {
             Self::Postgres => "PostgreSQL's dialect answers, because ksqlDB's refuses this query",
             Self::Ksql | Self::Auto => "ksqlDB's dialect answers",

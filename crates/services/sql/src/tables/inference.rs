@@ -146,7 +146,8 @@ impl Declarations {
         {
             let message = format!("Could not find STREAM/TABLE '{name}' in the Metastore");
             let hint = format!(
-                "It is a topic, which SELECT can read. This declares its columns:\n{}",
+                "It is a topic, which SELECT can read. CREATE SOURCE declares its columns, as \
+                 does this in ksqlDB's dialect:\n{}",
                 advice.as_ref().unwrap_or(declaration)
             );
             return Err(StatementError::NotFound(Error::new(message).advise(&hint)));

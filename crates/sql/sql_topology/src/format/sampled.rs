@@ -64,7 +64,8 @@ pub(super) fn fit(json: &mut Json<'_>, kind: &SqlType) -> Result<(), RowError> {
         return Ok(());
     }
     Err(format!(
-        "{:.80} is no {kind}, as the sampled values were; declare the columns with CREATE STREAM",
+        "{:.80} is no {kind}, as the sampled values were; declare the columns with CREATE SOURCE, \
+         or ksqlDB's CREATE STREAM",
         json.to_string()
     )
     .into())

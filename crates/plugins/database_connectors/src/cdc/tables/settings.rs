@@ -131,7 +131,7 @@ fn address(config: &Config, flavor: Flavor) -> Result<Address, Finding> {
         .ok_or_else(|| {
             Finding::new(
                 URL,
-                format!("the url must have the form {scheme}://USER:PASSWORD@HOST:PORT/DATABASE"),
+                format!("must have the form {scheme}://USER:PASSWORD@HOST:PORT/DATABASE"),
             )
         })?;
 

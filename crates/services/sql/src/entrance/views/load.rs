@@ -218,8 +218,10 @@ fn find_table(scope: &Scope<'_>, name: &Name) -> Result<Option<View>> {
         Err(error) if error.code() != SqlState::WRONG_OBJECT_TYPE => Err(error),
         _ => {
             let message = format!("{name} is a stream, a view, or a table that cannot be written");
-            Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message)
-                .with_hint("Choose another name for the table, or drop that one first."))
+            Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).with_hint(
+                "Choose another name for the table, or drop that one first. If you have \
+                 loaded the file without --table, use DROP STREAM.",
+            ))
         }
     }
 }

@@ -45,7 +45,7 @@ pub(super) fn of(
         if sample.is_empty() && !is_key && advised.is_none() {
             return Err(Error::new(format!(
                 "{name} does not exist. The topic '{topic}' has neither records nor a schema \
-                 yet, so declare its columns with CREATE STREAM."
+                 yet, so declare its columns with CREATE SOURCE, or ksqlDB's CREATE STREAM."
             )));
         }
 
@@ -156,7 +156,8 @@ fn registered(
                 let [one, other] = [one, other].map(|schema| schema.name().unwrap_or_default());
                 return Err(Error::new(format!(
                     "The topic '{topic}' has records of several types, such as {one} and \
-                     {other}. Declare the columns that you want with CREATE STREAM."
+                     {other}. Declare the columns that you want with CREATE SOURCE, or \
+                     ksqlDB's CREATE STREAM."
                 )));
             }
             _ => {}

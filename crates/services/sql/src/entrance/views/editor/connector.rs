@@ -287,7 +287,16 @@ impl Editor<'_> {
     }
 
     fn deliverable(&self, name: &Name) -> Result<View> {
-        let view = self.scope.visible(name)?;
+        let is_schema = name.schema.is_none() && self.objects.has_schema(&name.name);
+        let view = self.scope.visible(name).map_err(|error| {
+            if is_schema && error.code() == SqlState::UNDEFINED_TABLE {
+                error.with_hint(format!(
+                    "To deliver all its tables, write FROM SCHEMA {name}."
+                ))
+            } else {
+                error
+            }
+        })?;
         if view.is_deliverable() {
             return Ok(view);
         }
