@@ -31,7 +31,7 @@ pub(crate) mod outlook;
 mod placement;
 mod progress;
 mod revised_log;
-mod rights;
+pub(crate) mod rights;
 mod source_writers;
 pub(crate) mod status;
 mod table_source;

@@ -247,7 +247,7 @@ impl Generation {
         while let Judgement::Denied(reason) | Judgement::Unavailable(reason) =
             rights::judge(&self.context, wanted).await
         {
-            let reason = format!("its owner's rights are not confirmed: {reason}");
+            let reason = format!("{}: {reason}", rights::UNCONFIRMED);
             self.fail(&wanted.name, &reason);
             sleep(web::Owners::INTERVAL).await;
         }

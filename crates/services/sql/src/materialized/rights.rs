@@ -4,13 +4,16 @@ use super::context::ViewContext;
 use crate::{
     engine::{
         Engine,
-        definition::{ViewSource, WantedView},
+        definition::{Definition, ViewSource, WantedView},
         objects::View,
         source::TopicSource,
     },
     rights::roles::Roles,
 };
-use web::{Judgement, Operation, Owner, Owners};
+use web::{Judgement, Operation, Owner, Owners, Right};
+
+/// Begins the error of a view that may not run. It quotes no record.
+pub(super) const UNCONFIRMED: &str = "its owner's rights are not confirmed";
 
 pub(super) async fn judge(context: &ViewContext, view: &WantedView) -> Judgement {
     let owner = match view.owner.as_deref().map(Owner::parse) {
@@ -35,17 +38,38 @@ pub(super) async fn judge(context: &ViewContext, view: &WantedView) -> Judgement
 
         // Two sources can have one topic, so the rights are listed anew.
         needed.retain(|it| it.operation != Operation::Read);
-        for source in sources {
-            let relations = granted_relations(&engine, source);
-            if !relations
-                .iter()
-                .any(|it| roles.reads(&engine, it).uses_grant())
-            {
-                needed.push(Operation::Read.on_topic(source.topic()));
-            }
-        }
+        needed.extend(to_read_sources(&engine, &view.definition, Some(&roles)));
     }
     Box::pin(owners.check(&owner, &needed)).await
+}
+
+/// Returns the rights on the sources of a view, without those that a grant to `owner` replaces.
+///
+/// The grants of other readers do not count, because a view can have rows from before them.
+pub(crate) fn to_read_sources(
+    engine: &Engine,
+    view: &Definition,
+    owner: Option<&Roles>,
+) -> Vec<Right> {
+    let sources = view.sources.iter();
+    sources
+        .filter_map(|it| to_read_source(engine, it, owner))
+        .collect()
+}
+
+/// Like [`to_read_sources`], for one of them.
+pub(crate) fn to_read_source(
+    engine: &Engine,
+    source: &ViewSource,
+    owner: Option<&Roles>,
+) -> Option<Right> {
+    let is_granted = owner.is_some_and(|roles| {
+        let relations = granted_relations(engine, source);
+        relations
+            .iter()
+            .any(|it| roles.reads(engine, it).uses_grant())
+    });
+    (!is_granted).then(|| Operation::Read.on_topic(source.topic()))
 }
 
 /// Waits until the owner has lost a right. An outage is no loss.

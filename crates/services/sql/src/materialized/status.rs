@@ -4,13 +4,14 @@ use super::{
     generation::Generation,
     outlook::{Outlook, share_disk},
     progress::Progress,
+    rights::{UNCONFIRMED, to_read_sources},
     views::MaterializedViews,
 };
 use crate::{
     cluster::brokers::{Offsets, ends, lag},
     engine::definition::{Definition, ViewRole, WantedView},
     request::failure::Failure,
-    rights::access::Access,
+    rights::{access::Access, roles::Roles},
 };
 use client::admin::IsolationLevel;
 use futures_util::future::join_all;
@@ -20,6 +21,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use streams::Health;
 use tokio::time::{Instant, timeout};
+use web::Operation;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -80,6 +82,13 @@ impl ViewStatus {
         }
         lines.extend(self.outlook.lines());
         lines
+    }
+
+    /// Whether only readers of the sources may see its error, which can quote a record. An owner
+    /// must learn which right is missing.
+    pub(crate) fn has_private_error(&self, owner: Option<&Roles>) -> bool {
+        let error = self.error.as_deref();
+        error.is_some_and(|it| owner.is_none() || !it.starts_with(UNCONFIRMED))
     }
 
     fn unknown(reason: &str) -> Self {
@@ -221,19 +230,45 @@ impl MaterializedViews {
     }
 
     /// Returns the response of `GET /views`. It has the views whose topic and sources the caller
-    /// may describe.
+    /// may describe. An owner needs no right on the sources, which a grant may have opened.
     pub(crate) async fn list(&self, access: &Access) -> Result<Value, Failure> {
+        let engine = self.context.engine.current();
+
+        // The list must also come during an outage. Then only the caller's known rights count.
+        let owners = self.context.queries.applications().map(|it| it.owners());
+        let lookup = Box::pin(Roles::of(&access.caller, owners, &engine));
+        let (statuses, roles) = tokio::join!(self.statuses(), timeout(LOOKUP_TIMEOUT, lookup));
+        let roles = roles.ok().and_then(std::result::Result::ok);
+
         let mut views = Vec::new();
-        for (wanted, mut status) in self.statuses().await {
+        for (wanted, mut status) in statuses {
             let view = &wanted.definition;
-            let rights = rights_on(view, web::Operation::Describe);
+            let owner = wanted.owner.as_deref().and_then(web::Owner::parse);
+            let is_owner = |roles: &&Roles| {
+                owner
+                    .as_ref()
+                    .is_some_and(|it| roles.may_act_as(it.principal()))
+            };
+            let as_owner = roles.as_ref().filter(is_owner);
+
+            let mut topics = vec![view.topic.as_str()];
+            if as_owner.is_none() {
+                topics.extend(view.source_topics());
+            }
+            let rights = Vec::from_iter(
+                topics
+                    .into_iter()
+                    .map(|it| Operation::Describe.on_topic(it)),
+            );
             if access.caller.has(&rights).await?.contains(&false) {
                 continue;
             }
 
-            // An error can quote a record.
-            let rights = rights_on(view, web::Operation::Read);
-            if status.error.is_some() && access.caller.has(&rights).await?.contains(&false) {
+            let mut rights = to_read_sources(&engine, view, as_owner);
+            rights.push(Operation::Read.on_topic(&view.topic));
+            if status.has_private_error(as_owner)
+                && access.caller.has(&rights).await?.contains(&false)
+            {
                 status.error =
                     Some("[hidden]; the reason needs Read on the view and its sources".to_owned());
             }
@@ -243,7 +278,7 @@ impl MaterializedViews {
             entry["topic"] = json!(view.topic);
             entry["sources"] = json!(view.source_topics());
             entry["group"] = json!(self.context.application_id(view));
-            if let Some(owner) = wanted.owner.as_deref().and_then(web::Owner::parse) {
+            if let Some(owner) = owner {
                 entry["owner"] = owner.principal().into();
             }
             entry["isReplacement"] = json!(wanted.role == ViewRole::Building);
@@ -251,14 +286,6 @@ impl MaterializedViews {
         }
         Ok(json!({ "views": views }))
     }
-}
-
-fn rights_on(view: &Definition, operation: web::Operation) -> Vec<web::Right> {
-    let topics = view
-        .source_topics()
-        .into_iter()
-        .chain([view.topic.as_str()]);
-    topics.map(|topic| operation.on_topic(topic)).collect()
 }
 
 /// Returns how long ago this server has seen offsets that are still unread. The timestamps of

@@ -9,6 +9,7 @@ use crate::{
     materialized::{
         common_moment::ViewRead,
         copy::{IndexList, ViewSnapshot},
+        rights::to_read_sources,
     },
     rights::{
         access::Access,
@@ -71,6 +72,12 @@ impl Execution {
         let look_up = Roles::of(&self.access.caller, self.owners(), &self.engine);
         let roles = self.wait(pin!(async { Ok(look_up.await?) }))?;
         Ok(self.views.roles.get_or_init(|| roles))
+    }
+
+    /// Returns the caller's roles, if the caller acts for the owner of a view.
+    pub(crate) fn roles_as_owner(&self, view: &View) -> Result<Option<&Roles>> {
+        let roles = self.roles()?;
+        Ok(roles.owns(&view.privileges).then_some(roles))
     }
 
     pub(crate) fn require(&self, rights: Vec<Right>) -> Result<()> {
@@ -234,8 +241,8 @@ impl Execution {
             return Ok(error);
         };
 
-        let topics = view.source_topics().into_iter();
-        let rights = Vec::from_iter(topics.map(|it| Operation::Read.on_topic(it)));
+        let owner = self.roles_as_owner(&self.engine.objects().views[&id])?;
+        let rights = to_read_sources(&self.engine, view, owner);
         if self.has(&rights)?.contains(&false) {
             return Ok(error);
         }

@@ -7,7 +7,7 @@ use crate::{
         source::{DeclaredSource, ProofMethod},
         stored_table::StoredTable,
     },
-    materialized::{detours::running_warnings, status::ViewStatus},
+    materialized::{detours::running_warnings, rights::to_read_sources, status::ViewStatus},
     rights::roles::role_of,
     sources::options::{ENVELOPES, FORMATS, name_in},
 };
@@ -17,7 +17,6 @@ use query::{
     definition::{CreateView, Inspection},
 };
 use sql_topology::view::PublicLayout;
-use web::Operation;
 
 type Rows = Vec<Vec<String>>;
 
@@ -138,7 +137,7 @@ fn materialized_views(scope: &Scope<'_>) -> Result<Rows> {
         let Some(definition) = &view.definition else {
             continue;
         };
-        let status = status(scope, definition)?;
+        let status = status(scope, &view, definition)?;
         rows.push(vec![
             view.full_name().to_string(),
             status.state.to_owned(),
@@ -238,7 +237,7 @@ fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
             "Records that retention has deleted since it read them still count.".to_owned(),
         ));
         properties.extend(
-            status(scope, definition)?
+            status(scope, view, definition)?
                 .lines()
                 .into_iter()
                 .map(|line| ("status", line)),
@@ -247,7 +246,7 @@ fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
     if let Some(next) = &view.replacement {
         properties.push(("next query", next.query.text.clone()));
         properties.extend(
-            status(scope, &next.definition)?
+            status(scope, view, &next.definition)?
                 .lines()
                 .into_iter()
                 .map(|line| ("next status", line)),
@@ -293,7 +292,7 @@ fn plan(scope: &Scope<'_>, view: &View) -> Result<Vec<String>> {
     };
     Ok([
         definition.plan.explain(),
-        status(scope, definition)?.lines(),
+        status(scope, view, definition)?.lines(),
     ]
     .concat())
 }
@@ -314,19 +313,15 @@ fn new_plan(scope: &Scope<'_>, create: &CreateView) -> Result<Vec<String>> {
 }
 
 /// An error can quote a record, so only the readers of all sources see it.
-fn status(scope: &Scope<'_>, definition: &Definition) -> Result<ViewStatus> {
+fn status(scope: &Scope<'_>, view: &View, definition: &Definition) -> Result<ViewStatus> {
     let client = scope.client;
     let mut status = client
         .control
         .wait(client.adhoc.materialized.status(definition))?;
 
-    let rights = Vec::from_iter(
-        definition
-            .source_topics()
-            .into_iter()
-            .map(|it| Operation::Read.on_topic(it)),
-    );
-    if status.error.is_some() && scope.execution.has(&rights)?.contains(&false) {
+    let owner = scope.execution.roles_as_owner(view)?;
+    let rights = to_read_sources(scope.engine(), definition, owner);
+    if status.has_private_error(owner) && scope.execution.has(&rights)?.contains(&false) {
         status.error = Some("[hidden]".to_owned());
     }
     Ok(status)

@@ -1,12 +1,13 @@
 //! `SHOW LATE ROWS FROM view`.
 use super::scope::Scope;
 use crate::{
-    engine::objects::View, materialized::outlook::time_text, sources::decoder::SourceDecoder,
+    engine::objects::View,
+    materialized::{outlook::time_text, rights::to_read_source},
+    sources::decoder::SourceDecoder,
 };
 use query::{Error, Result, SqlState, Zone};
 use serde_json::{Map, Value};
 use streams::InputRecord;
-use web::Operation;
 
 pub(super) const COLUMNS: [&str; 6] = ["source", "partition", "offset", "time", "watermark", "row"];
 
@@ -26,12 +27,12 @@ pub(super) fn list(scope: &Scope<'_>, view: &View) -> Result<Vec<Vec<String>>> {
 
     let client = scope.client;
     let views = &client.adhoc.materialized;
+    let owner = scope.execution.roles_as_owner(view)?;
     let mut rows = Vec::new();
     for (index, source, _) in definition.timed_sources() {
         // A late row has all columns of its source, also those that the view hides.
-        scope
-            .execution
-            .require(vec![Operation::Read.on_topic(&source.topic)])?;
+        let right = to_read_source(scope.engine(), &definition.sources[index], owner);
+        scope.execution.require(Vec::from_iter(right))?;
         client.access.caller.audit_read(&source.topic);
 
         let late = client
