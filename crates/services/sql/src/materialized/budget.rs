@@ -15,6 +15,7 @@ use crate::{
         Session,
         budgets::{self, Budgets},
         definition::{Definition, ViewRole, WantedView},
+        objects::Objects,
     },
 };
 use client::TopicPartition;
@@ -105,7 +106,8 @@ async fn keep_current(allowance: Weak<ViewAllowance>, budget: i64) {
 impl ViewAllowance {
     async fn refresh(&self, budget: i64) -> Result<()> {
         let context = &self.context;
-        let mut views = trunks_and_views(&context.engine.current());
+        let engine = context.engine.current();
+        let mut views = trunks_and_views(&engine);
         let now_ms = context.environment.now();
         let has_state = |view: &WantedView| {
             view.dropped_at_ms
@@ -128,7 +130,7 @@ impl ViewAllowance {
         *self.share.lock() = Share {
             committed: own.map(|it| it.reported.clone()).unwrap_or_default(),
             room_bytes: budgets::room(budget, total_bytes, own_bytes) / self.workers,
-            remedy: remedy(&sizes, budget),
+            remedy: remedy(engine.objects(), &sizes, budget),
         };
         Ok(())
     }
@@ -245,7 +247,7 @@ async fn inherited_late_bytes(context: &ViewContext, view: &Definition) -> Resul
 }
 
 /// Names the largest use of a budget that no list of views shows.
-fn remedy(sizes: &[(WantedView, ViewSize)], budget: i64) -> Remedy {
+fn remedy(objects: &Objects, sizes: &[(WantedView, ViewSize)], budget: i64) -> Remedy {
     let dropped_bytes = |id: &str| {
         let dropped = sizes
             .iter()
@@ -267,11 +269,18 @@ fn remedy(sizes: &[(WantedView, ViewSize)], budget: i64) -> Remedy {
             (size.late_bytes, Remedy::LateRows(name, size.late_bytes))
         }
     });
-    remedies
+    let largest = remedies
         .filter(|(bytes, _)| *bytes > budget / budgets::SMALL_VIEWS_PER_BUDGET)
-        .max_by_key(|(bytes, _)| *bytes)
-        .map(|(_, remedy)| remedy)
-        .unwrap_or_default()
+        .max_by_key(|(bytes, _)| *bytes);
+
+    let is_taken = |name: &str| {
+        let mut names = objects.views.values().map(|it| it.full_name().to_string());
+        names.any(|it| it == name)
+    };
+    match largest.unwrap_or_default() {
+        (_, Remedy::Purge(name, bytes)) if is_taken(&name) => Remedy::RenameAndPurge(name, bytes),
+        (_, remedy) => remedy,
+    }
 }
 
 fn owner_of(view: &WantedView) -> String {

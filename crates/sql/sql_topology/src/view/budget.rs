@@ -48,6 +48,8 @@ pub enum Remedy {
     Narrow,
     /// This dropped view still has so many bytes.
     Purge(String, i64),
+    /// The same, but another relation has its name now, which a `DROP` would hit.
+    RenameAndPurge(String, i64),
     /// The late rows of this view have so many bytes.
     LateRows(String, i64),
 }
@@ -60,6 +62,11 @@ impl fmt::Display for Remedy {
                 f,
                 "free the {bytes} bytes of a dropped view with \
                  `DROP MATERIALIZED VIEW {view} DELETE TOPIC`"
+            ),
+            Self::RenameAndPurge(view, bytes) => write!(
+                f,
+                "free the {bytes} bytes of a dropped view by first renaming the present {view}, \
+                 and then dropping that name with DELETE TOPIC"
             ),
             Self::LateRows(view, bytes) => write!(
                 f,
