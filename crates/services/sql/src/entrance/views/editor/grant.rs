@@ -115,6 +115,13 @@ impl Editor<'_> {
     }
 
     fn grant_by_default(&mut self, name: &Name, grant: &Grant, grantees: &[Grantee]) -> Result<()> {
+        if name.name == PUBLIC {
+            let message = "schema public has no owner, so it has no default privileges";
+            return Err(
+                unsupported(message).with_hint("Use a schema of your own, or grant each relation.")
+            );
+        }
+
         let mut schema = self.own_schema(&name.name)?;
         if let (Some(role), Some(owner)) = (&grant.for_role, schema.owner())
             && principal_of(role) != owner.principal()
