@@ -5,7 +5,10 @@ use super::{CheckError, Part, Platform, Server, server::json_of};
 use crate::acls::{Action, Rules, directory_user, group_names};
 use client::{
     Admin, Error, ErrorCode, TopicPattern,
-    admin::{AclOperation, AclResourceType},
+    admin::{
+        AclOperation, AclResourceType, DescribeConfigsOptions, GroupFilter, GroupType, OffsetsOf,
+        Resource,
+    },
 };
 use security::acl::Identity;
 use serde::{Deserialize, Serialize};
@@ -14,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use transport::http::url::percent_encode;
 
 const DEAD_LETTER_QUEUE: &str = "errors.deadletterqueue.topic.name";
+const COPIES_RECORDS: &str = "errors.deadletterqueue.copy.record.enable";
 
 /// Who can read the data of a topic.
 #[derive(Debug, Default, Serialize)]
@@ -113,6 +117,12 @@ impl Platform {
             }
         }
 
+        if let Err(error) = Box::pin(search.add_share_groups(&admin)).await {
+            search.note(format!(
+                "the list may be incomplete: not all share groups are known: {error}"
+            ));
+        }
+
         for principal in search.principals.clone() {
             let user = directory_user(&admin, &principal)
                 .await
@@ -207,7 +217,7 @@ impl Search<'_> {
         self.note(format!(
             "the connector {name} sends the data to another system"
         ));
-        self.add_queue(name, setting(DEAD_LETTER_QUEUE));
+        self.add_queue(format!("the connector {name}"), setting(DEAD_LETTER_QUEUE));
     }
 
     /// The dead letters of a source are records that were meant for its topics.
@@ -234,18 +244,58 @@ impl Search<'_> {
             .chain(configured)
             .any(|it| it.as_str() == Some(self.topic))
         {
-            self.add_queue(name, queue);
+            self.add_queue(format!("the connector {name}"), queue);
         }
         Ok(())
     }
 
-    fn add_queue(&mut self, name: &str, dead_letters: &str) {
+    /// A group that the caller may not describe hides no other one.
+    async fn add_share_groups(&mut self, admin: &Admin) -> Result<(), Error> {
+        // Brokers before Kafka 3.8 cannot filter by type.
+        let mut groups = admin.list_groups(&GroupFilter::default()).await?.all()?;
+        groups.retain(|it| it.group_type == Some(GroupType::Share));
+
+        let mut outcome = Ok(());
+        for group in groups {
+            outcome = outcome.and(self.add_share_group(admin, &group.group_id).await);
+        }
+        outcome
+    }
+
+    async fn add_share_group(&mut self, admin: &Admin, group: &str) -> Result<(), Error> {
+        let resource = [Resource::Group(group.to_owned())];
+        let options = DescribeConfigsOptions::default();
+        let settings = admin.describe_configs(&resource, &options).await.only()?;
+        let setting = |key: &str| {
+            let entry = settings.iter().find(|it| it.name == key);
+            entry
+                .and_then(|it| it.value.as_deref())
+                .unwrap_or_default()
+                .trim()
+        };
+        if !setting(COPIES_RECORDS).eq_ignore_ascii_case("true") {
+            return Ok(());
+        }
+
+        let all = [OffsetsOf::from(group)];
+        let listed = admin.list_share_group_offsets(&all).await.only()?;
+        let failed = listed.failed.iter().map(|(at, _)| at);
+        let mut partitions = listed.offsets.keys().chain(failed);
+        if partitions.any(|at| *at.topic == *self.topic || self.copies.contains_key(&*at.topic)) {
+            self.add_queue(
+                format!("the share group {group}"),
+                setting(DEAD_LETTER_QUEUE),
+            );
+        }
+        Ok(())
+    }
+
+    fn add_queue(&mut self, writer: String, dead_letters: &str) {
         if !dead_letters.is_empty() && dead_letters != self.topic {
             self.note(format!(
                 "the copies and grants of the dead letter queue {dead_letters} have their own list"
             ));
-            self.copies
-                .insert(dead_letters.to_owned(), format!("the connector {name}"));
+            self.copies.insert(dead_letters.to_owned(), writer);
         }
     }
 
