@@ -6,6 +6,7 @@ import json
 import random
 import resource
 import shutil
+import time
 import zipfile
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
@@ -93,6 +94,8 @@ def test_a_dropped_view_counts_until_it_is_deleted(company: Company, desk: Calla
         for number in range(5):
             desk(f"CREATE MATERIALIZED VIEW desk.v{number} WITH (family = false) AS {query}")
             desk(f"DROP MATERIALIZED VIEW desk.v{number}")
+            # Sizes are cached for a second, within which views can exceed the budget together.
+            time.sleep(1.1)
 
     advice = str(refusal.value).split("`")[1]
     with pytest.raises(psycopg.errors.UndefinedTable):
@@ -109,6 +112,27 @@ def test_a_dropped_view_counts_until_it_is_deleted(company: Company, desk: Calla
     assert len(desk(f"TABLE desk.v{number}")) == 100
     for name in {f"desk.v{it}" for it in range(number + 1)} - set(advice.split()):
         desk(f"DROP MATERIALIZED VIEW {name} DELETE TOPIC")
+
+
+def test_no_advice_drops_the_heir_of_a_name(company: Company, desk: Callable) -> None:
+    def add_rows(first: int, last: int) -> None:
+        desk(f"INSERT INTO desk.keys SELECT generate_series({first}, {last})")
+
+    desk("CREATE TABLE desk.keys (id int PRIMARY KEY)")
+    query = f"SELECT id, repeat(id::text, {TINY_BUDGET // 1200}) FROM desk.keys"
+    desk(f"CREATE MATERIALIZED VIEW desk.blue AS {query}")
+    add_rows(100, 299)
+    desk("FLUSH desk.blue")
+    desk("DROP MATERIALIZED VIEW desk.blue")
+    desk(f"CREATE MATERIALIZED VIEW desk.green AS {query} WHERE id >= 300")
+    desk("ALTER MATERIALIZED VIEW desk.green RENAME TO blue")
+
+    add_rows(300, 549)
+    wait("it stops", lambda: "renaming the present desk.blue" in str(company.view("desk.blue")))
+    desk("ALTER MATERIALIZED VIEW desk.blue RENAME TO green")
+    desk("DROP MATERIALIZED VIEW desk.blue DELETE TOPIC")
+    wait("it goes on", lambda: len(desk("TABLE desk.green")) == 250)
+    desk("DROP MATERIALIZED VIEW desk.green DELETE TOPIC")
 
 
 def test_late_rows_count_while_they_are_kept(

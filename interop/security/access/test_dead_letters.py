@@ -6,7 +6,9 @@ from contextlib import contextmanager
 
 import pytest
 from company import Company
-from secured import FOLDER, wait
+from secured import BINARY, FOLDER, wait
+
+from suitekit.processes import run
 
 REFUSAL = "has readers who may not read"
 
@@ -155,6 +157,34 @@ def test_a_record_names_its_topic(company: Company, name: str, settings: dict[st
         with acl(company, "allow", f"support read --topic {name}"):
             company.http("pay", "connect", f"/connectors/{name}/tasks/0/restart", b"{}")
             wait("nothing was skipped", lambda: letters(company, name) == ["private"])
+
+
+def test_a_query_cannot_turn_the_rule_off(company: Company) -> None:
+    for prefix in ("", "ksql.streams."):
+        settings = {f"{prefix}mainstem.sql.protect.dead.letters": "false"}
+        body = {"ksql": "SHOW STREAMS;", "streamsProperties": settings}
+        assert "a setting of the server" in company.http("pay", "sql", "/ksql", body)[1]
+
+
+def test_the_readers_of_a_share_groups_queue_are_listed(company: Company) -> None:
+    queue = "errors.deadletterqueue"
+    company.command("topic create pay-jobs")
+    company.command("produce pay-jobs private")
+    company.command(f"topic create dlq.jobs-dead --config {queue}.group.enable=true")
+    company.command(
+        f"config set group pay-workers {queue}.topic.name=dlq.jobs-dead "
+        f"{queue}.copy.record.enable=true share.auto.offset.reset=earliest"
+    )
+    consumer = (
+        f"kafka-console-share-consumer --bootstrap-server {company.bootstrap} --topic pay-jobs "
+        "--command-config secure/admin.properties --group pay-workers --reject --max-messages 1"
+    )
+    run(BINARY, *consumer.split())
+    wait("there is a dead letter", lambda: letters(company, "dlq.jobs") == ["private"])
+
+    with acl(company, "allow", "support read --topic dlq.jobs-dead"):
+        assert copies_for(company, "support", "pay-jobs") == ["dlq.jobs-dead"]
+        assert copies_for(company, "support", "pay-wages") == []
 
 
 def test_the_queue_of_a_whole_server_counts(company: Company) -> None:
