@@ -45,11 +45,11 @@ impl Buffer {
     }
 
     pub(super) fn search(&self, key: &[u8]) -> Search {
-        self.search_near(key, &mut 0)
+        self.search_near(key, &mut Place::default())
     }
 
-    /// Tries the leaf `hint` first, and sets it to that of the key. Most batches are sorted.
-    pub(super) fn search_near(&self, key: &[u8], hint: &mut usize) -> Search {
+    /// Looks just after `hint` first, and sets that to the place of the key. Most batches are sorted.
+    pub(super) fn search_near(&self, key: &[u8], hint: &mut Place) -> Search {
         let Some((_, later_leaves)) = self.leaves.split_first() else {
             return Err(Place::default());
         };
@@ -65,19 +65,28 @@ impl Buffer {
             }
         };
 
-        let begins_before = |slots: &Vec<Slot>| compare(&slots[0]).is_le();
-        if !self.leaves.get(*hint).is_some_and(begins_before)
-            || later_leaves.get(*hint).is_some_and(begins_before)
+        let neighbours = self
+            .leaves
+            .get(hint.leaf)
+            .and_then(|it| it.get(hint.slot..));
+        if let Some([last, next, ..]) = neighbours
+            && compare(next).is_gt()
+            && compare(last).is_lt()
         {
-            *hint = later_leaves.partition_point(begins_before);
+            hint.slot += 1;
+            return Err(*hint);
         }
 
-        let leaf = *hint;
-        let place = |slot| Place { leaf, slot };
-        self.leaves[leaf]
-            .binary_search_by(compare)
-            .map(place)
-            .map_err(place)
+        let begins_before = |slots: &Vec<Slot>| compare(&slots[0]).is_le();
+        if later_leaves.get(hint.leaf).is_some_and(begins_before)
+            || !self.leaves.get(hint.leaf).is_some_and(begins_before)
+        {
+            hint.leaf = later_leaves.partition_point(begins_before);
+        }
+
+        let found = self.leaves[hint.leaf].binary_search_by(compare);
+        hint.slot = found.unwrap_or_else(|slot| slot);
+        found.map(|_| *hint).map_err(|_| *hint)
     }
 
     pub(super) fn value_at(&self, place: Place) -> &[u8] {

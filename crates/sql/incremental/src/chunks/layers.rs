@@ -2,9 +2,9 @@
 use super::{
     ChunkCache, DAMAGED,
     block::Version,
-    buffer::{Buffer, Search},
+    buffer::{Buffer, Place, Search},
     cursor::{Direction, MergedRuns},
-    run::{Chunks, Run},
+    run::{Bookmarks, Chunks, Run},
 };
 use crate::host::{Entry, Result, State};
 use std::{iter::Peekable, ops::Range};
@@ -17,9 +17,11 @@ pub(super) struct TopLayer {
     /// The key that was read last. Most writes follow a read of their key, and need no second search.
     last_key: Vec<u8>,
     last_lookup: Option<Lookup>,
-    /// The leaves of that key in this buffer, and in the one below.
-    hint: usize,
-    lower_hint: usize,
+    /// The places of that key in this buffer, and in the one below.
+    hint: Place,
+    lower_hint: Place,
+    /// One for each run. They keep chunks in memory, so a save clears them.
+    pub bookmarks: Vec<Bookmarks>,
 }
 
 /// What a write must know about its key.
@@ -158,8 +160,11 @@ impl Layers<'_> {
             space: self.space,
             cache: Some(self.cache),
         };
-        for run in self.runs.iter().rev() {
-            if let Some(value) = run.get(key, hash, &mut chunks)? {
+        self.top
+            .bookmarks
+            .resize_with(self.runs.len(), Bookmarks::default);
+        for (run, bookmarks) in self.runs.iter().zip(&mut self.top.bookmarks).rev() {
+            if let Some(value) = run.get(key, hash, bookmarks, &mut chunks)? {
                 return Ok(value);
             }
         }

@@ -72,6 +72,18 @@ pub(super) struct BlockId {
 
 pub(super) type SharedBlock = Arc<Cached<Block>>;
 
+/// The segment and the block of a run that one thread has read last. The keys of a sorted batch mostly
+/// lie there, and so need neither a search nor the locks and counters that all threads share.
+#[derive(Default)]
+pub(super) struct Bookmarks([Option<Bookmark>; 2]);
+
+struct Bookmark {
+    run: u64,
+    segment: usize,
+    index: Arc<Cached<SegmentIndex>>,
+    block: Option<(usize, SharedBlock)>,
+}
+
 impl Run {
     pub(super) fn new(id: u64) -> Self {
         Self {
@@ -112,22 +124,30 @@ impl Run {
         &self,
         key: &[u8],
         hash: u64,
+        bookmarks: &mut Bookmarks,
         chunks: &mut Chunks<'_>,
     ) -> Result<Option<Vec<u8>>> {
-        let segment = self.segment_of(key);
-        if segment == self.segment_count {
+        let Some(bookmark) = self.bookmark(key, bookmarks, chunks)? else {
             return Ok(None);
-        }
+        };
 
-        let index = &self.index(segment, chunks)?.chunk;
+        let index = &bookmark.index.chunk;
         let (word, bits) = filter_bits(hash, index.filter.len());
         if index.filter[word] & bits != bits {
             return Ok(None);
         }
 
-        let block = &self
-            .block_in(index, index.block_of(segment, key), chunks)?
-            .chunk;
+        let id = index.block_of(bookmark.segment, key);
+        let last = bookmark
+            .block
+            .take()
+            .filter(|(number, _)| *number == id.block);
+        let block = match last {
+            Some((_, block)) => block,
+            None => self.block_in(index, id, chunks)?,
+        };
+
+        let block = &bookmark.block.insert((id.block, block)).1.chunk;
         let found = block.get(block.partition_point(|own| own < key));
         Ok(found.filter(|it| it.key == key).map(|it| it.value.to_vec()))
     }
@@ -187,6 +207,40 @@ impl Run {
         let segment = id.segment.checked_sub(1)?;
         let block = self.segments[segment].block_count - 1;
         Some(BlockId { segment, block })
+    }
+
+    /// Returns the bookmark of a key's segment. There are two, because a join reads both its sides.
+    fn bookmark<'b>(
+        &self,
+        key: &[u8],
+        Bookmarks([latest, earlier]): &'b mut Bookmarks,
+        chunks: &mut Chunks<'_>,
+    ) -> Result<Option<&'b mut Bookmark>> {
+        let has_key = |it: &Bookmark| {
+            it.run == self.id
+                && key < self.segments[it.segment].fence.as_slice()
+                && self.segments[..it.segment]
+                    .last()
+                    .is_none_or(|before| before.fence.as_slice() <= key)
+        };
+        if latest.as_ref().is_some_and(has_key) {
+            return Ok(latest.as_mut());
+        }
+
+        std::mem::swap(latest, earlier);
+        if !latest.as_ref().is_some_and(has_key) {
+            let segment = self.segment_of(key);
+            if segment == self.segment_count {
+                return Ok(None);
+            }
+            *latest = Some(Bookmark {
+                run: self.id,
+                segment,
+                index: self.index(segment, chunks)?,
+                block: None,
+            });
+        }
+        Ok(latest.as_mut())
     }
 
     fn segment_of(&self, key: &[u8]) -> usize {
