@@ -122,25 +122,23 @@ def panels(server: SqlServer, scale: float) -> None:
 
 
 def cores(server: SqlServer, scale: float) -> None:
-    """Builds the same view with the default threads, and with one."""
+    """Builds a view with a costly expression, with the default threads and with one."""
     single = SqlServer(kafka(), "ksql.streams.num.stream.threads=1", service="single")
-    tables = tpch.generate(TPCH_SCALE * scale, Table)
-    for table, rows in tables.items():
-        table.name = f"cores_{table.name}"
-        for each in [server, single]:
-            table.declare(each, partitions=1)
-            each.query(f"CREATE VIEW {table.name.removeprefix('cores_')} AS TABLE {table.name}")
-        table.write(rows)
+    size = int(50_000 * scale)
+    table = Table("documents", "id INT, body VARCHAR")
+    for each in [server, single]:
+        table.declare(each)
+    table.write([{"id": n, "body": f"{n:040}"} for n in range(size)])
 
-    for number, (each, threads) in enumerate(3 * [(server, "all cores"), (single, "one thread")]):
+    for number, (each, threads) in enumerate(2 * [(server, "all cores"), (single, "one thread")]):
         with measured(each) as cost:
             began = time.monotonic()
-            each.query(
-                f"CREATE MATERIALIZED VIEW cores{number} WITH (family = false) AS {tpch.statements(5)[-1]}"
-            )
+            each.query(f"""CREATE MATERIALIZED VIEW digests{number} AS
+                SELECT count(DISTINCT md5(repeat(body, 1000))) FROM documents""")
             seconds = time.monotonic() - began
-        report(f"backfill of TPC-H 5 on {threads}", "s", seconds)
-        report(f"backfill of TPC-H 5 on {threads}", "CPU-s", cost.seconds)
+        assert each.query(f"TABLE digests{number}") == [(size,)]
+        report(f"backfill of {size:,} costly rows on {threads}", "s", seconds)
+        report(f"backfill of {size:,} costly rows on {threads}", "CPU-s", cost.seconds)
     single.stop()
 
 

@@ -5,6 +5,7 @@ use std::{
     panic::resume_unwind,
     sync::atomic::{AtomicUsize, Ordering::Relaxed},
     thread,
+    time::Duration,
 };
 
 /// The threads that work for views. Two workers can take the same free core, which only slows them.
@@ -23,6 +24,38 @@ impl BusyThread {
 impl Drop for BusyThread {
     fn drop(&mut self) {
         BUSY_THREADS.fetch_sub(1, Relaxed);
+    }
+}
+
+/// Tells from a worker's latest steps whether its time goes into computing, or into moving rows.
+#[derive(Default)]
+pub(super) struct RecordCost {
+    time: Duration,
+    records: u32,
+}
+
+impl RecordCost {
+    /// Decoding, storing and joining a plain record takes a fraction of this.
+    const HIGH: Duration = Duration::from_micros(25);
+    const MIN_RECORDS: u32 = 200;
+    const WINDOW: Duration = Duration::from_secs(2);
+
+    pub(super) fn add_records(&mut self, count: usize) {
+        self.records = self.records.saturating_add(count as u32);
+    }
+
+    pub(super) fn add_time(&mut self, time: Duration) {
+        self.time += time;
+        if self.time > Self::WINDOW {
+            self.time /= 2;
+            self.records /= 2;
+        }
+    }
+
+    /// Keeps a core free unless records are costly. Cheap ones come so fast that the network and the
+    /// disk need it, and a single helper hardly saves what moving them between cores costs.
+    pub(super) fn reserve_core(&self) -> Option<BusyThread> {
+        (self.time < Self::HIGH * self.records.max(Self::MIN_RECORDS)).then(BusyThread::begin)
     }
 }
 

@@ -4,7 +4,7 @@ mod revision;
 use super::{
     budget::check_growth,
     control::{Control, Phase, Revising},
-    cores::{self, BusyThread},
+    cores::{self, BusyThread, RecordCost},
     deletions::Deletions,
     error::{Error, Result},
     exchange::{Barrier, Exchange, PUBLISHER, unpack},
@@ -87,6 +87,7 @@ struct Epochs {
     control: Control,
     sources: Sources,
     deletions: Deletions,
+    cost: RecordCost,
     stages: Vec<Stage>,
     exchange: Exchange,
     /// Whether a converted or revised view has yet to start the epoch whose marker says so.
@@ -122,6 +123,7 @@ impl Epochs {
             latest,
             exchange: Exchange::open(&job.plan, context.task)?,
             deletions: Deletions::default(),
+            cost: RecordCost::default(),
             stages,
             control,
         })
@@ -142,6 +144,7 @@ impl Epochs {
         }
 
         let _busy = BusyThread::begin();
+        let _reserved = self.cost.reserve_core();
         let began = Instant::now();
         let mut step = WorkerStep::default();
         step.next_step = loop {
@@ -155,6 +158,7 @@ impl Epochs {
         };
 
         if step.has_worked {
+            self.cost.add_time(began.elapsed());
             self.control.report.busy_micros += began.elapsed().as_micros() as u64;
             self.control.report.server = self.job.server;
         }
@@ -448,6 +452,7 @@ impl Epochs {
                 is_completing,
             )?;
             self.control.records += count;
+            self.cost.add_records(count);
             if count > 0 {
                 return Ok(Turn::Worked);
             }
