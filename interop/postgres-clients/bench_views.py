@@ -145,7 +145,7 @@ def cores(server: SqlServer, scale: float) -> None:
 def servers(server: SqlServer, scale: float) -> None:
     def busiest(name: str, service: list[SqlServer]) -> float:
         timers = [CpuTimer(it.process.pid) for it in service]
-        run_panels(server, name, PANELS, int(PANEL_ROWS * scale))
+        run_panels(server, name, PANELS, int(10 * PANEL_ROWS * scale))
         return max(timer.seconds() for timer in timers)
 
     alone = busiest("alone", [server])
