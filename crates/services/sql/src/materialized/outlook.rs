@@ -43,7 +43,8 @@ impl StalledWatermark {
         let (waits_for, next_step) = match stall.holder {
             Holder::Writers => (
                 "the queries or views that write its topic".to_owned(),
-                "`SHOW QUERIES` and `SHOW MATERIALIZED VIEWS` tell which one lags or has stopped",
+                "`SHOW QUERIES` and `SHOW MATERIALIZED VIEWS` tell which one lags or has stopped; \
+                 one that holds results back, as an outer join does, needs later rows",
             ),
             Holder::Partition(number) => (
                 format!("later rows in partition {number}"),
