@@ -127,6 +127,8 @@ def test_no_advice_drops_the_heir_of_a_name(company: Company, desk: Callable) ->
     desk(f"CREATE MATERIALIZED VIEW desk.green AS {query} WHERE id >= 300")
     desk("ALTER MATERIALIZED VIEW desk.green RENAME TO blue")
 
+    # The size of the dropped view must not come from the cache.
+    time.sleep(2.1)
     add_rows(300, 549)
     wait("it stops", lambda: "renaming the present desk.blue" in str(company.view("desk.blue")))
     desk("ALTER MATERIALIZED VIEW desk.blue RENAME TO green")
