@@ -60,6 +60,8 @@ def test_a_sink_learns_no_row_from_before_its_grant(company: Company, kind: str)
     # After a time without the grant, a target is filled anew or says that it is outdated.
     change(f"REVOKE SELECT ON {granted} FROM {TEAM}")
     wait("both stop", lambda: str(company.sql("tax", "SHOW SINKS")).count("lacks the right") == 2)
+    # This reason is then in the workers' topic, where the next one must replace it.
+    wait("all know", lambda: str(company.sql("tax", "SHOW SINKS")).count("for a repair") == 2)
     change(f"INSERT INTO {table} VALUES ('brief')")
     change(f"DELETE FROM {table} WHERE name IN ('brief', 'meanwhile')")
     change(f"GRANT SELECT ON {granted} TO {TEAM}")

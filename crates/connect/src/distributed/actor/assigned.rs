@@ -355,16 +355,16 @@ impl LocalWork {
         }
     }
 
-    /// Tells others when a running task stops getting its work done, and when that is over.
-    /// `problem` returns what it waits for.
+    /// Tells others when a running task stops getting its work done, when the reason changes, and
+    /// when that is over. `problem` returns what it waits for.
     pub(crate) fn note_problems(&mut self, problem: impl Fn(&TaskId) -> Option<String>) {
         for (part, status) in &mut self.statuses {
             let (Part::Task(id), State::Running) = (part, status.state) else {
                 continue;
             };
-            let problem = problem(id);
-            if problem.is_some() != status.trace.is_some() {
-                status.trace = problem.map(|what| format!("waits for {what}"));
+            let trace = problem(id).map(|what| format!("waits for {what}"));
+            if trace != status.trace {
+                status.trace = trace;
                 self.updates.push(StatusUpdate {
                     part: part.clone(),
                     status: status.clone(),
