@@ -56,7 +56,7 @@ impl Connection {
 
         // The library's HTTP client takes the provider of the process. An error means that there is
         // one.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = transport::tls::crypto_provider().install_default();
         let options = ClientOptions::new()
             .with_timeout(REQUEST_TIMEOUT)
             .with_allow_http(self.is_plain());

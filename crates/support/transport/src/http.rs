@@ -489,7 +489,7 @@ impl Parts {
 /// The TLS configuration for plain HTTP. Without one, reqwest loads the system's certificates, and
 /// fails if there are none.
 fn trusting_nobody() -> rustls::ClientConfig {
-    rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    rustls::ClientConfig::builder_with_provider(Arc::new(crate::tls::crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports TLS 1.2 and 1.3")
         .with_root_certificates(rustls::RootCertStore::empty())

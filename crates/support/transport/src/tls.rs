@@ -22,7 +22,7 @@ mod trust;
 mod watched_files;
 
 pub use crate::settings::tls_policy as policy;
-pub use algorithms::{Algorithms, NoAlgorithm};
+pub use algorithms::{Algorithms, NoAlgorithm, crypto_provider};
 pub use certificate::{Certificate, CertificateFields};
 pub use error::Error;
 use host::network::Stream;

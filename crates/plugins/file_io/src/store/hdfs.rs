@@ -126,7 +126,7 @@ impl Hdfs {
 
         // The client of the key management server takes the provider of the process. An error means
         // that there is one.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = transport::tls::crypto_provider().install_default();
         let mut builder = ClientBuilder::new()
             .with_url(format!("{url}/"))
             .with_config(properties)

@@ -6,6 +6,16 @@ use rustls::{
 };
 use std::{env, sync::Arc};
 
+/// Returns the cryptography of every TLS connection.
+#[doc(hidden)]
+#[allow(
+    deprecated,
+    reason = "from 0.23.48 on, rustls warns that `ring` has no post-quantum algorithms"
+)]
+pub fn crypto_provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 /// TLS versions and cipher suites. The default has TLS 1.2 and 1.3 with AES-GCM and ChaCha20.
 #[derive(Clone, Debug)]
 pub struct Algorithms {
@@ -34,7 +44,7 @@ pub enum NoAlgorithm {
 impl Default for Algorithms {
     fn default() -> Self {
         Self {
-            provider: Arc::new(ring::default_provider()),
+            provider: Arc::new(crypto_provider()),
             versions: vec![&TLS13, &TLS12],
             is_strict: is_process_strict(),
         }
@@ -57,7 +67,7 @@ impl Algorithms {
             return Err(NoAlgorithm::Version(protocols.join(",")));
         }
 
-        let mut provider = ring::default_provider();
+        let mut provider = crypto_provider();
         provider
             .cipher_suites
             .retain(|suite| versions.contains(&suite.version()));

@@ -15,7 +15,7 @@ const PSS_KEY: AlgorithmIdentifier =
 
 /// These and those of rustls.
 pub(super) static EXTENDED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-    let standard = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+    let standard = crate::tls::crypto_provider().signature_verification_algorithms;
     let mut all = standard.all.to_vec();
     let mut mapping = standard.mapping.to_vec();
     let mut add = |key, signature, method| {

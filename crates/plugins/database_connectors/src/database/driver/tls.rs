@@ -51,7 +51,7 @@ impl Tls {
         roots: Option<&str>,
         identity: Option<(&str, &str)>,
     ) -> Result<Self, Error> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(transport::tls::crypto_provider());
         let mut store = RootCertStore::empty();
         let mut named = Vec::new();
         if verification != Verification::None {
