@@ -30,6 +30,11 @@ def main(cache: Path, arguments: list[str]) -> int:
     # The old scripts must find their own `suitekit`.
     environment.pop("PYTHONPATH", None)
 
+    if not arguments:
+        # Otherwise the first suite compiles them under a time limit, and starves the one beside it.
+        build = ["cargo", "test", "--workspace", "--locked", "--no-run"]
+        subprocess.check_call(build, cwd=clone, env=environment)
+
     command = ["cargo", "xtask", "interop", "--quick", *arguments]
     return subprocess.call(command, cwd=clone, env=environment)
 
