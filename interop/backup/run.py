@@ -399,6 +399,10 @@ def one_topic_comes_back_with_its_groups(folder: Path, s3: S3) -> None:
                     [("h", b"b")],
                 )
 
+        cluster.run("topic", "delete", "t", "--yes")
+        mainstem(*restore, "--new-offsets")
+        assert read(cluster, "t") == [(0, b"a"), (1, b"b")]
+
 
 def an_outage_and_damage_are_reported_and_pass(folder: Path, s3: S3) -> None:
     proxy = Proxy(s3.port)

@@ -51,6 +51,9 @@ pub(crate) struct Arguments {
     /// Delete a newer topic that has the name. `mainstem undo` can bring that one back.
     #[arg(long, conflicts_with = "new_name")]
     replace: bool,
+    /// Give the topic a new id, and offsets from 0 without gaps. Its views and sinks then stop.
+    #[arg(long, conflicts_with = "replace")]
+    new_offsets: bool,
     /// Setting of the new topic that wins over the saved one, such as retention.ms=-1. Repeatable.
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     topic_config: Vec<(String, String)>,
@@ -139,7 +142,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
         admin,
     };
     Box::pin(restore.warn_of_earlier_topic()).await;
-    if *name == arguments.topic {
+    if *name == arguments.topic && !arguments.new_offsets {
         let Some(obstacle) = Box::pin(restore.in_place()).await? else {
             return Ok(());
         };
