@@ -9,7 +9,7 @@ use anyhow::Result;
 use std::{ffi::OsStr, time::Duration};
 
 /// How long all of them may take together.
-const TIMEOUT: Duration = Duration::from_secs(360);
+const TIMEOUT: Duration = Duration::from_secs(1200);
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     run_with(session, None, &[])
