@@ -112,7 +112,8 @@ pub enum Inquiry {
     Prepare { attempt: Attempt },
     /// The reply is [`Reply::Removals`], for one topic or for all.
     Removals { id: Option<Id>, since_ms: i64 },
-    /// Responds when the broker has applied a leader epoch of a partition.
+    /// Responds when the broker has applied a leader epoch of a partition. It also waits some
+    /// seconds for the high watermarks of the topic's partitions that it leads.
     AwaitEpoch {
         id: Id,
         partition: i32,

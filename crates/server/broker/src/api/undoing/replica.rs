@@ -8,6 +8,7 @@ use ::metadata::MetadataImage;
 use base::TopicId;
 use protocol::ErrorCode;
 use std::{sync::Arc, time::Duration};
+use tokio::time::Instant;
 use undo::{
     Error,
     catalog::{self, Fact, KeptTopic, Origin},
@@ -16,6 +17,7 @@ use undo::{
 
 /// How long a request waits for the metadata that its sender has seen.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
+const HIGH_WATERMARK_POLL: Duration = Duration::from_millis(20);
 
 pub(super) async fn answer(services: &Arc<Services>, inquiry: &Inquiry) -> Result<Reply, Error> {
     let node = &services.node;
@@ -42,7 +44,12 @@ pub(super) async fn answer(services: &Arc<Services>, inquiry: &Inquiry) -> Resul
                     .partition(id.0, partition)
                     .is_some_and(|known| known.leader_epoch.0 >= leader_epoch)
             };
-            await_metadata(node, has_epoch).await.map(|()| Reply::Done)
+            let deadline = Instant::now() + METADATA_TIMEOUT;
+            await_metadata(node, has_epoch).await?;
+            while !knows_high_watermarks(services, id) && Instant::now() < deadline {
+                tokio::time::sleep(HIGH_WATERMARK_POLL).await;
+            }
+            Ok(Reply::Done)
         }
         Inquiry::Purge {
             existing,
@@ -57,6 +64,18 @@ pub(super) async fn answer(services: &Arc<Services>, inquiry: &Inquiry) -> Resul
             on_disk(services, move |services| purge(services, existing)).await
         }
     }
+}
+
+/// Whether consumers see all that came back in the partitions of a topic that this broker leads.
+/// A kept log can have an old high watermark, which moves only when enough followers have fetched.
+fn knows_high_watermarks(services: &Services, id: Id) -> bool {
+    let topics = services.topics.load_full();
+    topics.by_id(id.0).is_none_or(|topic| {
+        topic
+            .partitions
+            .values()
+            .all(|partition| partition.knows_high_watermark())
+    })
 }
 
 /// Waits until this broker has applied metadata that meets a condition.
