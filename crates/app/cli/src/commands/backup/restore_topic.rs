@@ -235,7 +235,8 @@ impl Restore<'_> {
             Exit::Usage,
             format!("the topic `{name}` exists; nothing was changed"),
         );
-        failure.next_step(if is_newer && !self.arguments.replace {
+        let can_add_replace = !self.arguments.replace && !self.arguments.new_offsets;
+        failure.next_step(if is_newer && can_add_replace {
             "it was created again; take its place with --replace, or choose another name with --as"
         } else {
             "choose another name with --as, or delete the topic first"
