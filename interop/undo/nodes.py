@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaError, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from suitekit.ports import free_port
 from suitekit.processes import kill, run, start
@@ -219,6 +219,15 @@ class Cluster(contextlib.ExitStack):
                 return {len(it.isrs) for it in partitions.values()} == {len(self.nodes)}
 
             until("all replicas in sync", is_whole)
+
+    def wait_until_end_is_known(self, topic: str) -> None:
+        """A new leader refuses to name the end while its fetches can still show an earlier one."""
+        with self.consumer("nobody") as consumer:
+            until(
+                "the end offset",
+                lambda: consumer.get_watermark_offsets(TopicPartition(topic, 0), TIMEOUT_S),
+                ignoring=(KafkaException,),
+            )
 
     def make_point(self) -> str:
         return self.run("backup", "now").split()[2]

@@ -57,6 +57,7 @@ def expect_from_each_leader(cluster: Cluster, topic: str, records: list[tuple[in
         elect = ["kafka-leader-election", "--election-type", "preferred", "--partition", 0]
         run(MAINSTEM, *reassign, *servers)
         eventually(run, MAINSTEM, *elect, "--topic", topic, *servers)
+        cluster.wait_until_end_is_known(topic)
         assert cluster.read(topic) == records
 
 
