@@ -29,6 +29,12 @@ const PARTITIONS: usize = 3;
 const PAUSE: Duration = Duration::from_millis(200);
 /// Records that a group must read after its coordinator was killed, before the node comes back.
 const RECORDS_AFTER_FAILOVER: u64 = 1000;
+/// What Java's producer throws for a value that it gets while it closes, or afterwards.
+const PRODUCER_CLOSED: [&str; 3] = [
+    "Producer closed while allocating memory",
+    "Producer closed while send in progress",
+    "Cannot perform operation after producer has been closed",
+];
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let settings = [
@@ -339,19 +345,58 @@ pub(super) fn has_acknowledged(producer: &mut Process, count: usize) -> Result<(
 pub(super) fn finished(mut producer: Process) -> Result<String> {
     producer.stop(CLIENT_TIMEOUT)?;
     let said = producer.output();
-    let refused = named(&said, "producer_send_error").next();
-    ensure!(
-        refused.is_none(),
-        "a value was refused: {}",
-        refused.unwrap_or_default()
-    );
+    check_acknowledgements(&said)?;
+    Ok(said)
+}
 
-    let total = named(&said, "tool_data")
+/// Checks that the brokers have acknowledged every value that the producer has accepted.
+///
+/// The tool closes its producer from another thread, so the producer can turn away the one value
+/// that is just being handed to it. No broker sees that value.
+fn check_acknowledgements(said: &str) -> Result<()> {
+    let total = named(said, "tool_data")
         .last()
         .context("the producer printed no total")?;
+    let sent = total["sent"].as_u64().context("no count of sent values")?;
+    let acknowledged = total["acked"]
+        .as_u64()
+        .context("no count of acknowledged values")?;
+
+    // Values count from 0, so only the last one can equal the number of acknowledgements.
+    let last_value = acknowledged.to_string();
+    let mut turned_away = 0;
+    for error in named(said, "producer_send_error") {
+        let is_closed = PRODUCER_CLOSED.iter().any(|text| error["message"] == *text);
+        ensure!(
+            is_closed && error["value"] == last_value,
+            "a value was refused: {error}"
+        );
+        turned_away = 1;
+    }
+
     ensure!(
-        total["sent"] == total["acked"],
+        (acknowledged..=acknowledged + turned_away).contains(&sent),
         "not all was acknowledged: {total}"
     );
-    Ok(said)
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_the_last_value_may_meet_a_closed_producer() {
+        let total = json!({"name": "tool_data", "sent": 10, "acked": 9});
+        let passes = |value: &str, message: &str| {
+            let error = json!({"name": "producer_send_error", "value": value, "message": message});
+            check_acknowledgements(&format!("{error}\n{total}\n")).is_ok()
+        };
+
+        assert!(passes("9", PRODUCER_CLOSED[0]));
+        assert!(!passes("8", PRODUCER_CLOSED[0]));
+        assert!(!passes("9", "The request timed out."));
+        assert!(check_acknowledgements(&format!("{total}\n")).is_err());
+    }
 }
