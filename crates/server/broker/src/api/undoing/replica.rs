@@ -46,9 +46,7 @@ pub(super) async fn answer(services: &Arc<Services>, inquiry: &Inquiry) -> Resul
             };
             let deadline = Instant::now() + METADATA_TIMEOUT;
             await_metadata(node, has_epoch).await?;
-            while !knows_high_watermarks(services, id) && Instant::now() < deadline {
-                tokio::time::sleep(HIGH_WATERMARK_POLL).await;
-            }
+            await_high_watermarks(services, id, deadline).await;
             Ok(Reply::Done)
         }
         Inquiry::Purge {
@@ -63,6 +61,20 @@ pub(super) async fn answer(services: &Arc<Services>, inquiry: &Inquiry) -> Resul
             .await?;
             on_disk(services, move |services| purge(services, existing)).await
         }
+    }
+}
+
+/// Waits until consumers see what came back. Slow followers do not fail the undo, which is done.
+async fn await_high_watermarks(services: &Services, id: Id, deadline: Instant) {
+    while !knows_high_watermarks(services, id) {
+        if Instant::now() >= deadline {
+            tracing::warn!(
+                topic_id = %id.0,
+                "the undo is done, but consumers see all its records only when the followers have fetched them"
+            );
+            return;
+        }
+        tokio::time::sleep(HIGH_WATERMARK_POLL).await;
     }
 }
 
