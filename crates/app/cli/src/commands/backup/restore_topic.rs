@@ -142,7 +142,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
         admin,
     };
     Box::pin(restore.warn_of_earlier_topic()).await;
-    if *name == arguments.topic && !arguments.new_offsets {
+    if *name == arguments.topic {
         let Some(obstacle) = Box::pin(restore.in_place()).await? else {
             return Ok(());
         };

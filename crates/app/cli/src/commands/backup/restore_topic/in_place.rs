@@ -24,6 +24,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why a topic can only be copied.
 pub(super) enum Obstacle {
+    NewOffsetsWanted,
     /// A copy moves its records to the tier while it is written, so it needs less room.
     NoRoom,
     /// A partition that is added again would find the tier of the lost one.
@@ -34,6 +35,7 @@ pub(super) enum Obstacle {
 impl std::fmt::Display for Obstacle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
+            Self::NewOffsetsWanted => f.write_str("you have passed --new-offsets"),
             Self::NoRoom => f.write_str("the brokers' disks lack the room for its tiered records"),
             Self::LostTieredPartitions => {
                 f.write_str("it has got further tiered partitions after this point")
@@ -54,6 +56,10 @@ struct Progress {
 impl Restore<'_> {
     /// Nothing has changed if this returns an obstacle.
     pub(super) async fn in_place(&self) -> Result<Option<Obstacle>, Failure> {
+        if self.arguments.new_offsets {
+            return Ok(Some(Obstacle::NewOffsetsWanted));
+        }
+
         if let Some(obstacle) = Box::pin(self.obstacle_of_tier()).await? {
             return Ok(Some(obstacle));
         }
