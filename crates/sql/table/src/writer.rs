@@ -114,7 +114,7 @@ impl Writer {
             Err(error) => {
                 match timeout(2 * TIMEOUT, self.was_committed(offset, &entries.moment)).await {
                     Ok(Ok(Some(true))) => {}
-                    Ok(Ok(Some(false))) if is_fenced(&error) => return Ok(Attempt::Aborted),
+                    Ok(Ok(Some(false))) if may_be_fenced(&error) => return Ok(Attempt::Aborted),
                     Ok(Ok(Some(false))) => return Err(error.into()),
                     _ => return Err(Error::InDoubt(error)),
                 }
@@ -312,4 +312,38 @@ fn is_fenced(error: &client::Error) -> bool {
         ErrorCode::TRANSACTION_ABORTABLE,
     ];
     error.code().is_some_and(|code| CODES.contains(&code))
+}
+
+/// Whether another writer can be the cause of a commit's error.
+///
+/// Kafka's coordinator fences a producer in two steps, and releases its lock between them. A commit
+/// that arrives then gets `UNKNOWN_SERVER_ERROR`. That code says nothing of the outcome, so the
+/// caller must read the journal before it retries.
+fn may_be_fenced(error: &client::Error) -> bool {
+    is_fenced(error) || error.code() == Some(ErrorCode::UNKNOWN_SERVER_ERROR)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fatal(code: ErrorCode) -> client::Error {
+        client::Error::ProducerFailed {
+            transactional_id: "journal".to_owned(),
+            cause: Box::new(client::Error::Refused {
+                subject: "the coordinator".to_owned(),
+                code,
+                message: None,
+            }),
+        }
+    }
+
+    #[test]
+    fn an_unknown_server_error_counts_as_fencing_only_in_a_commit() {
+        assert!(may_be_fenced(&fatal(ErrorCode::UNKNOWN_SERVER_ERROR)));
+        assert!(!is_fenced(&fatal(ErrorCode::UNKNOWN_SERVER_ERROR)));
+
+        assert!(may_be_fenced(&fatal(ErrorCode::INVALID_TXN_STATE)));
+        assert!(!may_be_fenced(&fatal(ErrorCode::INVALID_REQUEST)));
+    }
 }

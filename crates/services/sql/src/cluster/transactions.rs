@@ -173,6 +173,9 @@ fn is_conflict(error: &Error) -> bool {
             E::INVALID_PRODUCER_EPOCH,
             E::INVALID_TXN_STATE,
             E::TRANSACTION_ABORTABLE,
+            // Kafka responds so to a commit that arrives while it fences the producer. A retry is
+            // safe after any step, because each attempt first looks for its own record.
+            E::UNKNOWN_SERVER_ERROR,
         ]
         .contains(&code)
     })
