@@ -4,12 +4,13 @@ import base64
 import io
 import json
 import random
+import re
 import resource
 import shutil
 import time
 import zipfile
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import psycopg
@@ -24,6 +25,8 @@ from suitekit.servers import Dev
 PAIRS = "SELECT a.id, b.id AS other, a.body, b.body AS more FROM lab.wide a JOIN lab.wide b USING (kind)"
 TABLE = "CREATE TABLE lab.wide (id int PRIMARY KEY, kind int, body text)"
 ROWS = "INSERT INTO lab.wide SELECT n, 0, repeat(md5(n::text), 125) FROM generate_series({}) n"
+# The server caches a size for a second, and a view relies on what it has read for another.
+STALE_SIZES_S = 2.1
 
 
 @contextmanager
@@ -81,9 +84,42 @@ def test_a_join_stops_at_the_budget_of_its_team(company: Company) -> None:
 
 
 @pytest.fixture(scope="module")
-def desk(company: Company) -> Callable[[str], list]:
+def desk_team(company: Company) -> str:
     company.add_team("desk")
-    return lambda statement: company.sql("desk", statement)
+    return "desk"
+
+
+@pytest.fixture
+def desk(company: Company, desk_team: str) -> Iterator[Callable[[str], list]]:
+    """Runs statements. Afterwards it deletes their views, because the tests share one budget."""
+    views = set()
+
+    def execute(statement: str) -> list:
+        views.update(re.findall(r"MATERIALIZED VIEW (\S+)", statement))
+        return company.sql(desk_team, statement)
+
+    yield execute
+
+    # A name can belong to both a running view and a dropped one.
+    for name in sorted(views) * 2:
+        with suppress(psycopg.errors.UndefinedTable):
+            company.sql(desk_team, f"DROP MATERIALIZED VIEW {name} DELETE TOPIC")
+
+
+def test_an_idle_view_counts_what_others_have_added(company: Company, desk: Callable) -> None:
+    for name in ["desk.idle", "desk.busy"]:
+        desk(f"CREATE TABLE {name}_ids (id int PRIMARY KEY)")
+        query = f"SELECT id, repeat(id::text, {TINY_BUDGET // 1200}) FROM {name}_ids"
+        desk(f"CREATE MATERIALIZED VIEW {name} AS {query}")
+    time.sleep(STALE_SIZES_S)
+
+    # Each result takes more than half of the budget.
+    desk("INSERT INTO desk.busy_ids SELECT generate_series(100, 349)")
+    desk("FLUSH desk.busy")
+    time.sleep(STALE_SIZES_S)
+
+    desk("INSERT INTO desk.idle_ids SELECT generate_series(100, 349)")
+    wait("it stops", lambda: "budget" in str(company.view("desk.idle")["error"]))
 
 
 def test_a_dropped_view_counts_until_it_is_deleted(company: Company, desk: Callable) -> None:
@@ -128,7 +164,7 @@ def test_no_advice_drops_the_heir_of_a_name(company: Company, desk: Callable) ->
     desk("ALTER MATERIALIZED VIEW desk.green RENAME TO blue")
 
     # The size of the dropped view must not come from the cache.
-    time.sleep(2.1)
+    time.sleep(STALE_SIZES_S)
     add_rows(300, 549)
     wait("it stops", lambda: "renaming the present desk.blue" in str(company.view("desk.blue")))
     desk("ALTER MATERIALIZED VIEW desk.blue RENAME TO green")
@@ -175,6 +211,8 @@ def test_late_rows_count_while_they_are_kept(
     desk(f"{replace} AS SELECT max(seen) FROM {windows}")
     send(2, 1)
     desk("FLUSH desk.days")
+    # The sizes from before the rebuild must not come from the cache.
+    time.sleep(STALE_SIZES_S)
     send(1, 90)
     wait("it stops again", lambda: "late rows" in str(company.view("desk.days")["error"]))
     desk("DROP MATERIALIZED VIEW desk.days DELETE TOPIC")

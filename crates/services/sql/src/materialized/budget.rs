@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     cluster::brokers::{extent, system_error, topic_id},
+    context::blocking::blocking,
     engine::{
         Session,
         budgets::{self, Budgets},
@@ -19,7 +20,7 @@ use crate::{
     },
 };
 use client::TopicPartition;
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use query::Result;
 use sql_topology::view::{Allowance, Remedy, Report, Shortage};
 use std::{
@@ -30,10 +31,13 @@ use std::{
     },
     time::{Duration, Instant},
 };
+use tokio::{sync::Notify, time::timeout};
 
 const MIN_FREE_BYTES: &str = "mainstem.sql.state.min.free.bytes";
 const DEFAULT_MIN_FREE_BYTES: i64 = 64 << 20;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a commit waits for current sizes. Its transaction is open meanwhile.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
 /// The state, its changelog, the result log and the topic can all be on one disk.
 const COPIES_ON_DISK: i64 = 4;
 /// Owns the views of a server without logins.
@@ -49,6 +53,9 @@ struct ViewAllowance {
     share: Mutex<Share>,
     /// An idle view costs no requests.
     has_grown: AtomicBool,
+    /// Starts a refresh before its interval is over.
+    refresh_requested: Arc<Notify>,
+    refresh_ended: Condvar,
 }
 
 /// What the workers had at the last look, and what each of them may add to that.
@@ -57,6 +64,19 @@ struct Share {
     committed: BytesByWorker,
     room_bytes: i64,
     remedy: Remedy,
+    /// When the last refresh ended, even if it failed, or when the wait for it timed out.
+    refreshed_at: Option<Instant>,
+}
+
+impl Share {
+    fn added_bytes(&self, worker: u32, new_bytes: i64) -> i64 {
+        new_bytes - self.committed.get(&worker).copied().unwrap_or(0)
+    }
+
+    fn is_stale(&self, now: Instant) -> bool {
+        self.refreshed_at
+            .is_none_or(|it| it + REFRESH_INTERVAL < now)
+    }
 }
 
 /// Returns an allowance that stays current for as long as somebody holds it.
@@ -79,17 +99,22 @@ pub(super) async fn allowance(
         owner,
         share: Mutex::default(),
         has_grown: AtomicBool::new(false),
+        refresh_requested: Arc::default(),
+        refresh_ended: Condvar::new(),
     });
     if let Some(budget) = allowance.budget {
         allowance.refresh(budget).await?;
-        tokio::spawn(Box::pin(keep_current(Arc::downgrade(&allowance), budget)));
+
+        let requested = Arc::clone(&allowance.refresh_requested);
+        let refresher = keep_current(Arc::downgrade(&allowance), requested, budget);
+        tokio::spawn(Box::pin(refresher));
     }
     Ok(allowance)
 }
 
-async fn keep_current(allowance: Weak<ViewAllowance>, budget: i64) {
+async fn keep_current(allowance: Weak<ViewAllowance>, requested: Arc<Notify>, budget: i64) {
     loop {
-        tokio::time::sleep(REFRESH_INTERVAL).await;
+        let _ = timeout(REFRESH_INTERVAL, requested.notified()).await;
         let Some(allowance) = allowance.upgrade() else {
             return;
         };
@@ -105,6 +130,14 @@ async fn keep_current(allowance: Weak<ViewAllowance>, budget: i64) {
 
 impl ViewAllowance {
     async fn refresh(&self, budget: i64) -> Result<()> {
+        let outcome = self.update_share(budget).await;
+
+        self.share.lock().refreshed_at = Some(Instant::now());
+        self.refresh_ended.notify_all();
+        outcome
+    }
+
+    async fn update_share(&self, budget: i64) -> Result<()> {
         let context = &self.context;
         let engine = context.engine.current();
         let mut views = trunks_and_views(&engine);
@@ -127,11 +160,11 @@ impl ViewAllowance {
             .find(|(view, _)| context.application_id(&view.definition) == self.application_id)
             .map(|(_, size)| size);
         let own_bytes = own.map_or(0, |it| it.bytes);
-        *self.share.lock() = Share {
-            committed: own.map(|it| it.reported.clone()).unwrap_or_default(),
-            room_bytes: budgets::room(budget, total_bytes, own_bytes) / self.workers,
-            remedy: remedy(engine.objects(), &sizes, budget),
-        };
+
+        let mut share = self.share.lock();
+        share.committed = own.map(|it| it.reported.clone()).unwrap_or_default();
+        share.room_bytes = budgets::room(budget, total_bytes, own_bytes) / self.workers;
+        share.remedy = remedy(engine.objects(), &sizes, budget);
         Ok(())
     }
 
@@ -150,11 +183,39 @@ impl ViewAllowance {
         Some(DEFAULT_MIN_FREE_BYTES.min(disk_bytes / 20))
     }
 
+    /// Has a stale share refreshed, and waits some seconds for that.
+    fn await_current(&self, share: &mut MutexGuard<'_, Share>) {
+        let now = Instant::now();
+        if !share.is_stale(now) {
+            return;
+        }
+
+        self.refresh_requested.notify_one();
+        let wait = blocking(|| {
+            self.refresh_ended
+                .wait_while_for(share, |it| it.is_stale(now), REFRESH_TIMEOUT)
+        });
+
+        // The other workers of this transaction must not each wait as long again.
+        if wait.timed_out() {
+            share.refreshed_at = Some(Instant::now());
+        }
+    }
+
     fn lack_of_budget(&self, worker: u32, new_bytes: i64) -> Option<Shortage> {
         let bytes = self.budget?;
-        let share = self.share.lock();
-        let added_bytes = new_bytes - share.committed.get(&worker).copied().unwrap_or(0);
-        (added_bytes > share.room_bytes).then(|| Shortage::Budget {
+        let mut share = self.share.lock();
+        self.has_grown.store(true, Relaxed);
+
+        // While this view was idle, the others may have taken or freed any amount of room.
+        // Small growth that fits does not wait, so that occasional rows keep their low latency.
+        let small_bytes = bytes / budgets::SMALL_VIEWS_PER_BUDGET / self.workers;
+        let is_small = share.added_bytes(worker, new_bytes) <= small_bytes.min(share.room_bytes);
+        if !is_small {
+            self.await_current(&mut share);
+        }
+
+        (share.added_bytes(worker, new_bytes) > share.room_bytes).then(|| Shortage::Budget {
             owner: self.owner.clone(),
             bytes,
             remedy: share.remedy.clone(),
@@ -164,7 +225,6 @@ impl ViewAllowance {
 
 impl Allowance for ViewAllowance {
     fn shortage(&self, worker: u32, growth: Range<i64>) -> Option<Shortage> {
-        self.has_grown.store(true, Relaxed);
         self.lack_of_budget(worker, growth.end)
             .or_else(|| self.lack_of_disk(growth.end - growth.start))
     }

@@ -13,6 +13,7 @@ use std::{fmt, ops::Range};
 /// Decides whether the state and the results of a view may grow.
 pub trait Allowance: Send + Sync {
     /// Returns why a worker cannot grow from the first to the second number of bytes.
+    /// It may block for a few seconds.
     fn shortage(&self, worker: u32, growth: Range<i64>) -> Option<Shortage>;
 }
 
