@@ -998,12 +998,15 @@ fn build_librdkafka(tools: &Tools) -> Result<()> {
     let folder = tools.librdkafka();
     piece(&folder, RDKAFKA_SYS, || {
         let log = tools.logs("provision")?.join("librdkafka.log");
-        let script = "./configure && make -j2 libs && make -j2 -C tests test-runner && make -C examples \
-             rdkafka_performance";
+        // A build that was killed can leave an empty object file, which make takes for finished.
+        let script = "find . -name '*.o' -delete && ./configure && make -j2 libs && \
+             make -j2 -C tests test-runner && make -C examples rdkafka_performance";
         let mut build = process::command("nice");
         build
             .args(["-n", "5", "sh", "-c", script])
             .current_dir(&folder);
-        process::between(&mut build, None, &log, Duration::from_secs(1200))
+
+        // It gets little CPU beside the release build and the other installations.
+        process::between(&mut build, None, &log, Duration::from_hours(1))
     })
 }
