@@ -24,6 +24,7 @@ from suitekit.web import fetch
 ARRIVAL_DELAY = 3000
 PARTITIONS = 3
 DAY = 24 * HOUR
+LATEST_START = int(time.time()) * 1000 - 2 * DAY
 WINDOWS = re.compile(r"TABLE\((?:TUMBLE|HOP)\(TABLE (\w+), DESCRIPTOR\(ts\), (.*?)\)\)")
 MACROS = """
 CREATE MACRO date_format(ts, pattern) AS IF(pattern = 'HH:mm', strftime(ts, '%H:%M'), strftime(ts, '%Y-%m-%d'));
@@ -263,9 +264,9 @@ def main() -> None:
     options = parser.parse_args()
     if options.start is None:
         # Queries read the hour, so the seed chooses it. The date stays recent, or retention would delete the events.
-        options.start = START - START % DAY - DAY + options.seed % 24 * HOUR
-    if options.start > START:
-        parser.error(f"--start={options.start} must be at most {START}")
+        options.start = LATEST_START - LATEST_START % DAY - DAY + options.seed % 24 * HOUR
+    if options.start > LATEST_START:
+        parser.error(f"--start={options.start} must be at most {LATEST_START}")
     print(f"to repeat: --seed={options.seed} --start={options.start}", flush=True)
     servers: list[Server] = []
     try:
