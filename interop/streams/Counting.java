@@ -32,7 +32,8 @@ public class Counting {
         settings.put("default.value.serde", Serdes.StringSerde.class);
         settings.put("commit.interval.ms", "100");
         if (arguments[4].equals("classic")) {
-            settings.put("session.timeout.ms", "6000");
+            // The session outlasts any stall of a machine under load. Losing it would repeat records.
+            settings.put("session.timeout.ms", "240000");
             settings.put("heartbeat.interval.ms", "500");
         }
 

@@ -49,6 +49,14 @@ fn counting(lines: &str, counts: &str) -> Topology {
     builder.build().unwrap()
 }
 
+/// A folder for Java's state, in memory where possible. RocksDB syncs over 300 times to open the
+/// 18 stores, which can take minutes on a busy disk.
+fn state_folder() -> tempfile::TempDir {
+    tempfile::tempdir_in("/dev/shm")
+        .or_else(|_| tempfile::tempdir())
+        .unwrap()
+}
+
 fn java(place: &Place, classes: &str, protocol: &str, folder: &Path) -> Instance {
     let mut program = Command::new("java");
     program.args([
@@ -105,7 +113,7 @@ async fn share(protocol: GroupProtocol, name: &str) {
             .read_until("counts", |counts| table(counts) == expected)
             .await;
     };
-    let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let folders = [state_folder(), state_folder()];
 
     let in_java = java(&place, &classes, name, folders[0].path());
     count().await;
