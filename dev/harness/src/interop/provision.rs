@@ -761,9 +761,14 @@ pub(super) fn lock_maven() -> MutexGuard<'static, ()> {
 }
 
 pub(super) fn maven(folder: &Path, arguments: &[&str]) -> Result<()> {
+    // Maven ends before the optimising compiler of the JVM pays.
+    let own_options = std::env::var("MAVEN_OPTS").unwrap_or_default();
+    let options = format!("-XX:TieredStopAtLevel=1 {own_options}");
+
     let _turn = lock_maven();
     steps::quiet(
         Command::new("mvn")
+            .env("MAVEN_OPTS", options)
             .args(["--quiet", "--batch-mode"])
             .args(arguments)
             .current_dir(folder),
