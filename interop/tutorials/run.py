@@ -29,7 +29,7 @@ def main() -> None:
         # The servers end with this process.
         os._exit(0)
 
-    command = [*ISOLATED, sys.executable, "-B", __file__, folder, module]
+    command = [*ISOLATED, sys.executable, __file__, folder, module]
     with ThreadPoolExecutor(3) as pool:
         list(pool.map(lambda name: subprocess.check_call([*command, name]), names or checks))
 

@@ -349,7 +349,6 @@ def hadoop_to_firestore(folder: Path, hdfs: Folder) -> None:
         }
         read = [
             sys.executable,
-            "-B",
             ROOT / "interop/connect/read_firebase.py",
             "firestore",
             address,

@@ -135,7 +135,6 @@ def spark_tables_reach_firestore_through_kills(folder: Path, hdfs: Hdfs) -> None
             worker.restart()
         read = [
             sys.executable,
-            "-B",
             ROOT / "interop/connect/read_firebase.py",
             "firestore",
             address,

@@ -39,7 +39,6 @@ fn run(name: &str, needs: &[Need], arguments: &[String]) -> Result<()> {
     python
         .env("MAINSTEM", broker::binary())
         .env("PYTHONPATH", process::python_path(packages))
-        .arg("-B")
         .arg(workspace::root().join(format!("interop/scale/{name}.py")))
         .args(arguments);
 

@@ -46,10 +46,7 @@ pub(crate) fn script(tools: &Tools, name: &str, folder: &Path) -> Result<Command
         tools.python_packages(),
         tools.root.join("cloud-emulators"),
     ];
-    python
-        .arg("-B")
-        .arg(interop.join("backup").join(name))
-        .arg(folder);
+    python.arg(interop.join("backup").join(name)).arg(folder);
     python
         .env("PYTHONPATH", process::python_path(modules))
         .env("MAINSTEM_BINARY", broker::binary());

@@ -110,7 +110,6 @@ pub(super) fn run_checks(session: &mut Session<'_>, checks: &[Check], packages: 
     for (function, name) in checks {
         let mut python = isolated("python3");
         python
-            .arg("-B")
             .arg(workspace::root().join("interop/dist/check.py"))
             .arg(function);
         python.arg(packages).arg(&programs).env(

@@ -92,7 +92,6 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
 
     let mut python = process::command("python3");
     python
-        .arg("-B")
         .arg(
             workspace::root()
                 .join("interop/connect/files")

@@ -59,7 +59,6 @@ fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
     let broker = session.broker_of(Kind::Mainstem, "broker", &settings)?;
     let mut python = process::command("python3");
     python
-        .arg("-B")
         .arg(workspace::root().join("interop/functions/run.py"))
         .arg(broker::binary());
     python

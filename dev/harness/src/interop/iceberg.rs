@@ -80,7 +80,7 @@ pub(crate) fn script(tools: &Tools, name: &str) -> Result<Command> {
         tools.python_packages(),
     ];
     let mut python = process::command("python3");
-    python.arg("-B").arg(scripts.join("iceberg").join(name));
+    python.arg(scripts.join("iceberg").join(name));
     python
         .env("PYTHONPATH", process::python_path(modules))
         .env("MAINSTEM_BINARY", broker::binary())

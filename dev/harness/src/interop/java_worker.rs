@@ -57,7 +57,6 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let mut python = process::command("python3");
     let scripts = workspace::root().join("interop/connect");
     python
-        .arg("-B")
         .arg(scripts.join("java_worker.py"))
         .arg(session.folder("workers"))
         .args(session.only);

@@ -42,7 +42,6 @@ fn script(session: &Session<'_>, name: &str, cache: &Path) -> Command {
     let packages = [session.tools.python_packages(), cache.join("python")];
     let mut python = process::command("python3");
     python
-        .arg("-B")
         .arg(workspace::root().join("interop/libraries").join(name))
         .arg(cache)
         .env("PYTHONPATH", process::python_path(packages))

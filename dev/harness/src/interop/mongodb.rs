@@ -97,7 +97,6 @@ fn check(session: &mut Session<'_>, name: &str, tests: &str, more: Environment) 
 fn python(environment: Environment) -> Command {
     let mut python = process::command("python3");
     python
-        .arg("-B")
         .current_dir(workspace::root().join("interop/mongodb"))
         .envs(environment);
     python

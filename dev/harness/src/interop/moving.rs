@@ -36,7 +36,6 @@ pub(crate) fn python(tools: &Tools) -> Command {
 
     let mut python = process::command("python3");
     python
-        .arg("-B")
         .current_dir(workspace::root().join("interop/moving"))
         .env("PYTHONPATH", process::python_path(modules))
         .env("KAFKA_CLASSES", tools.kafka_home().join("libs/*"))

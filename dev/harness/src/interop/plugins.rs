@@ -66,7 +66,6 @@ fn check(session: &mut Session<'_>, modules: &[&str]) -> Result<()> {
         ]);
         let mut python = process::command("python3");
         python
-            .arg("-B")
             .current_dir(workspace::root().join("interop/plugins"))
             .env("PYTHONPATH", path)
             .env("TOOLS", &tools.root)

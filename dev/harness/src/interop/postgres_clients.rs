@@ -86,7 +86,6 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
 pub(crate) fn python(tools: &Tools) -> Command {
     let mut python = process::command("python3");
     python
-        .arg("-B")
         .current_dir(scripts())
         .env("MAINSTEM_BINARY", broker::binary());
     python.env("PACKAGES", packages(tools)).env(

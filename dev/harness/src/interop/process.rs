@@ -25,8 +25,10 @@ pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
         .stdin(Stdio::null());
     // `.cargo/config.toml` sets it for the compiler, but databases and DuckDB would read it, too.
     command.env_remove("MALLOC_CONF");
-    // Python would write caches into the checkout.
-    command.env("PYTHONDONTWRITEBYTECODE", "1");
+    // Python compiles each module only once, and writes nothing beside the sources.
+    command
+        .env("PYTHONPYCACHEPREFIX", workspace::target().join("pycache"))
+        .env_remove("PYTHONDONTWRITEBYTECODE");
     command
 }
 

@@ -31,7 +31,6 @@ fn check(session: &mut Session<'_>, tests: &str) {
 
     let mut python = process::command("python3");
     python
-        .arg("-B")
         .current_dir(workspace::root().join("interop/undo"))
         .env("PYTHONPATH", process::python_path(modules))
         .env("KAFKA_CLASSES", tools.kafka_home().join("libs/*"));

@@ -69,7 +69,6 @@ fn run(session: &mut Session<'_>, script: &str) -> Result<()> {
 
     let mut python = process::command("python3");
     python
-        .arg("-B")
         .arg(source(script))
         .arg(folder)
         .args(session.only)
