@@ -167,14 +167,15 @@ fn shaped(command: clap::Command) -> clap::Command {
 
 /// Moves everything after the first paragraph of a description above the examples.
 fn with_details(command: clap::Command) -> clap::Command {
-    let long = command.get_long_about().map(ToString::to_string);
+    // These texts have no styles. `to_string` alone would search them for some at every start.
+    let long = command.get_long_about().map(|it| it.ansi().to_string());
     let details = long
         .as_deref()
         .and_then(|long| long.split_once("\n\n"))
         .map(|(_, details)| details);
     let examples = command
         .get_before_help()
-        .map(ToString::to_string)
+        .map(|it| it.ansi().to_string())
         .unwrap_or_default();
     match details {
         Some(details) => command
@@ -322,6 +323,11 @@ fn with_cluster_options_last(words: Vec<OsString>) -> Vec<OsString> {
         .and_then(|word| words_of_option(&options, word.to_str()?))
     {
         first += count;
+    }
+
+    // Usually no option comes first, and the tree of commands is costly to build.
+    if first == 1 {
+        return words;
     }
 
     let tree = command();
