@@ -65,7 +65,7 @@ struct Share {
     room_bytes: i64,
     remedy: Remedy,
     /// When the last refresh ended, even if it failed, or when the wait for it timed out.
-    refreshed_at: Option<Instant>,
+    attempted_at: Option<Instant>,
 }
 
 impl Share {
@@ -74,7 +74,7 @@ impl Share {
     }
 
     fn is_stale(&self, now: Instant) -> bool {
-        self.refreshed_at
+        self.attempted_at
             .is_none_or(|it| it + REFRESH_INTERVAL < now)
     }
 }
@@ -132,7 +132,7 @@ impl ViewAllowance {
     async fn refresh(&self, budget: i64) -> Result<()> {
         let outcome = self.update_share(budget).await;
 
-        self.share.lock().refreshed_at = Some(Instant::now());
+        self.share.lock().attempted_at = Some(Instant::now());
         self.refresh_ended.notify_all();
         outcome
     }
@@ -184,7 +184,7 @@ impl ViewAllowance {
     }
 
     /// Has a stale share refreshed, and waits some seconds for that.
-    fn await_current(&self, share: &mut MutexGuard<'_, Share>) {
+    fn wait_for_refresh(&self, share: &mut MutexGuard<'_, Share>) {
         let now = Instant::now();
         if !share.is_stale(now) {
             return;
@@ -198,7 +198,9 @@ impl ViewAllowance {
 
         // The other workers of this transaction must not each wait as long again.
         if wait.timed_out() {
-            share.refreshed_at = Some(Instant::now());
+            tracing::debug!("cannot read the sizes of views within {REFRESH_TIMEOUT:?}");
+            share.attempted_at = Some(Instant::now());
+            self.refresh_ended.notify_all();
         }
     }
 
@@ -212,7 +214,7 @@ impl ViewAllowance {
         let small_bytes = bytes / budgets::SMALL_VIEWS_PER_BUDGET / self.workers;
         let is_small = share.added_bytes(worker, new_bytes) <= small_bytes.min(share.room_bytes);
         if !is_small {
-            self.await_current(&mut share);
+            self.wait_for_refresh(&mut share);
         }
 
         (share.added_bytes(worker, new_bytes) > share.room_bytes).then(|| Shortage::Budget {
