@@ -50,6 +50,8 @@ enum Attempt {
     Committed,
     /// Nothing was committed, and the next attempt needs a new producer.
     Aborted,
+    /// Like `Aborted`, but the error can have another cause than a competing writer.
+    Refused(client::Error),
 }
 
 impl Writer {
@@ -70,20 +72,22 @@ impl Writer {
         let began = Instant::now();
         let mut backoff = FIRST_BACKOFF;
         let limit = bulk_timeout(commit).unwrap_or(TIMEOUT);
+        let mut last_error = Error::Conflict;
         while began.elapsed() < limit {
-            match Box::pin(self.attempt(commit)).await {
+            last_error = match Box::pin(self.attempt(commit)).await {
                 Ok(Attempt::Committed) => return Ok(()),
-                Ok(Attempt::Aborted) => {}
-                Err(Error::Cluster(error)) if is_fenced(&error) => {}
+                Ok(Attempt::Aborted) => Error::Conflict,
+                Ok(Attempt::Refused(error)) => error.into(),
+                Err(Error::Cluster(error)) if is_fenced(&error) => Error::Conflict,
                 Err(error) => return Err(error),
-            }
+            };
 
             // Two writers with the same backoff would fence each other again.
             let percent = 50 + RandomState::new().hash_one(backoff) % 100;
             sleep(backoff * percent as u32 / 100).await;
             backoff = (backoff * 2).min(MAX_BACKOFF);
         }
-        Err(Error::Conflict)
+        Err(last_error)
     }
 
     async fn attempt(&mut self, commit: &Commit) -> Result<Attempt> {
@@ -114,7 +118,10 @@ impl Writer {
             Err(error) => {
                 match timeout(2 * TIMEOUT, self.was_committed(offset, &entries.moment)).await {
                     Ok(Ok(Some(true))) => {}
-                    Ok(Ok(Some(false))) if may_be_fenced(&error) => return Ok(Attempt::Aborted),
+                    Ok(Ok(Some(false))) if is_fenced(&error) => return Ok(Attempt::Aborted),
+                    Ok(Ok(Some(false))) if may_be_fenced(&error) => {
+                        return Ok(Attempt::Refused(error));
+                    }
                     Ok(Ok(Some(false))) => return Err(error.into()),
                     _ => return Err(Error::InDoubt(error)),
                 }
