@@ -32,9 +32,9 @@ pub fn cargo() -> Command {
     cargo
 }
 
-/// Returns cargo's target directory.
+/// Returns cargo's target directory. Its path is absolute, because suites run in other folders.
 pub fn target() -> PathBuf {
-    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
+    root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
 /// Returns the folder with test data that is not part of the project: `$MAINSTEM_SHARED`, or
