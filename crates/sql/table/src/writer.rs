@@ -51,7 +51,7 @@ enum Attempt {
     /// Nothing was committed, and the next attempt needs a new producer.
     Aborted,
     /// Like `Aborted`, but the error can have another cause than a competing writer.
-    Refused(client::Error),
+    MaybeFenced(client::Error),
 }
 
 impl Writer {
@@ -77,7 +77,7 @@ impl Writer {
             last_error = match Box::pin(self.attempt(commit)).await {
                 Ok(Attempt::Committed) => return Ok(()),
                 Ok(Attempt::Aborted) => Error::Conflict,
-                Ok(Attempt::Refused(error)) => error.into(),
+                Ok(Attempt::MaybeFenced(error)) => error.into(),
                 Err(Error::Cluster(error)) if is_fenced(&error) => Error::Conflict,
                 Err(error) => return Err(error),
             };
@@ -120,7 +120,7 @@ impl Writer {
                     Ok(Ok(Some(true))) => {}
                     Ok(Ok(Some(false))) if is_fenced(&error) => return Ok(Attempt::Aborted),
                     Ok(Ok(Some(false))) if may_be_fenced(&error) => {
-                        return Ok(Attempt::Refused(error));
+                        return Ok(Attempt::MaybeFenced(error));
                     }
                     Ok(Ok(Some(false))) => return Err(error.into()),
                     _ => return Err(Error::InDoubt(error)),

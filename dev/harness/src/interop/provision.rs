@@ -761,9 +761,9 @@ pub(super) fn lock_maven() -> MutexGuard<'static, ()> {
 }
 
 pub(super) fn maven(folder: &Path, arguments: &[&str]) -> Result<()> {
-    // Maven ends before the optimising compiler of the JVM pays.
-    let own_options = std::env::var("MAVEN_OPTS").unwrap_or_default();
-    let options = format!("-XX:TieredStopAtLevel=1 {own_options}");
+    // Maven ends before the optimising compiler of the JVM pays off.
+    let user_options = std::env::var("MAVEN_OPTS").unwrap_or_default();
+    let options = format!("-XX:TieredStopAtLevel=1 {user_options}");
 
     let _turn = lock_maven();
     steps::quiet(
