@@ -123,6 +123,8 @@ pub(crate) enum Need {
     Deployment,
     /// `ip`, which starts the loopback interface in the network namespace of each suite.
     Loopback,
+    /// Debian's latest PostgreSQL. Before 15.19, `@?` and `@@` ignore a missing variable.
+    UpdatedPostgres,
     /// Our own test programs and examples, which the runner builds.
     TestPrograms,
     /// The binary of the last release.
@@ -215,6 +217,7 @@ impl Need {
             | Self::FranzGo
             | Self::Mysql
             | Self::TestPrograms
+            | Self::UpdatedPostgres
             | Self::LastRelease => &[],
             Self::Loopback => &[("/usr/sbin/ip", "iproute2")],
             Self::WasmCompilers | Self::PublicFiles => &[("/usr/bin/npm", "npm")],
@@ -320,6 +323,7 @@ impl Need {
             Self::KafkaStreamsTests => super::tutorials::compile_adapter(tools, "streams"),
             Self::Kcat
             | Self::Loopback
+            | Self::UpdatedPostgres
             | Self::TestPrograms
             | Self::Prometheus
             | Self::Openssl
@@ -477,7 +481,7 @@ pub(crate) fn provision(needs: &[Need]) -> Result<Tools> {
     fs::create_dir_all(&tools.root)?;
     let started = Instant::now();
     let needs: BTreeSet<Need> = needs.iter().copied().collect();
-    packages(&needs)?;
+    packages(&tools, &needs)?;
     thread::scope(|scope| {
         let tools = &tools;
         let pieces: Vec<_> = needs
@@ -518,7 +522,13 @@ pub(crate) fn piece(
     Ok(())
 }
 
-fn packages(needs: &BTreeSet<Need>) -> Result<()> {
+fn packages(tools: &Tools, needs: &BTreeSet<Need>) -> Result<()> {
+    if needs.contains(&Need::UpdatedPostgres) {
+        piece(&tools.root.join("updated-postgres"), "15.19", || {
+            install_or_upgrade(&["postgresql-15"])
+        })?;
+    }
+
     debian_packages(
         &needs
             .iter()
@@ -541,8 +551,11 @@ pub(crate) fn debian_packages(needed: &[(&str, &str)]) -> Result<()> {
     if missing.is_empty() {
         return Ok(());
     }
+    install_or_upgrade(&missing)
+}
 
-    println!("    installing {}", missing.join(", "));
+fn install_or_upgrade(packages: &[&str]) -> Result<()> {
+    println!("    installing {}", packages.join(", "));
     let apt = || {
         let mut apt = Command::new("apt-get");
         apt.env("DEBIAN_FRONTEND", "noninteractive");
@@ -552,7 +565,7 @@ pub(crate) fn debian_packages(needed: &[(&str, &str)]) -> Result<()> {
     steps::quiet(
         apt()
             .args(["install", "--yes", "--quiet", "--no-install-recommends"])
-            .args(missing),
+            .args(packages),
     )?;
     Ok(())
 }

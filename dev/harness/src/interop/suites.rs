@@ -537,7 +537,7 @@ pub(super) const SUITES: &[Suite] = &[
         name: "postgres-queries",
         about: "random ad-hoc queries, compared with a real PostgreSQL",
         set: Set::All,
-        needs: &[Need::PostgresClients],
+        needs: &[Need::PostgresClients, Need::UpdatedPostgres],
         minutes: 3,
         placement: Placement::Shared,
         run: postgres_clients::run_queries,
