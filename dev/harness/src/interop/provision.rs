@@ -123,7 +123,7 @@ pub(crate) enum Need {
     Deployment,
     /// `ip`, which starts the loopback interface in the network namespace of each suite.
     Loopback,
-    /// Debian's latest PostgreSQL. Before 15.19, `@?` and `@@` ignore a missing variable.
+    /// PostgreSQL 15.19 or later. In earlier ones, `@?` and `@@` ignore a missing variable.
     UpdatedPostgres,
     /// Our own test programs and examples, which the runner builds.
     TestPrograms,
@@ -481,7 +481,7 @@ pub(crate) fn provision(needs: &[Need]) -> Result<Tools> {
     fs::create_dir_all(&tools.root)?;
     let started = Instant::now();
     let needs: BTreeSet<Need> = needs.iter().copied().collect();
-    packages(&tools, &needs)?;
+    packages(&needs)?;
     thread::scope(|scope| {
         let tools = &tools;
         let pieces: Vec<_> = needs
@@ -522,11 +522,34 @@ pub(crate) fn piece(
     Ok(())
 }
 
-fn packages(tools: &Tools, needs: &BTreeSet<Need>) -> Result<()> {
+fn update_postgres() -> Result<()> {
+    const MIN_MINOR_VERSION: u32 = 19;
+    let is_current = || postgres_minor_version().is_some_and(|it| it >= MIN_MINOR_VERSION);
+
+    if !is_current() {
+        install_or_upgrade(&["postgresql-15"])?;
+    }
+    ensure!(
+        is_current(),
+        "apt has no PostgreSQL 15.{MIN_MINOR_VERSION} or later; add Debian's security updates to \
+         its sources"
+    );
+    Ok(())
+}
+
+/// Reads it from a line such as `postgres (PostgreSQL) 15.20 (Debian 15.20-0+deb12u1)`.
+fn postgres_minor_version() -> Option<u32> {
+    let mut postgres = Command::new("/usr/lib/postgresql/15/bin/postgres");
+    let line = steps::quiet(postgres.arg("--version")).ok()?;
+    let minor = line
+        .split_whitespace()
+        .find_map(|word| word.strip_prefix("15."))?;
+    minor.parse().ok()
+}
+
+fn packages(needs: &BTreeSet<Need>) -> Result<()> {
     if needs.contains(&Need::UpdatedPostgres) {
-        piece(&tools.root.join("updated-postgres"), "15.19", || {
-            install_or_upgrade(&["postgresql-15"])
-        })?;
+        update_postgres()?;
     }
 
     debian_packages(
