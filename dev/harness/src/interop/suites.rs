@@ -592,7 +592,7 @@ pub(super) const SUITES: &[Suite] = &[
     Suite {
         name: "tables",
         about: "written tables beside PostgreSQL, also on two servers that are killed",
-        set: Set::Gate,
+        set: Set::All,
         needs: &[Need::PostgresClients, Need::Pytest],
         minutes: 4,
         placement: Placement::Shared,
@@ -1004,7 +1004,7 @@ pub(super) const SUITES: &[Suite] = &[
     Suite {
         name: "console",
         about: "the console in Chromium: each page and action, and the rights of users",
-        set: Set::Gate,
+        set: Set::All,
         needs: &[Need::Browser, Need::Kcat],
         minutes: 6,
         placement: Placement::Shared,
