@@ -60,10 +60,7 @@ pub(super) fn fetch_emulators(tools: &Tools) -> Result<()> {
     provision::python_packages(&tools.root.join("cloud-emulators"), &EMULATORS)?;
     let folder = tools.root.join("azurite");
     provision::piece(&folder, AZURITE, || {
-        let mut npm = std::process::Command::new("npm");
-        npm.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
-        crate::steps::quiet(npm.arg(&folder).arg(AZURITE))?;
-        Ok(())
+        provision::npm_install(&folder, &[AZURITE])
     })
 }
 

@@ -7,9 +7,9 @@ use super::{
     provision::{self, Tools},
     session::Session,
 };
-use crate::{steps, workspace};
+use crate::workspace;
 use anyhow::Result;
-use std::{env, process::Command};
+use std::env;
 
 const COMPILERS: [&str; 2] = ["wabt@1.0.39", "assemblyscript@0.28.20"];
 const RUST: [&str; 2] = ["rust=1.96.0", "rust-std-wasm32-unknown-unknown=1.96.0"];
@@ -33,10 +33,7 @@ pub(super) fn run_rust(session: &mut Session<'_>) -> Result<()> {
 pub(super) fn install(tools: &Tools) -> Result<()> {
     let compilers = tools.root.join("wasm-compilers");
     provision::piece(&compilers, &COMPILERS.join(" "), || {
-        let mut install = Command::new("npm");
-        install.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
-        steps::quiet(install.arg(&compilers).args(COMPILERS))?;
-        Ok(())
+        provision::npm_install(&compilers, &COMPILERS)
     })?;
 
     provision::go(tools).map(drop)
