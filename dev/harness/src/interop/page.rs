@@ -10,6 +10,7 @@ use crate::workspace;
 use anyhow::{Result, anyhow, ensure};
 use std::{process::Command, thread, time::Duration};
 
+const EXTENSION: &str = ".test.mjs";
 const TIMEOUT: Duration = Duration::from_secs(600);
 const LONG_TIMEOUT: Duration = Duration::from_secs(1200);
 
@@ -44,14 +45,16 @@ pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
 
 /// Adds Apache Kafka, all screens, an outage, and thousands of topics.
 pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
-    let kafka = session.broker_of(Kind::Kafka, "kafka", &[])?;
-    run_files(
-        session,
-        &["console/cluster"],
-        &[("BOOTSTRAP", &kafka.address), ("IS_APACHE_KAFKA", "1")],
-        TIMEOUT,
-    )?;
-    drop(kafka);
+    if is_selected("console/cluster", session.only) {
+        let kafka = session.broker_of(Kind::Kafka, "kafka", &[])?;
+        run_files(
+            session,
+            &["console/cluster"],
+            &[("BOOTSTRAP", &kafka.address), ("IS_APACHE_KAFKA", "1")],
+            TIMEOUT,
+        )?;
+    }
+
     run_files(
         session,
         &[
@@ -70,20 +73,21 @@ pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
 pub(super) fn run_health(session: &mut Session<'_>) -> Result<()> {
     // The data is in memory if there is room, because a disk that is nearly full would be a
     // finding. The files mostly wait.
-    let nodes = [
+    let files = [
         "console/health",
         "console/health-servers",
         "console/health-clusters",
-    ]
-    .map(|file| node(session, file, &[("PREFERRED_SCRATCH", "/dev/shm")]));
+    ];
+    let mut runs = Vec::new();
+    for file in files.iter().filter(|file| is_selected(file, session.only)) {
+        let mut node = node(session, file, &[("PREFERRED_SCRATCH", "/dev/shm")]);
+        let run = thread::spawn(move || process::capture(&mut node, b"", LONG_TIMEOUT));
+        runs.push((file, run));
+    }
 
-    for run in
-        nodes.map(|mut node| thread::spawn(move || process::capture(&mut node, b"", LONG_TIMEOUT)))
-    {
-        report(
-            session,
-            &run.join().expect("waiting for a process does not panic")?,
-        )?;
+    for (file, run) in runs {
+        let outcome = run.join().expect("waiting for a process does not panic")?;
+        report(session, file, &outcome)?;
     }
     Ok(())
 }
@@ -94,17 +98,25 @@ fn run_files(
     variables: &[(&str, &str)],
     timeout: Duration,
 ) -> Result<()> {
-    for file in files {
+    let only = session.only;
+    for file in files.iter().filter(|file| is_selected(file, only)) {
         let mut node = node(session, file, variables);
-        report(session, &process::capture(&mut node, b"", timeout)?)?;
+        report(session, file, &process::capture(&mut node, b"", timeout)?)?;
     }
     Ok(())
+}
+
+/// Whether a file must run, which it need not if `--only` names another file. A file runs whole,
+/// because its tests build on each other.
+fn is_selected(file: &str, only: Option<&str>) -> bool {
+    only.and_then(|text| text.split_once(EXTENSION))
+        .is_none_or(|(stem, _)| file.ends_with(stem))
 }
 
 fn node(session: &Session<'_>, file: &str, variables: &[(&str, &str)]) -> Command {
     let mut node = process::command("node");
     node.args(["--test-reporter", "tap"])
-        .arg(workspace::root().join(format!("interop/{file}.test.mjs")));
+        .arg(workspace::root().join(format!("interop/{file}{EXTENSION}")));
     node.env("MAINSTEM", broker::binary())
         .env("PACKAGES", session.tools.browser_tools());
     node.envs(variables.iter().copied());
@@ -113,21 +125,22 @@ fn node(session: &Session<'_>, file: &str, variables: &[(&str, &str)]) -> Comman
 
 /// Makes a check of each test in Node's answer: `ok 1 - NAME`, or `not ok 1 - NAME` and the reason
 /// in the lines below.
-fn report(session: &mut Session<'_>, said: &Outcome) -> Result<()> {
+fn report(session: &mut Session<'_>, file: &str, said: &Outcome) -> Result<()> {
     let parts: Vec<&str> = said.stdout.split("\n# Subtest: ").skip(1).collect();
     ensure!(!parts.is_empty(), "no test ran: {said}");
     for part in parts {
-        let (name, result) = part.split_once('\n').unwrap_or((part, ""));
+        let (title, result) = part.split_once('\n').unwrap_or((part, ""));
+        let name = format!("{file}{EXTENSION}::{title}");
         if result
             .lines()
             .next()
             .is_some_and(|line| line.contains(" # SKIP"))
         {
-            session.skip(name, "Node's test runner skipped it");
+            session.skip(&name, "Node's test runner skipped it");
             continue;
         }
 
-        session.check(name, || {
+        session.check(&name, || {
             if result.starts_with("ok ") {
                 Ok(())
             } else {
@@ -141,4 +154,19 @@ fn report(session: &mut Session<'_>, said: &Outcome) -> Result<()> {
         "the tests did not end well: {said}"
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_left_out_if_another_is_named() {
+        assert!(is_selected("console/pages", None));
+        assert!(is_selected("console/pages", Some("load")));
+        for only in ["load.test.mjs", "console/load.test.mjs::a link"] {
+            assert!(is_selected("console/load", Some(only)));
+            assert!(!is_selected("console/pages", Some(only)));
+        }
+    }
 }
