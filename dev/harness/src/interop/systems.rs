@@ -72,6 +72,8 @@ fn file_tests(wine: &Wine) -> Result<()> {
         "--tests",
     ])?;
     cargo.args(["--", "files::", "fs::", "manager::", "systems::"]);
+    // These match `files::`, but use no real file, and take minutes under Wine.
+    cargo.args(["--skip", "lost_files::"]);
     // A quiet cargo would hide the names of the tests.
     cargo.arg("--format=pretty");
     contains(
