@@ -82,7 +82,8 @@ pub(crate) fn documentation() -> Result<()> {
 /// their code in `dev/fuzz`.
 fn fuzz_targets() -> Result<()> {
     let mut cargo = workspace::cargo();
-    // The gate's cache outlives the checkout, and is not cleaned of this workspace.
+    // `.ci/run` removes only the main workspace's crates from its cache. There, cargo could reuse
+    // fuzz targets that it has checked for another commit.
     cargo.env_remove("CARGO_BUILD_BUILD_DIR");
     cargo.args([
         "check",
