@@ -82,8 +82,8 @@ pub(crate) fn documentation() -> Result<()> {
 /// their code in `dev/fuzz`.
 fn fuzz_targets() -> Result<()> {
     let mut cargo = workspace::cargo();
-    // `.ci/run` removes only the main workspace's crates from its cache. There, cargo could reuse
-    // fuzz targets that it has checked for another commit.
+    // `.ci/run` removes only the main workspace's crates from its cache. With that cache, cargo
+    // could reuse fuzz targets that it has checked for another commit.
     cargo.env_remove("CARGO_BUILD_BUILD_DIR");
     cargo.args([
         "check",

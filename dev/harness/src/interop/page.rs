@@ -45,7 +45,7 @@ pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
 
 /// Adds Apache Kafka, all screens, an outage, and thousands of topics.
 pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
-    if is_selected("console/cluster", session.only) {
+    if must_run("console/cluster", session.only) {
         let kafka = session.broker_of(Kind::Kafka, "kafka", &[])?;
         run_files(
             session,
@@ -79,7 +79,7 @@ pub(super) fn run_health(session: &mut Session<'_>) -> Result<()> {
         "console/health-clusters",
     ];
     let mut runs = Vec::new();
-    for file in files.iter().filter(|file| is_selected(file, session.only)) {
+    for file in files.iter().filter(|file| must_run(file, session.only)) {
         let mut node = node(session, file, &[("PREFERRED_SCRATCH", "/dev/shm")]);
         let run = thread::spawn(move || process::capture(&mut node, b"", LONG_TIMEOUT));
         runs.push((file, run));
@@ -99,7 +99,7 @@ fn run_files(
     timeout: Duration,
 ) -> Result<()> {
     let only = session.only;
-    for file in files.iter().filter(|file| is_selected(file, only)) {
+    for file in files.iter().filter(|file| must_run(file, only)) {
         let mut node = node(session, file, variables);
         report(session, file, &process::capture(&mut node, b"", timeout)?)?;
     }
@@ -108,7 +108,7 @@ fn run_files(
 
 /// Whether a file must run, which it need not if `--only` names another file. A file runs whole,
 /// because its tests build on each other.
-fn is_selected(file: &str, only: Option<&str>) -> bool {
+fn must_run(file: &str, only: Option<&str>) -> bool {
     only.and_then(|text| text.split_once(EXTENSION))
         .is_none_or(|(stem, _)| file.ends_with(stem))
 }
@@ -162,11 +162,11 @@ mod tests {
 
     #[test]
     fn a_file_is_left_out_if_another_is_named() {
-        assert!(is_selected("console/pages", None));
-        assert!(is_selected("console/pages", Some("load")));
+        assert!(must_run("console/pages", None));
+        assert!(must_run("console/pages", Some("load")));
         for only in ["load.test.mjs", "console/load.test.mjs::a link"] {
-            assert!(is_selected("console/load", Some(only)));
-            assert!(!is_selected("console/pages", Some(only)));
+            assert!(must_run("console/load", Some(only)));
+            assert!(!must_run("console/pages", Some(only)));
         }
     }
 }
