@@ -1,32 +1,40 @@
-"""The broker is killed during writes. Tables, webhooks, views and subscribers lose nothing."""
+"""The broker is killed during writes, or fails a commit. No write is lost or repeated."""
 
 import json
 import random
 import subprocess
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import closing
 
 import psycopg
+import pytest
+from commit_proxy import CommitProxy
 from subscriber import Subscriber
 
 from suitekit.ports import free_port
-from suitekit.processes import kill, start
+from suitekit.processes import kill, run, start, stop
 from suitekit.servers import MAINSTEM, SqlServer, folder, until
 from suitekit.web import http
 
 OUTAGES = 3
 
+# The service id is also the transactional id of the command topic's writer.
+SERVICE = "commits"
+COMMAND_TOPIC = f"_confluent-ksql-{SERVICE}_command_topic"
+JOURNAL = "journal.public"
+
 
 class Broker:
-    def __init__(self) -> None:
+    def __init__(self, *options: str, port: int | None = None) -> None:
         self.home = folder()
-        self.port = free_port()
+        self.port = port or free_port()
+        self.options = options
         self.start()
 
     def start(self) -> None:
         options = ["--json", "--free-ports", "--data-dir", self.home, "--kafka-port", self.port]
-        self.process = start(MAINSTEM, "dev", *options, stdout=subprocess.PIPE)
+        self.process = start(MAINSTEM, "dev", *options, *self.options, stdout=subprocess.PIPE)
         self.address = json.loads(self.process.stdout.readline())["kafka"]
 
 
@@ -96,3 +104,57 @@ def test_an_outage_loses_and_repeats_no_row(
     for subscriber in subscribers:
         states = subscriber.reach(first.query("TABLE entries"))
         assert {sum(n for (n,) in state) for state in states} == {0}
+
+
+@pytest.fixture(scope="class")
+def proxy() -> Iterator[CommitProxy]:
+    with closing(CommitProxy(free_port())) as proxy:
+        broker = Broker("--advertise", proxy.address, port=proxy.broker_port)
+        yield proxy
+        stop(broker.process)
+
+
+@pytest.fixture(scope="class")
+def server(proxy: CommitProxy) -> Iterator[SqlServer]:
+    server = SqlServer(proxy.address, service=SERVICE)
+    yield server
+    server.stop()
+
+
+def count_commands(kafka: str, table: str, isolation: str) -> int:
+    options = ["-o", "beginning", "-e", "-X", f"isolation.level={isolation}"]
+    commands = run(MAINSTEM, "consume", COMMAND_TOPIC, *options, "--bootstrap-server", kafka)
+    return sum(table in command for command in commands.splitlines())
+
+
+@pytest.mark.parametrize("outcome", ["aborted", "committed"])
+class TestUnknownServerError:
+    """The error does not say whether the commit has happened, so the writer must find out."""
+
+    def test_an_insert_happens_once(
+        self, proxy: CommitProxy, server: SqlServer, outcome: str
+    ) -> None:
+        # A primary key would hide a repeated row.
+        table = f"inserted_{outcome}"
+        server.query(f"CREATE TABLE {table} (n int)")
+        server.query(f"INSERT INTO {table} VALUES (1)")
+
+        with proxy.failing_commit(JOURNAL, takes_effect=outcome == "committed"):
+            server.query(f"INSERT INTO {table} VALUES (2)")
+
+        server.query(f"INSERT INTO {table} VALUES (3)")
+        assert sorted(server.query(f"TABLE {table}")) == [(1,), (2,), (3,)]
+
+    def test_a_command_happens_once(
+        self, proxy: CommitProxy, server: SqlServer, outcome: str
+    ) -> None:
+        table = f"created_{outcome}"
+        with proxy.failing_commit(SERVICE, takes_effect=outcome == "committed"):
+            server.query(f"CREATE TABLE {table} (n int)")
+
+        attempts = 1 if outcome == "committed" else 2
+        assert count_commands(proxy.address, table, "read_uncommitted") == attempts
+        assert count_commands(proxy.address, table, "read_committed") == 1
+
+        server.query(f"INSERT INTO {table} VALUES (1)")
+        assert server.query(f"TABLE {table}") == [(1,)]
