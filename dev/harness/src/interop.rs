@@ -72,6 +72,7 @@ mod tutorials;
 mod undo;
 pub(crate) mod views;
 
+pub use provision::{npm_install, pip_install};
 pub use released::run_old_suites;
 pub use runner::run_suite;
 

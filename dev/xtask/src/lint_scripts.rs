@@ -1,7 +1,7 @@
 //! Runs Ruff's formatter and linter on the Python in `interop/`, Prettier and ESLint on all
 //! JavaScript, and TypeScript's checker on the pages.
 
-use crate::{steps, workspace};
+use crate::{interop, steps, workspace};
 use anyhow::{Context, Result};
 use std::{path::PathBuf, process::Command};
 
@@ -22,17 +22,7 @@ fn python() -> Result<()> {
     let folder = workspace::target().join(format!("tools/ruff-{RUFF}"));
     let ruff = folder.join("bin/ruff");
     if !ruff.exists() {
-        let mut pip = Command::new("python3");
-        pip.args([
-            "-m",
-            "pip",
-            "install",
-            "--quiet",
-            "--upgrade",
-            &format!("ruff=={RUFF}"),
-            "--target",
-        ]);
-        steps::quiet(pip.arg(&folder))?;
+        interop::pip_install(&folder, &[&format!("ruff=={RUFF}")])?;
     }
 
     steps::run(
@@ -85,9 +75,7 @@ fn node_modules(packages: &[&str], program: &str) -> Result<PathBuf> {
     let folder = workspace::target().join("tools").join(packages[0]);
     let modules = folder.join("node_modules");
     if !modules.join(".bin").join(program).exists() {
-        let mut npm = Command::new("npm");
-        npm.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
-        steps::quiet(npm.arg(&folder).args(packages))?;
+        interop::npm_install(&folder, packages)?;
     }
     Ok(modules)
 }

@@ -52,18 +52,7 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
         &format!("{NODE} {PGX} {go:?} {pom} {source}"),
         || {
             provision::fetch_libraries(&folder, &pom)?;
-            steps::quiet(
-                Command::new("npm")
-                    .args([
-                        "install",
-                        "--silent",
-                        "--no-audit",
-                        "--no-fund",
-                        NODE,
-                        "--prefix",
-                    ])
-                    .arg(&folder),
-            )?;
+            provision::npm_install(&folder, &[NODE])?;
 
             let Some(go) = &go else { return Ok(()) };
             fs::write(folder.join("pgx.go"), &source)?;

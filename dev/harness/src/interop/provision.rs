@@ -124,7 +124,8 @@ pub(crate) fn python_packages(folder: &Path, packages: &[&str]) -> Result<()> {
     })
 }
 
-fn pip_install(folder: &Path, packages: &[&str]) -> Result<()> {
+/// Installs the packages into the folder, and their programs into its `bin`.
+pub fn pip_install(folder: &Path, packages: &[&str]) -> Result<()> {
     let mut pip = Command::new("python3");
     pip.args([
         "-m",
@@ -139,7 +140,8 @@ fn pip_install(folder: &Path, packages: &[&str]) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn npm_install(folder: &Path, packages: &[&str]) -> Result<()> {
+/// Installs the packages into `node_modules` in the folder.
+pub fn npm_install(folder: &Path, packages: &[&str]) -> Result<()> {
     let mut npm = Command::new("npm");
     npm.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
     steps::quiet(npm.arg(folder).args(packages))?;

@@ -9,9 +9,7 @@ use super::{
     pytest, released,
     session::Session,
 };
-use crate::steps;
 use anyhow::Result;
-use std::process::Command;
 
 /// Later releases of dbt download from GitHub while they are installed.
 const DBT: [&str; 2] = ["dbt-core==1.10.23", "dbt-postgres==1.11.0"];
@@ -187,9 +185,7 @@ pub(super) fn run_public_files(session: &mut Session<'_>) -> Result<()> {
 pub(super) fn install_public_files(tools: &Tools) -> Result<()> {
     let folder = tools.root.join("public-files");
     provision::piece(&folder, PUBLIC_FILES, || {
-        let mut npm = Command::new("npm");
-        npm.args(["install", "--silent", "--no-audit", "--no-fund"]);
-        steps::quiet(npm.args([PUBLIC_FILES, "--prefix"]).arg(&folder)).map(drop)
+        provision::npm_install(&folder, &[PUBLIC_FILES])
     })
 }
 
