@@ -6,5 +6,6 @@ pub(crate) mod kafka;
 pub(crate) mod ordered;
 pub(crate) mod range;
 pub(crate) mod shared_readers;
+pub(crate) mod tombstones;
 pub(crate) mod topic_settings;
 mod transactions;

@@ -1,6 +1,6 @@
 //! The surroundings of the server, and the engine with the current catalog.
 
 pub(crate) mod blocking;
-pub(crate) mod catalog;
 pub(crate) mod environment;
 pub(crate) mod session_review;
+pub(crate) mod shared_engine;

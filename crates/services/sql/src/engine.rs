@@ -11,21 +11,14 @@
 //! Not here: the cluster, running queries and HTTP. They are in [`server`](crate::server) and [`rest`](crate::rest).
 mod alteration;
 mod apply;
-pub(crate) mod budgets;
-pub(crate) mod captured;
 mod command;
-pub(crate) mod definition;
-pub(crate) mod deployments;
 mod describe;
 mod error;
 mod functions;
-pub(crate) mod indexes;
 mod insert;
-pub(crate) mod managed;
 mod memory;
 pub(crate) mod object_changes;
 mod object_names;
-pub(crate) mod objects;
 mod ownership;
 mod prepare;
 mod pull;
@@ -35,16 +28,13 @@ mod releases;
 mod response;
 mod select;
 mod settings;
-pub(crate) mod source;
 pub(crate) mod sql_functions;
 mod stored_settings;
-pub(crate) mod stored_table;
 mod table_listing;
 mod times;
 mod topics;
 mod views;
 mod warnings;
-pub(crate) mod watermark;
 
 pub use command::{
     Command, CommandId, NewTopic, Progress, Status, TopicInfo, Topics, VERSION, Write,
@@ -78,6 +68,7 @@ pub(crate) use topics::with_clause_notices;
 pub use self::{ExternalRequest as Elsewhere, FailedCommand as Broken, LookupKey as WantedKey};
 
 use crate::{
+    catalog::objects::Objects,
     catalogue::{Catalogue, DeclaredTiming},
     plan::{QueryPlan, Settings},
     text::{self, Error, Statement},
@@ -214,7 +205,7 @@ pub struct Engine {
     catalogue: Catalogue,
     functions: functions::UserFunctions,
     /// The schemas, and the views in PostgreSQL's dialect.
-    objects: objects::Objects,
+    objects: Objects,
     /// Who has taken each name in `catalogue`, if they had logged in.
     creators: BTreeMap<String, object_names::Creator>,
     /// Of the server. ALTER SYSTEM changes them.

@@ -55,29 +55,27 @@
 #![warn(missing_docs)]
 
 mod adhoc;
+mod catalog;
 mod cluster;
 mod commands;
+mod connectors;
 mod context;
+mod deployment;
 pub mod engine;
-mod entrance;
-pub mod http;
-mod managed;
-mod materialized;
-mod persistent;
+mod ksql;
 mod ports;
-mod reading;
 pub mod registry;
+mod relations;
 mod request;
 mod rights;
 mod runtime;
 pub mod server;
-mod sources;
-mod stored;
+mod statements;
 mod subscriptions;
-mod tables;
-pub mod tester;
+mod views;
 
-pub use ports::rest;
+pub use ksql::tester;
+pub use ports::{http, rest};
 pub use sql_plan::{catalogue, eval, functions, plan, text};
 
 /// Reads and writes the keys and values of records.

@@ -2,11 +2,13 @@
 
 pub(crate) mod failure_policy;
 pub(crate) mod indexed_rows;
+pub(crate) mod inline;
 pub(crate) mod observer;
+pub(crate) mod omissions;
 pub(crate) mod outage;
 pub(crate) mod processing_log;
+pub(crate) mod results;
 pub(crate) mod row_memory;
-pub(crate) mod runner;
+pub(crate) mod selects;
 pub(crate) mod services;
 pub(crate) mod storage;
-pub(crate) mod watermarks;

@@ -7,6 +7,9 @@
 
 mod background;
 mod components;
+mod entrance;
+mod follower;
+pub(crate) mod grant_expiry;
 mod info;
 mod metrics;
 mod restores;
@@ -24,17 +27,19 @@ pub use crate::{
     },
     context::environment::open_security,
     engine::{client_config, review_settings},
-    entrance::views::routing::{Endpoint, endpoint_of},
-    persistent::{
-        applications::{Applications, Queries, QueryChange},
-        memory::MemoryCluster,
+    ksql::{
+        persistent::{
+            applications::{Applications, Queries, QueryChange},
+            memory::MemoryCluster,
+        },
+        runner::Runner,
     },
     request::{
         failure::{ExecutionError, Failure, FailureKind},
         reply::{Item, Rows, StatementResponse, Warnings},
         statement::is_adhoc_query,
     },
-    runtime::runner::Runner,
+    statements::routing::{Endpoint, endpoint_of},
 };
 
 // Earlier names.
@@ -43,7 +48,7 @@ pub use self::{BoxFuture as Later, ClusterError as Problem, TopicRecord as Recei
 use crate::{
     context::{environment::Environment, session_review::log_notice},
     engine::Session,
-    reading::transient::SelectOptions,
+    ksql::reading::transient::SelectOptions,
     request::{dialect::Dialect, entities::render},
     rights::access::Access,
     text::SourceNames,

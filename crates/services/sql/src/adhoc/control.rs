@@ -2,18 +2,15 @@
 //! end.
 use super::limits::AdHocLimits;
 use crate::{
-    engine::{
-        Engine,
-        object_changes::Edit,
-        objects::{View, ViewId},
-    },
-    reading::omissions::Omission,
+    catalog::objects::{View, ViewId},
+    engine::{Engine, object_changes::Edit},
+    relations::tables::transaction::TableTransaction,
     request::{
         failure::{Failure, FailureKind},
         reply::Warnings,
     },
     rights::access::Access,
-    stored::transaction::TableTransaction,
+    runtime::omissions::Omission,
 };
 use parking_lot::Mutex;
 use postgres_wire::{QueryProgress, codes};

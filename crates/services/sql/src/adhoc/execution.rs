@@ -21,15 +21,16 @@ use super::{
     topic_ends::{TopicEnds, offset_count},
 };
 use crate::{
-    engine::{Engine, Session, objects::ksql_name},
+    catalog::objects::ksql_name,
+    engine::{Engine, Session},
     functions::Functions,
+    relations::inference::{TopicName, topic_named},
     request::{dialect::function_warning, failure::Failure},
     rights::{
         access::Access,
         user_limits::{Activity, QueryPermit},
     },
     runtime::row_memory::{Reservation, RowMemory},
-    tables::inference::{TopicName, topic_named},
     text::{SourceKind, quoted},
     topology::random_seed,
 };

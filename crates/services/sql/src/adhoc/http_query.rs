@@ -10,9 +10,9 @@ use crate::{
     catalogue::Schema,
     engine::{Engine, Session},
     format::json::{Dates, write},
-    reading::results::{LARGE_ROW_BYTES, memory_of_row},
     request::reply::{Item, Reply, with_hint},
     rights::access::Access,
+    runtime::results::{LARGE_ROW_BYTES, memory_of_row},
     text::ColumnRole,
     topology::{ResultRow, random_seed},
 };

@@ -4,22 +4,24 @@ use super::{
     tables::AdHocTables,
 };
 use crate::{
-    commands::{log::CommandLog, log_stream::LogStream},
-    context::{catalog::SharedEngine, environment::Environment},
+    commands::log::CommandLog,
+    connectors::service::ManagedConnectors,
+    context::{environment::Environment, shared_engine::SharedEngine},
     engine::Session,
-    managed::service::ManagedConnectors,
-    materialized::views::MaterializedViews,
-    reading::{inline::InlineSlot, transient::TransientQueries},
+    ksql::{
+        reading::transient::TransientQueries,
+        statements::log_stream::LogStream,
+        tables::{cache::Views, reader::TableReader},
+    },
+    relations::{sources::service::Sources, tables::journals::StoredTables},
     request::{
         failure::Failure,
         reply::{Rows, Warnings},
         statement::classify,
     },
     rights::{access::Access, user_limits::UserLimits},
-    runtime::services::Services,
-    sources::service::Sources,
-    stored::journals::StoredTables,
-    tables::{reader::TableReader, views::Views},
+    runtime::{inline::InlineSlot, services::Services},
+    views::service::MaterializedViews,
 };
 use std::sync::Arc;
 

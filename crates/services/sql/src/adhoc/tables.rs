@@ -7,9 +7,9 @@ use crate::{
     catalogue::{Format, PSEUDO_COLUMNS, Schema, Source, WINDOW_BOUNDS},
     context::environment::Environment,
     engine::{Engine, Session},
+    relations::inference::{Inference, TopicName, topic_named},
     request::failure::Failure,
     rights::access::Access,
-    tables::inference::{Inference, TopicName, topic_named},
     text::{self, SourceKind, SqlType, Statement, quoted},
     topology::RowScanner,
 };

@@ -6,7 +6,7 @@
 use crate::{
     catalogue::{Format, Source},
     format::{format_of, schema_codec},
-    tables::inference::survey::TopicSurvey,
+    relations::inference::survey::TopicSurvey,
 };
 use query::{Column, Type};
 use schema::{

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     catalogue::Format,
     format::{Codec, Topic, format_of, json::Json},
-    tables::inference::survey::document,
+    relations::inference::survey::document,
     text::{Error, Field, SqlType},
 };
 use query::{SqlState, Type, Value, Zone};

@@ -4,7 +4,7 @@ use super::{
     tables::{Origin, SourceField, SourceTable},
     topic_columns::Part,
 };
-use crate::{tables::inference::survey::TopicSurvey, text::SqlType};
+use crate::{relations::inference::survey::TopicSurvey, text::SqlType};
 use postgres_wire::TOPICS;
 use query::{Column, Type};
 use std::sync::Arc;

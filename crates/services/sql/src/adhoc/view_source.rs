@@ -6,14 +6,14 @@ use super::{
     topic_rows::PartReader,
 };
 use crate::{
+    catalog::definition::{RecordKind, RecordSource, StoredField, StoredPart, ViewSource},
     catalogue::{Schema, Source},
-    engine::definition::{RecordKind, RecordSource, StoredField, StoredPart, ViewSource},
     eval::RowError,
     format::Codec,
-    materialized::context::DecoderRequest,
     runtime::outage::RegistryWait,
     text::SourceKind,
     topology::{Host, RowScanner, SourceReader},
+    views::context::DecoderRequest,
 };
 use client::partition_for_key;
 use incremental::SourceFilter;

@@ -1,10 +1,10 @@
 //! The questions that materialized views and sources ask about topics.
 use crate::{
+    catalog::definition::Extent,
     cluster::{
         interface::explain,
         kafka::{offsets, partitions_of},
     },
-    engine::definition::Extent,
 };
 use base::CollectOrdered;
 use client::{

@@ -5,9 +5,9 @@ mod termination;
 
 use crate::{
     cluster::interface::{ClusterError, CommandWrite},
-    context::{catalog::SharedEngine, environment::Environment},
+    context::{environment::Environment, shared_engine::SharedEngine},
     engine::{Insertion, Progress, Response, Write},
-    persistent::applications::Queries,
+    ksql::persistent::applications::Queries,
     registry::{delete_subjects, register},
     request::{
         failure::{Failure, FailureKind},
@@ -149,7 +149,7 @@ impl CommandLog {
     }
 
     /// Returns the topic of the commands that end the phases of rebuilds.
-    pub(super) fn transition_topic(&self) -> Option<&str> {
+    pub(crate) fn transition_topic(&self) -> Option<&str> {
         self.topic()
             .or(self.headless_topic.get().map(String::as_str))
     }
@@ -163,7 +163,7 @@ impl CommandLog {
     }
 
     /// Notes why the command topic is no longer read. Statements that write fail from now on.
-    pub(super) fn mark_reader_failed(&self, message: String) {
+    pub(crate) fn mark_reader_failed(&self, message: String) {
         self.command_failure.get_or_init(|| message);
         // Requests that wait get the reason at once.
         self.applied_offset.send_modify(|_| {});
@@ -177,7 +177,7 @@ impl CommandLog {
     }
 
     /// Decrypts a record of the topic.
-    pub(super) fn decrypt(&self, record: &mut streams::InputRecord) -> Result<(), ClusterError> {
+    pub(crate) fn decrypt(&self, record: &mut streams::InputRecord) -> Result<(), ClusterError> {
         if let Some(value) = &record.value {
             let key = record.key.as_deref().unwrap_or_default();
             record.value = Some(self.environment.decrypt(key, value)?.into());
@@ -191,7 +191,7 @@ impl CommandLog {
     }
 
     /// Waits until no other request of this server writes commands.
-    pub(super) async fn lock_for_writing(&self) -> tokio::sync::MutexGuard<'_, ()> {
+    pub(crate) async fn lock_for_writing(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.writing.lock().await
     }
 

@@ -6,7 +6,7 @@ use crate::{
     engine::{
         CURRENT_TABLES, DEAD_LETTER_TOPIC, Engine, KEEPS_HISTORIES, Write, find_setting, to_text,
     },
-    persistent::status::{PLAN_VERSION, PLAN_VERSION_FIELD, ServiceStatus},
+    ksql::persistent::status::{PLAN_VERSION, PLAN_VERSION_FIELD, ServiceStatus},
     plan::{OperatorKind, Plan, Step},
     request::failure::Failure,
     rights::access::Access,

@@ -1,7 +1,7 @@
 //! Writes the changes of schemas and views that a transaction has made, as one command.
 use super::log::CommandLog;
 use crate::{
-    context::catalog::SharedEngine,
+    context::shared_engine::SharedEngine,
     engine::{Progress, Response, object_changes::Edit},
     rights::access::Access,
 };

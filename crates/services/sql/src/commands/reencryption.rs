@@ -22,7 +22,7 @@ const END_OF_COPIES: &str = "mainstem.copy/end";
 
 /// Gives a reader each command once, from its first record or else from a copy.
 #[derive(Default)]
-pub(super) struct CommandSequence {
+pub(crate) struct CommandSequence {
     /// Follows the last command. Skipped copies do not move it, because a reader that was behind
     /// at the deletion needs the later ones.
     next_offset: i64,
@@ -30,7 +30,7 @@ pub(super) struct CommandSequence {
 
 impl CommandSequence {
     /// Takes the next record of the topic. Returns `None` if it is no new command.
-    pub(super) fn accept(
+    pub(crate) fn accept(
         &mut self,
         commands: &CommandLog,
         record: InputRecord,

@@ -4,14 +4,13 @@
 //! first command counts, and the others find nothing left to change.
 use super::{log::CommandLog, objects::commit};
 use crate::{
-    context::catalog::SharedEngine,
-    engine::{
-        Engine,
+    catalog::{
         definition::Definition,
-        object_changes::Edit,
         objects::{Objects, View},
     },
-    materialized::views::{Goal, MaterializedViews},
+    context::shared_engine::SharedEngine,
+    engine::{Engine, object_changes::Edit},
+    views::service::{Goal, MaterializedViews},
 };
 use query::Result;
 use std::{sync::Arc, time::Duration};
@@ -28,7 +27,7 @@ pub(crate) enum Ending {
 }
 
 /// Starts to wait for each replacement that an earlier engine lacks.
-pub(super) fn attend(
+pub(crate) fn attend(
     before: &Engine,
     engine: &Arc<SharedEngine>,
     commands: &Arc<CommandLog>,

@@ -1,5 +1,5 @@
 //! Checks the settings that come with a request.
-use super::catalog::SharedEngine;
+use super::shared_engine::SharedEngine;
 use crate::{engine::Session, request::failure::Failure};
 use config::policy::Notice;
 use parking_lot::Mutex;

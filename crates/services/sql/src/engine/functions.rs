@@ -2,10 +2,10 @@
 //!
 //! Their commands have no plan. Their statement has all types written out, and the hash of its module.
 use super::{
-    Command, CommandId, Engine, Outcome, Response, Result, Session, Write, definition::ViewRole,
-    ownership::OWNER,
+    Command, CommandId, Engine, Outcome, Response, Result, Session, Write, ownership::OWNER,
 };
 use crate::{
+    catalog::definition::ViewRole,
     functions::Functions,
     plan::Planner,
     text::{Definition, Error, FunctionStatement},

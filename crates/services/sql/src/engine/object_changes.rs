@@ -2,15 +2,15 @@
 //!
 //! A statement edits a copy of the objects, and becomes an [`Edit`]. A transaction is a list of
 //! these. It takes no locks: it fails if somebody else has changed an object that it changes too.
-use super::{
-    Command, CommandId, Engine, Session, Write,
-    definition::{Definition, ViewRole, WantedView},
-    deployments::Deployment,
-    managed::{ConnectorChange, ManagedConnector},
-    objects::{Objects, Privileges, Target, View, ViewId},
-    sql_functions::StoredFunction,
-};
+use super::{Command, CommandId, Engine, Session, Write};
 use crate::{
+    catalog::{
+        connectors::{ConnectorChange, ManagedConnector},
+        definition::{Definition, ViewRole, WantedView},
+        deployments::Deployment,
+        functions::StoredFunction,
+        objects::{Objects, Privileges, Target, View, ViewId},
+    },
     plan::DdlCommand,
     text::{self, ViewStatement},
 };
@@ -319,7 +319,7 @@ impl Engine {
 
     /// Checks that nothing of ksqlDB's dialect has a name in a schema that is created or dropped.
     fn check_schema_is_empty(&self, schema: &str) -> Result<()> {
-        let prefix = super::objects::ksql_name(schema, "");
+        let prefix = crate::catalog::objects::ksql_name(schema, "");
         let sources = self.catalogue.sources().map(|it| it.name.clone());
         let views = self.catalogue.views().map(|(name, _)| name.to_owned());
         let functions = self.functions().iter().map(|it| it.name.to_uppercase());

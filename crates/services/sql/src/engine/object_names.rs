@@ -1,10 +1,8 @@
 //! The names that both dialects share: what they mean, who has taken them, and when a statement of
 //! ksqlDB's dialect must leave them alone.
-use super::{
-    Command, Engine, Result,
-    objects::{Target, View, ksql_name},
-};
+use super::{Command, Engine, Result};
 use crate::{
+    catalog::objects::{Target, View, ksql_name},
     plan::DdlCommand,
     text::{self, Error, NameRole, Statement, ViewStatement},
 };
@@ -52,6 +50,11 @@ fn subject(command: &Command) -> Option<(String, Effect)> {
 }
 
 impl Engine {
+    /// Returns the statement that has made a stream or table of ksqlDB's dialect.
+    pub(crate) fn statement_of(&self, source: &str) -> Option<&str> {
+        self.statements.get(source).map(String::as_str)
+    }
+
     /// Whether ksqlDB's dialect has a stream, table or view of this name.
     pub(crate) fn is_declared(&self, name: &str) -> bool {
         self.catalogue.source(name).is_some() || self.catalogue.view(name).is_some()

@@ -596,7 +596,7 @@ impl Type {
                 "earliest or latest".to_owned(),
             ),
             Self::Budgets => (
-                super::budgets::Budgets::parse(value).is_some(),
+                crate::catalog::budgets::Budgets::parse(value).is_some(),
                 "owners and bytes, such as `*=1000000000;Group:shop=5000000000`".to_owned(),
             ),
             Self::Listener => (

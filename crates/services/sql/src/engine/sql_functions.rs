@@ -2,23 +2,7 @@
 use super::Engine;
 use crate::functions::{Function, Functions};
 use query::{definition::SqlFunction, tokenize};
-use serde::{Deserialize, Serialize};
 use std::hash::{DefaultHasher, Hash, Hasher};
-
-/// One overload, as a command stores it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct StoredFunction {
-    pub function: SqlFunction,
-    /// The definition that the same statement has made in ksqlDB's dialect. It ends with that.
-    pub in_ksql: Option<String>,
-}
-
-/// Returns the name of a function with the types of its parameters, which identifies it.
-pub(crate) fn signature(function: &SqlFunction) -> String {
-    let types = Vec::from_iter(function.parameters.iter().map(|(_, kind)| kind.to_string()));
-    format!("{}({})", function.name, types.join(", "))
-}
 
 impl Engine {
     /// Returns the overloads among which a query in PostgreSQL's dialect chooses.

@@ -1,6 +1,7 @@
 //! Shows a stored table in the lists of ksqlDB's dialect, which cannot read it.
-use super::{Engine, Response, objects::View};
+use super::{Engine, Response};
 use crate::{
+    catalog::objects::View,
     catalogue::{Format, FormatInfo, Formats, Schema, Source},
     text::{ColumnRole, SourceKind},
 };

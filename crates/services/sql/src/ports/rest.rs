@@ -18,11 +18,13 @@ mod webhooks;
 
 use crate::{
     engine::{Session, check_name, to_text},
-    persistent::{
-        peers::PAGES_ROUTE,
-        status::{QUERIES_PATH, STATUS_PATH},
+    ksql::{
+        persistent::{
+            peers::PAGES_ROUTE,
+            status::{QUERIES_PATH, STATUS_PATH},
+        },
+        reading::transient::SelectOptions,
     },
-    reading::transient::SelectOptions,
     request::{
         dialect::Dialect,
         entities::render,

@@ -4,7 +4,7 @@
 //! its topics are known, and before anything is read or changed.
 use super::required;
 use crate::{
-    context::catalog::SharedEngine,
+    context::shared_engine::SharedEngine,
     engine::{Outcome, Response},
     request::failure::Failure,
     text::{SourceNames, Statement},

@@ -2,9 +2,9 @@
 //!
 //! Whoever may read the topics behind a view may read the view. A grant that
 //! [`AccessRules::check_grant`] accepts takes the place of those rights, also below other views.
-use crate::engine::{
-    Engine,
-    objects::{View, ViewId},
+use crate::{
+    catalog::objects::{View, ViewId},
+    engine::Engine,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use web::{AccessRules, Grant, GrantRefusal, Operation, Owner, Right};

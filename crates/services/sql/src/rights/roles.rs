@@ -1,8 +1,8 @@
 //! Who owns schemas and views. A role is a user or a group of the cluster.
 use super::reads::{Decision, Lenders, Reads};
-use crate::engine::{
-    Engine,
-    objects::{EVERYBODY, Objects, Privileges, View},
+use crate::{
+    catalog::objects::{EVERYBODY, Objects, Privileges, View},
+    engine::Engine,
 };
 use postgres_wire::PUBLIC;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //! without a login.
 use super::access::Access;
 use crate::{
-    context::{blocking::blocking, catalog::SharedEngine, environment::Environment},
+    context::{blocking::blocking, environment::Environment, shared_engine::SharedEngine},
     engine::{Engine, Session, Write, find_setting, to_text},
     request::failure::{Failure, FailureKind},
 };

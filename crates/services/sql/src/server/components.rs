@@ -1,32 +1,37 @@
 //! Builds the parts of a server, layer by layer, and hands each one what it needs.
-use super::{info::ServerInfo, metrics::MetricsPage};
+use super::{
+    entrance::Entrance, follower::CommandFollower, info::ServerInfo, metrics::MetricsPage,
+};
 use crate::{
     adhoc::{
         limits::AdHocLimits, metrics::Counters, queries::AdHocQueries, rights_watch::DelayedTasks,
         sessions::Sessions, tables::AdHocTables, view_source,
     },
     cluster::shared_readers::SharedReaders,
-    commands::{
-        assertions::Assertions, deletion::Deletions, executor::Executor,
-        external::ExternalRequests, follower::CommandFollower, headless::HeadlessScript,
-        inserts::Inserts, log::CommandLog, log_stream::LogStream, new_features::FeatureChecks,
-        validation::Validator, writer::CommandWriter,
+    commands::{log::CommandLog, new_features::FeatureChecks},
+    connectors::service::ManagedConnectors,
+    context::{
+        environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
     },
-    context::{catalog::SharedEngine, environment::Environment, session_review::SessionReview},
     engine::{Engine, find_setting},
-    entrance::dispatch::Entrance,
-    managed::service::ManagedConnectors,
-    materialized::{context::ViewContext, views::MaterializedViews},
-    persistent::{
-        applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
-        statistics::Statistics, status::ServiceStatus,
+    ksql::{
+        headless::HeadlessScript,
+        persistent::{
+            applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
+            statistics::Statistics, status::ServiceStatus,
+        },
+        reading::{metrics::PullMetrics, transient::TransientQueries},
+        statements::{
+            assertions::Assertions, deletion::Deletions, executor::Executor,
+            external::ExternalRequests, inserts::Inserts, log_stream::LogStream,
+            validation::Validator, writer::CommandWriter,
+        },
+        tables::{cache::Views, reader::TableReader},
     },
-    reading::{metrics::PullMetrics, selects::Selects, transient::TransientQueries},
+    relations::{inference::Inference, sources::service::Sources, tables::journals::StoredTables},
     rights::user_limits::UserLimits,
-    runtime::services::Services,
-    sources::service::Sources,
-    stored::journals::StoredTables,
-    tables::{inference::Inference, reader::TableReader, views::Views},
+    runtime::{selects::Selects, services::Services},
+    views::{context::ViewContext, service::MaterializedViews},
 };
 use parking_lot::Mutex;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! What a server tells about itself and its catalogue.
 use crate::{
     commands::log::CommandLog,
-    context::{catalog::SharedEngine, environment::Environment},
+    context::{environment::Environment, shared_engine::SharedEngine},
     engine::{CommandId, Topics},
 };
 use serde::Serialize;

@@ -2,15 +2,14 @@
 //! persistent query.
 use crate::{
     adhoc::queries::AdHocQueries,
-    context::catalog::SharedEngine,
+    context::shared_engine::SharedEngine,
     engine::QueryState,
-    persistent::applications::Queries,
-    reading::{
-        metrics::{PullMetrics, histogram},
-        selects::Selects,
+    ksql::{
+        persistent::applications::Queries,
+        reading::metrics::{PullMetrics, histogram},
+        tables::cache::Views,
     },
-    runtime::{observer::Observer, services::Services},
-    tables::views::Views,
+    runtime::{observer::Observer, selects::Selects, services::Services},
 };
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc, time::Instant};

@@ -2,7 +2,7 @@
 //!
 //! Its catalog may have statements from after the restore point, and its tables have rows from that
 //! time. A new process reads the restored command topic, and rebuilds the state.
-use crate::commands::follower::CommandFollower;
+use super::follower::CommandFollower;
 use client::{Cluster, restores::RestoreWatch};
 use std::{sync::Weak, time::Duration};
 

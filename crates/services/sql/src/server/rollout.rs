@@ -8,18 +8,15 @@ mod peers;
 use super::{background::BackgroundTask, components::Components};
 use crate::{
     adhoc::queries::AdHocQueries,
-    commands::executor::Executor,
+    deployment::{HEADLESS, Report, Request, file::digest},
     engine::Session,
-    entrance::views::{
-        deployment::{HEADLESS, Report, Request, file::digest},
-        script::in_session,
-        session::ViewSession,
-    },
+    ksql::statements::executor::Executor,
     request::{
         failure::{Failure, FailureKind},
         reply::with_hint,
     },
     rights::access::Access,
+    statements::{script::in_session, session::ViewSession},
 };
 use peers::{Peers, Standing};
 use postgres_wire::codes;

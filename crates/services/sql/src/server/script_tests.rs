@@ -5,21 +5,19 @@ mod records;
 
 use super::Server;
 use crate::{
-    engine::Session,
-    entrance::views::{
-        deployment::{
-            Request, TEST_INPUT,
-            file::{needs_catalog, refuse_search_path, zone_of},
-        },
-        script::{failure, in_session},
+    deployment::{
+        Request, TEST_INPUT,
+        file::{needs_catalog, refuse_search_path, zone_of},
     },
+    engine::Session,
+    ksql::tester::{self, ScriptTest, expanded, judge_error},
     request::{
         dialect::{DIALECT_SETTING, Dialect},
         failure::Failure,
         reply::Item,
         statement::is_adhoc_query,
     },
-    tester::{self, ScriptTest, expanded, judge_error},
+    statements::script::{failure, in_session},
 };
 use postgres_wire::{PUBLIC, WriteTarget};
 use query::{Token, TokenKind, quote_identifier, tokenize};

@@ -2,11 +2,11 @@
 use super::{components::Components, rollout};
 use crate::{
     cluster::{interface::ClusterError, kafka::await_brokers},
-    commands::{headless::transition_topic, log::ServiceFile},
+    commands::log::ServiceFile,
     context::environment::Environment,
+    deployment::file::needs_catalog,
     engine::{NewTopic, find_setting},
-    entrance::views::deployment::file::needs_catalog,
-    persistent::applications::Queries,
+    ksql::{headless::transition_topic, persistent::applications::Queries},
     request::failure::Failure,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -42,12 +42,14 @@ async fn follow_topic(
     let reader = cluster.read_new_topic(topic.name);
     tokio::spawn(Arc::clone(&components.follower).supervise_commands(reader));
     if let Some(client) = cluster.client() {
-        tokio::spawn(Box::pin(crate::entrance::views::captured::follow_sources(
-            Arc::downgrade(&components.adhoc),
-            Arc::downgrade(&components.entrance.executor),
-        )));
+        tokio::spawn(Box::pin(
+            crate::statements::database_sources::follow_sources(
+                Arc::downgrade(&components.adhoc),
+                Arc::downgrade(&components.entrance.executor),
+            ),
+        ));
         let follower = Arc::downgrade(&components.follower);
-        tokio::spawn(Box::pin(crate::commands::grant_expiry::watch_grantees(
+        tokio::spawn(Box::pin(crate::server::grant_expiry::watch_grantees(
             follower.clone(),
         )));
         tokio::spawn(super::restores::stop_after_restore(

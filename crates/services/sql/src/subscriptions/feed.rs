@@ -10,18 +10,18 @@ use crate::{
         http_query::thread_failed,
         queries::AdHocQueries,
     },
+    catalog::objects::View,
     cluster::{brokers::system_error, range::RangeReader},
-    engine::objects::View,
-    reading::selects::MAX_BUFFERED_ROWS,
+    relations::sources::{
+        decoder::{BadRecords, SourceDecoder},
+        service::has_tombstones,
+    },
     request::{
         dialect::words_of,
         reply::{RowOrder, Warnings},
     },
     rights::{access::Access, user_limits::Activity},
-    sources::{
-        decoder::{BadRecords, SourceDecoder},
-        service::has_tombstones,
-    },
+    runtime::selects::MAX_BUFFERED_ROWS,
 };
 use futures_util::TryFutureExt;
 use postgres_wire::{Context, DATABASE, SessionState, codes};

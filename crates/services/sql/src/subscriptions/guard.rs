@@ -7,15 +7,15 @@
 use super::subscriber::{changed, dropped};
 use crate::{
     adhoc::queries::AdHocQueries,
+    catalog::{definition::Definition, objects::View},
     cluster::brokers::{NOT_READY, until_stable},
-    engine::{definition::Definition, objects::View},
-    reading::{
-        results::{LARGE_ROW_BYTES, memory_of_row},
-        selects::MAX_BUFFERED_ROWS,
-    },
     request::{
         dialect::words_of,
         reply::{Item, Reply, Rows, Warnings},
+    },
+    runtime::{
+        results::{LARGE_ROW_BYTES, memory_of_row},
+        selects::MAX_BUFFERED_ROWS,
     },
     text::{Field, ParsedStatement, Statement},
 };

@@ -4,19 +4,19 @@ use super::{
     subscriber::{Subscriber, visible_columns},
 };
 use crate::{
-    cluster::brokers::system_error,
-    engine::{
+    catalog::{
         definition::Definition,
         objects::View,
         stored_table::{StoredTable, TableTopics},
     },
-    materialized::creation::COMPACTION_LAG_MS,
-    runtime::indexed_rows::RowSnapshot,
-    sources::{
+    cluster::brokers::system_error,
+    relations::sources::{
         copy::KeyedRows,
         decoder::{BadRecords, SourceDecoder},
         service::SourceSnapshot,
     },
+    runtime::indexed_rows::RowSnapshot,
+    views::creation::COMPACTION_LAG_MS,
 };
 use base::hex::to_hex;
 use bytes::Bytes;

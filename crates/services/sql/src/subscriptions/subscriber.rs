@@ -5,12 +5,12 @@ use crate::{
         execution::Execution,
         queries::AdHocQueries,
     },
+    catalog::objects::View,
     cluster::brokers::system_error,
-    engine::objects::View,
-    reading::results::LARGE_ROW_BYTES,
+    relations::sources::decoder::BadRecords,
     request::reply::Warnings,
     rights::access::Access,
-    sources::decoder::BadRecords,
+    runtime::results::LARGE_ROW_BYTES,
 };
 use postgres_wire::codes;
 use query::{Column, Error, Result, SqlState, Value, algebra::row_bytes};

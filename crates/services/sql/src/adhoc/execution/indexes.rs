@@ -1,6 +1,6 @@
 //! The indexes of materialized views and stored tables, as one query reads them.
 use super::Execution;
-use crate::engine::{objects::View, stored_table::StoredTable};
+use crate::catalog::{objects::View, stored_table::StoredTable};
 use query::{Error, Index, IndexReader, KeyRange, Result, Scan, ScanDirection, SqlState, Table};
 use std::sync::{Arc, OnceLock};
 use table::TableIndex;

@@ -4,8 +4,8 @@
 //! that moment. If they have passed it, the changes in between are laid over the tables.
 use super::Execution;
 use crate::{
-    engine::{objects::View, stored_table::StoredTable},
-    materialized::copy::ViewSnapshot,
+    catalog::{objects::View, stored_table::StoredTable},
+    views::copy::ViewSnapshot,
 };
 use incremental::{Coverage, Cut};
 use query::{Result, Table};

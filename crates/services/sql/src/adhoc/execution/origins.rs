@@ -1,7 +1,7 @@
 //! Tells a statement why rows that come from a database may differ from it, also behind views.
 
 use super::Execution;
-use crate::engine::{objects::Target, source::Envelope};
+use crate::catalog::{objects::Target, source::Envelope};
 use query::Result;
 use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed};
 

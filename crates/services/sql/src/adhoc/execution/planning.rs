@@ -2,7 +2,7 @@
 use super::Execution;
 use crate::{
     adhoc::{tables::Origin, view_source},
-    engine::{
+    catalog::{
         definition::{TableInput, ViewSource},
         objects::{Input, Target, View, ViewColumn, ViewQuery},
     },

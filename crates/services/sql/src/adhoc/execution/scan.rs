@@ -12,13 +12,11 @@ use crate::{
         topic_read::TopicRead,
     },
     cluster::interface::{Read, Reader, StartAt, TopicRecord},
+    ksql::tables::reader::TableRead,
+    relations::inference::{FAILS_ON_BAD_RECORD, HOW_TO_SKIP},
     request::failure::Failure,
     rights::credentials::PeerCredentials,
     runtime::{outage::RegistryWait, row_memory::Reservation},
-    tables::{
-        inference::{FAILS_ON_BAD_RECORD, HOW_TO_SKIP},
-        reader::TableRead,
-    },
     text::SourceKind,
 };
 use postgres_wire::Database;

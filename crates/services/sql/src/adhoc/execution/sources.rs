@@ -2,13 +2,13 @@
 use super::Execution;
 use crate::{
     adhoc::batch::record_bytes,
+    catalog::{objects::ViewId, source::TopicSource},
     cluster::{
         brokers::system_error,
         range::{BUFFER_BYTES, RangeReader},
     },
-    engine::{objects::ViewId, source::TopicSource},
+    relations::sources::{copy::KeyedRows, decoder::SourceDecoder, service::SourceSnapshot},
     runtime::row_memory::Reservation,
-    sources::{copy::KeyedRows, decoder::SourceDecoder, service::SourceSnapshot},
 };
 use bytes::Bytes;
 use parking_lot::Mutex;

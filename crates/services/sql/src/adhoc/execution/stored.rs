@@ -2,7 +2,7 @@
 use super::Execution;
 use crate::{
     adhoc::limits::MEMORY,
-    engine::{objects::View, stored_table::StoredTable},
+    catalog::{objects::View, stored_table::StoredTable},
 };
 use parking_lot::Mutex;
 use postgres_wire::{Database, system_table};

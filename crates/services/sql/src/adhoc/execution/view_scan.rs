@@ -5,8 +5,8 @@
 use super::Execution;
 use crate::{
     adhoc::tables::{SourceTable, select_all},
-    reading::inline::{InlineQuery, InlineSlot},
     request::reply::{Item, Rows},
+    runtime::inline::{InlineQuery, InlineSlot},
 };
 use postgres_wire::{Database as _, codes};
 use query::{Error, Result, Scan, SqlState, Value};

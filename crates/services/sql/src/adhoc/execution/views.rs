@@ -2,20 +2,20 @@
 use super::{Execution, key_of, one_moment::MeetingTables, scan::RecordScan};
 use crate::{
     adhoc::tables::SourceTable,
-    engine::{
+    catalog::{
         definition::Definition,
         objects::{Target, View, ViewId},
     },
-    materialized::{
-        common_moment::ViewRead,
-        copy::{IndexList, ViewSnapshot},
-        rights::to_read_sources,
-    },
+    relations::inference::TopicName,
     rights::{
         access::Access,
         roles::{Roles, role_of},
     },
-    tables::inference::TopicName,
+    views::{
+        common_moment::ViewRead,
+        copy::{IndexList, ViewSnapshot},
+        rights::to_read_sources,
+    },
 };
 use parking_lot::Mutex;
 use postgres_wire::{Index, Relation, ViewDetails, codes, system_table};

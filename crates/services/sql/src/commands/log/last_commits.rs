@@ -4,12 +4,12 @@
 //! its group after that commit, so the brokers know whether any server still runs it.
 use super::CommandLog;
 use crate::{
-    engine::definition::ViewRole,
-    materialized::{context::application_id, family::trunks_and_views},
-    persistent::{
+    catalog::definition::ViewRole,
+    ksql::persistent::{
         applications::{Applications, DEFAULT_SESSION_TIMEOUT},
         takeover::REBUILT,
     },
+    views::{context::application_id, family::trunks_and_views},
 };
 use client::{
     Admin,

@@ -11,11 +11,11 @@ use crate::{
         sessions::SessionEntry,
     },
     engine::{Session, object_changes::Edit},
-    entrance::views::undo::Undo,
+    relations::tables::transaction::TableTransaction,
     request::failure::Failure,
     rights::access::Access,
     server::Server,
-    stored::transaction::TableTransaction,
+    statements::rollback::Undo,
 };
 use postgres_wire::{
     Backend, CancelKey, Connection, Database, Description, Login, Next, Rows, SessionState,

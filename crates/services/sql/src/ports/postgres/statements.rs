@@ -9,7 +9,7 @@ use crate::{
     catalogue::Schema,
     cluster::interface::BoxFuture,
     engine::{Response, Selection, Session, StatementError},
-    entrance::views::routing::{KsqlText, Router},
+    relations::inference::unknown_sources,
     request::{
         dialect::{Dialect, reads_records},
         failure::{ExecutionError, Failure, FailureKind},
@@ -18,8 +18,8 @@ use crate::{
     },
     rights::required,
     server::Server,
+    statements::routing::{KsqlText, Router},
     subscriptions::guard::Reader,
-    tables::inference::unknown_sources,
     text::{self, Query, Statement},
 };
 use postgres_wire::{Description, Event, Rows, Subscription, codes};

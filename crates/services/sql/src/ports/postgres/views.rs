@@ -6,12 +6,12 @@ use super::{
 };
 use crate::{
     engine::{Engine, Response, object_changes::Edit},
-    entrance::views::{
+    statements::{
         inspection,
+        rollback::Undo,
         routing::{KsqlText, PostgresStatement, Route, Router, SubscriptionRoute, ViewRequest},
         scope::Client,
         session::{MAX_STATEMENTS, ViewSession},
-        undo::Undo,
     },
     subscriptions::feed,
     text::ParsedStatement,

@@ -1,13 +1,14 @@
 //! The routes for `mainstem acl who`, `user delete` and `security secrets reencrypt`.
 use super::{RestResult, body};
 use crate::{
-    commands::{grant_expiry::expire_grants, reencryption::encrypt_again},
-    engine::{Engine, objects::View},
-    materialized::copies::copies_of,
-    persistent::applications::Applications,
+    catalog::objects::View,
+    commands::reencryption::encrypt_again,
+    engine::Engine,
+    ksql::persistent::applications::Applications,
     request::failure::Failure,
     rights::{reads::topics_behind, roles::Roles},
-    server::Server,
+    server::{Server, grant_expiry::expire_grants},
+    views::derived_topics::copies_of,
 };
 use axum::{Json, body::Bytes, http::HeaderMap};
 use serde::Deserialize;

@@ -1,9 +1,10 @@
 //! The routes of `mainstem sql plan`, `apply` and `export`.
 use super::{RestResult, body, load::in_session};
 use crate::{
-    entrance::views::deployment::{HEADLESS, Report, Request, export::Export},
+    deployment::{HEADLESS, Report, Request},
     request::failure::Failure,
     server::Server,
+    statements::export::Export,
 };
 use axum::{Json, body::Bytes, http::HeaderMap};
 use web::{Need, Operation, Routes};

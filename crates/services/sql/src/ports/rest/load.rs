@@ -2,7 +2,8 @@
 use super::{RestResult, check_type};
 use crate::{
     engine::Session,
-    entrance::views::{
+    server::Server,
+    statements::{
         load::{
             LoadResponse,
             upload::{Lines, Upload},
@@ -10,7 +11,6 @@ use crate::{
         script,
         session::ViewSession,
     },
-    server::Server,
 };
 use axum::{Json, extract::Path, http::HeaderMap};
 use futures_util::future::join;

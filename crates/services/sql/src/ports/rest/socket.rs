@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     engine::Session,
-    reading::transient::SelectOptions,
+    ksql::reading::transient::SelectOptions,
     request::{entities::fields, failure::Failure, reply::Item},
     server::Server,
 };

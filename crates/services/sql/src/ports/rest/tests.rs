@@ -165,9 +165,10 @@ async fn each_row_of_a_push_query_ends_its_line() {
     let request =
         json!({ "ksql": query, "streamsProperties": { "auto.offset.reset": "earliest" } })
             .to_string();
-    let mut response = crate::http::send(&address.to_string(), "POST", "/query", Some(&request))
-        .await
-        .unwrap();
+    let mut response =
+        crate::ports::http::send(&address.to_string(), "POST", "/query", Some(&request))
+            .await
+            .unwrap();
     let mut line = async || response.line().await.unwrap().unwrap();
     let header = line().await;
     let row = line().await;
@@ -322,7 +323,7 @@ async fn a_huge_statement_is_refused() {
         ",1".repeat(60_000)
     );
     let request = json!({ "ksql": statement }).to_string();
-    let response = crate::http::send(&address, "POST", "/ksql", Some(&request))
+    let response = crate::ports::http::send(&address, "POST", "/ksql", Some(&request))
         .await
         .unwrap();
     assert_eq!(response.status, 400);

@@ -1,14 +1,14 @@
 //! `POST /sources/NAME`, which writes the rows of a source `FROM WEBHOOK`.
 use super::{check_type, refusal};
 use crate::{
+    catalog::{objects::View, source::Proof},
     context::blocking::blocking,
-    engine::{objects::View, source::Proof},
-    request::failure::Failure,
-    server::Server,
-    sources::{
+    relations::sources::{
         secrets,
         webhook::{is_proven, records_of},
     },
+    request::failure::Failure,
+    server::Server,
 };
 use axum::{
     Json,

@@ -1,10 +1,12 @@
 //! Moves the queries of a headless service into the catalog, when its file first needs one.
 use crate::{
-    commands::{headless::HeadlessScript, validation::Validator},
-    context::catalog::SharedEngine,
+    context::shared_engine::SharedEngine,
+    deployment::file::{needs_catalog, with_variables},
     engine::Engine,
-    entrance::views::deployment::file::{needs_catalog, with_variables},
-    persistent::guarantee::Guarantees,
+    ksql::{
+        headless::HeadlessScript, persistent::guarantee::Guarantees,
+        statements::validation::Validator,
+    },
     request::failure::Failure,
     rights::access::Access,
     server::components::Components,

@@ -5,9 +5,10 @@ use crate::{
         brokers::{extent, system_error},
         range::RangeReader,
     },
-    entrance::views::{deployment::file::with_variables, script::failure},
+    deployment::file::with_variables,
+    ksql::tester::Judge,
     request::failure::Failure,
-    tester::Judge,
+    statements::script::failure,
     text::{self, ParsedStatement, Statement},
 };
 use client::Cluster;

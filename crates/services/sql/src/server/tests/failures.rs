@@ -388,7 +388,7 @@ fn a_query_writes_with_the_schema_of_a_strict_subject() {
         registry
             .register(
                 &format!("{name}-value"),
-                &crate::tester::definition(&schema, &format.into()),
+                &crate::ksql::tester::definition(&schema, &format.into()),
             )
             .unwrap();
         node.must(&format!(

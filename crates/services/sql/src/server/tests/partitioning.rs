@@ -1,6 +1,6 @@
 //! Joins and groups over topics whose producers partition keys in different ways.
 use super::{broker::Node, *};
-use crate::{cluster::kafka, persistent::applications};
+use crate::{cluster::kafka, ksql::persistent::applications};
 use client::{Admin, Partitioner, Producer, producer};
 use testkit::TestBroker;
 

@@ -1,11 +1,9 @@
 //! Pure: says for each statement of a text how to run it, or what is wrong with it and where.
 use crate::{
-    commands::dry_run::DryRun,
     engine::{Engine, Session},
-    entrance::views::routing::{
-        Endpoint, PostgresStatement, Route, Router, ViewRequest, endpoint_of,
-    },
+    ksql::statements::dry_run::DryRun,
     request::{dialect::Dialect, statement::is_adhoc_query},
+    statements::routing::{Endpoint, PostgresStatement, Route, Router, ViewRequest, endpoint_of},
     text::{self, Emit, Error, ParsedStatement, Position, Statement},
 };
 use query::definition::{self, Change};

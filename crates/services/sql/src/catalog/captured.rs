@@ -1,0 +1,268 @@
+//! Pure: the tables of a database source in the catalog, and what their migrations mean for views.
+//!
+//! The source's journal has the truth, and the catalog follows it. A view keeps the names with which
+//! it was written. A materialized one goes on as long as the columns that it reads keep their types.
+
+use super::{
+    connectors::ManagedConnector,
+    definition::{Definition, ViewSource},
+    objects::{Input, Notes, Objects, View, ViewId, ViewQuery},
+    stored_table::StoredTable,
+};
+use query::{Error, Result, SqlState, definition::Kind};
+use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, fmt, sync::Arc};
+use table::Description;
+
+/// So many tables fit into one command.
+const MAX_TABLES_PER_COMMAND: usize = 20;
+
+/// Marks a stored table that only its source writes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Captured {
+    /// Why the source no longer follows it.
+    pub error: Option<String>,
+}
+
+/// Why a generation of a materialized view cannot follow a captured table.
+pub(crate) enum Obstacle<'a> {
+    Stopped(&'a View),
+    NewTopic(&'a View),
+    ChangedColumn(&'a View, &'a str),
+}
+
+impl fmt::Display for Obstacle<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const SEQUEL: &str = "the view is rebuilt by itself if its query and its readers still fit";
+        match self {
+            // The table's error can quote a key, to which the view's readers may have no right.
+            Self::Stopped(table) => write!(
+                f,
+                "the table {} has stopped; a query of it says why",
+                table.full_name()
+            ),
+            Self::NewTopic(table) => write!(
+                f,
+                "the table {} has another key or topic; {SEQUEL}",
+                table.full_name()
+            ),
+            Self::ChangedColumn(table, column) => write!(
+                f,
+                "the column \"{column}\" of {} was dropped or has another type; {SEQUEL}",
+                table.full_name()
+            ),
+        }
+    }
+}
+
+impl View {
+    pub(crate) fn is_captured(&self) -> bool {
+        self.stored.as_ref().is_some_and(|it| it.captured.is_some())
+    }
+
+    /// Refuses to change the rows, the columns or the existence of a source's table.
+    pub(crate) fn check_not_captured(&self) -> Result<()> {
+        if !self.is_captured() {
+            return Ok(());
+        }
+        let message = format!(
+            "{} is a table of a source, and cannot be changed here",
+            self.full_name()
+        );
+        Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message)
+            .with_hint("Change it in its database."))
+    }
+}
+
+impl Objects {
+    /// Brings the tables of a source closer to those of its journal, by at most one command.
+    pub(crate) fn follow_source(
+        &mut self,
+        source: &ManagedConnector,
+        listed: &BTreeMap<String, StoredTable>,
+    ) {
+        let own = self
+            .views
+            .values()
+            .filter(|it| it.schema == source.schema && it.is_captured());
+        let mut known = BTreeMap::from_iter(own.map(|it| (it.name.clone(), Arc::clone(it))));
+
+        let mut changed = Vec::new();
+        for (name, table) in listed {
+            let view = known.remove(name);
+            if view
+                .as_ref()
+                .is_none_or(|it| it.stored.as_ref() != Some(table))
+            {
+                changed.push((
+                    view.map_or_else(|| new_table(self, source, name), Arc::unwrap_or_clone),
+                    table,
+                ));
+            }
+        }
+
+        for gone in known.values() {
+            self.forget_table(gone);
+        }
+        for (mut view, table) in changed.into_iter().take(MAX_TABLES_PER_COMMAND) {
+            if let Some(old) = view.stored.take() {
+                self.follow_names(&mut view, old.versions.current(), table.versions.current());
+            }
+            view.set_stored(table.clone());
+            self.put(view);
+        }
+    }
+
+    /// A table stays, with an error, while a view or a sink names it.
+    fn forget_table(&mut self, view: &View) {
+        self.views.remove(&view.id);
+        if self.dependents(view.target(), |_| false).is_empty()
+            && !self.sinks().any(|it| self.is_orphan(it))
+        {
+            return;
+        }
+
+        let mut kept = view.clone();
+        if let Some(table) = &mut kept.stored {
+            table.captured = Some(Captured {
+                error: Some("it is gone from its database".to_owned()),
+            });
+        }
+        self.put(kept);
+    }
+
+    /// Lets the readers, indexes and comments of a table follow its renamed columns.
+    fn follow_names(&mut self, table: &mut View, old: &Description, new: &Description) {
+        let present_name = |name: &str| {
+            let id = old.columns.iter().find(|it| it.name == name)?.id;
+            Some(new.column(id)?.name.clone())
+        };
+
+        for reader in self.dependents(table.target(), |_| false) {
+            let mut reader = View::clone(&reader);
+            let next = reader
+                .replacement
+                .iter_mut()
+                .flat_map(|it| &mut it.query.inputs);
+            for input in reader
+                .query
+                .inputs
+                .iter_mut()
+                .chain(next)
+                .filter(|it| it.target == table.target())
+            {
+                rename_input(input, &present_name);
+            }
+            self.put(reader);
+        }
+
+        let notes = &mut table.notes;
+        notes.indexes.retain(|_, index| {
+            let columns: Option<_> = index.columns.iter().map(|it| present_name(it)).collect();
+            columns.map(|it| index.columns = it).is_some()
+        });
+        notes.column_comments = notes
+            .column_comments
+            .iter()
+            .filter_map(|(name, text)| Some((present_name(name)?, text.clone())))
+            .collect();
+    }
+
+    /// A stopped table comes first, because no rebuild helps then.
+    pub(crate) fn captured_obstacle<'a>(&'a self, view: &'a Definition) -> Option<Obstacle<'a>> {
+        let mut obstacle = None;
+        for (source, planned) in view
+            .sources
+            .iter()
+            .zip(view.plan.sources())
+            .filter(|_| !view.is_frozen)
+        {
+            let ViewSource::Table(input) = source else {
+                continue;
+            };
+            let Some(relation) = input.captured.and_then(|id| self.views.get(&id)) else {
+                continue;
+            };
+            let table = relation.stored.as_ref()?;
+
+            if table.captured.as_ref()?.error.is_some() {
+                return Some(Obstacle::Stopped(relation));
+            }
+            if table.id != input.id || table.topics.as_ref() != Some(&input.topics) {
+                obstacle = Some(Obstacle::NewTopic(relation));
+                continue;
+            }
+
+            // A type can have been changed and changed back, with rows in between.
+            let later = || table.versions.iter().skip(input.versions.number() as usize);
+            for column in planned
+                .columns
+                .iter()
+                .filter_map(|it| input.versions.current().columns.get(*it))
+            {
+                if later().any(|it| it.column(column.id).is_none_or(|it| !column.reads_like(it))) {
+                    obstacle = Some(Obstacle::ChangedColumn(relation, &column.name));
+                }
+            }
+        }
+        obstacle
+    }
+
+    /// Whether only a rebuild lets a generation go on.
+    pub(crate) fn is_outdated(&self, view: &Definition) -> bool {
+        self.captured_obstacle(view)
+            .is_some_and(|it| !matches!(it, Obstacle::Stopped(_)))
+    }
+
+    /// Returns some relations, and all that they read through any number of views.
+    pub(crate) fn with_inputs<'a>(&'a self, mut next: Vec<&'a View>) -> BTreeMap<ViewId, &'a View> {
+        let mut found = BTreeMap::new();
+        while let Some(view) = next.pop() {
+            if found.insert(view.id, view).is_none() {
+                next.extend(
+                    view.inputs()
+                        .filter_map(|it| Some(&**self.by_target(&it.target)?)),
+                );
+            }
+        }
+        found
+    }
+}
+
+/// Once a column is dropped, its name in the view means whichever column has that name.
+fn rename_input(input: &mut Input, present_name: &dyn Fn(&str) -> Option<String>) {
+    for written in &input.columns {
+        let last = input
+            .renamed
+            .remove(written)
+            .unwrap_or_else(|| written.clone());
+        if let Some(present) = present_name(&last).filter(|it| it != written) {
+            input.renamed.insert(written.clone(), present);
+        }
+    }
+}
+
+fn new_table(objects: &Objects, source: &ManagedConnector, name: &str) -> View {
+    let mut privileges = source.privileges.clone();
+    if let Some(schema) = objects.schemas.get(&source.schema) {
+        privileges.inherit(schema);
+    }
+
+    // All servers make the same entry, so that their commands do not conflict.
+    let hash = digest(&SHA256, format!("{} {name}", source.id).as_bytes());
+    View {
+        id: u64::from_be_bytes(*hash.as_ref().first_chunk().expect("a hash has 32 bytes")),
+        schema: source.schema.clone(),
+        name: name.to_owned(),
+        kind: Kind::Table,
+        privileges,
+        query: ViewQuery::default(),
+        is_in_both_dialects: false,
+        definition: None,
+        replacement: None,
+        stored: None,
+        source: None,
+        notes: Notes::default(),
+    }
+}

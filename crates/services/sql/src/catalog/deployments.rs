@@ -1,0 +1,62 @@
+//! What a command stores about a deployment: the objects that its file has declared.
+use super::objects::{Privileges, View};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The objects that `--prune` may drop when they have left a file.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Deployment {
+    pub privileges: Privileges,
+    /// In the order of the file.
+    pub members: Vec<Member>,
+    /// The digest of the last file that a headless service has applied to its end.
+    pub applied_file: Option<String>,
+    #[serde(default, skip_serializing_if = "Displaced::is_empty")]
+    pub displaced: Displaced,
+}
+
+/// The readers that were dropped to make way for a change, and are not yet created again. After a
+/// crash, only this has what the file does not say about them. The keys are their labels.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Displaced {
+    /// They have no definition, and their topic among their options.
+    pub views: BTreeMap<String, View>,
+    pub sinks: BTreeMap<String, Privileges>,
+}
+
+impl Displaced {
+    fn is_empty(&self) -> bool {
+        self.views.is_empty() && self.sinks.is_empty()
+    }
+}
+
+/// One object of a deployment.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Member {
+    /// Its kind and its name, as a plan shows them.
+    pub label: String,
+    /// It also identifies the object.
+    pub removal: Removal,
+    /// The digest of a plain connector's settings, because Connect hides its passwords.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
+}
+
+/// How an object is dropped.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Removal {
+    /// By this statement of PostgreSQL's dialect.
+    Postgres(String),
+    /// By this statement of ksqlDB's dialect.
+    Ksql(String),
+    /// By terminating the `INSERT INTO` with this canonical text.
+    Insert(String),
+}
+
+impl Deployment {
+    pub(crate) fn member(&self, removal: &Removal) -> Option<&Member> {
+        self.members.iter().find(|it| it.removal == *removal)
+    }
+}

@@ -1,0 +1,315 @@
+//! The requests to Kafka Connect about one managed connector.
+use super::worker::Worker;
+use crate::{catalog::connectors::ManagedConnector, topology::random_seed};
+use connect_api::{
+    config_def::Settings,
+    managed::{self, TableComparison, TableRequest, TableStatus},
+    table_sink,
+};
+use postgres_wire::codes;
+use query::{Error, Result, SqlState};
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+use web::{Method, percent_encode};
+
+/// How long a request waits for a task to start, or for the workers to share their work.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// A task that has failed, or was just restarted, gets this long to come back.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(5);
+const BACKOFF: Duration = Duration::from_millis(200);
+
+/// One connector, as one caller reaches it.
+pub(crate) struct ConnectorClient<'a> {
+    pub(super) worker: Worker,
+    pub(super) connector: &'a ManagedConnector,
+    pub(super) manifest_topic: String,
+}
+
+pub(crate) struct ConnectorStatus {
+    /// Connect's state in lower case, `waiting` for a task that is not healthy, or `missing`.
+    pub state: String,
+    pub error: Option<String>,
+    pub tables: Vec<TableStatus>,
+}
+
+/// Who has the connector's name in Connect.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Presence {
+    Missing,
+    Own,
+    Foreign,
+}
+
+impl ConnectorClient<'_> {
+    /// Lets the connector try its settings on the other system. `targets` are a sink's tables.
+    pub(crate) async fn validate(&self, targets: &[&str]) -> Result<()> {
+        let mut settings = self.settings();
+        if !self.connector.is_source() {
+            settings.insert(table_sink::TARGETS.to_owned(), json!(targets).to_string());
+        }
+        let path = format!(
+            "/connector-plugins/{}/config/validate",
+            settings["connector.class"]
+        );
+        let report = success(
+            self.send(Method::PUT, &path, Some(&json!(settings)))
+                .await?,
+        )?;
+
+        let mut problems = Vec::new();
+        for value in items(&report["configs"]).iter().map(|it| &it["value"]) {
+            let key = value["name"].as_str().unwrap_or_default();
+            for message in items(&value["errors"]).iter().filter_map(Value::as_str) {
+                let is_whole = self.connector.is_source()
+                    || key == "connector.class"
+                    || key.starts_with("mainstem.")
+                    || message.contains(key);
+                problems.push(if is_whole {
+                    message.to_owned()
+                } else {
+                    format!("{key}: {message}")
+                });
+            }
+        }
+        if problems.is_empty() {
+            return Ok(());
+        }
+        let message = format!("cannot create {}: {}", self.title(), problems.join("\n"));
+        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message))
+    }
+
+    /// Fails if somebody else's connector has the name.
+    pub(crate) async fn check_name(&self) -> Result<()> {
+        match self.presence().await? {
+            Presence::Foreign => Err(self.name_is_taken()),
+            Presence::Missing | Presence::Own => Ok(()),
+        }
+    }
+
+    /// Creates the connector, unless it exists.
+    pub(crate) async fn provide(&self) -> Result<()> {
+        let body = json!({ "name": self.connector.connector_name(), "config": self.settings() });
+        let began = Instant::now();
+        loop {
+            match self.presence().await? {
+                Presence::Own => return Ok(()),
+                Presence::Foreign => return Err(self.name_is_taken()),
+                Presence::Missing => {}
+            }
+            match self.send(Method::POST, "/connectors", Some(&body)).await? {
+                (409, _) if began.elapsed() < START_TIMEOUT => sleep(BACKOFF).await,
+                response => return success(response).map(drop),
+            }
+        }
+    }
+
+    /// Gives the connector its present settings. It keeps its position.
+    pub(crate) async fn update(&self) -> Result<()> {
+        self.check_name().await?;
+        let settings = json!(self.settings());
+        success(
+            self.send(Method::PUT, &self.path("/config"), Some(&settings))
+                .await?,
+        )
+        .map(drop)
+    }
+
+    /// Deletes the connector, but no other that has its name.
+    pub(crate) async fn delete(&self) -> Result<()> {
+        let began = Instant::now();
+        while self.presence().await? == Presence::Own {
+            match self.send(Method::DELETE, &self.path(""), None).await? {
+                (404, _) => break,
+                (409, _) if began.elapsed() < START_TIMEOUT => sleep(BACKOFF).await,
+                response => return success(response).map(drop),
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn hand_over(&self, principal: &str) -> Result<()> {
+        let body = json!({ "owner": principal });
+        success(
+            self.send(Method::PUT, &self.path("/owner"), Some(&body))
+                .await?,
+        )
+        .map(drop)
+    }
+
+    pub(crate) async fn restart_if_failed(&self) -> Result<()> {
+        if self.status().await?.state == "failed" {
+            let path = self.path("/restart?includeTasks=true&onlyFailed=true");
+            success(self.send(Method::POST, &path, None).await?)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn status(&self) -> Result<ConnectorStatus> {
+        // Only the worker of the task knows its tables, and there may be none.
+        let response = match self.send(Method::GET, &self.path("/tables"), None).await? {
+            (409 | 500, _) => self.send(Method::GET, &self.path("/status"), None).await?,
+            response => response,
+        };
+        if response.0 == 404 {
+            return Ok(ConnectorStatus {
+                state: "missing".to_owned(),
+                error: Some(self.missing()),
+                tables: Vec::new(),
+            });
+        }
+        Ok(ConnectorStatus::read(&success(response)?))
+    }
+
+    /// Passes a request to the task, and waits for its answer however long that takes.
+    pub(crate) async fn ask(&self, request: &TableRequest) -> Result<Vec<TableComparison>> {
+        let body = json!({ "id": random_seed(), "request": request });
+        let failed = |reason: &str| {
+            Error::new(
+                codes::NOT_IN_PREREQUISITE_STATE,
+                format!("{}: {reason}", self.title()),
+            )
+        };
+
+        let mut last_contact = Instant::now();
+        let mut answer = loop {
+            match self
+                .send(Method::POST, &self.path("/tables"), Some(&body))
+                .await?
+            {
+                (202, _) => last_contact = Instant::now(),
+                (404, _) => return Err(failed(&self.missing())),
+                // A worker answers 500 while the one with the task is gone.
+                (409 | 500 | 503, _) if last_contact.elapsed() < START_TIMEOUT => {
+                    if last_contact.elapsed() > RESTART_TIMEOUT
+                        && let Ok(status) = self.status().await
+                        && status.state == "failed"
+                    {
+                        return Err(failed(&status.error.unwrap_or(status.state)));
+                    }
+                    sleep(BACKOFF).await;
+                }
+                response => break success(response)?,
+            }
+        };
+
+        if let Some(reason) = answer["error"].as_str() {
+            return Err(failed(reason));
+        }
+        let tables = answer
+            .get_mut("tables")
+            .map(Value::take)
+            .unwrap_or_default();
+        serde_json::from_value(tables)
+            .map_err(|error| failed(&format!("Kafka Connect sent an invalid response: {error}")))
+    }
+
+    pub(super) async fn presence(&self) -> Result<Presence> {
+        let response = self.send(Method::GET, &self.path("/config"), None).await?;
+        Ok(if response.0 == 404 {
+            Presence::Missing
+        } else if success(response)?[managed::ID] == self.connector.id_text() {
+            Presence::Own
+        } else {
+            Presence::Foreign
+        })
+    }
+
+    fn settings(&self) -> Settings {
+        let mut settings = self.connector.settings.clone();
+        settings.insert("name".to_owned(), self.connector.connector_name());
+        settings.insert(managed::ID.to_owned(), self.connector.id_text());
+        settings.insert(managed::NAME.to_owned(), self.connector.full_name());
+        if !self.connector.is_source() {
+            settings.insert(table_sink::MANIFEST.to_owned(), self.manifest_topic.clone());
+        }
+        settings
+    }
+
+    fn title(&self) -> String {
+        format!(
+            "the {} {}",
+            self.connector.noun(),
+            self.connector.full_name()
+        )
+    }
+
+    fn missing(&self) -> String {
+        format!(
+            "its connector does not exist; run REFRESH {} {}",
+            self.connector.noun().to_uppercase(),
+            self.connector.full_name()
+        )
+    }
+
+    fn name_is_taken(&self) -> Error {
+        let message = format!(
+            "Kafka Connect has another connector with the name {}",
+            self.connector.connector_name()
+        );
+        Error::new(codes::DUPLICATE_TABLE, message).with_hint("Delete it, or choose another name.")
+    }
+
+    fn path(&self, rest: &str) -> String {
+        format!(
+            "/connectors/{}{rest}",
+            percent_encode(&self.connector.connector_name())
+        )
+    }
+
+    async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<(u16, Value)> {
+        let sent = Box::pin(self.worker.send(method, path, body)).await;
+        sent.map_err(|failure| {
+            Error::new(codes::SYSTEM_ERROR, failure.message)
+                .with_hint("Sources and sinks need the worker that ksql.connect.url names.")
+        })
+    }
+}
+
+impl ConnectorStatus {
+    fn read(status: &Value) -> Self {
+        let task = &status["tasks"][0];
+        let part = if status["connector"]["state"] == "RUNNING" {
+            task
+        } else {
+            &status["connector"]
+        };
+
+        let is_waiting = part["state"] == "RUNNING" && part["health"] == "unhealthy";
+        let awaited = part["waits_for"]
+            .as_str()
+            .filter(|_| is_waiting)
+            .map(|what| format!("it waits for {what}"));
+        let reason = part["trace"].as_str().or(part["urgent"][0].as_str());
+        let state = match part["state"].as_str() {
+            _ if awaited.is_some() => "waiting",
+            None | Some("UNASSIGNED") => "starting",
+            Some(state) => state,
+        };
+        Self {
+            state: state.to_lowercase(),
+            error: reason.map(str::to_owned).or(awaited),
+            tables: serde_json::from_value(task["tables"].clone()).unwrap_or_default(),
+        }
+    }
+}
+
+fn items(array: &Value) -> &[Value] {
+    array.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn success((status, body): (u16, Value)) -> Result<Value> {
+    let code = match status {
+        200..300 => return Ok(body),
+        400 => SqlState::INVALID_PARAMETER_VALUE,
+        401 | 403 => codes::INSUFFICIENT_PRIVILEGE,
+        _ => codes::SYSTEM_ERROR,
+    };
+    let reason = body["message"]
+        .as_str()
+        .map_or_else(|| format!("status {status}"), str::to_owned);
+    Err(Error::new(
+        code,
+        format!("Kafka Connect refused this: {reason}"),
+    ))
+}

@@ -1,0 +1,66 @@
+//! What a server remembers of database sources and of plain capture connectors.
+
+use crate::catalog::{
+    captured::Captured,
+    objects::ViewId,
+    stored_table::{StoredTable, TableTopics},
+};
+use parking_lot::Mutex;
+use query::Result;
+use std::{collections::BTreeMap, time::Instant};
+use table::{Directory, Moment, TableId};
+
+/// The last warnings about topics of events, by the user and the topic.
+pub(crate) type EventWarnings = Mutex<BTreeMap<(Option<String>, String), (Instant, Vec<String>)>>;
+
+/// What a server knows of all database sources, by their ids.
+#[derive(Default)]
+pub(crate) struct SourceTables {
+    pub(super) journals: tokio::sync::Mutex<BTreeMap<u64, Journal>>,
+    pub(super) moments: Mutex<BTreeMap<u64, Moment>>,
+    /// The last attempt of this server for each outdated view.
+    pub rebuilds: Mutex<BTreeMap<ViewId, Rebuild>>,
+}
+
+pub(super) struct Journal {
+    pub(super) directory: Directory,
+    /// The tables of its last moment, by their names.
+    pub(super) tables: BTreeMap<String, StoredTable>,
+}
+
+pub(crate) struct Rebuild {
+    /// The tables that it was planned for, with their versions.
+    pub tables: Vec<(TableId, u32)>,
+    /// When it has ended, and its error.
+    pub outcome: Option<(Instant, Result<()>)>,
+}
+
+impl Journal {
+    /// The source's owner can write the journal, so it counts only for topics with their prefix.
+    pub(super) fn list_tables(&mut self, prefix: &str) {
+        let mut earlier = std::mem::take(&mut self.tables);
+        for (id, state) in &self.directory.moment().tables {
+            let known = earlier
+                .remove(&state.name)
+                .filter(|it| it.id == *id && it.versions.number() == state.version);
+            if state.topic.name.starts_with(prefix)
+                && let Some(versions) = known
+                    .map(|it| it.versions)
+                    .or_else(|| self.directory.versions(id))
+            {
+                let table = StoredTable {
+                    id: id.clone(),
+                    versions,
+                    topics: Some(TableTopics {
+                        rows: state.topic.clone(),
+                        journal: self.directory.journal().clone(),
+                    }),
+                    captured: Some(Captured {
+                        error: state.error.clone(),
+                    }),
+                };
+                self.tables.insert(state.name.clone(), table);
+            }
+        }
+    }
+}

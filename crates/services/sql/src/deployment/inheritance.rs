@@ -1,0 +1,64 @@
+//! Pure: gives a view that a deployment has created again what a replacement would have kept.
+use super::planner::label_of;
+use crate::catalog::{
+    deployments::Displaced,
+    objects::{Objects, View},
+};
+use query::definition::Name;
+
+pub(super) const TOPIC: &str = "kafka_topic";
+
+/// Adds the views and sinks that a change has dropped.
+pub(super) fn note_displaced(displaced: &mut Displaced, before: &Objects, after: &Objects) {
+    for view in before
+        .views
+        .values()
+        .filter(|it| !after.views.contains_key(&it.id))
+    {
+        let mut kept = View {
+            definition: None,
+            replacement: None,
+            ..View::clone(view)
+        };
+        let topic = view.topic().map(|it| (TOPIC.to_owned(), it.to_owned()));
+        kept.query.options.extend(topic);
+        displaced.views.insert(label_of(view), kept);
+    }
+
+    for sink in before
+        .sinks()
+        .filter(|it| !after.connectors.contains_key(&it.id))
+    {
+        let name = Name {
+            schema: Some(sink.schema.clone()),
+            name: sink.name.clone(),
+        };
+        displaced
+            .sinks
+            .insert(format!("sink {name}"), sink.privileges.clone());
+    }
+}
+
+/// Passes the owner, the grants, the comments and the indexes on to the view of the same name.
+pub(super) fn inherit(objects: &mut Objects, old: &View) {
+    let Some(new) = objects.view(&old.schema, &old.name) else {
+        return;
+    };
+    let has_column = |name: &String| new.query.columns.iter().any(|it| it.name == *name);
+    let is_taken = |index: &String| {
+        let mut neighbors = objects.views.values().filter(|it| it.schema == old.schema);
+        neighbors.any(|it| it.notes.indexes.contains_key(index))
+    };
+
+    let mut notes = old.notes.clone();
+    notes.indexes.retain(|name, index| {
+        !new.is_plain() && !is_taken(name) && index.columns.iter().all(has_column)
+    });
+
+    let heir = View {
+        privileges: old.privileges.clone(),
+        notes,
+        ..View::clone(new)
+    };
+    objects.put(heir);
+}

@@ -1,0 +1,197 @@
+//! Plans what Kafka Connect runs: database sources, sinks and plain connectors.
+use super::{Action, Planner, Verb, objects::qualified, wait, worker};
+use crate::{
+    catalog::{
+        connectors::{ManagedConnector, Role},
+        deployments::Removal,
+    },
+    connectors::{
+        clause::source_clause, sink_settings::sink_settings, source_settings::source_settings,
+        worker::settings_of,
+    },
+    deployment::file::digest,
+    rights::required::are_checked_by_connect,
+    statements::connectors::{require_creator, require_operator, require_owner, status},
+    text::{ParsedStatement, Property, quoted},
+};
+use query::{
+    Result,
+    definition::{Change, CreateDatabaseSource, CreateSink, Kind, Name, SinkInput},
+    quote_identifier,
+};
+use serde_json::{Map, Value};
+use web::Operation;
+
+impl Planner<'_> {
+    pub(super) fn database_source(
+        &mut self,
+        text: &str,
+        create: &CreateDatabaseSource,
+    ) -> Result<()> {
+        let label = self.declare_object(Kind::Source, &quote_identifier(&create.name))?;
+        let Some(old) = self.engine.objects().database_source(&create.name).cloned() else {
+            self.edit_as(
+                Verb::Create,
+                &label,
+                text,
+                Change::CreateDatabaseSource(create.clone()),
+            )?;
+            self.push(Action::Commit);
+            self.is_incomplete = true;
+            return Ok(());
+        };
+        require_owner(&self.scope()?, &old)?;
+
+        let settings = source_settings(create, old.id)?;
+        if settings != old.settings {
+            let new = ManagedConnector {
+                settings,
+                clause: source_clause(create),
+                ..ManagedConnector::clone(&old)
+            };
+            self.configure(Verb::Change, &label, new)?;
+        } else if !self.provide(&label, &old)? && !self.lacks_tables(&old) {
+            return Ok(());
+        }
+        self.push(Action::AwaitTables(old));
+        self.is_incomplete = true;
+        Ok(())
+    }
+
+    /// Whether a crash may have interrupted the wait for its first snapshot.
+    fn lacks_tables(&self, source: &ManagedConnector) -> bool {
+        self.is_first_round
+            && self
+                .engine
+                .objects()
+                .views
+                .values()
+                .all(|it| it.schema != source.schema)
+    }
+
+    pub(super) fn sink(&mut self, text: &str, create: &CreateSink) -> Result<()> {
+        let name = qualified(&create.name);
+        let label = self.declare_object(Kind::Sink, &name.to_string())?;
+        if let Some(old) = self.engine.objects().find_sink(&name, &[]).cloned() {
+            require_owner(&self.scope()?, &old)?;
+            if self.is_same_sink(&old, create)? {
+                self.provide(&label, &old)?;
+                return self.restore_sink_owner(&name, &label);
+            }
+            self.edit_by(&format!("DROP SINK {name}"))?;
+            self.displaced
+                .sinks
+                .entry(label.clone())
+                .or_insert_with(|| old.privileges.clone());
+            self.record_displaced();
+        }
+
+        let running = self.committed.objects().find_sink(&name, &[]).cloned();
+        let verb = running.as_ref().map_or(Verb::Create, |_| Verb::Rebuild);
+        self.edit_as(verb, &label, text, Change::CreateSink(create.clone()))?;
+        self.restore_sink_owner(&name, &label)
+    }
+
+    /// Gives a sink that was created again the owner that it had before.
+    fn restore_sink_owner(&mut self, name: &Name, label: &str) -> Result<()> {
+        let Some(privileges) = self.displaced.sinks.remove(label) else {
+            return Ok(());
+        };
+
+        if let Some(owner) = privileges.owner() {
+            let role = quote_identifier(owner.principal());
+            self.edit_by(&format!("ALTER SINK {name} OWNER TO {role}"))?;
+        }
+        self.record_displaced();
+        Ok(())
+    }
+
+    fn is_same_sink(&self, old: &ManagedConnector, create: &CreateSink) -> Result<bool> {
+        Ok(match (&create.input, &old.role) {
+            (SinkInput::Schema(schema), Role::SchemaSink { input }) => {
+                schema == input && sink_settings(create, schema)? == (old.settings.clone(), None)
+            }
+            (SinkInput::Relation(name), Role::RelationSink { input, target }) => {
+                let view = self.scope()?.visible(name)?;
+                let (settings, table) = sink_settings(create, &view.schema)?;
+                view.id == *input
+                    && settings == old.settings
+                    && table.unwrap_or(view.name) == *target
+            }
+            _ => false,
+        })
+    }
+
+    /// Creates the connector if a crash has come between the command and Connect, and says so.
+    fn provide(&mut self, label: &str, connector: &ManagedConnector) -> Result<bool> {
+        let is_missing = status(&self.client, connector)?.state == "missing";
+        if is_missing {
+            self.configure(Verb::Finish, label, connector.clone())?;
+        }
+        Ok(is_missing)
+    }
+
+    fn configure(&mut self, verb: Verb, label: &str, connector: ManagedConnector) -> Result<()> {
+        let scope = self.scope()?;
+        require_operator(&scope, &connector)?;
+        require_creator(&scope, &connector)?;
+        if !are_checked_by_connect(&self.engine) {
+            scope
+                .execution
+                .require(vec![Operation::Alter.on_cluster()])?;
+        }
+
+        self.push(Action::Configure(Box::new(connector)));
+        self.note(verb, label, None);
+        Ok(())
+    }
+
+    pub(super) fn plain_connector(
+        &mut self,
+        parsed: &ParsedStatement,
+        name: &str,
+        properties: &[Property],
+    ) -> Result<()> {
+        let label = format!("connector {name}");
+        let removal = Removal::Ksql(format!("DROP CONNECTOR IF EXISTS {};", quoted(name)));
+        let mut wanted = settings_of(properties);
+        wanted.insert("name".to_owned(), name.into());
+        wanted.sort_keys();
+
+        let digest = Some(digest(&Value::from(wanted.clone()).to_string()));
+        let was_edited = self
+            .stored
+            .member(&removal)
+            .is_some_and(|it| it.digest != digest);
+        self.declare(&label, removal)?;
+        self.members
+            .last_mut()
+            .expect("it was just declared")
+            .digest = digest;
+
+        // A change needs the same rights as the statement.
+        self.prepare(parsed)?;
+        match wait(&self.client, worker(&self.client)?.settings(name))? {
+            Some(found) if !was_edited && has_settings(&found, &wanted) => {}
+            Some(_) => {
+                self.push(Action::ConfigurePlain(name.to_owned(), wanted.into()));
+                self.note(Verb::Change, &label, None);
+            }
+            None => {
+                self.push(Action::Ksql(parsed.text.clone()));
+                self.note(Verb::Create, &label, None);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn has_settings(found: &Value, wanted: &Map<String, Value>) -> bool {
+    let is_same = |(key, value): (&String, &Value)| {
+        found[key] == *value
+            || found[key]
+                .as_str()
+                .is_some_and(|it| it.contains("[hidden]"))
+    };
+    found.as_object().map(Map::len) == Some(wanted.len()) && wanted.iter().all(is_same)
+}

@@ -1,0 +1,246 @@
+//! What a server keeps for its sources: their copies, and the producer of webhooks.
+use super::{
+    copy::{KeyedRows, SourceCopy},
+    decoder::SourceDecoder,
+};
+use crate::{
+    catalog::{
+        definition::Extent,
+        objects::{Objects, ViewId},
+        source::TopicSource,
+    },
+    cluster::{
+        brokers::{NOT_READY, extent, system_error, topic_id, until_known},
+        topic_settings::visible_settings,
+    },
+    context::environment::Environment,
+    engine::{NewTopic, find_setting},
+    runtime::{outage::RegistryWait, storage::Storage},
+};
+use bytes::Bytes;
+use client::{
+    Cluster, Producer,
+    producer::{Config, Record},
+};
+use parking_lot::Mutex;
+use query::{Error, Result, SqlState};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use tokio::sync::Mutex as AsyncMutex;
+
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// No method checks rights.
+pub(crate) struct Sources {
+    environment: Arc<Environment>,
+    storage: Arc<Storage>,
+    copies: Mutex<BTreeMap<ViewId, Arc<AsyncMutex<Option<SourceCopy>>>>>,
+    producer: OnceLock<Producer>,
+}
+
+/// A source up to the offsets that its topic had at one time.
+#[derive(Clone)]
+pub(crate) struct SourceSnapshot {
+    pub extent: Extent,
+    /// Set if it has a key. Otherwise its rows are the records of the extent.
+    pub keyed_rows: Option<KeyedRows>,
+}
+
+/// A record that a webhook has checked.
+pub(crate) struct NewRecord {
+    pub key: Option<Bytes>,
+    pub value: Bytes,
+}
+
+impl Sources {
+    pub(crate) fn new(environment: &Arc<Environment>, storage: &Arc<Storage>) -> Self {
+        Self {
+            environment: Arc::clone(environment),
+            storage: Arc::clone(storage),
+            copies: Mutex::default(),
+            producer: OnceLock::new(),
+        }
+    }
+
+    pub(crate) fn cluster(&self) -> Result<&Cluster> {
+        let client = self.environment.cluster.client();
+        client.ok_or_else(|| {
+            Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                "this statement needs a Kafka cluster",
+            )
+        })
+    }
+
+    /// Returns a decoder for one statement.
+    pub(crate) fn decoder(&self, source: &TopicSource) -> Result<SourceDecoder> {
+        let wait = RegistryWait::new(|waited| waited < REGISTRY_TIMEOUT, drop);
+        SourceDecoder::new(source, self.environment.host.registry.as_ref(), &wait)
+    }
+
+    /// Returns a source with every record that was committed before. It blocks on the disk.
+    pub(crate) async fn snapshot(
+        &self,
+        id: ViewId,
+        decoder: &SourceDecoder,
+    ) -> Result<SourceSnapshot> {
+        let cluster = self.cluster()?;
+        let source = decoder.source();
+        if !source.is_keyed() {
+            return Ok(SourceSnapshot {
+                extent: extent(cluster, &source.topic).await?,
+                keyed_rows: None,
+            });
+        }
+
+        // The ends are listed under the lock, so that no other statement has read beyond them.
+        let slot = Arc::clone(self.copies.lock().entry(id).or_default());
+        let mut slot = slot.lock().await;
+        let now_ms = self.environment.now();
+        let present = extent(cluster, &source.topic).await?;
+
+        let is_usable = match slot.as_ref().filter(|copy| copy.can_continue(&present)) {
+            Some(copy) => {
+                copy.has_read(&present)
+                    || has_tombstones(cluster, &source.topic, now_ms - copy.complete_ms).await?
+            }
+            None => false,
+        };
+        let copy = match slot.take().filter(|_| is_usable) {
+            Some(copy) => slot.insert(copy),
+            None => slot.insert(SourceCopy::new(&self.storage, &present, now_ms)?),
+        };
+
+        if !copy.has_read(&present) {
+            Box::pin(copy.read(cluster, decoder, &present.ends)).await?;
+        }
+        copy.complete_ms = now_ms;
+        Ok(SourceSnapshot {
+            extent: present,
+            keyed_rows: Some(copy.rows()),
+        })
+    }
+
+    /// Warns if retention removes the rows of a source with a key.
+    pub(crate) async fn expiry_warning(&self, source: &TopicSource) -> Result<Option<String>> {
+        if !source.is_keyed() {
+            return Ok(None);
+        }
+
+        let topic = &source.topic;
+        let settings = match visible_settings(self.cluster()?, topic).await {
+            // A deployment creates the topic at COMMIT.
+            Err(_) if !self.has_topic(source).await? => return Ok(None),
+            found => found.map_err(system_error)?,
+        };
+        Ok(expires(&settings).then(|| expiry_message(topic)))
+    }
+
+    pub(crate) async fn has_topic(&self, source: &TopicSource) -> Result<bool> {
+        Ok(topic_id(self.cluster()?, &source.topic).await?.is_some())
+    }
+
+    /// Creates the topic of a webhook unless it exists. It has the only copy, so nothing expires.
+    pub(crate) async fn provide_topic(&self, source: &TopicSource) -> Result<()> {
+        if self.has_topic(source).await? {
+            return Ok(());
+        }
+
+        let (name, value) = if source.is_keyed() {
+            ("cleanup.policy", "compact")
+        } else {
+            ("retention.ms", "-1")
+        };
+        let replicas = find_setting(&self.environment.settings, "ksql.internal.topic.replicas");
+        let topic = NewTopic {
+            name: source.topic.clone(),
+            partitions: 1,
+            replicas: replicas.and_then(|it| it.parse().ok()),
+            configs: [(name.to_owned(), value.to_owned())].into(),
+        };
+
+        self.environment
+            .cluster
+            .create_topic(&topic)
+            .await
+            .map_err(system_error)?;
+        until_known(self.cluster()?, &topic.name).await.map(drop)
+    }
+
+    /// Returns when the brokers have acknowledged all records. After an error, they may have some.
+    pub(crate) async fn write(&self, source: &TopicSource, records: &[NewRecord]) -> Result<()> {
+        // The brokers might create it again, with their own retention.
+        let topic = &source.topic;
+        if !self.has_topic(source).await? {
+            return Err(Error::new(
+                NOT_READY,
+                format!("the topic {topic} was deleted"),
+            ));
+        }
+
+        let cluster = self.cluster()?;
+        let producer = self
+            .producer
+            .get_or_init(|| Producer::new(cluster, Config::default()));
+        let timestamp = Some(self.environment.now());
+        let mut deliveries = Vec::new();
+        for NewRecord { key, value } in records {
+            let record = Record {
+                topic,
+                partition: None,
+                timestamp,
+                key: key.as_deref(),
+                value: Some(value),
+                headers: &[],
+            };
+            deliveries.push(producer.send(record).await.map_err(system_error)?);
+        }
+
+        for delivery in deliveries {
+            delivery.wait().await.map_err(system_error)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the copies of dropped sources.
+    pub(crate) fn forget_dropped(&self, objects: &Objects) {
+        self.copies
+            .lock()
+            .retain(|id, _| objects.views.contains_key(id));
+    }
+}
+
+/// Whether compaction has left each tombstone of the last `age_ms`, as far as the brokers tell.
+pub(crate) async fn has_tombstones(cluster: &Cluster, topic: &str, age_ms: i64) -> Result<bool> {
+    let settings = visible_settings(cluster, topic)
+        .await
+        .map_err(system_error)?;
+    let is_compacted = settings
+        .get("cleanup.policy")
+        .is_some_and(|it| it.contains("compact"));
+    let retention_ms: Option<i64> = settings
+        .get("delete.retention.ms")
+        .and_then(|it| it.parse().ok());
+
+    // The other half allows for the difference between clocks.
+    Ok(!is_compacted || retention_ms.is_none_or(|it| age_ms < it / 2))
+}
+
+/// Whether a topic with these settings deletes its old records.
+pub(crate) fn expires(settings: &BTreeMap<String, String>) -> bool {
+    let is_limited = |name: &str| settings.get(name).is_some_and(|it| !it.starts_with('-'));
+    settings
+        .get("cleanup.policy")
+        .is_some_and(|it| it.contains("delete"))
+        && (is_limited("retention.ms") || is_limited("retention.bytes"))
+}
+
+pub(crate) fn expiry_message(topic: &str) -> String {
+    format!(
+        "the topic {topic} expires, so rows that do not change will vanish; set its \
+         cleanup.policy to compact"
+    )
+}

@@ -1,0 +1,180 @@
+//! Keeps track of the push queries, pull queries and PRINTs that run, so that they can be closed.
+use super::results::{LARGE_ROW_BYTES, memory_of_row};
+use crate::{
+    catalogue::Schema,
+    cluster::interface::BoxFuture,
+    context::environment::Environment,
+    request::{
+        failure::Failure,
+        reply::{Item, PULL_QUERY, Rows},
+    },
+    rights::access::Access,
+};
+use futures_util::FutureExt as _;
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeMap,
+    hash::{BuildHasher, RandomState},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+use tokio::{runtime::Handle, sync::mpsc, task::AbortHandle};
+use web::Operation;
+
+/// Rows that wait for a client. One that reads more slowly holds up its own query only.
+pub(crate) const MAX_BUFFERED_ROWS: usize = 100;
+
+#[derive(Debug)]
+struct RunningSelect {
+    task: AbortHandle,
+    /// The principal who has started it.
+    owner: Option<String>,
+}
+
+/// Gives queries their ids and their tasks.
+pub(crate) struct Selects {
+    environment: Arc<Environment>,
+    /// The queries that have not ended, by their ids.
+    running: Arc<Mutex<BTreeMap<String, RunningSelect>>>,
+    /// The number in the id of the next query.
+    next_select: AtomicU64,
+}
+
+impl Selects {
+    pub(crate) fn new(environment: &Arc<Environment>) -> Self {
+        Self {
+            environment: Arc::clone(environment),
+            running: Arc::default(),
+            next_select: AtomicU64::new(1),
+        }
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.running.lock().len()
+    }
+
+    pub(crate) fn is_of_other_caller(&self, id: &str, caller: &web::Caller) -> bool {
+        let name = caller.principal();
+        self.running
+            .lock()
+            .get(id)
+            .is_some_and(|select| select.owner != name)
+    }
+
+    /// Runs a query in a task of its own until it ends, its client goes, or it is closed.
+    pub(crate) fn spawn(
+        &self,
+        runtime: &Handle,
+        id: String,
+        owner: &web::Caller,
+        sender: mpsc::Sender<Item>,
+        query: BoxFuture<'static, ()>,
+    ) {
+        let running = Arc::clone(&self.running);
+        let own = id.clone();
+
+        // Registered before it runs, so that it cannot end before it is known.
+        let mut known = self.running.lock();
+        let task = runtime.spawn(async move {
+            tokio::select! {
+                () = query => {}
+                () = sender.closed() => {}
+            }
+            running.lock().remove(&own);
+        });
+        known.insert(
+            id,
+            RunningSelect {
+                task: task.abort_handle(),
+                owner: owner.principal(),
+            },
+        );
+    }
+
+    /// The same for a query that may be complete at once. Then it needs no task, and its response
+    /// is one piece.
+    pub(crate) fn finish_or_spawn(
+        &self,
+        runtime: &Handle,
+        id: String,
+        owner: &web::Caller,
+        sender: mpsc::Sender<Item>,
+        mut query: BoxFuture<'static, ()>,
+    ) {
+        if (&mut query).now_or_never().is_none() {
+            self.spawn(runtime, id, owner, sender, query);
+        }
+    }
+
+    /// Gives the rows of an ad-hoc query an id, so that it can be closed like any other.
+    pub(crate) fn forward_rows(
+        &self,
+        access: &Access,
+        schema: Schema,
+        mut source: mpsc::Receiver<Item>,
+    ) -> Rows {
+        let id = self.new_id(access, PULL_QUERY, "adhoc");
+        let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
+        let target = sender.clone();
+        let forward = async move {
+            while let Some(item) = source.recv().await {
+                if matches!(&item, Item::Row(row) if memory_of_row(row) > LARGE_ROW_BYTES) {
+                    drop(target.reserve_many(MAX_BUFFERED_ROWS).await);
+                }
+                let _ = target.send(item).await;
+            }
+        };
+        self.spawn(
+            &Handle::current(),
+            id.clone(),
+            &access.caller,
+            sender,
+            Box::pin(forward),
+        );
+        Rows {
+            id,
+            schema: Some(schema),
+            items,
+        }
+    }
+
+    pub(crate) fn new_id(&self, access: &Access, kind: &str, of: &str) -> String {
+        let mut number = self.next_select.fetch_add(1, Ordering::Relaxed);
+        if !access.caller.is_unrestricted() {
+            // A counter would tell one user about the queries of others.
+            number = RandomState::new().hash_one(number);
+        }
+        format!("{kind}_{of}_{:x}_{number}", self.environment.now())
+    }
+
+    /// Checks that the caller may close a SELECT or PRINT: their own, or any with Alter on the
+    /// cluster.
+    pub(crate) async fn require_close(
+        &self,
+        access: &Access,
+        query_id: &str,
+    ) -> Result<(), Failure> {
+        if self.is_of_other_caller(query_id, &access.caller) {
+            access.require(vec![Operation::Alter.on_cluster()]).await?;
+        }
+        Ok(())
+    }
+
+    /// Ends a SELECT. Returns false if there is none with this id.
+    pub(crate) fn close(&self, id: &str) -> bool {
+        let found = self.running.lock().remove(id);
+        found.inspect(|select| select.task.abort()).is_some()
+    }
+
+    /// Ends all SELECTs. Persistent queries go on.
+    pub(crate) fn close_all(&self) {
+        let selects = std::mem::take(&mut *self.running.lock());
+        selects.into_values().for_each(|select| select.task.abort());
+    }
+
+    pub(crate) fn is_running(&self, id: &str) -> bool {
+        self.running.lock().contains_key(id)
+    }
+}

@@ -1,0 +1,470 @@
+//! Takes a request from a port, and hands it to whatever runs that kind of statement.
+//!
+//! The statements of a script are parsed one at a time, because each can define variables for the
+//! next.
+mod changes;
+mod explanation;
+
+use crate::{
+    adhoc::{
+        control::Control,
+        execution::Execution,
+        http_query::{AdHocPurpose, schema_of, start_adhoc},
+        queries::AdHocQueries,
+    },
+    commands::log::CommandLog,
+    context::{session_review::SessionReview, shared_engine::SharedEngine},
+    engine::{Engine, Session},
+    ksql::{
+        reading::transient::{SelectOptions, TransientQueries},
+        statements::{executor::Executor, log_stream::LogStream},
+    },
+    request::{
+        dialect::{DIALECT_SETTING, Dialect, names_postgres_relation},
+        failure::{ExecutionError, Failure, FailureKind},
+        reply::{Reply, Rows, StatementResponse, Warnings, with_hint},
+        statement::{ClassifiedStatement, classify, split_script},
+    },
+    rights::access::Access,
+    runtime::selects::Selects,
+    statements::{
+        routing::{KsqlText, PostgresStatement, Route, Router, SubscriptionRoute, ViewRequest},
+        script,
+        subscription::{ViewSubscription, granted_pull_query},
+    },
+    subscriptions::{
+        feed,
+        guard::{Reader, guarded},
+    },
+    text::{self, Statement},
+};
+use changes::as_push_query;
+use explanation::explanation;
+use query::definition;
+use std::sync::Arc;
+
+/// Where the statements of both dialects enter the server, from every port.
+pub(crate) struct Entrance {
+    pub engine: Arc<SharedEngine>,
+    pub session_review: Arc<SessionReview>,
+    pub commands: Arc<CommandLog>,
+    pub executor: Arc<Executor>,
+    pub log_stream: Arc<LogStream>,
+    pub selects: Arc<Selects>,
+    pub transient: Arc<TransientQueries>,
+    pub adhoc: Arc<AdHocQueries>,
+}
+
+impl Entrance {
+    /// Runs statements other than SELECT and PRINT in order. All are validated before the first one
+    /// runs, up to the next statement about schemas or views. `dialect` is that of the entrance.
+    pub(crate) async fn run_script(
+        &self,
+        access: &Access,
+        script: &str,
+        session: &mut Session,
+        dialect: Dialect,
+    ) -> Result<Reply<Vec<StatementResponse>>, ExecutionError> {
+        self.accept(session).await?;
+        let pieces = split_script(script)?;
+        self.log_stream.provide_log_stream(script).await?;
+
+        let mut responses = Vec::new();
+        let mut rest = &pieces[..];
+        loop {
+            let (count, outcome) = Box::pin(self.run_first(access, rest, session, dialect)).await;
+            match outcome {
+                Ok(more) => responses.extend(more),
+                Err(mut error) => {
+                    responses.append(&mut error.responses);
+                    return Err(ExecutionError { responses, ..error });
+                }
+            }
+
+            rest = &rest[count..];
+            if rest.is_empty() {
+                return Ok(self.reply(responses, dialect));
+            }
+        }
+    }
+
+    /// Only ksqlDB's clients get the names of stored tables in capitals.
+    fn reply(
+        &self,
+        mut responses: Vec<StatementResponse>,
+        dialect: Dialect,
+    ) -> Reply<Vec<StatementResponse>> {
+        if dialect != Dialect::Ksql {
+            let engine = self.engine.current();
+            for statement in &mut responses {
+                engine.respell_stored_tables(&mut statement.response);
+            }
+        }
+        responses.into()
+    }
+
+    /// Runs one statement about views, or all of ksqlDB's before the next. Returns how many.
+    async fn run_first(
+        &self,
+        access: &Access,
+        pieces: &[&str],
+        session: &mut Session,
+        dialect: Dialect,
+    ) -> (usize, Result<Vec<StatementResponse>, ExecutionError>) {
+        let engine = self.engine.current();
+        let router = Router::for_http(&engine, session, dialect, access.caller.principal());
+        let count = router.count_ksql(pieces);
+
+        if let (0, Some(piece)) = (count, pieces.first()) {
+            let outcome = match router.route(piece) {
+                Ok(Route::Postgres(request)) => {
+                    script::run(&self.adhoc, &self.executor, access, session, request).await
+                }
+                other => other.map(|_| None),
+            };
+            return match outcome {
+                Ok(Some(response)) => (1, Ok(vec![response])),
+                Ok(None) => (1, self.run_in_ksql(access, &pieces[..1], session).await),
+                Err(error) => (1, Err(script::failure(piece, &error).into())),
+            };
+        }
+        (
+            count,
+            self.run_in_ksql(access, &pieces[..count], session).await,
+        )
+    }
+
+    /// Runs a statement that its port has found to be ksqlDB's.
+    pub(crate) async fn run_statement(
+        &self,
+        access: &Access,
+        statement: &str,
+        session: &mut Session,
+    ) -> Result<Reply<Vec<StatementResponse>>, ExecutionError> {
+        self.accept(session).await?;
+        let pieces = split_script(statement)?;
+        self.log_stream.provide_log_stream(statement).await?;
+        let responses = self.run_in_ksql(access, &pieces, session).await?;
+        Ok(self.reply(responses, Dialect::Postgres))
+    }
+
+    async fn run_in_ksql(
+        &self,
+        access: &Access,
+        pieces: &[&str],
+        session: &mut Session,
+    ) -> Result<Vec<StatementResponse>, ExecutionError> {
+        // Commands store the settings of their session, and earlier versions do not know this one.
+        let dialect = session.properties.remove_entry(DIALECT_SETTING);
+        let responses = self.executor.run_pieces(access, pieces, session).await;
+        if let Some((name, value)) = dialect
+            && !pieces.iter().copied().any(unsets_dialect)
+        {
+            session.properties.entry(name).or_insert(value);
+        }
+        responses
+    }
+
+    async fn select_in_ksql(
+        &self,
+        access: &Access,
+        ksql: KsqlText<'_>,
+        session: &Session,
+        options: &SelectOptions,
+    ) -> Result<Reply<Rows>, Failure> {
+        if split_script(ksql.text)?.len() != 1 {
+            return Err(Failure::bad_request("Expected exactly one statement"));
+        }
+        self.log_stream.provide_log_stream(ksql.text).await?;
+
+        let statement = ksql.classified(&self.engine.current(), session)?;
+        let granted = granted_pull_query(&self.adhoc, access, &statement.parsed.statement).await?;
+        let rows = self
+            .transient
+            .start(
+                granted.as_ref().unwrap_or(access),
+                &statement,
+                session,
+                options,
+            )
+            .await?;
+        self.warn_of_dialect(&statement, &options.warnings);
+        Ok(guarded(
+            &self.adhoc,
+            &statement.parsed,
+            Reader::HttpClient,
+            Reply::new(rows, options.warnings.clone()),
+        ))
+    }
+
+    /// Runs a SELECT or PRINT that its port has classified already. Missing rows are an error.
+    pub(crate) async fn subscribe(
+        &self,
+        access: &Access,
+        statement: &ClassifiedStatement<'_>,
+        session: &Session,
+        reader: Reader,
+        warnings: Warnings,
+    ) -> Result<Reply<Rows>, Failure> {
+        self.accept(session).await?;
+        self.log_stream.provide_log_stream(statement.text).await?;
+
+        let granted = granted_pull_query(&self.adhoc, access, &statement.parsed.statement).await?;
+        let access = granted.as_ref().unwrap_or(access);
+        let rows = self
+            .transient
+            .start_without_gaps(access, statement, session, None, warnings.clone())
+            .await?;
+        self.warn_of_dialect(statement, &warnings);
+        Ok(guarded(
+            &self.adhoc,
+            &statement.parsed,
+            reader,
+            Reply::new(rows, warnings),
+        ))
+    }
+
+    /// Runs SUBSCRIBE without `progress` for a materialized view.
+    pub(crate) async fn subscribe_to_view(
+        &self,
+        access: &Access,
+        subscription: ViewSubscription,
+        session: &Session,
+        warnings: Warnings,
+    ) -> Result<Reply<Rows>, Failure> {
+        let engine = self.engine.current();
+        let push_query = subscription.push_query() + ";";
+        let push = classify(&engine, &push_query, session)?;
+        let Some(access) = subscription.granted_access(&self.adhoc, access).await? else {
+            return self
+                .subscribe(
+                    access,
+                    &push,
+                    &subscription.session(session),
+                    Reader::Subscriber,
+                    warnings,
+                )
+                .await;
+        };
+
+        // The changes begin before the present rows are read, so that none is missed.
+        let session = ViewSubscription::session_of_grantee(&engine);
+        let changes = self
+            .subscribe(
+                &access,
+                &push,
+                &session,
+                Reader::Subscriber,
+                warnings.clone(),
+            )
+            .await?;
+        let mut present = None;
+        if subscription.has_snapshot {
+            let pull_query = subscription.pull_query() + ";";
+            let pull = classify(&engine, &pull_query, &session)?;
+            present = Some(
+                self.subscribe(
+                    &access,
+                    &pull,
+                    &session,
+                    Reader::Subscriber,
+                    warnings.clone(),
+                )
+                .await?
+                .content,
+            );
+        }
+
+        let rows =
+            subscription.while_granted(Arc::clone(&self.adhoc), access, present, changes.content);
+        Ok(Reply {
+            content: rows,
+            ..changes
+        })
+    }
+
+    /// Runs one SELECT or PRINT in the dialect of the session, or else in that of the port.
+    pub(crate) async fn select(
+        &self,
+        access: &Access,
+        text: &str,
+        session: &Session,
+        options: &SelectOptions,
+    ) -> Result<Reply<Rows>, Failure> {
+        self.accept(session).await?;
+        let piece = match split_script(text).as_deref() {
+            Ok(&[only]) => only,
+            _ => text,
+        };
+
+        let engine = self.engine.current();
+        let dialect = options.dialect.unwrap_or(Dialect::Ksql);
+        let router = Router::for_http(&engine, session, dialect, access.caller.principal());
+
+        match router.route(piece) {
+            Ok(Route::Postgres(PostgresStatement::Definition(ViewRequest {
+                statement: definition::Statement::Subscribe(statement),
+                ..
+            }))) => {
+                Box::pin(self.subscribe_over_http(access, &router, (text, statement), options))
+                    .await
+            }
+            Ok(Route::Query(Dialect::Auto, ksql)) => {
+                Box::pin(self.select_in_either(access, ksql, session, options)).await
+            }
+            Ok(Route::Query(Dialect::Postgres, _)) => {
+                let started = self.select_in_postgres(access, text, session).await;
+                started.map_err(|error| Failure::bad_request(with_hint(&error)).in_statement(text))
+            }
+            Ok(Route::Ksql(ksql) | Route::Query(Dialect::Ksql, ksql)) => {
+                self.select_in_ksql(access, ksql, session, options).await
+            }
+            // ksqlDB's dialect says that this is the wrong endpoint.
+            Ok(Route::Postgres(_)) => {
+                self.select_in_ksql(access, KsqlText::new(piece), session, options)
+                    .await
+            }
+            Err(error) => Err(script::failure(text, &error)),
+        }
+    }
+
+    async fn subscribe_over_http(
+        &self,
+        access: &Access,
+        router: &Router<'_>,
+        (text, mut statement): (&str, definition::Subscribe),
+        options: &SelectOptions,
+    ) -> Result<Reply<Rows>, Failure> {
+        let failed = |error| script::failure(text, &error);
+        let warnings = options.warnings.clone();
+        statement.has_progress |= options.wants_text;
+
+        match router.subscription(&statement).map_err(failed)? {
+            SubscriptionRoute::Topic(subscription) => {
+                self.subscribe_to_view(access, subscription, router.session, warnings)
+                    .await
+            }
+            SubscriptionRoute::Moments(view) => {
+                let started =
+                    feed::subscribe(&self.adhoc, access, view, statement.start, warnings).await;
+                Ok(as_push_query(
+                    &self.selects,
+                    access,
+                    started.map_err(failed)?,
+                    options,
+                ))
+            }
+        }
+    }
+
+    /// Runs a pull query that ksqlDB's dialect refuses in PostgreSQL's, and notes which one answers.
+    async fn select_in_either(
+        &self,
+        access: &Access,
+        ksql: KsqlText<'_>,
+        session: &Session,
+        options: &SelectOptions,
+    ) -> Result<Reply<Rows>, Failure> {
+        let text = ksql.text;
+        let noted = |reply, dialect: Dialect| Reply {
+            dialect_note: dialect.note(text),
+            ..reply
+        };
+        let refusal = match self.select_in_ksql(access, ksql, session, options).await {
+            Err(refusal) if refusal.kind == FailureKind::BadStatement => refusal,
+            other => return Ok(noted(other?, Dialect::Ksql)),
+        };
+
+        match self.select_in_postgres(access, text, session).await {
+            Ok(reply) if names_postgres_relation(&self.engine.current(), text) => Ok(reply),
+            Ok(reply) => Ok(noted(reply, Dialect::Postgres)),
+            Err(error) => {
+                let engine = self.engine.current();
+                match explanation(&engine, text, session, &refusal.message, &error) {
+                    Some(message) => Err(Failure { message, ..refusal }),
+                    None => Err(refusal),
+                }
+            }
+        }
+    }
+
+    async fn select_in_postgres(
+        &self,
+        access: &Access,
+        text: &str,
+        session: &Session,
+    ) -> query::Result<Reply<Rows>> {
+        let start = start_adhoc(&self.adhoc, access, text, session, AdHocPurpose::Run);
+        let reply = Box::pin(start).await?;
+        let (columns, items) = reply.content;
+        let rows = self
+            .selects
+            .forward_rows(access, schema_of(&columns), items);
+        Ok(Reply::new(rows, reply.warnings).with_postgres_types(&columns))
+    }
+
+    /// Opens an ad-hoc query whose port plans it and pulls its rows itself. It blocks, so it must
+    /// be called on the thread of `control`.
+    pub(crate) fn open_adhoc(
+        &self,
+        access: Access,
+        session: Arc<Session>,
+        control: Arc<Control>,
+    ) -> query::Result<Reply<Execution>> {
+        let warnings = control.warnings.clone();
+        let content = Execution::new(Arc::clone(&self.adhoc), access, session, control)?;
+        Ok(Reply::new(content, warnings))
+    }
+
+    /// Plans a query that the engine has refused with this message, or that is only PostgreSQL's.
+    ///
+    /// If that fails, it returns a better message with its offset in bytes, if there is one.
+    pub(crate) async fn check_adhoc(
+        &self,
+        access: &Access,
+        statement: &str,
+        session: &Session,
+        engine: Arc<Engine>,
+        refusal: Option<&str>,
+    ) -> Result<(), Option<(String, usize)>> {
+        let planned = Box::pin(start_adhoc(
+            &self.adhoc,
+            access,
+            statement,
+            session,
+            AdHocPurpose::Check(Arc::clone(&engine)),
+        ))
+        .await;
+        planned.map(drop).map_err(|error| {
+            let message = match refusal {
+                Some(refusal) => explanation(&engine, statement, session, refusal, &error)?,
+                None => with_hint(&error),
+            };
+            Some((message, error.offset().unwrap_or(0)))
+        })
+    }
+
+    fn warn_of_dialect(&self, statement: &ClassifiedStatement<'_>, warnings: &Warnings) {
+        if let Some(warning) = self
+            .engine
+            .current()
+            .dialect_warning(&statement.parsed.statement)
+        {
+            warnings.push(warning);
+        }
+    }
+
+    /// Checks the settings of a request, and waits until the server can take it.
+    async fn accept(&self, session: &Session) -> Result<(), Failure> {
+        self.session_review.review_session(session)?;
+        self.commands.ready().await
+    }
+}
+
+fn unsets_dialect(statement: &str) -> bool {
+    let parsed = text::parse(statement).unwrap_or_default();
+    parsed.iter().any(|it| match &it.statement {
+        Statement::UnsetProperty(name) => name == DIALECT_SETTING,
+        _ => false,
+    })
+}

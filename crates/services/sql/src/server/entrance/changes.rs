@@ -1,0 +1,91 @@
+//! Gives a subscription with moments the form of a push query, for HTTP clients.
+use crate::{
+    adhoc::http_query::{cell, schema_of, thread_failed},
+    ksql::reading::transient::SelectOptions,
+    request::reply::{Item, Reply, Rows},
+    rights::access::Access,
+    runtime::{
+        results::{LARGE_ROW_BYTES, memory_of_row},
+        selects::{MAX_BUFFERED_ROWS, Selects},
+    },
+    subscriptions::feed::Subscription,
+    topology::ResultRow,
+};
+use query::{Column, Result, Value, Zone};
+use schema::data::Value as Datum;
+use tokio::{runtime::Handle, sync::mpsc};
+
+type Convert = fn(&Value, &Column, &Zone) -> Result<Datum>;
+
+pub(super) fn as_push_query(
+    selects: &Selects,
+    access: &Access,
+    subscription: Subscription,
+    options: &SelectOptions,
+) -> Reply<Rows> {
+    let id = selects.new_id(access, "transient", "subscription");
+    let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
+    let rows = Rows {
+        id: id.clone(),
+        schema: Some(schema_of(&subscription.columns)),
+        items,
+    };
+    let order = subscription
+        .order
+        .iter()
+        .map(|&(column, direction)| (column, subscription.columns[column].kind, direction));
+    let reply = Reply {
+        order: Some(order.collect()),
+        ..Reply::new(rows, options.warnings.clone()).with_postgres_types(&subscription.columns)
+    };
+
+    let convert = if options.wants_text { text_cell } else { cell };
+    let failure = reply.failure.clone();
+    let target = sender.clone();
+    let work = async move {
+        if let Err(error) = forward(subscription, convert, &target).await {
+            let _ = target.send(failure.item(error)).await;
+        }
+    };
+    selects.spawn(
+        &Handle::current(),
+        id,
+        &access.caller,
+        sender,
+        Box::pin(work),
+    );
+    reply
+}
+
+/// Sending fails only if the client has left, which ends the task.
+async fn forward(
+    mut subscription: Subscription,
+    convert: Convert,
+    target: &mpsc::Sender<Item>,
+) -> Result<()> {
+    let zone = Zone::utc();
+    loop {
+        let values = subscription.rows.recv().await.ok_or_else(thread_failed)??;
+        let columns = values
+            .iter()
+            .zip(&subscription.columns)
+            .map(|(value, column)| convert(value, column, &zone))
+            .collect::<Result<_>>()?;
+        let row = ResultRow {
+            columns,
+            is_tombstone: false,
+        };
+
+        if memory_of_row(&row) > LARGE_ROW_BYTES {
+            drop(target.reserve_many(MAX_BUFFERED_ROWS).await);
+        }
+        let _ = target.send(Item::Row(row)).await;
+    }
+}
+
+fn text_cell(value: &Value, column: &Column, zone: &Zone) -> Result<Datum> {
+    Ok(match value {
+        Value::Null => Datum::Null,
+        _ => Datum::string(value.to_text(column.kind, zone)),
+    })
+}

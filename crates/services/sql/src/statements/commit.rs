@@ -1,0 +1,399 @@
+//! Ends a transaction: defines its materialized views, writes one command, and waits for them.
+//!
+//! Topics are named only now, because tools create a view under a temporary name and rename it.
+use super::{
+    connectors, database_sources,
+    scope::{Client, Scope},
+};
+use crate::{
+    catalog::{
+        definition::Definition,
+        objects::{Objects, Replacement, View, ViewQuery},
+    },
+    commands::{
+        objects,
+        view_swaps::{self, Ending},
+    },
+    engine::{Session, object_changes::Edit},
+    rights::read_only::check_topic,
+    views::{
+        creation::{NewView, PROTECT_HISTORY},
+        family_choice::Relatives,
+        service::Goal,
+    },
+};
+use postgres_wire::{codes, table_oid};
+use query::{Error, Result, SqlState, definition::Kind};
+use std::sync::Arc;
+use web::Operation;
+
+const QUERY_LIMIT: &str = "ksql.query.persistent.active.limit";
+
+pub(crate) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
+    let committed = client.adhoc.engine.current();
+    let mut scope = client.scope(&edits)?;
+    provide_source_topics(&scope, committed.objects(), &edits)?;
+
+    let mut defined = Vec::new();
+
+    while let Some(view) = next_to_define(scope.objects()) {
+        let name = view.full_name();
+        let has_same_query = committed
+            .objects()
+            .views
+            .get(&view.id)
+            .is_some_and(|old| old.query == view.query);
+        let make = |new| client.control.wait(client.adhoc.materialized.define(new))?;
+        let view = define(&scope, committed.objects(), view, make).inspect_err(|_| {
+            if has_same_query {
+                client.warn(format!(
+                    "{name} cannot be rebuilt; to change what it reads, drop it first"
+                ));
+            }
+        })?;
+        check_topic_stays(&view, &edits)?;
+
+        let mut changed = scope.objects().clone();
+        changed.put(view.clone());
+        edits.push(Edit::new("", scope.objects(), &changed));
+        scope = scope.with(&changed)?;
+        defined.push(view);
+    }
+
+    let changed = Edit::connector_changes(&edits);
+    connectors::release_changed(client, &changed)?;
+
+    edits.iter_mut().for_each(Edit::keep_permanent);
+    let write = objects::commit(&client.adhoc.engine, &client.adhoc.commands, &edits);
+    client
+        .control
+        .wait(write)
+        .map_err(|error| error.with_hint("The transaction may have taken effect."))??;
+    *client.control.temporary_views.lock() = scope.objects().temporary_views();
+    for edit in edits.iter().filter(|it| !it.statement.is_empty()) {
+        client
+            .access
+            .caller
+            .audit_step(true, || crate::text::without_literals(&edit.statement));
+    }
+
+    database_sources::await_dropped(client, committed.objects(), &changed)?;
+    connectors::start_created(client, &changed)?;
+    database_sources::await_created(client, &changed)?;
+    start_index_builds(client, committed.objects(), scope.objects());
+    for view in &defined {
+        await_rows(client, view).inspect_err(|_| {
+            client.warn(format!(
+                "{0} exists; DESCRIBE {0} EXTENDED shows its state",
+                view.full_name()
+            ));
+        })?;
+    }
+    Ok(())
+}
+
+/// A crash after this leaves at most an empty topic, which the repeated statement takes.
+fn provide_source_topics(scope: &Scope<'_>, committed: &Objects, edits: &[Edit]) -> Result<()> {
+    let Client { adhoc, control, .. } = scope.client;
+    for (view, source) in scope
+        .objects()
+        .sources()
+        .filter(|(view, _)| !committed.views.contains_key(&view.id))
+    {
+        check_topic_stays(view, edits)?;
+        if source.webhook().is_some() || scope.client.access.applies_file {
+            control.wait(adhoc.sources.provide_topic(&source.rows))??;
+        }
+    }
+    Ok(())
+}
+
+fn check_topic_stays(view: &View, edits: &[Edit]) -> Result<()> {
+    if edits
+        .iter()
+        .all(|it| it.deleted_topic.as_deref() != view.read_topic())
+    {
+        return Ok(());
+    }
+    Err(Error::new(
+        SqlState::FEATURE_NOT_SUPPORTED,
+        format!("this transaction deletes the topic of {}", view.full_name()),
+    )
+    .with_hint("Commit the DROP first."))
+}
+
+/// A server builds an index for its first reader at the latest. This one begins at once.
+fn start_index_builds(client: &Client, committed: &Objects, edited: &Objects) {
+    for view in edited.views.values() {
+        let has_other_indexes = match committed.views.get(&view.id) {
+            Some(earlier) => earlier.notes.indexes != view.notes.indexes,
+            None => !view.notes.indexes.is_empty(),
+        };
+        if has_other_indexes && let Some(definition) = &view.definition {
+            client.adhoc.materialized.update_indexes(definition);
+        }
+    }
+}
+
+/// Returns a materialized view without a definition that reads no other such view.
+pub(crate) fn next_to_define(objects: &Objects) -> Option<View> {
+    let waiting = || {
+        objects
+            .views
+            .values()
+            .filter(|it| !it.is_plain() && it.is_inlined())
+    };
+    let readers =
+        Vec::from_iter(waiting().flat_map(|it| objects.dependents(it.target(), |_| true)));
+    waiting()
+        .find(|it| readers.iter().all(|reader| reader.id != it.id))
+        .map(|it| View::clone(it))
+}
+
+/// `make` returns the definition with its warnings. For a plan, it creates no topic.
+pub(crate) fn define(
+    scope: &Scope<'_>,
+    committed: &Objects,
+    mut view: View,
+    make: impl FnOnce(NewView) -> Result<(Definition, Vec<String>)>,
+) -> Result<View> {
+    let (compiled, options) = scope.compile(&view)?;
+    let replaced = committed.views.get(&view.id);
+    let topic = match (replaced.and_then(|it| it.topic()), &options.topic) {
+        (Some(old), Some(new)) if old != new => {
+            let error = Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                format!("a replacement keeps the topic {old}"),
+            );
+            return Err(error.with_hint(format!("To move the view to {new}, drop it first.")));
+        }
+        (Some(old), _) => old.to_owned(),
+        (None, chosen) => {
+            check_limit(scope, &view)?;
+            chosen
+                .clone()
+                .unwrap_or_else(|| default_topic(scope.objects(), &view))
+        }
+    };
+
+    let previous = claim_topic(scope, &topic)?;
+    let protection = scope
+        .engine()
+        .setting(&scope.client.session, PROTECT_HISTORY);
+    let new = NewView {
+        repeats_statement: previous.is_some_and(|it| {
+            it.kind == view.kind
+                && it.query.text == view.query.text
+                && it.query.options == view.query.options
+        }),
+        protects_history: protection.and_then(|it| it.to_ascii_lowercase().parse().ok()),
+        plan: compiled.plan,
+        original_plan: compiled.original_plan,
+        sources: compiled.sources,
+        relatives: Relatives::of(&view, scope.objects(), &scope.client.access),
+        options,
+        is_frozen: view.kind == Kind::Table,
+        previous: previous.and_then(|it| it.definition.clone()).map(Arc::new),
+        dropped_at_ms: committed.dropped.get(&topic).map(|(_, time_ms)| *time_ms),
+        topic,
+    };
+    let client = scope.client;
+    let (definition, warnings) = make(new)?;
+    for warning in warnings {
+        client.warn(warning);
+    }
+
+    if let Some(old) = replaced.and_then(|it| it.definition.as_ref())
+        && old.generation == definition.generation
+        && !definition.extends(old)
+    {
+        require_no_reader(committed, scope.objects(), &view)?;
+    }
+
+    // A later rebuild must not accept a new loss.
+    view.query
+        .options
+        .retain(|(name, _)| !name.eq_ignore_ascii_case("accept_loss"));
+    if view.kind == Kind::Table {
+        // A table keeps its rows, whatever becomes of the relations that they came from.
+        view.query.inputs.clear();
+    }
+
+    let generation = |view: &View| Some(view.definition.as_ref()?.generation);
+    Ok(
+        match replaced.filter(|old| generation(old) != Some(definition.generation)) {
+            Some(old) => View {
+                replacement: Some(Replacement {
+                    query: view.query,
+                    definition,
+                }),
+                query: running_query(old, committed, scope.objects()),
+                definition: old.definition.clone(),
+                ..view
+            },
+            None => View {
+                definition: Some(definition),
+                ..view
+            },
+        },
+    )
+}
+
+/// Refuses to give a view other columns or another key in place, while a plan relies on them.
+fn require_no_reader(committed: &Objects, objects: &Objects, view: &View) -> Result<()> {
+    let readers = objects.dependents(view.target(), View::is_plain);
+    // A reader that this transaction creates is planned afterwards.
+    let Some(reader) = readers
+        .iter()
+        .find(|it| !it.is_plain() && committed.views.contains_key(&it.id))
+    else {
+        return Ok(());
+    };
+
+    let message = format!(
+        "the new query of {} has other columns or another key than {} relies on",
+        view.full_name(),
+        reader.full_name()
+    );
+    Err(Error::new(codes::INVALID_TABLE_DEFINITION, message)
+        .with_hint("Drop the reader, and create it again afterwards."))
+}
+
+/// Returns the query that a view keeps until its swap. This transaction may have taken a view that
+/// it reads out of ksqlDB's dialect, which changes the way to refer to that.
+fn running_query(old: &View, committed: &Objects, edited: &Objects) -> ViewQuery {
+    let mut query = old.query.clone();
+    for input in &mut query.inputs {
+        let read = committed
+            .by_target(&input.target)
+            .and_then(|it| edited.views.get(&it.id));
+        if let Some(read) = read {
+            input.target = read.target();
+        }
+    }
+    query
+}
+
+/// Returns `NAME` or `SCHEMA-NAME`, with a number if a view that was renamed still has that topic.
+fn default_topic(objects: &Objects, view: &View) -> String {
+    topic_names(objects, view)
+        .find(|topic| objects.by_topic(topic).is_none())
+        .expect("some name is free")
+}
+
+/// Returns the usual name for the topic of a relation, and then that name with each number.
+pub(crate) fn topic_names(objects: &Objects, view: &View) -> impl Iterator<Item = String> + use<> {
+    let mut name = view
+        .name
+        .replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_");
+    if name != view.name {
+        // A hash keeps names apart that differ only in characters which no topic can have.
+        name += &format!("-{:x}", table_oid(&view.name, 0));
+    }
+    let first = objects.prefix_of(&view.schema) + &name;
+
+    std::iter::once(first.clone()).chain((2..).map(move |number: u32| format!("{first}-{number}")))
+}
+
+/// Checks that the caller may publish to a topic, and returns the view that did so before.
+fn claim_topic<'a>(scope: &'a Scope<'_>, topic: &str) -> Result<Option<&'a View>> {
+    check_topic(topic).map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
+    scope.execution.require(vec![
+        Operation::Create.on_topic(topic),
+        Operation::Write.on_topic(topic),
+    ])?;
+
+    let objects = scope.objects();
+    let roles = scope.execution.roles()?;
+    let previous = objects.dropped.get(topic).map(|(view, _)| &**view);
+    let is_declared = previous.is_none()
+        && scope
+            .engine()
+            .catalogue()
+            .sources()
+            .any(|it| it.topic == topic);
+    if is_declared || objects.by_topic(topic).is_some() {
+        let error = Error::new(
+            codes::DUPLICATE_TABLE,
+            format!("another stream, table or view has the topic {topic}"),
+        );
+        return Err(error.with_hint("Choose another with WITH (kafka_topic = '...')."));
+    }
+
+    // The new view deletes the rows of the earlier one.
+    if previous.is_some_and(|it| !roles.manages(objects, it)) {
+        scope
+            .execution
+            .require(vec![Operation::Delete.on_topic(topic)])?;
+    }
+    Ok(previous)
+}
+
+/// A materialized view counts as a persistent query.
+fn check_limit(scope: &Scope<'_>, view: &View) -> Result<()> {
+    let engine = scope.engine();
+    if !scope.execution.roles()?.is_administrator()
+        && let Some(owner) = view.privileges.owner()
+    {
+        let room = scope
+            .client
+            .adhoc
+            .user_limits
+            .check_room(engine, &owner, None);
+        room.map_err(|failure| {
+            Error::new(codes::CONFIGURATION_LIMIT_EXCEEDED, failure.message)
+                .with_hint("Materialized views count too.")
+        })?;
+    }
+
+    let views = scope.objects().running_views();
+    match engine.number::<usize>(&Session::default(), QUERY_LIMIT) {
+        Some(limit) if engine.queries().count() + views.count() >= limit => Err(Error::new(
+            codes::CONFIGURATION_LIMIT_EXCEEDED,
+            format!("{QUERY_LIMIT} allows {limit} persistent queries and materialized views"),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Waits until a view equals its query. A replacement that fails is given up.
+pub(crate) fn await_rows(client: &Client, view: &View) -> Result<()> {
+    let Client { adhoc, control, .. } = client;
+    let next = view.replacement.as_ref().map(|it| &it.definition);
+
+    if let Some(next) = next {
+        let built = control.wait(adhoc.materialized.wait(next, Goal::Built))?;
+        let ending = match &built {
+            Ok(()) => Ending::Swap,
+            Err(error) if error.code() == codes::NOT_IN_PREREQUISITE_STATE => Ending::Cancel,
+            // After an outage, the servers go on with it.
+            Err(_) => return built,
+        };
+        control.wait(view_swaps::end(
+            &adhoc.engine,
+            &adhoc.commands,
+            next,
+            ending,
+        ))??;
+        built?;
+    }
+
+    let Some(definition) = next.or(view.definition.as_ref()) else {
+        return Ok(());
+    };
+    control.wait(adhoc.materialized.wait(definition, Goal::Published))??;
+
+    // A table keeps its errors for ever, while a view heals when its rows are corrected.
+    if definition.is_frozen {
+        control.wait(adhoc.materialized.snapshot(definition, &Vec::new()))??;
+    } else if let count @ 1.. = control
+        .wait(adhoc.materialized.status(definition))?
+        .failing_rows
+    {
+        client.warn(format!(
+            "the query of {} fails for {count} rows; a SELECT from it says why",
+            view.full_name()
+        ));
+    }
+    Ok(())
+}

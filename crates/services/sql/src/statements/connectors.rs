@@ -1,0 +1,366 @@
+//! SHOW, CHECK and REFRESH for sinks and database sources, and their connectors at COMMIT.
+use super::scope::{Client, Scope};
+use crate::{
+    catalog::connectors::{ConnectorChange, ManagedConnector, Role},
+    connectors::connect::{ConnectorClient, ConnectorStatus},
+    rights::roles::role_of,
+};
+use connect_api::managed::{TableAction, TableComparison, TablePhase, TableRequest};
+use postgres_wire::codes;
+use query::{Error, Result, SqlState, definition::Subject};
+use std::sync::Arc;
+use web::Operation;
+
+type Rows = Vec<Vec<String>>;
+
+pub(super) const SINK_COLUMNS: [&str; 7] = [
+    "name", "from", "into", "state", "owner", "delay_ms", "error",
+];
+pub(super) const TABLE_COLUMNS: [&str; 5] = ["table", "state", "rows", "delay_ms", "message"];
+pub(super) const CHECK_COLUMNS: [&str; 7] = [
+    "table",
+    "result",
+    "rows",
+    "missing",
+    "extra",
+    "different",
+    "details",
+];
+
+/// Reaches a connector with the caller's login.
+pub(crate) fn reach<'a>(
+    client: &Client,
+    connector: &'a ManagedConnector,
+) -> Result<ConnectorClient<'a>> {
+    client
+        .adhoc
+        .connectors
+        .client(connector, Some(&client.access.caller))
+}
+
+pub(crate) fn status(client: &Client, connector: &ManagedConnector) -> Result<ConnectorStatus> {
+    client.control.wait(reach(client, connector)?.status())?
+}
+
+pub(super) fn ask(
+    client: &Client,
+    connector: &ManagedConnector,
+    action: TableAction,
+    table: Option<String>,
+) -> Result<Vec<TableComparison>> {
+    if !connector.is_source() {
+        client.control.wait(client.adhoc.connectors.publish())??;
+    }
+    let request = TableRequest { action, table };
+    client
+        .control
+        .wait(reach(client, connector)?.ask(&request))?
+}
+
+/// Deletes the connectors that a transaction drops, and hands over those with a new owner.
+pub(super) fn release_changed(client: &Client, changes: &[ConnectorChange]) -> Result<()> {
+    for change in changes {
+        let Some(old) = &change.before else { continue };
+        match &change.after {
+            None => client.control.wait(reach(client, old)?.delete())??,
+            Some(new) if new.privileges == old.privileges => {}
+            Some(new) => {
+                if let Some(owner) = new.privileges.owner() {
+                    client
+                        .control
+                        .wait(reach(client, new)?.hand_over(owner.principal()))??;
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Creates the connectors of a transaction whose command is written.
+pub(super) fn start_created(client: &Client, changes: &[ConnectorChange]) -> Result<()> {
+    for new in changes.iter().filter_map(ConnectorChange::created) {
+        start(client, new).inspect_err(|_| {
+            client.warn(format!(
+                "{0} exists without its connector; REFRESH {1} {0} creates that",
+                new.full_name(),
+                new.noun().to_uppercase()
+            ));
+        })?;
+    }
+    Ok(())
+}
+
+fn start(client: &Client, connector: &ManagedConnector) -> Result<()> {
+    client.control.wait(client.adhoc.connectors.publish())??;
+    client.control.wait(reach(client, connector)?.provide())?
+}
+
+/// `SHOW SINKS`.
+pub(super) fn sinks(scope: &Scope<'_>) -> Result<Rows> {
+    let mut rows = Vec::new();
+    for sink in scope.objects().sinks() {
+        let input = match &sink.role {
+            _ if !may_see(scope, sink)? => continue,
+            Role::Source => continue,
+            Role::RelationSink { input, .. } => {
+                scope.objects().views[input].full_name().to_string()
+            }
+            Role::SchemaSink { input } => format!("SCHEMA {input}"),
+        };
+
+        let ConnectorStatus {
+            mut state,
+            error,
+            tables,
+        } = visible_status(scope, sink)?;
+        let has_phase = |phase| tables.iter().any(|it| it.phase == phase);
+        if state == "running" && has_phase(TablePhase::Stopped) {
+            state = "degraded".to_owned();
+        } else if state == "running" && has_phase(TablePhase::Copying) {
+            state = "copying".to_owned();
+        }
+        let table_error = tables
+            .iter()
+            .find_map(|it| Some(format!("{}: {}", it.name, it.error.as_ref()?)));
+
+        rows.push(vec![
+            sink.full_name(),
+            input,
+            sink.system.clone(),
+            state,
+            sink.privileges
+                .owner()
+                .map(|it| role_of(it.principal()))
+                .unwrap_or_default(),
+            number(tables.iter().filter_map(|it| it.delay_ms).max()),
+            error.or(table_error).unwrap_or_default(),
+        ]);
+    }
+    rows.sort();
+    Ok(rows)
+}
+
+/// The rows of `SHOW SOURCES` for those that follow a database.
+pub(super) fn database_sources(scope: &Scope<'_>) -> Result<Rows> {
+    let mut rows = Vec::new();
+    for source in scope.objects().database_sources() {
+        if may_see(scope, source)? {
+            rows.push(vec![
+                source.full_name(),
+                source.system.clone(),
+                format!("{}-*", source.schema),
+                "json".to_owned(),
+                "upsert".to_owned(),
+            ]);
+        }
+    }
+    Ok(rows)
+}
+
+/// `SHOW SOURCE` and `SHOW SINK`. What holds for all tables is a row with the name `*`.
+pub(super) fn tables(scope: &Scope<'_>, subject: &Subject) -> Result<Rows> {
+    let (connector, only) = find(scope, subject)?;
+    let status = visible_status(scope, &connector)?;
+
+    let mut rows = Vec::new();
+    if status.state != "running" || status.error.is_some() || status.tables.is_empty() {
+        rows.push(vec![
+            "*".to_owned(),
+            status.state,
+            String::new(),
+            String::new(),
+            status.error.unwrap_or_default(),
+        ]);
+    }
+    for table in status.tables {
+        if only.as_ref().is_none_or(|name| *name == table.name) {
+            let messages = Vec::from_iter(table.error.into_iter().chain(table.warnings));
+            rows.push(vec![
+                table.name,
+                table.phase.name().to_owned(),
+                number(table.rows),
+                number(table.delay_ms),
+                messages.join("; "),
+            ]);
+        }
+    }
+    Ok(rows)
+}
+
+/// `CHECK`.
+pub(super) fn check(scope: &Scope<'_>, subject: &Subject) -> Result<Rows> {
+    let (connector, table) = find(scope, subject)?;
+    require_operator(scope, &connector)?;
+
+    let mut rows = Vec::new();
+    for found in ask(scope.client, &connector, TableAction::Check, table)? {
+        let result = match found.error {
+            Some(_) => "error",
+            None if found.missing + found.extra + found.different > 0 => "different",
+            None => "equal",
+        };
+        let counts = [found.rows, found.missing, found.extra, found.different];
+
+        let mut row = vec![found.table, result.to_owned()];
+        row.extend(counts.map(|count| number(found.error.is_none().then_some(count))));
+        row.push(found.error.unwrap_or_else(|| found.examples.join(", ")));
+        rows.push(row);
+    }
+    Ok(rows)
+}
+
+/// `REFRESH`. Returns what has happened, in a sentence.
+pub(super) fn refresh(scope: &Scope<'_>, subject: &Subject) -> Result<String> {
+    let (connector, table) = find(scope, subject)?;
+    require_operator(scope, &connector)?;
+
+    let client = scope.client;
+    let is_missing = status(client, &connector)?.state == "missing";
+    if is_missing {
+        require_creator(scope, &connector)?;
+        start(client, &connector)?;
+    }
+    client
+        .control
+        .wait(reach(client, &connector)?.restart_if_failed())??;
+
+    let tables = ask(client, &connector, TableAction::Refresh, table)?;
+    if connector.is_source() {
+        super::database_sources::follow(client, &connector)?;
+    }
+    let errors = Vec::from_iter(tables.iter().filter_map(|it| {
+        Some(format!(
+            "cannot refresh {}: {}",
+            it.table,
+            it.error.as_ref()?
+        ))
+    }));
+    if !errors.is_empty() {
+        return Err(Error::new(
+            codes::NOT_IN_PREREQUISITE_STATE,
+            errors.join("\n"),
+        ));
+    }
+    Ok(format!("Refreshed {}.", connector.full_name()))
+}
+
+/// Connect gives a connector the rights of whoever creates it, so nobody does that for another.
+pub(crate) fn require_creator(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
+    if scope
+        .execution
+        .roles()?
+        .is_or_belongs_to_owner(&connector.privileges)
+    {
+        return Ok(());
+    }
+    let message = format!(
+        "only the owner of {} can create its missing connector",
+        connector.full_name()
+    );
+    Err(Error::new(codes::INSUFFICIENT_PRIVILEGE, message).with_hint("Ask the owner, or drop it."))
+}
+
+pub(crate) fn require_owner(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
+    if scope.execution.roles()?.owns(&connector.privileges) {
+        return Ok(());
+    }
+    let message = format!(
+        "must be owner of {} {}",
+        connector.noun(),
+        connector.full_name()
+    );
+    Err(Error::new(codes::INSUFFICIENT_PRIVILEGE, message))
+}
+
+pub(crate) fn require_operator(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
+    require_owner(scope, connector)?;
+    scope
+        .execution
+        .require(vec![connector.right(Operation::AlterConfigs)])?;
+
+    if scope
+        .client
+        .adhoc
+        .engine
+        .current()
+        .objects()
+        .connectors
+        .contains_key(&connector.id)
+    {
+        return Ok(());
+    }
+    let message = format!(
+        "{} starts when this transaction is committed",
+        connector.full_name()
+    );
+    Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message).with_hint("Run COMMIT first."))
+}
+
+/// Returns a connector and one of its tables. What the caller may not see does not exist.
+fn find(scope: &Scope<'_>, subject: &Subject) -> Result<(Arc<ManagedConnector>, Option<String>)> {
+    let objects = scope.objects();
+    let path = scope.client.state.search_path();
+    let (found, table, absence) = match subject {
+        Subject::Source(name) => (
+            objects.database_source(name),
+            None,
+            format!("there is no source {name} that follows a database"),
+        ),
+        Subject::Sink(name, table) => (
+            objects.find_sink(name, &path),
+            table.clone(),
+            format!("sink {name} does not exist"),
+        ),
+        Subject::Table(name) => {
+            let schema = name
+                .schema
+                .as_deref()
+                .or(scope.engine().schema_with(name, &path));
+            (
+                schema.and_then(|it| objects.database_source(it)),
+                Some(name.name.clone()),
+                format!("{name} is no table of a source that follows a database"),
+            )
+        }
+    };
+
+    match found {
+        Some(connector) if may_see(scope, connector)? => Ok((Arc::clone(connector), table)),
+        _ => Err(Error::new(SqlState::UNDEFINED_OBJECT, absence)),
+    }
+}
+
+fn may_see(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<bool> {
+    Ok(scope
+        .execution
+        .has(&[connector.right(Operation::Describe)])?
+        == [true])
+}
+
+/// A message can quote a row, so only the owner sees it.
+fn visible_status(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<ConnectorStatus> {
+    let asked = scope
+        .client
+        .control
+        .wait(reach(scope.client, connector)?.status())?;
+    let mut status = asked.unwrap_or_else(|error| ConnectorStatus {
+        state: "unknown".to_owned(),
+        error: Some(error.message().to_owned()),
+        tables: Vec::new(),
+    });
+
+    if !scope.execution.roles()?.owns(&connector.privileges) {
+        let of_tables = status
+            .tables
+            .iter_mut()
+            .flat_map(|it| it.error.iter_mut().chain(&mut it.warnings));
+        for message in of_tables.chain(&mut status.error) {
+            *message = "[hidden]".to_owned();
+        }
+    }
+    Ok(status)
+}
+
+fn number(known: Option<u64>) -> String {
+    known.map(|it| it.to_string()).unwrap_or_default()
+}

@@ -1,0 +1,100 @@
+//! Changes the options of a materialized view, and the declaration of a source. COMMIT then decides
+//! whether each view goes on in place, or is rebuilt.
+use super::{Editor, require_kind};
+use crate::catalog::objects::View;
+use postgres_wire::codes;
+use query::{
+    Error, Result,
+    definition::{CreateSource, Existing, Kind},
+};
+
+const SKIP_RECORDS: &str = "skip_records";
+
+impl Editor<'_> {
+    pub(super) fn with_options(
+        &mut self,
+        mut view: View,
+        options: &[(String, String)],
+    ) -> Result<View> {
+        if let Some(next) = view.replacement.take() {
+            view.query = next.query;
+        }
+        view.definition = None;
+
+        let is_kept = |name: &str| {
+            options
+                .iter()
+                .all(|(new, _)| !new.eq_ignore_ascii_case(name))
+        };
+        view.query.options.retain(|(name, _)| is_kept(name));
+        view.query.options.extend_from_slice(options);
+
+        // The plan is made at COMMIT, but a mistake belongs to this statement.
+        self.objects.put(view.clone());
+        self.scope.with(&self.objects)?.compile(&view)?;
+        Ok(view)
+    }
+
+    pub(super) fn with_skipped_record(&mut self, view: View, record: &str) -> Result<View> {
+        let options = view
+            .query
+            .options
+            .iter()
+            .filter(|(name, _)| name == SKIP_RECORDS);
+        let mut records =
+            Vec::from_iter(options.flat_map(|(_, list)| list.split(',').map(str::trim)));
+        records.retain(|known| !known.is_empty() && *known != record);
+        records.push(record);
+
+        let option = (SKIP_RECORDS.to_owned(), records.join(", "));
+        self.with_options(view, &[option])
+    }
+
+    pub(super) fn create_or_replace_source(&mut self, create: &CreateSource) -> Result<String> {
+        let name = &create.table.name;
+        let found = self.objects.view(&self.schema_for(name), &name.name);
+        let Some(old) = found
+            .filter(|_| create.table.existing == Existing::Replace)
+            .cloned()
+        else {
+            return self.create_source(create);
+        };
+        self.require_manager(&old)?;
+        require_kind(&old, Kind::Source)?;
+
+        self.objects.views.remove(&old.id);
+        self.create_source(create)?;
+        let created = self
+            .objects
+            .view(&old.schema, &old.name)
+            .map(|it| View::clone(it))
+            .expect("it was just created");
+        self.objects.views.remove(&created.id);
+
+        let new = View {
+            query: created.query,
+            source: created.source,
+            ..View::clone(&old)
+        };
+        if new.read_topic() != old.read_topic() {
+            let message = format!(
+                "a replacement of {name} keeps the topic {}",
+                old.read_topic().unwrap_or_default()
+            );
+            return Err(Error::new(codes::INVALID_TABLE_DEFINITION, message)
+                .with_hint("Create another source for the new topic."));
+        }
+
+        let has_changed = new.source != old.source;
+        self.objects.put(new);
+        for reader in self
+            .objects
+            .dependents(old.target(), View::is_plain)
+            .iter()
+            .filter(|_| has_changed)
+        {
+            self.bind_again(View::clone(reader))?;
+        }
+        Ok(format!("Replaced the source {}.", old.full_name()))
+    }
+}

@@ -1,0 +1,201 @@
+//! Prints the catalog as a file whose plan is empty, as far as the caller may see it.
+pub(crate) mod ksql;
+pub(crate) mod names;
+pub(crate) mod postgres;
+
+use super::{
+    scope::{Scope, missing},
+    session::ViewSession,
+};
+use crate::{
+    catalog::objects::{View, ksql_name},
+    connectors::clause::PLACEHOLDER,
+    deployment::planner::{wait, worker},
+};
+use postgres_wire::{PUBLIC, codes};
+use query::{Error, Result, definition::Name};
+use serde::Serialize;
+
+#[derive(Serialize)]
+pub(crate) struct Export {
+    script: String,
+    warnings: Vec<String>,
+}
+
+/// The statements of one object.
+struct Item {
+    /// Its name in ksqlDB's dialect, which has one for every relation.
+    name: String,
+    /// The names of what must come before it.
+    needs: Vec<String>,
+    statements: Vec<String>,
+}
+
+impl Item {
+    fn new(name: &str, statements: Vec<String>) -> Self {
+        Self {
+            name: name.to_owned(),
+            needs: Vec::new(),
+            statements,
+        }
+    }
+}
+
+impl ViewSession<'_> {
+    pub(crate) fn export(&self) -> Result<Export> {
+        let client = &self.client;
+        let scope = client.scope(&[])?;
+        let roles = scope.execution.roles()?;
+        let mut all = postgres::schemas(scope.objects(), |it| roles.owns(it));
+        all.extend(ksql::types(scope.engine()));
+        all.extend(in_order(functions(&scope)));
+        all.extend(in_order(relations(&scope, |view| {
+            roles.owns(&view.privileges)
+        })?));
+
+        // These come last, because a relation may be older than they are.
+        all.extend(postgres::default_privileges(scope.objects(), |it| {
+            roles.owns(it)
+        }));
+
+        if roles.is_administrator() {
+            all.extend(ksql::insert_queries(scope.engine()));
+            match wait(client, worker(client)?.get("/connectors?expand=info")) {
+                Ok(listed) => all.extend(ksql::connectors(&listed)),
+                Err(error) => {
+                    client.warn(format!("the export lacks the plain connectors: {error}"));
+                }
+            }
+        } else {
+            client.warn("the export lacks what others own, INSERT INTO and plain connectors");
+        }
+
+        let script =
+            Vec::from_iter(all.iter().map(|it| it.statements.join("\n") + "\n")).join("\n");
+        if script.contains(PLACEHOLDER) {
+            client.warn(format!("secrets in plain text are left out; give Connect the variables that the file names as {PLACEHOLDER}..."));
+        }
+        Ok(Export {
+            script,
+            warnings: std::iter::from_fn(|| client.control.warnings.pop()).collect(),
+        })
+    }
+}
+
+/// `SHOW CREATE`.
+pub(in crate::statements) fn statements_of(scope: &Scope<'_>, name: &Name) -> Result<Vec<String>> {
+    let path = scope.client.state.search_path();
+    let schema = name
+        .schema
+        .as_deref()
+        .or(scope.engine().schema_with(name, &path));
+    let wanted = ksql_name(schema.unwrap_or(PUBLIC), &name.name);
+
+    let named = relations(scope, |view| view.ksql_name() == wanted)?
+        .into_iter()
+        .filter(|it| it.name == wanted);
+    let statements = Vec::from_iter(named.flat_map(|it| it.statements));
+    if statements.is_empty() {
+        return Err(missing(name));
+    }
+    Ok(statements)
+}
+
+/// A function in both dialects gets PostgreSQL's, unless a persistent query calls it.
+fn functions(scope: &Scope<'_>) -> Vec<Item> {
+    let engine = scope.engine();
+    let in_queries = Vec::from_iter(
+        engine
+            .plans()
+            .flat_map(|it| it.physical_plan.definitions())
+            .map(|it| it.name),
+    );
+    let mut items = ksql::functions(engine);
+    for stored in scope.objects().functions.values() {
+        let name = stored.function.name.to_ascii_uppercase();
+        if !in_queries.contains(&name) {
+            items.retain(|it| {
+                stored
+                    .in_ksql
+                    .as_ref()
+                    .is_none_or(|text| it.statements != [crate::deployment::file::terminated(text)])
+            });
+            items.push(Item::new(&name, vec![postgres::function(&stored.function)]));
+        }
+    }
+
+    for item in &mut items {
+        item.needs = names::called(&item.statements[0]);
+    }
+    items
+}
+
+/// Returns the relations, the database sources and the sinks.
+fn relations(scope: &Scope<'_>, is_wanted: impl Fn(&View) -> bool) -> Result<Vec<Item>> {
+    let client = scope.client;
+    let objects = scope.objects();
+    let roles = scope.execution.roles()?;
+    let topics = client
+        .control
+        .wait(client.adhoc.environment.cluster.topics())?
+        .map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
+
+    let mut visible = Vec::from_iter(
+        wait(client, client.access.visible_names())?
+            .into_iter()
+            .map(|it| it.name),
+    );
+    visible.retain(|name| *name != client.adhoc.services.log.stream);
+    let mut in_ksql = ksql::relations(scope.engine(), &visible, &topics);
+
+    let mut in_postgres = Vec::new();
+    for view in objects.views.values().filter(|it| !it.is_temporary()) {
+        // A view in both dialects gets PostgreSQL's, unless a statement of ksqlDB's reads it.
+        let name = view.ksql_name();
+        let stays_in_ksql = view.is_in_both_dialects
+            && in_ksql
+                .iter()
+                .any(|it| it.needs.contains(&name) && objects.by_ksql_name(&it.name).is_none());
+        if !is_wanted(view) {
+            in_ksql.retain(|it| it.name != name);
+        } else if !stays_in_ksql && scope.execution.may_see(view)? {
+            in_ksql.retain(|it| it.name != name);
+            in_postgres.push(postgres::relation(scope, view));
+        }
+    }
+    in_postgres.sort_by_key(|it| (!it.needs.is_empty(), it.name.clone()));
+
+    let mut connectors = Vec::from_iter(
+        objects
+            .connectors
+            .values()
+            .filter(|it| roles.owns(&it.privileges)),
+    );
+    connectors.sort_by_key(|it| it.full_name());
+    let of_role = |is_source: bool| {
+        connectors
+            .iter()
+            .filter(move |it| it.is_source() == is_source)
+            .map(|it| postgres::connector(objects, it))
+    };
+    Ok(of_role(true)
+        .chain(in_ksql)
+        .chain(in_postgres)
+        .chain(of_role(false))
+        .collect())
+}
+
+/// Keeps the order, apart from moving each item after those that it needs.
+fn in_order(mut waiting: Vec<Item>) -> Vec<Item> {
+    let mut ordered = Vec::new();
+    while !waiting.is_empty() {
+        let is_ready = |item: &Item| {
+            waiting
+                .iter()
+                .all(|other| other.name == item.name || !item.needs.contains(&other.name))
+        };
+        let next = waiting.iter().position(is_ready).unwrap_or(0);
+        ordered.push(waiting.remove(next));
+    }
+    ordered
+}

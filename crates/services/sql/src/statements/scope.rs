@@ -1,0 +1,137 @@
+//! The catalog as one statement about views sees it, with the rights of its caller.
+use crate::{
+    adhoc::{
+        control::Control,
+        execution::{Execution, planning::CompiledView},
+        queries::AdHocQueries,
+    },
+    catalog::objects::{Objects, View},
+    engine::{Engine, Session, object_changes::Edit},
+    rights::access::Access,
+    views::options::ViewOptions,
+};
+use postgres_wire::{Context, Database, SessionState};
+use query::{Error, Result, SqlState, definition::Name};
+use std::sync::Arc;
+
+/// Who runs statements, and on which thread.
+#[derive(Clone)]
+pub(crate) struct Client {
+    pub adhoc: Arc<AdHocQueries>,
+    pub access: Access,
+    pub session: Arc<Session>,
+    pub control: Arc<Control>,
+    pub state: Arc<SessionState>,
+}
+
+impl Client {
+    /// Returns the present catalog with the edits of a transaction.
+    pub(crate) fn scope(&self, edits: &[Edit]) -> Result<Scope<'_>> {
+        self.scope_of(
+            self.control
+                .own_engine(self.adhoc.engine.current(), edits)?,
+        )
+    }
+
+    pub(crate) fn scope_of(&self, engine: Arc<Engine>) -> Result<Scope<'_>> {
+        let mut execution = Execution::new(
+            Arc::clone(&self.adhoc),
+            self.access.clone(),
+            Arc::clone(&self.session),
+            Arc::clone(&self.control),
+        )?;
+        execution.engine = engine;
+
+        let execution = Arc::new(execution);
+        let context = Context::new(
+            Arc::clone(&execution) as Arc<dyn Database>,
+            Arc::clone(&self.state),
+        );
+        Ok(Scope {
+            client: self,
+            execution,
+            context,
+        })
+    }
+
+    pub(crate) fn warn(&self, message: impl Into<String>) {
+        self.control.warnings.push(message.into());
+    }
+}
+
+pub(crate) struct Scope<'a> {
+    pub client: &'a Client,
+    pub execution: Arc<Execution>,
+    pub context: Arc<Context>,
+}
+
+impl<'a> Scope<'a> {
+    pub(crate) fn engine(&self) -> &Arc<Engine> {
+        &self.execution.engine
+    }
+
+    pub(crate) fn objects(&self) -> &Objects {
+        self.engine().objects()
+    }
+
+    /// Returns the scope after a change, if the catalog allows that.
+    pub(crate) fn with(&self, objects: &Objects) -> Result<Scope<'a>> {
+        let edit = Edit::new("", self.objects(), objects);
+        self.client
+            .scope_of(Arc::clone(self.engine()).with_edits(&[edit])?)
+    }
+
+    /// Finds a view by its name, whether or not the caller may see it.
+    pub(crate) fn find(&self, name: &Name) -> Result<Option<View>> {
+        let path = self.client.state.search_path();
+        let Some(schema) = self.engine().schema_with(name, &path) else {
+            return Ok(None);
+        };
+        match self.objects().view(schema, &name.name) {
+            Some(view) => Ok(Some(View::clone(view))),
+            None => {
+                let error = Error::new(
+                    SqlState::WRONG_OBJECT_TYPE,
+                    format!("{name} is a stream, table or view of ksqlDB's dialect"),
+                );
+                Err(error.with_hint("It has only ksqlDB's statements, and the ACLs of its topics."))
+            }
+        }
+    }
+
+    /// Finds a view. What the caller may not see does not exist.
+    pub(crate) fn visible(&self, name: &Name) -> Result<View> {
+        match self.find(name)? {
+            Some(view) if self.execution.may_see(&view)? => Ok(view),
+            _ => Err(missing(name)),
+        }
+    }
+
+    /// Returns the materialized views and tables that the caller may see.
+    pub(super) fn materialized(&self) -> Result<Vec<View>> {
+        let mut views = Vec::new();
+        for view in self.objects().views.values() {
+            if view.definition.is_some() && self.execution.may_see(view)? {
+                views.push(View::clone(view));
+            }
+        }
+        Ok(views)
+    }
+
+    /// Compiles a materialized view of this scope that has no definition yet.
+    pub(crate) fn compile(&self, view: &View) -> Result<(CompiledView, ViewOptions)> {
+        let options = ViewOptions::parse(&view.query.options)?;
+        Ok((
+            self.execution
+                .compile(&self.context, view, options.partitions)?,
+            options,
+        ))
+    }
+}
+
+pub(super) fn missing(name: &Name) -> Error {
+    Error::new(
+        SqlState::UNDEFINED_TABLE,
+        format!("relation \"{}\" does not exist", name.name),
+    )
+}

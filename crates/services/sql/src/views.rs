@@ -1,0 +1,42 @@
+//! Runs the materialized views of the catalog, and reads them.
+//!
+//! Each generation of a view is an application of Streams, which `sql_topology::view` describes.
+//! All servers run all generations, and learn how far these are only from the brokers. So no server
+//! leads, and any of them can answer for any view.
+
+mod awaited_moment;
+mod balancing;
+mod budget;
+pub(crate) mod common_moment;
+pub(crate) mod context;
+pub(crate) mod copy;
+pub(crate) mod creation;
+pub(crate) mod derived_topics;
+mod event_time;
+mod failing_row;
+pub(crate) mod family;
+pub(crate) mod family_choice;
+mod fencing;
+mod flush;
+mod generation;
+pub(crate) mod indirect_sources;
+mod late_records;
+mod launch;
+mod losses;
+mod metrics;
+pub(crate) mod options;
+mod placement;
+mod progress;
+mod revised_log;
+pub(crate) mod rights;
+pub(crate) mod service;
+mod source_writers;
+mod state_reuse;
+pub(crate) mod status;
+mod table_ends;
+mod table_source;
+mod tick_relay;
+mod ticks;
+mod topic_source;
+pub(crate) mod trends;
+mod trimming;

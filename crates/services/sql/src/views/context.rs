@@ -1,0 +1,188 @@
+//! What all materialized views of a server share, and the names of what they keep.
+use super::{
+    copy::{IndexList, ResultCopy},
+    source_writers::WriterDirectory,
+    tick_relay::TickRelay,
+};
+use crate::{
+    catalog::definition::{Definition, RecordSource, ViewRole, WantedView},
+    context::{environment::Environment, shared_engine::SharedEngine},
+    engine::Engine,
+    ksql::persistent::{
+        applications::{Applications, Queries},
+        status::ServiceStatus,
+    },
+    runtime::{outage::RegistryWait, services::Services, storage::Replaceable},
+};
+use client::{Admin, Cluster};
+use incremental::{ChunkCache, ViewPlan};
+use parking_lot::Mutex;
+use schema::registry::Registry;
+use sql_topology::view::RowDecoder;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock, Weak},
+};
+use streams::BoxError;
+
+/// For how long a dropped view keeps its state.
+pub(super) const SUSPENSION_MS: i64 = 24 * 3_600_000;
+
+/// The limit of a view's topics. A joined or aggregated row is larger than its records.
+pub(super) const MAX_RECORD_BYTES: i64 = 8 << 20;
+
+/// Ad-hoc queries provide this, so that a view reads each record as they do.
+pub(crate) type OpenDecoder = fn(&DecoderRequest) -> Result<Box<dyn RowDecoder>, BoxError>;
+
+pub(crate) type BytesByWorker = BTreeMap<u32, i64>;
+
+/// What one generation takes of its owner's budget.
+#[derive(Clone)]
+pub(crate) struct ViewSize {
+    /// As the workers count, with all late rows that they have ever kept.
+    pub reported: BytesByWorker,
+    /// Its state, its results, and the late rows that are still kept.
+    pub bytes: i64,
+    /// The late rows among that sum.
+    pub late_bytes: i64,
+}
+
+pub(crate) struct DecoderRequest {
+    pub source: RecordSource,
+    pub plan: ViewPlan,
+    /// Its position among the sources of the plan.
+    pub source_index: usize,
+    pub max_memory_bytes: usize,
+    /// The number of the topic's partitions.
+    pub partitions: usize,
+    /// It waits as `wait` says.
+    pub registry: Option<Arc<dyn Registry>>,
+    pub wait: Arc<RegistryWait>,
+}
+
+pub(crate) struct ViewContext {
+    /// Its owner, through which a view waits for the writers of its sources.
+    pub writers: Weak<dyn WriterDirectory>,
+    pub environment: Arc<Environment>,
+    pub engine: Arc<SharedEngine>,
+    pub services: Arc<Services>,
+    pub queries: Arc<dyn Queries>,
+    pub status: Arc<ServiceStatus>,
+    /// Is chosen at random at each start.
+    pub server_id: u64,
+    pub open_decoder: OpenDecoder,
+    /// The maximum size of one group or window partition in memory.
+    pub max_memory_bytes: usize,
+    /// Is made for the first view, when the state and its memory budget are known.
+    pub chunk_cache: OnceLock<Arc<ChunkCache>>,
+    pub relay: TickRelay,
+    /// The sizes of generations that were just read, by their application ids.
+    pub view_sizes: tokio::sync::Mutex<BTreeMap<String, (std::time::Instant, ViewSize)>>,
+    /// The result logs that this server has read, by the id of their view.
+    pub copies: Mutex<BTreeMap<String, Arc<ResultCopy>>>,
+}
+
+impl ViewContext {
+    pub(super) fn applications(&self) -> &Applications {
+        self.queries
+            .applications()
+            .expect("views exist only on a real cluster")
+    }
+
+    pub(super) fn cluster(&self) -> &Cluster {
+        self.applications().cluster()
+    }
+
+    pub(super) fn admin(&self) -> Admin {
+        Admin::new(self.cluster())
+    }
+
+    /// Begins the names of a view's groups and internal topics. The ACLs for persistent queries
+    /// cover it, but no id of theirs has a dot.
+    pub(super) fn prefix(&self, id: &str) -> String {
+        view_prefix(self.applications().prefix(), id)
+    }
+
+    pub(super) fn application_id(&self, view: &Definition) -> String {
+        application_id(self.applications().prefix(), view)
+    }
+
+    pub(super) fn result_log(&self, id: &str) -> String {
+        format!("{}results", self.prefix(id))
+    }
+
+    pub(super) fn copy(&self, view: &Definition) -> Arc<ResultCopy> {
+        let open = || {
+            let topic = self.result_log(&view.id);
+            let namespace = Replaceable::new(&self.services.storage, copy_namespace(&view.id));
+            let engine = Arc::clone(&self.engine);
+            let id = view.id.clone();
+            let indexes = move || declared_indexes(&engine.current(), &id);
+            Arc::new(ResultCopy::new(self.cluster(), &topic, namespace, indexes))
+        };
+        Arc::clone(
+            self.copies
+                .lock()
+                .entry(view.id.clone())
+                .or_insert_with(open),
+        )
+    }
+
+    /// Deletes the copy of a view's result log, also one that only an earlier run has read.
+    pub(super) fn discard_copy(&self, id: &str) {
+        // Under the lock, so that no new copy takes the namespace before it is free.
+        let mut copies = self.copies.lock();
+        match copies.remove(id) {
+            Some(copy) => copy.discard(),
+            None => self.services.storage.remove(&copy_namespace(id)),
+        }
+    }
+}
+
+fn declared_indexes(engine: &Engine, id: &str) -> IndexList {
+    (engine.objects().views.values())
+        .filter(|view| view.definition.as_ref().is_some_and(|it| it.id == id))
+        .flat_map(|view| view.row_orders())
+        .filter(query::Index::is_secondary)
+        .map(|index| index.columns)
+        .collect()
+}
+
+/// Returns the parts of the server's state that a generation still needs after a restart.
+pub(crate) fn kept_namespaces(view: &WantedView) -> Vec<String> {
+    let mut names = vec![namespace(&view.definition)];
+    if view.role != ViewRole::Suspended {
+        names.push(copy_namespace(&view.definition.id));
+    }
+    names
+}
+
+fn copy_namespace(id: &str) -> String {
+    format!("materialized/{id}/copy")
+}
+
+/// Returns where a generation has its state in the server's.
+pub(super) fn namespace(view: &Definition) -> String {
+    format!("materialized/{}/{}", view.id, view.generation)
+}
+
+/// Returns the topics that the workers of a generation read.
+pub(super) fn input_topics(view: &Definition) -> Vec<&str> {
+    match view.trunk() {
+        Some(trunk) => vec![&trunk.topic],
+        None => view.extents.iter().map(|it| it.topic.as_str()).collect(),
+    }
+}
+
+/// Returns the application id of a generation, which also names its group.
+pub(crate) fn application_id(service_prefix: &str, view: &Definition) -> String {
+    format!(
+        "{}{}",
+        view_prefix(service_prefix, &view.id),
+        view.generation
+    )
+}
+
+pub(super) fn view_prefix(service_prefix: &str, id: &str) -> String {
+    format!("{service_prefix}view.{id}.")
+}

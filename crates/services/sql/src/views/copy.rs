@@ -1,0 +1,216 @@
+//! A server's copy of a view's result log, with the view's indexes. Scans read one epoch of it.
+//!
+//! Each statement reads what the log has beyond the copy, up to a marker, and takes a snapshot there.
+//! To keep that short, the copy outlasts restarts, and a task follows the log and builds new indexes
+//! while the view has readers. No answer depends on that task.
+mod replica;
+mod snapshot;
+mod watch;
+
+pub(crate) use snapshot::{ViewSnapshot, error_of};
+pub(crate) use watch::LaterEpochs;
+
+use crate::{
+    catalog::definition::Definition,
+    cluster::brokers::system_error,
+    context::blocking::blocking,
+    runtime::storage::{Lease, Replaceable},
+};
+use client::{Cluster, TopicPartition};
+use parking_lot::Mutex;
+use query::{IndexColumn, Result};
+use replica::{Replica, ResultLog};
+use sql_topology::view::results::Marker;
+use std::{
+    sync::{Arc, Weak},
+    time::{Duration, Instant},
+};
+use tokio::{
+    sync::{MappedMutexGuard, MutexGuard, RwLock},
+    task::{JoinHandle, yield_now},
+    time::sleep,
+};
+use watch::Watchers;
+
+/// The `delete.retention.ms` of result logs. A copy that is half as old is read anew.
+pub(super) const TOMBSTONE_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(2);
+/// The log is followed for so long after the last statement.
+const FOLLOW_TIME: Duration = Duration::from_secs(300);
+
+/// The columns of some indexes.
+pub(crate) type IndexList = Vec<Vec<IndexColumn>>;
+
+pub(crate) struct ResultCopy {
+    log: ResultLog,
+    namespace: Replaceable,
+    replica: tokio::sync::Mutex<Option<Replica>>,
+    /// Returns the indexes that the catalog has for the view.
+    declared_indexes: Box<dyn Fn() -> IndexList + Send + Sync>,
+    /// Shared by those who build an index, so that none is deleted meanwhile. A statement can need
+    /// one that is not committed yet, or was dropped after its planning.
+    builds: RwLock<()>,
+    watchers: Watchers,
+    last_use: Mutex<Instant>,
+    follower: Mutex<Option<JoinHandle<()>>>,
+}
+
+/// The rows and failures of the log, under their keys there.
+pub(super) struct Content {
+    pub namespace: Lease,
+    /// The latest one that was read.
+    pub marker: Option<Marker>,
+}
+
+impl ResultCopy {
+    pub(super) fn new(
+        cluster: &Cluster,
+        topic: &str,
+        namespace: Replaceable,
+        declared_indexes: impl Fn() -> IndexList + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            log: ResultLog {
+                cluster: cluster.clone(),
+                partition: TopicPartition::new(topic, 0),
+            },
+            namespace,
+            replica: tokio::sync::Mutex::default(),
+            declared_indexes: Box::new(declared_indexes),
+            builds: RwLock::default(),
+            watchers: Watchers::default(),
+            last_use: Mutex::new(Instant::now()),
+            follower: Mutex::default(),
+        }
+    }
+
+    /// Reads the log to its present end, which may lie within an epoch.
+    pub(super) async fn latest(&self) -> Result<Content> {
+        let replica = Box::pin(self.catch_up()).await?;
+        Ok(Content {
+            namespace: replica.namespace.clone(),
+            marker: replica.position.marker,
+        })
+    }
+
+    /// Returns `None` unless the log ends with a whole epoch of this generation or a later one.
+    pub(super) async fn snapshot(
+        &self,
+        view: &Definition,
+        indexes: &IndexList,
+    ) -> Result<Option<ViewSnapshot>> {
+        let replica = Box::pin(self.with_indexes(indexes)).await?;
+        let position = replica.position.clone();
+        let rows = replica.rows.snapshot();
+        drop(replica);
+
+        ViewSnapshot::at(rows, position, view)
+    }
+
+    /// Collects the epochs that anybody reads from now on, until the result is dropped.
+    pub(super) fn watch(&self) -> Arc<LaterEpochs> {
+        self.watchers.add()
+    }
+
+    /// Keeps the copy and its indexes up to date for a while.
+    pub(super) fn follow(self: &Arc<Self>) {
+        *self.last_use.lock() = Instant::now();
+        let mut follower = self.follower.lock();
+        if follower.as_ref().is_none_or(JoinHandle::is_finished) {
+            *follower = Some(tokio::spawn(follow_while_used(Arc::downgrade(self))));
+        }
+    }
+
+    /// Returns the task that has followed the log. It has let go of the state when it has ended.
+    pub(super) fn stop_following(&self) -> Option<JoinHandle<()>> {
+        self.follower.lock().take().inspect(JoinHandle::abort)
+    }
+
+    /// Deletes the copy, as soon as nobody uses it any more.
+    pub(super) fn discard(&self) {
+        self.stop_following();
+        if let Err(error) = self.namespace.abandon() {
+            tracing::warn!(
+                "the copy of {} stays on the disk: {error}",
+                self.log.partition
+            );
+        }
+    }
+
+    async fn maintain(&self) -> Result<()> {
+        let declared = (self.declared_indexes)();
+        let mut replica = self.with_indexes(&declared).await?;
+
+        if self.builds.try_write().is_ok() {
+            // The build may have taken long.
+            let declared = (self.declared_indexes)();
+            let is_declared = |columns: &[IndexColumn]| declared.iter().any(|it| it == columns);
+            blocking(|| replica.rows.retain_indexes(is_declared))?;
+        }
+        Ok(())
+    }
+
+    /// Catches up, and builds the indexes that are missing. Other statements can read between the
+    /// steps of that, and each step is kept if this one is canceled.
+    async fn with_indexes(&self, indexes: &IndexList) -> Result<MappedMutexGuard<'_, Replica>> {
+        let mut build = None;
+        loop {
+            let mut replica = self.catch_up().await?;
+            let Some(missing) = indexes.iter().find(|it| !replica.rows.has_index(it)) else {
+                return Ok(replica);
+            };
+
+            if build.is_none() {
+                build = Some(self.builds.read().await);
+            }
+            blocking(|| replica.rows.build_index(missing))?;
+            drop(replica);
+            yield_now().await;
+        }
+    }
+
+    /// Reads to the present end, and on to the next marker if that comes soon.
+    async fn catch_up(&self) -> Result<MappedMutexGuard<'_, Replica>> {
+        // Statements wait for the broker side by side, and only then for each other.
+        let mut end = self.log.end().await?;
+        let mut slot = self.replica.lock().await;
+        if slot
+            .as_ref()
+            .is_some_and(|it| it.position.next_offset > end)
+        {
+            // Either another statement has read on meanwhile, or the log has become shorter.
+            end = self.log.end().await?;
+        }
+
+        if slot.is_none() {
+            let stored = self.namespace.open().map_err(system_error)?;
+            *slot = Replica::reopen(stored, &self.log, end).await?;
+        }
+        let replica = match slot.take().filter(|it| it.can_continue(end)) {
+            Some(replica) => replica,
+            None => {
+                tracing::info!("reading {} from its start", self.log.partition);
+                Replica::new(self.namespace.replace().map_err(system_error)?)
+            }
+        };
+
+        let mut replica = MutexGuard::map(slot, |slot| slot.insert(replica));
+        replica.read(&self.log, end, &self.watchers).await?;
+        Ok(replica)
+    }
+}
+
+async fn follow_while_used(copy: Weak<ResultCopy>) {
+    while let Some(copy) = copy.upgrade() {
+        if copy.last_use.lock().elapsed() > FOLLOW_TIME {
+            return;
+        }
+
+        // The next statement meets the same error, and reports it.
+        if let Err(error) = Box::pin(copy.maintain()).await {
+            tracing::debug!("cannot follow {}: {error}", copy.log.partition);
+        }
+        drop(copy);
+        sleep(FOLLOW_INTERVAL).await;
+    }
+}

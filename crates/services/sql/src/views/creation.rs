@@ -1,0 +1,546 @@
+//! Turns a plan into the definition that a command stores, and creates the topics that it needs.
+pub(crate) mod dry_run;
+mod graft_check;
+mod new_branch;
+pub(crate) mod revision;
+
+use super::{
+    context::{MAX_RECORD_BYTES, SUSPENSION_MS},
+    copy::TOMBSTONE_RETENTION_MS,
+    family_choice::{FamilyRequest, Relatives},
+    fencing::delete_topics,
+    indirect_sources::running_warnings,
+    losses,
+    options::ViewOptions,
+    service::MaterializedViews,
+    state_reuse::{Difference, Meaning, difference},
+};
+use crate::{
+    catalog::definition::{Definition, Extent, Membership, ViewSource},
+    cluster::{
+        brokers::{NOT_READY, extent, system_error, topic_id, until_known},
+        topic_settings::topic_settings,
+    },
+    engine::{NewTopic, find_setting},
+    rights::read_only::check_topic,
+    text::SqlType,
+    topology::random_seed,
+};
+use incremental::ViewPlan;
+use query::{Error, Result, SqlState};
+use sql_topology::view::{PublicCodec, PublicLayout};
+use std::{collections::BTreeSet, sync::Arc};
+
+/// A dropped view resumes only well before any server deletes its state.
+const RESUMPTION_MS: i64 = SUSPENSION_MS - 3_600_000;
+
+/// A reader of the result log that is less far behind sees every record of an epoch.
+pub(crate) const COMPACTION_LAG_MS: i64 = 600_000;
+
+pub(crate) const PROTECT_HISTORY: &str = "mainstem.sql.views.protect.history";
+
+/// What a statement asks for.
+pub(crate) struct NewView {
+    pub plan: ViewPlan,
+    /// The plan that the first release with views has made of the same query.
+    pub original_plan: ViewPlan,
+    /// One for each source of the plan.
+    pub sources: Vec<ViewSource>,
+    pub options: ViewOptions,
+    pub relatives: Relatives,
+    pub topic: String,
+    pub is_frozen: bool,
+    /// The replaced or dropped view that has this topic.
+    pub previous: Option<Arc<Definition>>,
+    /// When that was dropped.
+    pub dropped_at_ms: Option<i64>,
+    /// Whether that had the same query text and options.
+    pub repeats_statement: bool,
+    /// The value of [`PROTECT_HISTORY`].
+    pub protects_history: Option<bool>,
+}
+
+impl NewView {
+    /// Whether somebody has asked for a result of only the records that are left.
+    fn wants_rebuild(&self) -> bool {
+        self.options.accepts_loss
+            || (self.dropped_at_ms.is_some() && self.protects_history == Some(false))
+    }
+
+    fn resumption_warning(&self) -> Option<String> {
+        const WARNING: &str = "the view keeps the history of the dropped one; to count only the \
+            records that are left, replace it WITH (accept_loss = true)";
+        self.dropped_at_ms.map(|_| WARNING.to_owned())
+    }
+
+    fn meaning(&self) -> Meaning<'_> {
+        Meaning {
+            plan: &self.plan,
+            original_plan: &self.original_plan,
+            sources: &self.sources,
+            options: &self.options,
+            is_frozen: self.is_frozen,
+        }
+    }
+}
+
+impl MaterializedViews {
+    /// Returns the next generation with its warnings, or the previous one if that can go on.
+    pub(crate) async fn define(&self, mut new: NewView) -> Result<(Definition, Vec<String>)> {
+        Box::pin(self.check_cluster()).await?;
+        check_topic(&new.topic)
+            .map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
+        new.previous = new.previous.filter(|previous| previous.topic == new.topic);
+
+        let mut warnings = new.plan.warnings().to_vec();
+        warnings.extend(rounding_warning(&new));
+        if !new.is_frozen {
+            let engine = self.context.engine.current();
+            warnings.extend(running_warnings(&engine, &new.plan, &new.sources));
+        }
+        let extents = Box::pin(self.extents(&new)).await?;
+        let loss = lost_history(&new, &extents);
+        if let Some(previous) = &new.previous
+            && self.should_resume(previous, &new, loss.is_some())
+            && Box::pin(self.is_intact(previous)).await?
+        {
+            let resumed = Definition {
+                max_state_bytes: new.options.max_state_bytes,
+                ..Definition::clone(previous)
+            };
+            if !previous.plan.computes_like(&new.plan) {
+                warnings.push(
+                    "the view keeps its state and the plan of an earlier release; a replacement \
+                     with another query or other partitions gets a cheaper plan"
+                        .to_owned(),
+                );
+            }
+            warnings.extend(new.relatives.warnings_for_staying(&resumed));
+            return Ok((resumed, warnings));
+        }
+
+        if let Some(revised) = Box::pin(self.revise(&new, loss.is_some())).await? {
+            self.register_schemas(&new).await?;
+            warnings.extend(new.resumption_warning().filter(|_| loss.is_some()));
+            warnings.extend(revision::graft_warnings(&revised));
+            return Ok((revised, warnings));
+        }
+
+        if loss.is_some()
+            && let Some(branch) = Box::pin(self.new_branch(&new)).await?
+        {
+            let view =
+                Box::pin(self.next_generation(&new, branch.extents, Some(branch.family))).await?;
+            warnings.extend(new.resumption_warning());
+            warnings.extend(new.relatives.warnings_for_staying(&view));
+            return Ok((view, warnings));
+        }
+
+        if let Some(loss) = loss {
+            Box::pin(self.check_loss_is_wanted(&new, &loss)).await?;
+            warnings.push(loss);
+        } else {
+            warnings.extend(Box::pin(self.check_abandoned_history(&new)).await?);
+        }
+        Ok((
+            Box::pin(self.next_generation(&new, extents, None)).await?,
+            warnings,
+        ))
+    }
+
+    async fn check_cluster(&self) -> Result<()> {
+        if self.context.queries.applications().is_some() {
+            let id = self.context.prefix("check");
+            let cluster = &self.context.environment.cluster;
+            if cluster
+                .allows_transactions(&id)
+                .await
+                .map_err(system_error)?
+            {
+                return Ok(());
+            }
+        }
+
+        let message = "materialized views need transactions, which this server cannot use";
+        Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint(
+            "Check transaction.state.log.replication.factor on the brokers, and that the server \
+             may write the transactional ids that begin with _confluent-ksql-.",
+        ))
+    }
+
+    /// Repeating the statement of a view that has failed rebuilds it. That is not meant by a new
+    /// limit, or by a tool that drops and creates a view whose history would be lost.
+    fn should_resume(&self, previous: &Definition, new: &NewView, would_lose: bool) -> bool {
+        let fits = match difference(previous, &new.meaning()) {
+            Difference::None => true,
+            // A rebuild takes the present declarations, so it is better unless it loses something.
+            Difference::UnreadColumns => would_lose && !new.options.accepts_loss,
+            Difference::Meaning => false,
+        };
+        let is_handed_over = new.relatives.has_other_owner(previous);
+        let keeps_history = would_lose && !new.options.accepts_loss;
+        let wants_state = self.known(previous).is_some_and(|it| it.check().is_ok())
+            || previous.max_state_bytes != new.options.max_state_bytes
+            || (keeps_history && (new.dropped_at_ms.is_some() || is_handed_over));
+
+        // A family has one owner, and a limit should cover the tables. Neither is worth a history.
+        let is_member = previous.family.is_some();
+        let should_leave = is_handed_over || (is_member && new.options.max_state_bytes.is_some());
+        let changes_family = new.options.family.is_some_and(|it| it != is_member)
+            || (should_leave && !keeps_history);
+        self.has_state(new) && wants_state && fits && !changes_family
+    }
+
+    fn has_state(&self, new: &NewView) -> bool {
+        let now = self.context.environment.now();
+        new.dropped_at_ms
+            .is_none_or(|time| now - time < RESUMPTION_MS)
+    }
+
+    /// Returns a warning if the view no longer reads a source whose history only it has.
+    async fn check_abandoned_history(&self, new: &NewView) -> Result<Option<String>> {
+        let is_read = |old: &ViewSource| new.sources.iter().any(|it| it.topic() == old.topic());
+        let previous = new.previous.as_deref();
+        let Some(previous) = previous.filter(|it| !it.is_frozen && !it.sources.iter().all(is_read))
+        else {
+            return Ok(None);
+        };
+        let Some(history) = self.sole_history(previous).await? else {
+            return Ok(None);
+        };
+
+        let loss = format!("the earlier result is discarded, although {history}");
+        if new.protects_history == Some(true) {
+            self.check_loss_is_wanted(new, &loss).await?;
+        }
+        Ok(Some(loss))
+    }
+
+    /// Refuses to discard a history unless somebody has asked for that.
+    async fn check_loss_is_wanted(&self, new: &NewView, loss: &str) -> Result<()> {
+        const ACCEPT: &str =
+            "To build it from the records that are left, add WITH (accept_loss = true)";
+
+        let Some(previous) = new.previous.as_ref().filter(|_| !new.options.accepts_loss) else {
+            return Ok(());
+        };
+        if new.dropped_at_ms.is_none() {
+            let in_place = if previous.family.is_some() {
+                "what it computes from the joins and the columns of its family"
+            } else {
+                "its options other than partitions, or what it computes from the columns of its \
+                 result or of its last aggregation, inner join or LIMIT"
+            };
+            return Err(Error::new(NOT_READY, loss).with_hint(format!(
+                "{ACCEPT}. To keep its history, change only {in_place}; or create a second view \
+                 over it."
+            )));
+        }
+
+        // Whoever drops a view and writes another statement wants other rows. A tool that repeats
+        // the statement expects the same ones.
+        let can_resume = self.has_state(new) && self.is_intact(previous).await?;
+        if !new
+            .protects_history
+            .unwrap_or(new.repeats_statement && can_resume)
+        {
+            return Ok(());
+        }
+
+        let mut hint = format!("{ACCEPT}, or SET {PROTECT_HISTORY} = false.");
+        if can_resume {
+            hint += &format!(
+                " To keep its history, undo the change of the view or of what it reads, and \
+                 create it within {} hours of the DROP.",
+                RESUMPTION_MS / 3_600_000
+            );
+        }
+        let message = format!("the dropped view cannot resume, and {loss}");
+        Err(Error::new(NOT_READY, message).with_hint(hint))
+    }
+
+    pub(super) async fn is_intact(&self, previous: &Definition) -> Result<bool> {
+        match losses::check(&self.context, previous).await {
+            Err(loss) if loss.code() == NOT_READY => Ok(false),
+            checked => checked.map(|()| true),
+        }
+    }
+
+    async fn extents(&self, new: &NewView) -> Result<Vec<Extent>> {
+        if new.is_frozen {
+            let topics: Vec<&str> = new.sources.iter().map(ViewSource::topic).collect();
+            self.flush_writers(&topics, &mut BTreeSet::new()).await?;
+        }
+
+        let mut extents = Vec::new();
+        for source in &new.sources {
+            if source.topic() == new.topic {
+                return Err(unusable(&new.topic, "is a source of the view"));
+            }
+            let topic = match source {
+                ViewSource::Records(_) | ViewSource::Table(_) | ViewSource::Topic(_) => {
+                    source.topic().to_owned()
+                }
+                ViewSource::View { id, .. } => self.context.result_log(id),
+            };
+            extents.push(extent(self.context.cluster(), &topic).await?);
+        }
+        Ok(extents)
+    }
+
+    async fn next_generation(
+        &self,
+        new: &NewView,
+        extents: Vec<Extent>,
+        family: Option<Membership>,
+    ) -> Result<Definition> {
+        let previous = self.predecessor(new).await?;
+        let found = topic_id(self.context.cluster(), &new.topic).await?;
+        if found.is_some() && found.as_ref() != previous.map(|it| &it.topic_id) {
+            self.check_unused(&new.topic).await?;
+        }
+        self.register_schemas(new).await?;
+
+        // The time keeps it apart from generations that were cancelled.
+        let now = self.context.environment.now().unsigned_abs();
+        let generation = now.max(previous.map_or(0, Definition::marker_generation) + 1);
+        let id = previous.map_or_else(|| format!("{:016x}", random_seed()), |it| it.id.clone());
+        let [public, log] = self.topics(new, &id);
+        let topic_id = self.create(&public).await?;
+        let result_log_id = self.create(&log).await?;
+
+        let mut view = Definition {
+            id,
+            generation,
+            layout: generation,
+            plan: new.plan.clone(),
+            sources: new.sources.clone(),
+            extents,
+            topic: public.name,
+            topic_id,
+            result_log_id,
+            formats: new.options.formats(),
+            is_frozen: new.is_frozen,
+            skips_errors: new.options.skips_errors,
+            skipped_records: new.options.skipped_records.clone(),
+            revision: None,
+            max_state_bytes: new.options.max_state_bytes,
+            family: family.map(Box::new),
+        };
+        if let Some(previous) = previous.filter(|it| has_same_layout(it, &view)) {
+            view.layout = previous.layout;
+        }
+        if view.family.is_some() {
+            return Ok(view);
+        }
+
+        let request = FamilyRequest {
+            relatives: &new.relatives,
+            wanted: new.options.family,
+            previous,
+            log,
+        };
+        match Box::pin(self.choose_family(&view, request)).await {
+            Ok(family) => Ok(Definition { family, ..view }),
+            Err(error) => {
+                if previous.is_none() {
+                    delete_topics(&self.context, &self.context.result_log(&view.id)).await?;
+                }
+                Err(error)
+            }
+        }
+    }
+
+    /// Without its result log, nothing tells which rows the previous view has left in the topic.
+    async fn predecessor<'a>(&self, new: &'a NewView) -> Result<Option<&'a Definition>> {
+        let Some(previous) = new.previous.as_deref() else {
+            return Ok(None);
+        };
+        let found = topic_id(
+            self.context.cluster(),
+            &self.context.result_log(&previous.id),
+        )
+        .await?;
+        Ok((found.as_ref() == Some(&previous.result_log_id)).then_some(previous))
+    }
+
+    async fn check_unused(&self, topic: &str) -> Result<()> {
+        let present = extent(self.context.cluster(), topic).await?;
+        if present.starts != present.ends {
+            return Err(unusable(topic, "has records already"));
+        }
+
+        let settings = topic_settings(self.context.cluster(), topic)
+            .await
+            .map_err(system_error)?;
+        if settings
+            .get("cleanup.policy")
+            .is_none_or(|policy| policy != "compact")
+        {
+            return Err(unusable(topic, "exists without cleanup.policy=compact"));
+        }
+        Ok(())
+    }
+
+    /// A schema that the registry refuses must fail the statement, and not the view.
+    async fn register_schemas(&self, new: &NewView) -> Result<()> {
+        let environment = &self.context.environment;
+        let registry = environment.host.registry.clone();
+        let (plan, topic, formats) = (new.plan.clone(), new.topic.clone(), new.options.formats());
+        let register =
+            move || PublicCodec::new(&plan, &topic, &formats, registry.as_ref())?.register();
+
+        let registered = environment.with_registry(register).await;
+        registered
+            .map_err(|failure| system_error(failure.message))?
+            .map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))
+    }
+
+    /// Returns the view's topic and its result log.
+    fn topics(&self, new: &NewView, id: &str) -> [NewTopic; 2] {
+        let settings = &self.context.environment.settings;
+        let internal_replicas: Option<i16> =
+            find_setting(settings, "ksql.internal.topic.replicas").and_then(|it| it.parse().ok());
+        let public = NewTopic {
+            name: new.topic.clone(),
+            partitions: new.options.partitions.cast_signed(),
+            replicas: new.options.replicas.or(internal_replicas),
+            configs: [
+                ("cleanup.policy".to_owned(), "compact".to_owned()),
+                ("max.message.bytes".to_owned(), MAX_RECORD_BYTES.to_string()),
+            ]
+            .into(),
+        };
+
+        let mut log = NewTopic {
+            name: self.context.result_log(id),
+            partitions: 1,
+            replicas: internal_replicas,
+            configs: public.configs.clone(),
+        };
+        for (name, value) in [
+            ("delete.retention.ms", TOMBSTONE_RETENTION_MS),
+            ("min.compaction.lag.ms", COMPACTION_LAG_MS),
+            ("segment.bytes", 50 << 20),
+        ] {
+            log.configs.insert(name.to_owned(), value.to_string());
+        }
+        if let Some(count) = find_setting(settings, "ksql.internal.topic.min.insync.replicas") {
+            log.configs
+                .insert("min.insync.replicas".to_owned(), count.to_owned());
+        }
+        [public, log]
+    }
+
+    /// Creates a topic unless it exists, and returns its id.
+    pub(super) async fn create(&self, topic: &NewTopic) -> Result<String> {
+        self.context
+            .environment
+            .cluster
+            .create_topic(topic)
+            .await
+            .map_err(system_error)?;
+
+        until_known(self.context.cluster(), &topic.name).await
+    }
+}
+
+fn has_same_layout(previous: &Definition, new: &Definition) -> bool {
+    new.extends(previous)
+        && previous.extends(new)
+        && (&previous.formats, &previous.topic_id) == (&new.formats, &new.topic_id)
+}
+
+/// Says why a new generation cannot read all that the previous one has counted.
+fn lost_history(new: &NewView, extents: &[Extent]) -> Option<String> {
+    let earlier = new
+        .previous
+        .iter()
+        .filter(|it| !it.is_frozen)
+        .flat_map(|it| &it.extents);
+    // A database source fills each new topic with all rows, and can use a name again.
+    let is_captured = |topic: &str| {
+        new.sources.iter().any(|source| {
+            source.topic() == topic
+                && matches!(source, ViewSource::Table(table) if table.captured.is_some())
+        })
+    };
+
+    for before in earlier.filter(|it| !is_captured(&it.topic)) {
+        let Some(now) = extents.iter().find(|it| it.topic == before.topic) else {
+            continue;
+        };
+        let first = |partition: usize| before.starts.get(partition).copied().unwrap_or(0);
+        let starts = now.starts.iter().enumerate();
+        let lost = match starts
+            .map(|(partition, start)| (start - first(partition)).max(0))
+            .sum::<i64>()
+        {
+            _ if now.topic_id != before.topic_id => "it was created again or restored".to_owned(),
+            0 => continue,
+            count => format!("{count} of its offsets are deleted"),
+        };
+        return Some(format!(
+            "the topic {} no longer has all records that the view has covered so far: {lost}",
+            now.topic
+        ));
+    }
+    lost_lookups(new.previous.as_deref().filter(|it| !it.is_frozen)?, extents)
+}
+
+/// A lookup has paired each row with a table's row of that time, which no topic keeps.
+fn lost_lookups(view: &Definition, present: &[Extent]) -> Option<String> {
+    let has_changed = |before: &Extent| {
+        present
+            .iter()
+            .any(|now| now.topic == before.topic && now.ends != before.ends)
+    };
+    let source = view
+        .plan
+        .looked_up_sources()
+        .into_iter()
+        .find(|it| has_changed(&view.extents[*it]))?;
+    Some(format!(
+        "the view has looked up rows of {} that have changed since",
+        view.sources[source].topic()
+    ))
+}
+
+fn rounding_warning(new: &NewView) -> Option<String> {
+    // Sums and products of ordinary decimals fit the topic's scale, and a quotient is rounded anyway.
+    let scales = new.plan.sources().iter().flat_map(|source| {
+        source
+            .columns
+            .iter()
+            .map(|it| &source.table.columns[*it])
+            .map(|it| scale_of(&it.kind.to_sql(it.modifier)))
+    });
+    let largest_scale = scales.max().flatten().unwrap_or(0);
+
+    let layout = PublicLayout::of(&new.plan);
+    let columns = Vec::from_iter(
+        layout
+            .rounded_fields()
+            .filter(|it| scale_of(&it.kind).is_none_or(|scale| scale < largest_scale))
+            .map(|it| format!("{} {}", it.name, it.kind)),
+    );
+    (!columns.is_empty()).then(|| {
+        format!(
+            "the topic {} rounds these columns, but queries in PostgreSQL's dialect do not: {}",
+            new.topic,
+            columns.join(", ")
+        )
+    })
+}
+
+fn scale_of(kind: &SqlType) -> Option<u32> {
+    match kind {
+        SqlType::Decimal { scale, .. } => Some(*scale),
+        _ => None,
+    }
+}
+
+fn unusable(topic: &str, reason: &str) -> Error {
+    Error::new(NOT_READY, format!("the topic {topic} {reason}"))
+        .with_hint("Give the materialized view another topic, as in WITH (kafka_topic = 'name').")
+}

@@ -1,0 +1,73 @@
+//! Rebuilds a member of a family from its trunk, which still has the rows that the topics have lost.
+use super::NewView;
+use crate::{
+    catalog::definition::{Definition, Extent, Membership, TrunkStart, ViewSource},
+    cluster::brokers::extent,
+    views::{family::Candidate, service::MaterializedViews},
+};
+use query::Result;
+
+/// The place of a new generation in the family of the previous one.
+pub(super) struct NewBranch {
+    pub family: Membership,
+    /// Those of the previous generation, whose history it has.
+    pub extents: Vec<Extent>,
+}
+
+impl MaterializedViews {
+    /// Returns `None` unless the trunk has the joins and the columns of the new query.
+    pub(super) async fn new_branch(&self, new: &NewView) -> Result<Option<NewBranch>> {
+        let may_stay =
+            !new.wants_rebuild() && new.options.family != Some(false) && self.has_state(new);
+        let Some(mut branch) = on_same_trunk(new).filter(|_| may_stay) else {
+            return Ok(None);
+        };
+        let family = &mut branch.family;
+        if !self.is_intact(&family.trunk).await? {
+            return Ok(None);
+        }
+
+        let log = extent(self.context.cluster(), &family.trunk.topic).await?;
+        family.backfill_end = log.ends[0];
+        family.start = TrunkStart {
+            offset: family.backfill_end,
+            listed_ms: self.context.environment.now(),
+        };
+        Ok(Some(branch))
+    }
+}
+
+fn on_same_trunk(new: &NewView) -> Option<NewBranch> {
+    let previous = new.previous.as_deref()?;
+    let family = previous.family.as_deref()?;
+    let extent_of = |source: &ViewSource| {
+        previous
+            .extents
+            .iter()
+            .find(|it| it.topic == source.topic())
+            .cloned()
+    };
+
+    // A limit keeps a new view out of a family, but is not worth a history.
+    let before = Definition {
+        max_state_bytes: None,
+        ..previous.clone()
+    };
+    let after = Definition {
+        plan: new.plan.clone(),
+        sources: new.sources.clone(),
+        extents: new.sources.iter().map(extent_of).collect::<Option<_>>()?,
+        is_frozen: new.is_frozen,
+        ..before.clone()
+    };
+
+    let candidate = Candidate::of(&after).ok()?;
+    let fits = candidate.is_related(&Candidate::of(&before).ok()?) && candidate.fits(&family.trunk);
+    fits.then(|| NewBranch {
+        family: Membership {
+            branch: candidate.part.branch(&family.trunk.plan),
+            ..family.clone()
+        },
+        extents: after.extents.clone(),
+    })
+}

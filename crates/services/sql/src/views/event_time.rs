@@ -1,0 +1,129 @@
+//! Gives the workers of a view what they need for watermarks and lookups.
+use super::{
+    context::{MAX_RECORD_BYTES, ViewContext},
+    source_writers::TopicWriters,
+};
+use crate::{
+    catalog::definition::Definition,
+    cluster::brokers::{ends, system_error, until_known},
+    engine::{NewTopic, find_setting},
+};
+use client::{Cluster, admin::IsolationLevel};
+use query::Result;
+use sql_topology::view::{EventTimeJob, ListEnds, TimedSource};
+use std::{sync::mpsc, time::Duration};
+use tokio::{runtime::Handle, time::timeout};
+
+/// Other queries share the worker's thread. After this time, the worker asks again later.
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
+
+const LATE_RETENTION_MS: i64 = 30 * 86_400_000;
+
+/// Must be called on the server's runtime.
+pub(super) fn event_time_job(context: &ViewContext, view: &Definition) -> EventTimeJob {
+    let sources = view.timed_sources().map(|(index, source, watermark)| {
+        let late_topic = late_topic(context, view, index).into();
+        (
+            index,
+            TimedSource {
+                rules: watermark.rules,
+                has_schema_ids: source.format.is_registered(),
+                late_topic,
+                writers: Box::new(TopicWriters::new(
+                    &context.writers,
+                    &source.topic,
+                    &watermark.rules,
+                )),
+            },
+        )
+    });
+    EventTimeJob {
+        sources: sources.collect(),
+        list_ends: list_ends(context.cluster().clone()),
+    }
+}
+
+fn list_ends(cluster: Cluster) -> ListEnds {
+    let runtime = Handle::current();
+    Box::new(move |topics| {
+        let (sender, answer) = mpsc::channel();
+        let cluster = cluster.clone();
+        runtime.spawn(async move {
+            // An open transaction can have earlier rows, so its partition is not at its end.
+            let topics = Vec::from_iter(topics.iter().map(String::as_str));
+            let list = ends(&cluster, &topics, IsolationLevel::ReadUncommitted);
+            if let Ok(Ok(listed)) = timeout(LIST_TIMEOUT, list).await {
+                // It fails only if the worker has given up.
+                let _ = sender.send(listed);
+            }
+        });
+        answer.recv_timeout(LIST_TIMEOUT).ok()
+    })
+}
+
+/// Whether an internal topic of a view has late records.
+pub(super) fn is_late_topic(name: &str) -> bool {
+    name.rsplit_once("-late-")
+        .is_some_and(|(_, source)| source.parse::<usize>().is_ok())
+}
+
+/// Returns the topics of late records of all generations of a view, the oldest first.
+pub(super) async fn all_late_topics(
+    context: &ViewContext,
+    view: &Definition,
+) -> Result<Vec<String>> {
+    let prefix = context.prefix(&view.id);
+    let listed = context.admin().list_topics().await.map_err(system_error)?;
+    let mut names = Vec::from_iter(listed.into_iter().map(|it| it.name.to_string()));
+    names.retain(|it| it.starts_with(&prefix) && is_late_topic(it));
+    names.sort_unstable();
+    Ok(names)
+}
+
+/// Returns those with the late records from before a rebuild.
+pub(super) async fn earlier_late_topics(
+    context: &ViewContext,
+    view: &Definition,
+) -> Result<Vec<String>> {
+    // Generations are times, so their names have the same length.
+    let own_prefix = context.application_id(view);
+    let mut topics = all_late_topics(context, view).await?;
+    topics.retain(|it| *it < own_prefix);
+    Ok(topics)
+}
+
+/// It outlasts its generation, because the next one may not find these records in the source.
+pub(super) fn late_topic(context: &ViewContext, view: &Definition, source: usize) -> String {
+    format!("{}-late-{source}", context.application_id(view))
+}
+
+pub(super) async fn create_late_topics(context: &ViewContext, view: &Definition) -> Result<()> {
+    let environment = &context.environment;
+    let replicas = find_setting(&environment.settings, "ksql.internal.topic.replicas");
+    let names = Vec::from_iter(
+        view.timed_sources()
+            .map(|(index, ..)| late_topic(context, view, index)),
+    );
+
+    for name in names {
+        let configs = [
+            ("cleanup.policy", "delete".to_owned()),
+            ("retention.ms", LATE_RETENTION_MS.to_string()),
+            ("max.message.bytes", MAX_RECORD_BYTES.to_string()),
+        ];
+        let topic = NewTopic {
+            name,
+            partitions: 1,
+            replicas: replicas.and_then(|it| it.parse().ok()),
+            configs: configs.map(|(name, value)| (name.to_owned(), value)).into(),
+        };
+
+        environment
+            .cluster
+            .create_topic(&topic)
+            .await
+            .map_err(system_error)?;
+        until_known(context.cluster(), &topic.name).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,257 @@
+//! Gives a new generation its [family](super::family), if it should have one.
+use super::{
+    family::{Candidate, Obstacle},
+    options::ViewOptions,
+    progress::Progress,
+    service::MaterializedViews,
+};
+use crate::{
+    catalog::{
+        definition::{Definition, Membership, TrunkStart},
+        objects::{Objects, View},
+    },
+    cluster::{
+        brokers::{extent, system_error},
+        topic_settings::visible_settings,
+    },
+    engine::NewTopic,
+    ksql::persistent::status::PLAN_VERSION_FIELD,
+    rights::access::Access,
+    topology::random_seed,
+};
+use query::{Error, Result, SqlState};
+
+/// Views that are created within this time load the same snapshot, and the changes since.
+const SNAPSHOT_REUSE_MS: i64 = 60_000;
+/// The first plan version of servers that run families.
+const FAMILIES_VERSION: u64 = 5;
+/// A member's command has its plan twice, and must still fit into a record.
+const MAX_PLAN_BYTES: usize = 64 << 10;
+
+/// With whom a new view may share.
+pub(crate) struct Relatives {
+    owner: Option<String>,
+    /// The views of that owner, also those that the same transaction defines.
+    views: Vec<Definition>,
+    /// Servers ask each other for their release with the caller's credentials.
+    access: Access,
+}
+
+impl Relatives {
+    pub(crate) fn of(view: &View, objects: &Objects, access: &Access) -> Self {
+        let owner = &view.privileges.owner;
+        let others = objects
+            .views
+            .values()
+            .filter(|it| it.id != view.id && it.privileges.owner == *owner);
+        let latest = others.filter_map(|it| {
+            it.replacement
+                .as_ref()
+                .map(|next| &next.definition)
+                .or(it.definition.as_ref())
+        });
+        Self {
+            owner: owner.clone(),
+            views: latest.cloned().collect(),
+            access: access.clone(),
+        }
+    }
+
+    /// Whether a generation is in the family of another owner.
+    pub(super) fn has_other_owner(&self, view: &Definition) -> bool {
+        view.family
+            .as_ref()
+            .is_some_and(|it| it.owner != self.owner)
+    }
+
+    /// Says what it means if a member stays in its family only to keep its history.
+    pub(super) fn warnings_for_staying(&self, view: &Definition) -> Vec<String> {
+        const STAYS: &str = "the view stays in its family to keep its history";
+
+        let mut warnings = Vec::new();
+        if self.has_other_owner(view) {
+            warnings.push(format!(
+                "{STAYS}, so the shared tables are read with a new owner's rights and budget"
+            ));
+        }
+        if view.family.is_some() && view.max_state_bytes.is_some() {
+            warnings.push(format!(
+                "{STAYS}, so max_state_bytes does not limit the shared tables"
+            ));
+        }
+        warnings
+    }
+}
+
+/// What a statement says about the family of its view.
+pub(super) struct FamilyRequest<'a> {
+    pub relatives: &'a Relatives,
+    /// The option `family`.
+    pub wanted: Option<bool>,
+    /// The generation that it replaces.
+    pub previous: Option<&'a Definition>,
+    /// The view's result log, whose settings a new trunk takes.
+    pub log: NewTopic,
+}
+
+impl MaterializedViews {
+    pub(super) async fn choose_family(
+        &self,
+        view: &Definition,
+        request: FamilyRequest<'_>,
+    ) -> Result<Option<Box<Membership>>> {
+        let FamilyRequest {
+            relatives,
+            wanted,
+            previous,
+            log,
+        } = request;
+        if !wanted.unwrap_or_else(|| view.plan.to_stored().len() <= MAX_PLAN_BYTES) {
+            return Ok(None);
+        }
+        let candidate = match Candidate::of(view) {
+            Ok(candidate) => candidate,
+            Err(obstacle) => return alone(&obstacle, wanted),
+        };
+
+        // A predecessor that runs alone is about to go, and so is no reason for a trunk.
+        let others = relatives
+            .views
+            .iter()
+            .chain(previous.filter(|it| it.family.is_some()));
+        let related: Vec<_> = others
+            .filter_map(|it| Candidate::of(it).ok())
+            .filter(|it| candidate.is_related(it))
+            .collect();
+
+        let sibling = self.latest_sibling(&candidate, &related, relatives).await?;
+        if sibling.is_none() && wanted.is_none() && !candidate.should_start_family(&related) {
+            return Ok(None);
+        }
+        if let Some(sibling) = sibling
+            && wanted.is_none()
+            && Box::pin(self.has_skipped_records(&sibling.trunk)).await?
+        {
+            return Ok(None);
+        }
+        if let Some(obstacle) = self.obstacle(view, relatives).await? {
+            return alone(&obstacle, wanted);
+        }
+
+        let trunk = match sibling {
+            Some(sibling) => sibling.trunk.clone(),
+            None => self.new_trunk(&candidate, &related, log).await?,
+        };
+        let present = extent(self.context.cluster(), &trunk.topic).await?;
+        let backfill_end = present.ends[0];
+        let now = self.context.environment.now();
+        let recent = sibling.map(|it| it.start).filter(|it| {
+            (now - it.listed_ms).abs() < SNAPSHOT_REUSE_MS && it.offset >= present.starts[0]
+        });
+
+        Ok(Some(Box::new(Membership {
+            owner: relatives.owner.clone(),
+            branch: candidate.part.branch(&trunk.plan),
+            start: recent.unwrap_or(TrunkStart {
+                offset: backfill_end,
+                listed_ms: now,
+            }),
+            backfill_end,
+            trunk,
+        })))
+    }
+
+    /// Returns the last view that has joined a trunk which fits, unless one of the two has stopped.
+    async fn latest_sibling<'a>(
+        &self,
+        candidate: &Candidate<'a>,
+        related: &[Candidate<'a>],
+        relatives: &Relatives,
+    ) -> Result<Option<&'a Membership>> {
+        let latest = related
+            .iter()
+            .filter(|it| self.known(it.view).is_none_or(|it| it.check().is_ok()))
+            .filter_map(|it| it.view.family.as_deref())
+            .filter(|it| it.owner == relatives.owner && candidate.fits(&it.trunk))
+            .filter(|it| self.is_joinable(&it.trunk))
+            .max_by_key(|it| it.start.listed_ms);
+        Ok(match latest {
+            Some(sibling) if Box::pin(self.is_intact(&sibling.trunk)).await? => latest,
+            _ => None,
+        })
+    }
+
+    /// Such records may be readable by now, or gone. A new view that runs alone finds that out.
+    async fn has_skipped_records(&self, trunk: &Definition) -> Result<bool> {
+        let progress = Progress::of(&self.context, trunk).await?;
+        Ok(progress.sum(|report| report.skipped_records) > 0)
+    }
+
+    /// A trunk without running members may have lost its state. An unknown one is not committed yet.
+    fn is_joinable(&self, trunk: &Definition) -> bool {
+        self.known(trunk)
+            .is_none_or(|it| it.check().is_ok() && self.family_size(trunk) > 0)
+    }
+
+    async fn obstacle(&self, view: &Definition, relatives: &Relatives) -> Result<Option<Obstacle>> {
+        // With retention, a member would have a history that only its trunk knows.
+        for source in &view.sources {
+            let settings = visible_settings(self.context.cluster(), source.topic())
+                .await
+                .map_err(system_error)?;
+            if settings
+                .get("cleanup.policy")
+                .is_none_or(|it| it != "compact")
+            {
+                return Ok(Some(Obstacle::Retention(source.topic().to_owned())));
+            }
+        }
+
+        let hosts = Box::pin(self.context.status.host_statuses(&relatives.access)).await;
+        let mut statuses = hosts.as_object().into_iter().flat_map(|it| it.values());
+        let has_earlier = statuses.any(|it| {
+            it["hostAlive"] == true && it[PLAN_VERSION_FIELD].as_u64() < Some(FAMILIES_VERSION)
+        });
+        Ok(has_earlier.then_some(Obstacle::EarlierRelease))
+    }
+
+    async fn new_trunk<'a>(
+        &self,
+        candidate: &Candidate<'a>,
+        related: &[Candidate<'a>],
+        mut log: NewTopic,
+    ) -> Result<Definition> {
+        let id = format!("{:016x}", random_seed());
+        log.name = self.context.result_log(&id);
+        for (name, value) in [
+            ("cleanup.policy", "delete"),
+            ("retention.ms", "-1"),
+            ("retention.bytes", "-1"),
+        ] {
+            log.configs.insert(name.to_owned(), value.to_owned());
+        }
+        let log_id = self.create(&log).await?;
+
+        let view = candidate.view;
+        Ok(Definition {
+            id,
+            plan: candidate.trunk_plan(related),
+            sources: candidate.ordered(&view.sources),
+            extents: candidate.ordered(&view.extents),
+            topic: log.name,
+            topic_id: log_id.clone(),
+            result_log_id: log_id,
+            formats: ViewOptions::default().formats(),
+            ..view.clone()
+        })
+    }
+}
+
+/// Fails if the statement insists on a family.
+fn alone(obstacle: &Obstacle, wanted: Option<bool>) -> Result<Option<Box<Membership>>> {
+    if wanted.is_none() {
+        return Ok(None);
+    }
+    let message = format!("the view cannot be in a family: {obstacle}");
+    Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint("Remove the option family."))
+}

@@ -1,0 +1,122 @@
+//! Makes sure that only one generation of a view writes its results.
+//!
+//! Each transaction of a worker commits offsets, which only a member of its group can do. Brokers
+//! delete a group only when it has no members, so that deletion is the fence.
+use super::{
+    context::ViewContext,
+    copy::Content,
+    event_time::{all_late_topics, is_late_topic},
+    progress::Progress,
+};
+use crate::{
+    catalog::definition::Definition,
+    cluster::brokers::{NOT_READY, extent, pause, system_error, until_stable},
+};
+use client::ErrorCode;
+use query::{Error, Result};
+use std::collections::BTreeSet;
+use tokio::time::Instant;
+
+/// Ends all earlier generations, and returns what they have written. Returns `None` if this one has
+/// taken over already.
+pub(super) async fn take_over(context: &ViewContext, view: &Definition) -> Result<Option<Content>> {
+    if Progress::of(context, view).await?.published() > 0 {
+        return Ok(None);
+    }
+
+    let prefix = context.prefix(&view.id);
+    let mut generations = BTreeSet::new();
+    for topic in context.admin().list_topics().await.map_err(system_error)? {
+        let name = topic
+            .name
+            .strip_prefix(&prefix)
+            .and_then(|rest| rest.split_once('-'));
+        generations.extend(name.and_then(|(number, _)| number.parse::<u64>().ok()));
+    }
+    for earlier in generations.range(..view.generation) {
+        retire(context, &format!("{prefix}{earlier}")).await?;
+    }
+
+    until_stable(context.cluster(), &[&context.result_log(&view.id)]).await?;
+    let content = context.copy(view).latest().await?;
+    if content
+        .marker
+        .is_none_or(|it| it.generation < view.generation)
+    {
+        return Ok(Some(content));
+    }
+
+    // Another server has been faster. This request waits for the offsets of its transaction.
+    let group = [context.application_id(view).as_str().into()];
+    context
+        .admin()
+        .list_group_offsets(&group, true)
+        .await
+        .only()
+        .map_err(system_error)?;
+    if view.is_frozen || Progress::of(context, view).await?.published() > 0 {
+        return Ok(None);
+    }
+    Err(Error::new(
+        NOT_READY,
+        "its committed offsets were deleted or have expired",
+    ))
+}
+
+/// Waits until no server runs a generation, and deletes its group and its internal topics, except
+/// those that have late records.
+pub(super) async fn retire(context: &ViewContext, application_id: &str) -> Result<()> {
+    let admin = context.admin();
+    let began = Instant::now();
+    while let Err(error) = admin.delete_group(application_id).await {
+        match error.code() {
+            Some(ErrorCode::GROUP_ID_NOT_FOUND) => break,
+            Some(ErrorCode::NON_EMPTY_GROUP) => pause(began).await,
+            _ => return Err(system_error(error)),
+        }
+    }
+
+    let prefix = format!("{application_id}-");
+    for topic in admin.list_topics().await.map_err(system_error)? {
+        if topic.name.starts_with(&prefix) && !has_late_records(context, &topic.name).await {
+            delete_topic(context, &topic.name).await;
+        }
+    }
+    Ok(())
+}
+
+/// In doubt it has.
+async fn has_late_records(context: &ViewContext, topic: &str) -> bool {
+    is_late_topic(topic)
+        && !extent(context.cluster(), topic)
+            .await
+            .is_ok_and(|it| it.starts == it.ends)
+}
+
+/// Deletes the late records of a view that is gone for good.
+pub(super) async fn delete_late_topics(context: &ViewContext, view: &Definition) {
+    match all_late_topics(context, view).await {
+        Ok(topics) => {
+            for topic in topics {
+                delete_topic(context, &topic).await;
+            }
+        }
+        Err(error) => tracing::warn!("the late rows of {} are still there: {error}", view.topic),
+    }
+}
+
+pub(super) async fn delete_topics(context: &ViewContext, prefix: &str) -> Result<()> {
+    for topic in context.admin().list_topics().await.map_err(system_error)? {
+        if topic.name.starts_with(prefix) {
+            delete_topic(context, &topic.name).await;
+        }
+    }
+    Ok(())
+}
+
+/// Another server may have been faster, or the brokers may delete no topics at all.
+async fn delete_topic(context: &ViewContext, topic: &str) {
+    if let Err(error) = context.admin().delete_topic(topic).await {
+        tracing::info!("topic {topic} was not deleted: {error}");
+    }
+}

@@ -1,0 +1,113 @@
+//! Reads the late records that the workers of a view have kept.
+use super::{
+    event_time::{earlier_late_topics, late_topic},
+    service::MaterializedViews,
+};
+use crate::{
+    catalog::definition::Definition,
+    cluster::{
+        brokers::{extent, system_error, topic_id, until_stable},
+        range::RangeReader,
+    },
+};
+use query::Result;
+use sql_topology::view::LateRecord;
+use std::collections::{BTreeSet, VecDeque};
+use streams::InputRecord;
+
+/// A statement lists the late rows among so many last offsets, up to this size.
+const MAX_LISTED_OFFSETS: i64 = 10_000;
+const MAX_LISTED_BYTES: usize = 8 << 20;
+
+/// The latest of the late records of one source.
+#[derive(Default)]
+pub(crate) struct LateRecords {
+    pub records: VecDeque<(LateRecord, InputRecord)>,
+    /// Whether their topics have earlier ones.
+    pub is_cut: bool,
+    bytes: usize,
+}
+
+impl LateRecords {
+    fn push(&mut self, origin: LateRecord, record: InputRecord) {
+        let size = |record: &InputRecord| record.value.as_ref().map_or(0, |it| it.len());
+        self.bytes += size(&record);
+        self.records.push_back((origin, record));
+
+        while (self.bytes > MAX_LISTED_BYTES || self.records.len() as i64 > MAX_LISTED_OFFSETS)
+            && let Some((_, oldest)) = self.records.pop_front()
+        {
+            self.bytes -= size(&oldest);
+            self.is_cut = true;
+        }
+    }
+}
+
+impl MaterializedViews {
+    pub(crate) fn late_topic(&self, view: &Definition, source: usize) -> String {
+        late_topic(&self.context, view, source)
+    }
+
+    /// Returns the topics with the late records from before a rebuild.
+    pub(crate) async fn earlier_late_topics(&self, view: &Definition) -> Result<Vec<String>> {
+        earlier_late_topics(&self.context, view).await
+    }
+
+    pub(crate) async fn late_records(
+        &self,
+        view: &Definition,
+        source: usize,
+    ) -> Result<LateRecords> {
+        let mut late = LateRecords::default();
+
+        // This generation has judged again what the source still had.
+        let read = &view.extents[source];
+        let mut listed = BTreeSet::new();
+        let mut is_only_copy = |it: &LateRecord| {
+            let start = read.starts.get(it.partition as usize);
+            it.topic == read.topic
+                && start.is_none_or(|start| it.offset < *start)
+                && listed.insert((it.partition, it.offset))
+        };
+        for topic in self.earlier_late_topics(view).await? {
+            self.read_late_topic(&topic, &mut is_only_copy, &mut late)
+                .await?;
+        }
+
+        self.read_late_topic(&self.late_topic(view, source), |_| true, &mut late)
+            .await?;
+        Ok(late)
+    }
+
+    async fn read_late_topic(
+        &self,
+        topic: &str,
+        mut is_wanted: impl FnMut(&LateRecord) -> bool,
+        late: &mut LateRecords,
+    ) -> Result<()> {
+        let cluster = self.context.cluster();
+        if topic_id(cluster, topic).await?.is_none() {
+            return Ok(());
+        }
+
+        until_stable(cluster, &[topic]).await?;
+        let mut range = extent(cluster, topic).await?;
+        for (start, end) in range.starts.iter_mut().zip(&range.ends) {
+            late.is_cut |= end - *start > MAX_LISTED_OFFSETS;
+            *start = (end - MAX_LISTED_OFFSETS).max(*start);
+        }
+
+        let open = RangeReader::open(cluster, topic, &range.starts, &range.ends);
+        let mut reader = open.await.map_err(system_error)?;
+        while let Some((_, records)) = reader.next().await.map_err(system_error)? {
+            for record in records {
+                let key = record.key.as_deref().unwrap_or_default();
+                let origin = serde_json::from_slice(key).map_err(system_error)?;
+                if is_wanted(&origin) {
+                    late.push(origin, record);
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,115 @@
+//! Checks the rights of a view's owner while it runs. A grant on a source counts like Read on its
+//! topic.
+use super::context::ViewContext;
+use crate::{
+    catalog::{
+        definition::{Definition, ViewSource, WantedView},
+        objects::View,
+        source::TopicSource,
+    },
+    engine::Engine,
+    rights::roles::Roles,
+};
+use web::{Judgement, Operation, Owner, Owners, Right};
+
+/// Begins the error of a view that may not run. It quotes no record.
+pub(super) const UNCONFIRMED: &str = "its owner's rights are not confirmed";
+
+pub(super) async fn judge(context: &ViewContext, view: &WantedView) -> Judgement {
+    let owner = match view.owner.as_deref().map(Owner::parse) {
+        None => return Judgement::Allowed,
+        Some(None) => return Judgement::Denied("its owner cannot be read".to_owned()),
+        Some(Some(owner)) => owner,
+    };
+
+    let owners = context.applications().owners();
+    let engine = context.engine.current();
+    let sources = &view.definition.sources;
+    let mut needed = view.needed.clone();
+
+    if sources
+        .iter()
+        .any(|it| !granted_relations(&engine, it).is_empty())
+    {
+        let roles = match Box::pin(Roles::of_owner(&owner, owners, &engine)).await {
+            Ok(roles) => roles,
+            Err(error) => return Judgement::Unavailable(error.to_string()),
+        };
+
+        // Two sources can have one topic, so the rights are listed anew.
+        needed.retain(|it| it.operation != Operation::Read);
+        needed.extend(to_read_sources(&engine, &view.definition, Some(&roles)));
+    }
+    Box::pin(owners.check(&owner, &needed)).await
+}
+
+/// Returns the rights on the sources of a view, without those that a grant to `owner` replaces.
+///
+/// The grants of other readers do not count, because a view can have rows from before them.
+pub(crate) fn to_read_sources(
+    engine: &Engine,
+    view: &Definition,
+    owner: Option<&Roles>,
+) -> Vec<Right> {
+    let sources = view.sources.iter();
+    sources
+        .filter_map(|it| to_read_source(engine, it, owner))
+        .collect()
+}
+
+/// Like [`to_read_sources`], for one of them.
+pub(crate) fn to_read_source(
+    engine: &Engine,
+    source: &ViewSource,
+    owner: Option<&Roles>,
+) -> Option<Right> {
+    let is_granted = owner.is_some_and(|roles| {
+        let relations = granted_relations(engine, source);
+        relations
+            .iter()
+            .any(|it| roles.reads(engine, it).uses_grant())
+    });
+    (!is_granted).then(|| Operation::Read.on_topic(source.topic()))
+}
+
+/// Waits until the owner has lost a right. An outage is no loss.
+pub(super) async fn until_lost(context: &ViewContext, view: &WantedView) {
+    if view.owner.is_none() {
+        return std::future::pending().await;
+    }
+    while !matches!(judge(context, view).await, Judgement::Denied(_)) {
+        tokio::time::sleep(Owners::INTERVAL).await;
+    }
+}
+
+/// Returns the relations that are granted to somebody, and show all that a source has.
+fn granted_relations<'a>(engine: &'a Engine, source: &ViewSource) -> Vec<&'a View> {
+    let shows_source = |view: &&View| match source {
+        ViewSource::Table(_) | ViewSource::View { .. } => view.topic() == Some(source.topic()),
+        ViewSource::Topic(read) => view
+            .source
+            .as_ref()
+            .is_some_and(|it| covers(&it.rows, read)),
+        ViewSource::Records(_) => false,
+    };
+
+    let views = engine.objects().views.values().map(|it| &**it);
+    views
+        .filter(|it| !it.privileges.grantees.is_empty())
+        .filter(shows_source)
+        .collect()
+}
+
+/// A narrower declaration of a topic gives no right to its other fields, nor a keyed one to its
+/// history.
+fn covers(granted: &TopicSource, read: &TopicSource) -> bool {
+    let has_column = |column: &table::TableColumn| {
+        let mut columns = granted.description.columns.iter();
+        columns.any(|it| it.name == column.name)
+    };
+    granted.topic == read.topic
+        && granted.format == read.format
+        && granted.envelope == read.envelope
+        && granted.is_keyed() == read.is_keyed()
+        && read.description.columns.iter().all(has_column)
+}

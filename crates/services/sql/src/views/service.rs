@@ -1,0 +1,292 @@
+//! The materialized views of a server: starts and stops their generations as the catalog says.
+use super::{
+    balancing::keep_balancing,
+    context::ViewContext,
+    copy::{IndexList, ViewSnapshot},
+    family::trunks_and_views,
+    generation::{Generation, Target},
+    ticks::keep_relaying,
+};
+use crate::{
+    catalog::definition::{Definition, ViewRole, ViewSource, WantedView},
+    cluster::brokers::{NOT_READY, pause},
+};
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use query::{Error, Result};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    sync::watch,
+    task::JoinHandle,
+    time::{Instant, timeout},
+};
+
+/// How long a server that stops waits for its views.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How far a generation must be with all that its sources have at present.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Goal {
+    /// It could replace the generation before it.
+    Built,
+    /// Its readers see the result.
+    Published,
+}
+
+/// No method checks rights, or has a timeout.
+pub(crate) struct MaterializedViews {
+    pub(super) context: Arc<ViewContext>,
+    /// By id and generation. `None` once the server has stopped them, and without a real cluster.
+    entries: Mutex<Option<Entries>>,
+}
+
+type Entries = BTreeMap<(String, u64), Entry>;
+
+struct Entry {
+    generation: Arc<Generation>,
+    target: watch::Sender<Target>,
+    task: JoinHandle<()>,
+}
+
+impl MaterializedViews {
+    pub(crate) fn new(context: ViewContext) -> Self {
+        Self {
+            entries: Mutex::new(context.queries.applications().map(|_| Entries::new())),
+            context: Arc::new(context),
+        }
+    }
+
+    /// Makes the generations on this server those of the catalog.
+    pub(crate) fn reconcile(&self) {
+        let mut entries = self.entries.lock();
+        let Some(entries) = entries.as_mut() else {
+            return;
+        };
+
+        // Under the lock, so that no earlier catalog is applied after a later one.
+        let engine = self.context.engine.current();
+        let mut all = trunks_and_views(&engine);
+        if engine.is_terminated() {
+            all.clear();
+        }
+
+        if all.len() > 1 {
+            self.context
+                .relay
+                .start(coordinate(Arc::clone(&self.context)));
+        } else {
+            self.context.relay.stop();
+        }
+
+        let mut dropped = BTreeSet::from_iter(entries.keys().map(|(id, _)| id.clone()));
+        dropped.extend(self.context.copies.lock().keys().cloned());
+
+        let mut unwanted = std::mem::take(entries);
+        for wanted in &all {
+            let key = key_of(&wanted.definition);
+            let entry = unwanted
+                .remove(&key)
+                .unwrap_or_else(|| self.start(wanted, entries));
+            let earlier = entry.target.send_replace(Target::Keep(wanted.clone()));
+            if wanted.role != ViewRole::Suspended && !earlier.runs_like(wanted) {
+                // The statement that waits for the new attempt must not get the last one's error.
+                *entry.generation.error.lock() = None;
+            }
+            entries.insert(key, entry);
+        }
+
+        for ((id, _), entry) in unwanted {
+            let is_last = all.iter().all(|it| it.definition.id != id);
+            entry.target.send_replace(Target::Forget { is_last });
+        }
+
+        for wanted in all.iter().filter(|it| it.role != ViewRole::Suspended) {
+            dropped.remove(&wanted.definition.id);
+        }
+        for id in dropped {
+            self.context.discard_copy(&id);
+        }
+    }
+
+    fn start(&self, wanted: &WantedView, started: &Entries) -> Entry {
+        let trunk = wanted
+            .definition
+            .trunk()
+            .map(|it| Arc::clone(&started[&key_of(it)].generation));
+        let generation = Arc::new(Generation::new(&self.context, &wanted.definition, trunk));
+        let (target, targets) = watch::channel(Target::Keep(wanted.clone()));
+        let task = tokio::spawn(Box::pin(Arc::clone(&generation).keep_running(targets)));
+        Entry {
+            generation,
+            target,
+            task,
+        }
+    }
+
+    /// Lets all views commit and leave their groups, so that other servers take over at once.
+    pub(crate) async fn close(&self) {
+        let entries = self.entries.lock().take().unwrap_or_default();
+        let mut tasks: Vec<_> = entries.into_values().map(|entry| entry.task).collect();
+        tasks.extend((self.context.copies.lock().values()).filter_map(|it| it.stop_following()));
+        tasks.extend(self.context.relay.stop());
+        let _ = timeout(STOP_TIMEOUT, join_all(tasks)).await;
+    }
+
+    /// Returns this generation, also if it is dropped.
+    pub(super) fn known(&self, view: &Definition) -> Option<Arc<Generation>> {
+        let entries = self.entries.lock();
+        Some(Arc::clone(
+            &entries.as_ref()?.get(&key_of(view))?.generation,
+        ))
+    }
+
+    /// Returns the generations that are not dropped, the earlier ones of a view first.
+    pub(super) fn active(
+        &self,
+        is_wanted: impl Fn(&WantedView) -> bool,
+    ) -> Vec<(WantedView, Arc<Generation>)> {
+        let mut found = Vec::new();
+        for entry in self.entries.lock().iter().flat_map(Entries::values) {
+            if let Target::Keep(wanted) = &*entry.target.borrow()
+                && wanted.role != ViewRole::Suspended
+                && is_wanted(wanted)
+            {
+                found.push((wanted.clone(), Arc::clone(&entry.generation)));
+            }
+        }
+        found
+    }
+
+    /// Returns how many generations that are not dropped share a trunk.
+    pub(super) fn family_size(&self, trunk: &Definition) -> usize {
+        self.active(|it| it.definition.trunk().is_some_and(|own| own.id == trunk.id))
+            .len()
+    }
+
+    /// Returns this generation, or the one that has replaced it since a statement was planned.
+    pub(super) fn current(&self, view: &Definition) -> Result<Arc<Generation>> {
+        // A statement can see a command a moment before its effects.
+        if self.known(view).is_none() {
+            self.reconcile();
+        }
+
+        let found = self.active(|it| {
+            let is_successor =
+                it.role == ViewRole::Publishing && it.definition.generation > view.generation;
+            it.definition.id == view.id
+                && (it.definition.generation == view.generation || is_successor)
+        });
+        let gone = || {
+            Error::new(
+                NOT_READY,
+                "the materialized view was dropped or replaced, or the server stops",
+            )
+        };
+        found
+            .into_iter()
+            .next()
+            .map(|(_, generation)| generation)
+            .ok_or_else(gone)
+    }
+
+    /// Fails if a view does not run that this one reads, directly or through others.
+    pub(super) fn check_upstream(&self, view: &Arc<Definition>) -> Result<()> {
+        let mut seen = BTreeSet::new();
+        let mut readers = vec![Arc::clone(view)];
+        while let Some(reader) = readers.pop() {
+            for source in reader.sources.iter().filter(|_| !reader.is_frozen) {
+                let ViewSource::View { id, .. } = source else {
+                    continue;
+                };
+                for (wanted, generation) in self.active(|it| it.definition.id == *id) {
+                    if wanted.role == ViewRole::Publishing && seen.insert(id.clone()) {
+                        // The reason can quote a source that the reader has no right to.
+                        let message = format!("it reads {}, which does not run", wanted.name);
+                        generation
+                            .check()
+                            .map_err(|_| Error::new(NOT_READY, message))?;
+                        readers.push(wanted.definition);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn result_log(&self, view: &Definition) -> String {
+        self.context.result_log(&view.id)
+    }
+
+    /// Looks now whether a view counts records that somebody has deleted.
+    pub(crate) async fn deletion_warning(&self, view: &Definition) -> Option<String> {
+        let generation = self.known(view)?;
+        generation.look_for_deletions().await;
+        generation.deletion_warning.lock().clone()
+    }
+
+    /// Begins to build the new indexes of a view, and to delete those that are dropped.
+    pub(crate) fn update_indexes(&self, view: &Definition) {
+        self.context.copy(view).follow();
+    }
+
+    /// Returns the latest epoch. It waits for a backfill, for an epoch that is partly written, and
+    /// until these indexes are built.
+    pub(crate) async fn snapshot(
+        &self,
+        view: &Definition,
+        indexes: &IndexList,
+    ) -> Result<ViewSnapshot> {
+        let began = Instant::now();
+        loop {
+            // A dropped view must get no new copy.
+            self.current(view)?;
+            let running = self.check_running(view);
+
+            let copy = self.context.copy(view);
+            copy.follow();
+            if let Some(snapshot) = copy.snapshot(view, indexes).await? {
+                return self.with_warnings(view, snapshot);
+            }
+            running?;
+            pause(began).await;
+        }
+    }
+
+    /// Fails if a view does not run, or one below it.
+    pub(super) fn check_running(&self, view: &Definition) -> Result<()> {
+        let generation = self.current(view)?;
+        generation.check()?;
+        self.check_upstream(&generation.view)
+    }
+
+    /// Adds what this server knows of the view.
+    pub(super) fn with_warnings(
+        &self,
+        view: &Definition,
+        mut snapshot: ViewSnapshot,
+    ) -> Result<ViewSnapshot> {
+        let generation = self.current(view)?;
+        let stale = |error: Error| format!("the rows may be out of date, because {error}");
+        snapshot
+            .warnings
+            .extend(self.check_running(view).err().map(stale));
+        snapshot
+            .warnings
+            .extend(generation.deletion_warning.lock().clone());
+        Ok(snapshot)
+    }
+}
+
+/// Does what a server has to do only for several views.
+async fn coordinate(context: Arc<ViewContext>) {
+    let relaying = Box::pin(keep_relaying(Arc::clone(&context)));
+    tokio::join!(relaying, Box::pin(keep_balancing(context)));
+}
+
+fn key_of(view: &Definition) -> (String, u64) {
+    (view.id.clone(), view.generation)
+}

@@ -1,0 +1,174 @@
+//! Pure: decides whether the state of an earlier generation fits a new statement.
+use super::options::ViewOptions;
+use crate::{
+    catalog::definition::{
+        Definition, RecordSource, StoredField, StoredPart, TableInput, ViewSource,
+    },
+    catalogue::Format,
+    text::{ColumnRole, Field},
+};
+use incremental::ViewPlan;
+
+/// What decides the rows of a new view.
+pub(super) struct Meaning<'a> {
+    pub plan: &'a ViewPlan,
+    pub original_plan: &'a ViewPlan,
+    pub sources: &'a [ViewSource],
+    pub options: &'a ViewOptions,
+    pub is_frozen: bool,
+}
+
+/// How a new view relates to an earlier generation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Difference {
+    None,
+    /// Its sources differ only in columns that it does not read.
+    UnreadColumns,
+    Meaning,
+}
+
+pub(super) fn difference(previous: &Definition, new: &Meaning<'_>) -> Difference {
+    // A view of an earlier release has that release's plan for the same query.
+    let from_best = difference_with(previous, new, new.plan);
+    from_best.min(difference_with(previous, new, new.original_plan))
+}
+
+fn difference_with(previous: &Definition, new: &Meaning<'_>, plan: &ViewPlan) -> Difference {
+    let is_alike = !(previous.is_frozen || new.is_frozen)
+        && previous.plan.computes_like(plan)
+        && previous.formats == new.options.formats()
+        && previous.skipped_records == new.options.skipped_records
+        && previous.skips_errors == new.options.skips_errors;
+    if !is_alike {
+        return Difference::Meaning;
+    }
+
+    let of_plans = if previous.plan.runs_like(plan) {
+        Difference::None
+    } else {
+        Difference::UnreadColumns
+    };
+    (0..new.sources.len())
+        .map(|index| source_difference(previous, new, index))
+        .fold(of_plans, Difference::max)
+}
+
+fn source_difference(previous: &Definition, new: &Meaning<'_>, index: usize) -> Difference {
+    match (&previous.sources[index], &new.sources[index]) {
+        (
+            ViewSource::View { id, layout, .. },
+            ViewSource::View {
+                id: new_id,
+                layout: new_layout,
+                ..
+            },
+        ) if (id, layout) == (new_id, new_layout) => Difference::None,
+        // The stored form lacks the places of columns in their statement.
+        (before, now) if serde_json::to_string(before).ok() == serde_json::to_string(now).ok() => {
+            Difference::None
+        }
+        (ViewSource::Records(before), ViewSource::Records(now)) => {
+            let read_before =
+                read_columns(before, &previous.plan.declared().sources()[index].columns);
+            let read_now = read_columns(now, &new.plan.declared().sources()[index].columns);
+            if have_same_records(before, now) && read_before == read_now {
+                Difference::UnreadColumns
+            } else {
+                Difference::Meaning
+            }
+        }
+        _ => Difference::Meaning,
+    }
+}
+
+/// Whether a source gives the same values as before, perhaps in wider types. The plans compare those.
+pub(super) fn continues_source(previous: &Definition, new: &Meaning<'_>, index: usize) -> bool {
+    let read_before = &previous.plan.sources()[index].columns;
+    let read_now = &new.plan.sources()[index].columns;
+
+    match (&previous.sources[index], &new.sources[index]) {
+        (ViewSource::View { id, .. }, ViewSource::View { id: new_id, .. }) => {
+            id == new_id && read_before == read_now
+        }
+        (ViewSource::Table(before), ViewSource::Table(now)) => {
+            let ids = |table: &TableInput, read: &[usize]| {
+                Vec::from_iter(
+                    read.iter()
+                        .map(|it| table.versions.current().columns[*it].id),
+                )
+            };
+            (&before.id, &before.topics) == (&now.id, &now.topics)
+                && ids(before, read_before) == ids(now, read_now)
+        }
+        (ViewSource::Topic(before), ViewSource::Topic(now)) => {
+            let mut with_old_columns = now.clone();
+            with_old_columns.description.clone_from(&before.description);
+            *before == with_old_columns
+        }
+        (ViewSource::Records(before), ViewSource::Records(now))
+            if have_same_records(before, now) =>
+        {
+            let places = |source, read| {
+                read_columns(source, read)
+                    .into_iter()
+                    .map(|it| (it.role, it.rest))
+            };
+            places(before, read_before).eq(places(now, read_now))
+        }
+        _ => source_difference(previous, new, index) != Difference::Meaning,
+    }
+}
+
+/// Whether both take the same records with the same keys and times, whatever their values have.
+fn have_same_records(before: &RecordSource, now: &RecordSource) -> bool {
+    // In the other formats, a further column changes how the whole value is read.
+    let has_named_fields = matches!(
+        now.formats.value_format.format,
+        Format::Json | Format::JsonSr | Format::Avro | Format::Protobuf
+    );
+    let time_column = |source: &RecordSource| {
+        let column = source.schema.column(&source.timestamp.as_ref()?.column)?;
+        Some(column.kind.clone())
+    };
+
+    has_named_fields
+        && before.kind == now.kind
+        && before.topic == now.topic
+        && before.formats == now.formats
+        && before.window == now.window
+        && before.timestamp == now.timestamp
+        && time_column(before) == time_column(now)
+        && before.schema.key_fields() == now.schema.key_fields()
+}
+
+/// How a column is read. It has fields in the place of their indexes, which other columns shift.
+#[derive(PartialEq)]
+struct ReadColumn {
+    scanned: Option<Field>,
+    decoded: Option<Field>,
+    /// Where it is in the record: in the key, the value or a header.
+    role: Option<ColumnRole>,
+    rest: StoredField,
+}
+
+fn read_columns(source: &RecordSource, columns: &[usize]) -> Vec<ReadColumn> {
+    let processing = source.schema.processing(source.window.is_some()).fields();
+    let values = source.schema.fields();
+
+    let read_column = |column: &usize| {
+        let mut rest = source.fields[*column].clone();
+        let scanned = rest.index.take().and_then(|index| processing.get(index));
+        let declared = scanned.and_then(|field| source.schema.column(&field.name));
+        let decoded = match &mut rest.part {
+            Some(StoredPart::Decoded(index, _)) => values.get(std::mem::take(index)),
+            _ => None,
+        };
+        ReadColumn {
+            scanned: scanned.cloned(),
+            decoded: decoded.cloned(),
+            role: declared.map(|it| it.role.clone()),
+            rest,
+        }
+    };
+    columns.iter().map(read_column).collect()
+}

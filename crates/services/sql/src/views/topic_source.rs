@@ -1,0 +1,38 @@
+//! Lets the workers of a view read a relation of `CREATE SOURCE`.
+use crate::relations::sources::decoder::SourceDecoder;
+use client::partition_for_key;
+use sql_topology::view::{Decoded, Fault, RowDecoder, SourceRow};
+use std::sync::Arc;
+use streams::{BoxError, InputRecord};
+
+#[derive(Clone)]
+pub(super) struct TopicDecoder {
+    pub decoder: Arc<SourceDecoder>,
+    /// Those that the view reads.
+    pub columns: Vec<usize>,
+    pub partitions: usize,
+}
+
+impl RowDecoder for TopicDecoder {
+    fn decode(&mut self, partition: i32, record: &InputRecord) -> Result<Decoded, BoxError> {
+        let change = self.decoder.decode(partition, record)?;
+        let fault = change.row.is_err().then_some(Fault::Skipped);
+        let values: Option<Vec<_>> = change.row.unwrap_or_default().map(|mut all| {
+            self.columns
+                .iter()
+                .map(|it| std::mem::take(&mut all[*it]))
+                .collect()
+        });
+
+        let row = match change.key.zip(record.key.as_ref()) {
+            Some((key, bytes)) => Some(SourceRow::Upsert {
+                key: key.into(),
+                row: values.map(Into::into),
+                is_stray: usize::try_from(partition)
+                    != Ok(partition_for_key(bytes, self.partitions)),
+            }),
+            None => values.map(SourceRow::Append),
+        };
+        Ok(Decoded { row, fault })
+    }
+}
