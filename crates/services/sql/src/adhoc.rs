@@ -10,6 +10,7 @@ mod chunk;
 pub(crate) mod control;
 pub(crate) mod execution;
 pub(crate) mod http_query;
+pub(crate) mod ksql_bridge;
 pub(crate) mod limits;
 pub(crate) mod metrics;
 mod pushdown;

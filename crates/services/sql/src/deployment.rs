@@ -104,7 +104,7 @@ impl Report {
 
 impl ViewSession<'_> {
     pub(crate) fn plan_file(&self, request: &Request) -> Result<Report> {
-        Ok(planner::plan(self, request, 0)?.report)
+        Ok(planner::plan(&self.client, request, 0)?.report)
     }
 
     pub(crate) fn apply_file(&self, request: &Request) -> Result<Report> {
@@ -116,7 +116,7 @@ impl ViewSession<'_> {
 
         let mut done = Report::default();
         for round in 0..MAX_ROUNDS {
-            let mut plan = planner::plan(self, request, round)?;
+            let mut plan = planner::plan(&self.client, request, round)?;
             plan.report.check_losses()?;
             steps::run(self, &plan.steps, &mut plan.report)?;
 

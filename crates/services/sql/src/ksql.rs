@@ -1,5 +1,6 @@
 //! Runs ksqlDB's dialect, which gets no new features. The [engine](crate::engine) plans it.
 
+pub(crate) mod bridge;
 pub(crate) mod headless;
 pub(crate) mod persistent;
 pub(crate) mod reading;

@@ -1,42 +1,24 @@
-//! Streaming SQL in ksqlDB's dialect.
+//! The SQL server: tables, sources, materialized views and sinks in PostgreSQL's dialect, and
+//! streams and persistent queries in ksqlDB's.
 //!
-//! A statement goes through these modules in order:
+//! [`engine`] holds the catalog that the commands so far have built, [`server`] puts a cluster
+//! around it, and [`rest`] speaks HTTP.
 //!
-//! 1. [`text`] reads it.
-//! 2. [`plan`] looks names and types up in the [`catalogue`] and makes a plan, which is ksqlDB's as
-//!    JSON.
-//! 3. [`topology`] turns the plan into one that `streams` runs.
+//! In ksqlDB's dialect, [`text`] reads a statement, [`plan`] plans it with the [`catalogue`],
+//! [`eval`] and [`functions`], and [`topology`] turns the plan into one that `streams` runs.
+//! [`mod@format`] reads and writes records, and [`tester`] runs statements without a cluster.
 //!
-//! [`engine`] holds the state that the commands so far have built, [`server`] puts a cluster around
-//! it, and [`rest`] speaks HTTP. [`tester`] runs statements without a cluster. [`eval`] compiles
-//! expressions for [`plan`] and [`topology`], [`functions`] has the table of all functions, and
-//! [`mod@format`] reads and writes keys and values. [`registry`] takes columns from a schema
-//! registry, and registers those of statements.
-//!
-//! The modules form layers. Each uses only those before it, which `cargo xtask tidy` checks.
+//! Each module uses only those before it in this table, which `cargo xtask tidy` checks.
 //!
 //! | layer | what it has |
 //! |---|---|
-//! | `http`, `registry` | Clients of a SQL server and of the schema registry. |
-//! | `engine`, `tester` (each one module) | Plans and applies statements without a cluster. |
-//! | `cluster` | Access to the Kafka cluster: topics, readers and transactions. |
-//! | `request` | Statements and their kinds, replies, failures, and their JSON. |
-//! | `context` | The surroundings of the server, and the engine with the current catalog. |
-//! | `rights` | What a caller, or the owner of a query, may do and how much. |
-//! | `runtime` | What queries of all kinds need: state, memory, and the handling of bad records. |
-//! | `persistent` | Persistent queries, on this server and on the others. |
-//! | `tables` | The rows of tables, and the columns of undeclared topics. |
-//! | `stored` | The tables that statements write: their journals, topics and transactions. |
-//! | `sources` | The relations of `CREATE SOURCE`: their records, their copies, and webhooks. |
-//! | `materialized` | Runs and reads materialized views. |
-//! | `commands` | The command topic, and all statements other than SELECT and PRINT. |
-//! | `managed` | The connectors behind sinks and database sources. |
-//! | `reading` | Push queries, pull queries and PRINT, in ksqlDB's dialect. |
-//! | `adhoc` | Ad-hoc queries in PostgreSQL's dialect, which the crate `query` runs. |
-//! | `subscriptions` | Sends the rows and the changes of a table, a source or a view. |
-//! | `entrance` | Takes requests from the ports, chooses who runs them, and returns a `Reply`. |
-//! | `server` | Builds and starts all of the above, behind the public `Server`. |
-//! | `ports` | The REST API with its websocket and its page, and PostgreSQL's protocol. |
+//! | `registry`, `catalog`, `engine` (each one module) | What is defined, and how a command changes that. It needs no cluster. |
+//! | `cluster`, `request`, `context`, `rights`, `runtime` | What both dialects need: Kafka, replies, rights, state and memory. |
+//! | `relations`, `views`, `commands`, `connectors` | What keeps running: tables and sources, materialized views, the command topic, and the connectors of sinks and databases. |
+//! | `adhoc`, `subscriptions`, `statements` | PostgreSQL's dialect: `SELECT`, `SUBSCRIBE`, and all other statements. |
+//! | `deployment` (each one module) | Makes the catalog equal a file. |
+//! | `ksql` | Runs ksqlDB's dialect. Earlier layers reach it only through `KsqlBridge` and `ServiceMember`. |
+//! | `server`, `ports` | Builds the parts, and hands them the requests of REST and of PostgreSQL's protocol. |
 //!
 //! Each concern is a type whose fields are the parts that it needs; `server::components` connects
 //! them. A method that acts for a caller takes an `Access`.

@@ -1,8 +1,10 @@
 //! What queries of all kinds need: state, memory, and the handling of bad records.
 
+pub(crate) mod applications;
 pub(crate) mod failure_policy;
 pub(crate) mod indexed_rows;
 pub(crate) mod inline;
+pub(crate) mod member;
 pub(crate) mod observer;
 pub(crate) mod omissions;
 pub(crate) mod outage;

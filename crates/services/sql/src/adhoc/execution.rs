@@ -248,7 +248,7 @@ impl Execution {
         if found.is_none() {
             self.wait(pin!(
                 self.adhoc
-                    .log_stream
+                    .ksql
                     .provide_log_stream(&format!("FROM {}", quoted(name)))
             ))?;
             let latest = self.adhoc.engine.current();

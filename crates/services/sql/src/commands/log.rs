@@ -7,13 +7,13 @@ use crate::{
     cluster::interface::{ClusterError, CommandWrite},
     context::{environment::Environment, shared_engine::SharedEngine},
     engine::{Insertion, Progress, Response, Write},
-    ksql::persistent::applications::Queries,
     registry::{delete_subjects, register},
     request::{
         failure::{Failure, FailureKind},
         reply::StatementResponse,
     },
     rights::{access::Access, required},
+    runtime::member::ServiceMember,
 };
 use std::{
     sync::{Arc, OnceLock},
@@ -33,7 +33,7 @@ const ONLY_FILE: &str = "This server runs a file of statements, and takes no oth
 pub(crate) struct CommandLog {
     environment: Arc<Environment>,
     engine: Arc<SharedEngine>,
-    queries: Arc<dyn Queries>,
+    member: Arc<dyn ServiceMember>,
     /// The topic that all servers of this service read.
     topic: Option<String>,
     /// The topic in which a headless service keeps the phases of its rebuilds.
@@ -59,13 +59,13 @@ impl CommandLog {
     pub(crate) fn new(
         environment: &Arc<Environment>,
         engine: &Arc<SharedEngine>,
-        queries: &Arc<dyn Queries>,
+        member: &Arc<dyn ServiceMember>,
         topic: Option<String>,
     ) -> Self {
         Self {
             environment: Arc::clone(environment),
             engine: Arc::clone(engine),
-            queries: Arc::clone(queries),
+            member: Arc::clone(member),
             topic,
             headless_topic: OnceLock::new(),
             file: OnceLock::new(),

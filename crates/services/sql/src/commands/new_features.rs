@@ -6,13 +6,12 @@ use crate::{
     engine::{
         CURRENT_TABLES, DEAD_LETTER_TOPIC, Engine, KEEPS_HISTORIES, Write, find_setting, to_text,
     },
-    ksql::persistent::status::{PLAN_VERSION, PLAN_VERSION_FIELD, ServiceStatus},
     plan::{OperatorKind, Plan, Step},
     request::failure::Failure,
     rights::access::Access,
+    runtime::member::{PLAN_VERSION, ServiceMember, earlier_release},
     text::Error,
 };
-use serde_json::Value;
 use std::sync::Arc;
 
 /// The first [`PLAN_VERSION`] with operators, views, functions and envelopes.
@@ -25,7 +24,7 @@ const VIEWS_VERSION: u64 = 4;
 /// Checks a command against the other servers and the settings of its topics.
 pub(crate) struct FeatureChecks {
     pub environment: Arc<Environment>,
-    pub status: Arc<ServiceStatus>,
+    pub member: Arc<dyn ServiceMember>,
 }
 
 impl FeatureChecks {
@@ -74,7 +73,7 @@ impl FeatureChecks {
             || has_dead_letters(&command.original_properties);
         if differs
             && let Some(host) =
-                earlier_release(&self.status.host_statuses(access).await, REBUILDS_VERSION)
+                earlier_release(&self.member.statuses(access).await, REBUILDS_VERSION)
         {
             tracing::warn!(
                 "query {} has the rules of the earlier release on {host} until it is rebuilt",
@@ -111,7 +110,7 @@ impl FeatureChecks {
         feature: &str,
         version: u64,
     ) -> Result<(), Failure> {
-        let Some(host) = earlier_release(&self.status.host_statuses(access).await, version) else {
+        let Some(host) = earlier_release(&self.member.statuses(access).await, version) else {
             return Ok(());
         };
         let error = Error::new(format!(
@@ -201,18 +200,6 @@ fn new_feature(write: &Write) -> Option<&'static str> {
         .find(|(kind, _)| write.id.0.starts_with(kind))
         .map(|(_, feature)| *feature);
     by_kind.or_else(|| write.command.plan.as_ref().and_then(Plan::new_feature))
-}
-
-/// Returns a server that responds, and cannot run all plans.
-fn earlier_release(statuses: &Value, version: u64) -> Option<String> {
-    let is_earlier = |status: &Value| {
-        status["hostAlive"] == true && status[PLAN_VERSION_FIELD].as_u64() < Some(version)
-    };
-    statuses
-        .as_object()?
-        .iter()
-        .find(|(_, status)| is_earlier(status))
-        .map(|(host, _)| host.clone())
 }
 
 #[cfg(test)]

@@ -10,8 +10,8 @@ use crate::{
     commands::log::CommandLog,
     context::{environment::Environment, shared_engine::SharedEngine},
     engine::Engine,
-    ksql::persistent::applications::{Applications, Queries},
     relations::tables::journals::StoredTables,
+    runtime::{applications::ApplicationHost, member::ServiceMember},
     views::service::MaterializedViews,
 };
 use client::{
@@ -38,7 +38,7 @@ const REPAIR_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) struct ManagedConnectors {
     pub environment: Arc<Environment>,
     pub engine: Arc<SharedEngine>,
-    pub queries: Arc<dyn Queries>,
+    pub member: Arc<dyn ServiceMember>,
     pub commands: Arc<CommandLog>,
     pub stored: Arc<StoredTables>,
     pub materialized: Arc<MaterializedViews>,
@@ -67,7 +67,7 @@ impl ManagedConnectors {
     /// Follows the catalog in the background, until the server ends.
     pub(crate) fn start(self) -> Arc<Self> {
         let service = Arc::new(self);
-        if service.queries.applications().is_some() {
+        if service.member.applications().is_some() {
             tokio::spawn(Box::pin(follow_catalog(Arc::downgrade(&service))));
             tokio::spawn(Box::pin(watch_connectors(Arc::downgrade(&service))));
         }
@@ -240,8 +240,8 @@ impl ManagedConnectors {
         Ok(format!("{}{TOPIC_SUFFIX}", self.applications()?.prefix()))
     }
 
-    pub(super) fn applications(&self) -> Result<&Applications> {
-        self.queries.applications().ok_or_else(|| {
+    pub(super) fn applications(&self) -> Result<&dyn ApplicationHost> {
+        self.member.applications().ok_or_else(|| {
             Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 "sources and sinks need a Kafka cluster",

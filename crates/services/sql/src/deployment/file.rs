@@ -1,5 +1,8 @@
 //! Pure: reads the text of a deployment's file.
-use crate::text::{self, Statement};
+use crate::{
+    request::statement::parse_ksql,
+    text::{self, Statement},
+};
 use postgres_wire::parse_definition;
 use query::{
     Error, SqlState, TokenKind,
@@ -59,11 +62,6 @@ pub(super) fn undefined_variable(
     })
 }
 
-pub(crate) fn parse_ksql(statement: &str) -> Option<Statement> {
-    let whole = format!("{}\n;", statement.trim_end().trim_end_matches(';'));
-    Some(text::parse(&whole).ok()?.pop()?.statement)
-}
-
 /// Returns the zone of `SET TIME ZONE 'zone'`.
 pub(crate) fn zone_of(statement: &str) -> Option<String> {
     let tokens = tokenize(statement).ok()?;
@@ -101,14 +99,6 @@ pub(crate) fn digest(text: &str) -> String {
 pub(super) fn located(error: &Error, place: &str) -> Error {
     let located = Error::new(error.code(), format!("{place}: {}", error.message()));
     error.hint().into_iter().fold(located, Error::with_hint)
-}
-
-/// Prints a statement of ksqlDB's dialect with exactly one semicolon.
-pub(crate) fn terminated(statement: &impl std::fmt::Display) -> String {
-    format!(
-        "{};",
-        statement.to_string().trim_end().trim_end_matches(';')
-    )
 }
 
 /// Refuses `SET search_path`, because a deployment knows its objects by their full names.

@@ -13,18 +13,15 @@ use super::{
     steps::{Action, Step},
 };
 use crate::{
-    adhoc::control::error_of,
     catalog::{
         deployments::{Deployment, Displaced, Member, Removal},
         objects::{View, ViewId},
     },
-    connectors::worker::Worker,
     engine::{Engine, Session, Topics},
-    request::{dialect::Dialect, failure::Failure},
+    request::dialect::Dialect,
     statements::{
         routing::{PostgresStatement, Route, Router, ViewRequest},
         scope::{Client, Scope},
-        session::ViewSession,
     },
     text,
 };
@@ -45,7 +42,6 @@ pub(super) struct Plan {
 }
 
 struct Planner<'a> {
-    session: &'a ViewSession<'a>,
     request: &'a Request,
     /// What exists.
     committed: Arc<Engine>,
@@ -69,12 +65,12 @@ struct Planner<'a> {
     plan: Plan,
 }
 
-pub(super) fn plan(session: &ViewSession<'_>, request: &Request, round: usize) -> Result<Plan> {
+pub(super) fn plan(client: &Client, request: &Request, round: usize) -> Result<Plan> {
     let statements = split(request)?;
-    let mut planner = Planner::new(session, request, round)?;
+    let mut planner = Planner::new(client, request, round)?;
 
     for piece in statements {
-        session.client.control.check()?;
+        client.control.check()?;
         planner.place = format!("line {}", text::line_of(piece, &request.script));
 
         match planner.statement(piece) {
@@ -134,8 +130,7 @@ fn lacks_input(error: &Error) -> bool {
 }
 
 impl<'a> Planner<'a> {
-    fn new(session: &'a ViewSession<'a>, request: &'a Request, round: usize) -> Result<Self> {
-        let client = &session.client;
+    fn new(client: &Client, request: &'a Request, round: usize) -> Result<Self> {
         let scope = client.scope(&[])?;
         let roles = scope.execution.roles()?;
         let stored = match scope.objects().deployments.get(&request.name) {
@@ -161,7 +156,6 @@ impl<'a> Planner<'a> {
             ..Session::default()
         };
         Ok(Self {
-            session,
             request,
             committed: Arc::clone(scope.engine()),
             engine: edits::after_swaps(Arc::clone(scope.engine()))?,
@@ -357,22 +351,6 @@ impl<'a> Planner<'a> {
 
 pub(super) fn label_of(view: &View) -> String {
     format!("{} {}", view.kind.noun(), view.full_name())
-}
-
-pub(crate) fn wait<T>(
-    client: &Client,
-    work: impl Future<Output = Result<T, Failure>>,
-) -> Result<T> {
-    client
-        .control
-        .wait(Box::pin(work))?
-        .map_err(|failure| error_of(&client.access, &failure))
-}
-
-pub(crate) fn worker(client: &Client) -> Result<Worker> {
-    let Client { adhoc, access, .. } = client;
-    Worker::configured(&adhoc.environment, &adhoc.engine, Some(&access.caller))
-        .map_err(|failure| error_of(access, &failure))
 }
 
 fn no_declaration() -> Error {

@@ -1,10 +1,5 @@
 //! Carries a plan out. Consecutive changes in PostgreSQL's dialect become one command.
-use super::{
-    Report,
-    file::located,
-    inheritance::inherit,
-    planner::{label_of, wait, worker},
-};
+use super::{Report, file::located, inheritance::inherit, planner::label_of};
 use crate::{
     catalog::{
         connectors::ManagedConnector,
@@ -59,7 +54,6 @@ pub(super) enum Action {
 pub(super) fn run(session: &ViewSession<'_>, steps: &[Step], report: &mut Report) -> Result<()> {
     let mut session = ViewSession {
         client: session.client.clone(),
-        executor: session.executor,
         edits: &mut Vec::new(),
     };
 
@@ -117,7 +111,7 @@ fn take(session: &mut ViewSession<'_>, action: &Action) -> Result<()> {
             })
         }
         Action::ConfigurePlain(name, settings) => {
-            wait(client, worker(client)?.update(name, settings))
+            client.wait(client.worker()?.update(name, settings))
         }
     }
 }

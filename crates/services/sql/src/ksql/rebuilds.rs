@@ -9,7 +9,7 @@ mod table_swap;
 
 pub(crate) use preconditions::{check_rebuild, find_obstacle};
 
-use super::persistent::{applications::belongs_to, takeover::REBUILT};
+use super::persistent::applications::belongs_to;
 use crate::{
     cluster::interface::ClusterError,
     commands::log::CommandLog,
@@ -17,7 +17,7 @@ use crate::{
     engine::rebuild::{Handover, Phase, Rebuild},
     plan::QueryPlan,
     rights::access::Access,
-    runtime::storage::Storage,
+    runtime::{applications::REBUILT, storage::Storage},
 };
 use client::{
     Admin,

@@ -118,3 +118,16 @@ pub(crate) fn offset_of(error: &text::Error, text: &str) -> Option<usize> {
                 .sum::<usize>(),
     )
 }
+
+pub(crate) fn parse_ksql(statement: &str) -> Option<Statement> {
+    let whole = format!("{}\n;", statement.trim_end().trim_end_matches(';'));
+    Some(text::parse(&whole).ok()?.pop()?.statement)
+}
+
+/// Prints a statement of ksqlDB's dialect with exactly one semicolon.
+pub(crate) fn terminated(statement: &impl std::fmt::Display) -> String {
+    format!(
+        "{};",
+        statement.to_string().trim_end().trim_end_matches(';')
+    )
+}

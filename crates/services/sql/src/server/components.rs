@@ -15,6 +15,7 @@ use crate::{
     },
     engine::{Engine, find_setting},
     ksql::{
+        bridge::Bridge,
         headless::HeadlessScript,
         persistent::{
             applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
@@ -30,7 +31,7 @@ use crate::{
     },
     relations::{inference::Inference, sources::service::Sources, tables::journals::StoredTables},
     rights::user_limits::UserLimits,
-    runtime::{selects::Selects, services::Services},
+    runtime::{member::ServiceMember, selects::Selects, services::Services},
     views::{context::ViewContext, service::MaterializedViews},
 };
 use parking_lot::Mutex;
@@ -98,6 +99,7 @@ impl Components {
             &services,
             &queries,
         ));
+        let member: Arc<dyn ServiceMember> = Arc::<ServiceStatus>::clone(&status);
         let statistics = Statistics {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
@@ -126,7 +128,7 @@ impl Components {
         let stored = Arc::new(StoredTables::new(
             &environment,
             &engine,
-            &queries,
+            &member,
             &services.storage,
         ));
 
@@ -138,8 +140,7 @@ impl Components {
                 environment: Arc::clone(&environment),
                 engine: Arc::clone(&engine),
                 services: Arc::clone(&services),
-                queries: Arc::clone(&queries),
-                status: Arc::clone(&status),
+                member: Arc::clone(&member),
                 server_id: crate::topology::random_seed(),
                 open_decoder: view_source::decoder,
                 max_memory_bytes: limits.max_memory_bytes,
@@ -154,7 +155,7 @@ impl Components {
         let commands = Arc::new(CommandLog::new(
             &environment,
             &engine,
-            &queries,
+            &member,
             command_topic,
         ));
         let follower = Arc::new(CommandFollower {
@@ -174,10 +175,10 @@ impl Components {
             guarantees: Arc::clone(&guarantees),
             inference: Arc::clone(&inference),
         });
-        let features = FeatureChecks {
+        let features = Arc::new(FeatureChecks {
             environment: Arc::clone(&environment),
-            status: Arc::clone(&status),
-        };
+            member: Arc::clone(&member),
+        });
         let writer = CommandWriter {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
@@ -186,7 +187,7 @@ impl Components {
             guarantees: Arc::clone(&guarantees),
             owners,
             commands: Arc::clone(&commands),
-            features,
+            features: Arc::clone(&features),
         };
         let inserts = Arc::new(Inserts {
             environment: Arc::clone(&environment),
@@ -234,7 +235,7 @@ impl Components {
         let connectors = ManagedConnectors {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
-            queries: Arc::clone(&queries),
+            member: Arc::clone(&member),
             commands: Arc::clone(&commands),
             stored: Arc::clone(&stored),
             materialized: Arc::clone(&materialized),
@@ -266,12 +267,16 @@ impl Components {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
             services: Arc::clone(&services),
-            views: Arc::clone(&views),
+            member,
             user_limits: Arc::clone(&user_limits),
-            tables,
             commands: Arc::clone(&commands),
-            log_stream: Arc::clone(&log_stream),
-            transient: Arc::clone(&transient),
+            features,
+            ksql: Box::new(Bridge {
+                executor: Arc::clone(&executor),
+                log_stream: Arc::clone(&log_stream),
+                tables,
+                transient: Arc::clone(&transient),
+            }),
             adhoc_tables,
             materialized: Arc::clone(&materialized),
             sources,

@@ -118,7 +118,7 @@ impl Entrance {
         if let (0, Some(piece)) = (count, pieces.first()) {
             let outcome = match router.route(piece) {
                 Ok(Route::Postgres(request)) => {
-                    script::run(&self.adhoc, &self.executor, access, session, request).await
+                    script::run(&self.adhoc, access, session, request).await
                 }
                 other => other.map(|_| None),
             };

@@ -11,7 +11,7 @@ use crate::{
         tables::cache::{self, Views},
     },
     relations::{sources::service::Sources, tables::journals::StoredTables},
-    runtime::services::Services,
+    runtime::{applications::ApplicationHost, services::Services},
     views::{self, service::MaterializedViews},
 };
 use std::sync::Arc;

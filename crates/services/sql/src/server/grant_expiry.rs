@@ -1,6 +1,9 @@
 //! Revokes the grants of deleted users, so that the next user of that name has none.
 use super::follower::CommandFollower;
-use crate::{catalog::objects::Objects, commands::objects, engine::object_changes::Edit};
+use crate::{
+    catalog::objects::Objects, commands::objects, engine::object_changes::Edit,
+    runtime::applications::ApplicationHost,
+};
 use query::Result;
 use std::{
     collections::BTreeMap,

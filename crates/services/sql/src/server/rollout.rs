@@ -10,7 +10,6 @@ use crate::{
     adhoc::queries::AdHocQueries,
     deployment::{HEADLESS, Report, Request, file::digest},
     engine::Session,
-    ksql::statements::executor::Executor,
     request::{
         failure::{Failure, FailureKind},
         reply::with_hint,
@@ -44,7 +43,6 @@ const OUTAGES: [SqlState; 3] = [
 
 struct Applier {
     adhoc: Arc<AdHocQueries>,
-    executor: Arc<Executor>,
     request: Request,
     digest: String,
     /// Is notified when the start has nothing more to wait for.
@@ -64,7 +62,6 @@ pub(super) async fn start(
     let settled = Arc::new(Notify::new());
     let applier = Applier {
         adhoc: Arc::clone(&components.adhoc),
-        executor: Arc::clone(&components.entrance.executor),
         request: Request {
             name: HEADLESS.to_owned(),
             script: script.to_owned(),
@@ -183,13 +180,9 @@ impl Applier {
     async fn run(&self, work: fn(&ViewSession<'_>, &Request) -> Result<Report>) -> Result<Report> {
         let access = Access::unrestricted(&self.adhoc.engine).for_file();
         let request = self.request.clone();
-        let (report, _) = in_session(
-            &self.adhoc,
-            &self.executor,
-            &access,
-            &Session::default(),
-            move |it| work(it, &request),
-        )
+        let (report, _) = in_session(&self.adhoc, &access, &Session::default(), move |it| {
+            work(it, &request)
+        })
         .await?;
         Ok(report)
     }

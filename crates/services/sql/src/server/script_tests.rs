@@ -135,13 +135,9 @@ impl TestRun<'_> {
 
         let entrance = &self.server.components.entrance;
         let access = self.server.access.for_file();
-        let applied = in_session(
-            &entrance.adhoc,
-            &entrance.executor,
-            &access,
-            &self.session,
-            move |it| it.apply_file(&request),
-        )
+        let applied = in_session(&entrance.adhoc, &access, &self.session, move |it| {
+            it.apply_file(&request)
+        })
         .await;
         applied
             .map(drop)

@@ -43,10 +43,7 @@ async fn follow_topic(
     tokio::spawn(Arc::clone(&components.follower).supervise_commands(reader));
     if let Some(client) = cluster.client() {
         tokio::spawn(Box::pin(
-            crate::statements::database_sources::follow_sources(
-                Arc::downgrade(&components.adhoc),
-                Arc::downgrade(&components.entrance.executor),
-            ),
+            crate::statements::database_sources::follow_sources(Arc::downgrade(&components.adhoc)),
         ));
         let follower = Arc::downgrade(&components.follower);
         tokio::spawn(Box::pin(crate::server::grant_expiry::watch_grantees(

@@ -9,7 +9,6 @@ use crate::{
     },
     connectors::source_state::Rebuild,
     engine::Session,
-    ksql::statements::executor::Executor,
     rights::access::Access,
 };
 use connect_api::managed::TableAction;
@@ -164,11 +163,11 @@ fn awaits_rebuild(client: &Client, id: ViewId) -> bool {
 }
 
 /// Runs on every server until that ends. Of their commands, the first one counts.
-pub(crate) async fn follow_sources(adhoc: Weak<AdHocQueries>, executor: Weak<Executor>) {
+pub(crate) async fn follow_sources(adhoc: Weak<AdHocQueries>) {
     let mut failures = BTreeSet::new();
     loop {
         sleep(INTERVAL).await;
-        let Some((adhoc, executor)) = adhoc.upgrade().zip(executor.upgrade()) else {
+        let Some(adhoc) = adhoc.upgrade() else {
             return;
         };
         let sources = Vec::from_iter(adhoc.engine.current().objects().database_sources().cloned());
@@ -186,11 +185,11 @@ pub(crate) async fn follow_sources(adhoc: Weak<AdHocQueries>, executor: Weak<Exe
                 Ok(_) => drop(failures.remove(&source.id)),
             }
         }
-        start_rebuilds(&adhoc, &executor);
+        start_rebuilds(&adhoc);
     }
 }
 
-fn start_rebuilds(adhoc: &Arc<AdHocQueries>, executor: &Arc<Executor>) {
+fn start_rebuilds(adhoc: &Arc<AdHocQueries>) {
     let engine = adhoc.engine.current();
     let objects = engine.objects();
     let mut rebuilds = adhoc.connectors.sources.rebuilds.lock();
@@ -229,20 +228,16 @@ fn start_rebuilds(adhoc: &Arc<AdHocQueries>, executor: &Arc<Executor>) {
                     outcome: None,
                 },
             );
-            tokio::spawn(Box::pin(rebuild(
-                Arc::clone(adhoc),
-                Arc::clone(executor),
-                Arc::clone(view),
-            )));
+            tokio::spawn(Box::pin(rebuild(Arc::clone(adhoc), Arc::clone(view))));
         }
     }
 }
 
 /// The view keeps its owner and its inputs, and runs only while that owner may read them.
-async fn rebuild(adhoc: Arc<AdHocQueries>, executor: Arc<Executor>, view: Arc<View>) {
+async fn rebuild(adhoc: Arc<AdHocQueries>, view: Arc<View>) {
     let id = view.id;
     let access = Access::unrestricted(&adhoc.engine);
-    let outcome = in_session(&adhoc, &executor, &access, &Session::default(), move |it| {
+    let outcome = in_session(&adhoc, &access, &Session::default(), move |it| {
         replace(&it.client, id)
     })
     .await;

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     catalog::objects::{View, ksql_name},
     connectors::clause::PLACEHOLDER,
-    deployment::planner::{wait, worker},
+    request::statement::terminated,
 };
 use postgres_wire::{PUBLIC, codes};
 use query::{Error, Result, definition::Name};
@@ -60,7 +60,7 @@ impl ViewSession<'_> {
 
         if roles.is_administrator() {
             all.extend(ksql::insert_queries(scope.engine()));
-            match wait(client, worker(client)?.get("/connectors?expand=info")) {
+            match client.wait(client.worker()?.get("/connectors?expand=info")) {
                 Ok(listed) => all.extend(ksql::connectors(&listed)),
                 Err(error) => {
                     client.warn(format!("the export lacks the plain connectors: {error}"));
@@ -118,7 +118,7 @@ fn functions(scope: &Scope<'_>) -> Vec<Item> {
                 stored
                     .in_ksql
                     .as_ref()
-                    .is_none_or(|text| it.statements != [crate::deployment::file::terminated(text)])
+                    .is_none_or(|text| it.statements != [terminated(text)])
             });
             items.push(Item::new(&name, vec![postgres::function(&stored.function)]));
         }
@@ -141,7 +141,8 @@ fn relations(scope: &Scope<'_>, is_wanted: impl Fn(&View) -> bool) -> Result<Vec
         .map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
 
     let mut visible = Vec::from_iter(
-        wait(client, client.access.visible_names())?
+        client
+            .wait(client.access.visible_names())?
             .into_iter()
             .map(|it| it.name),
     );

@@ -1,12 +1,14 @@
 //! The catalog as one statement about views sees it, with the rights of its caller.
 use crate::{
     adhoc::{
-        control::Control,
+        control::{Control, error_of},
         execution::{Execution, planning::CompiledView},
         queries::AdHocQueries,
     },
     catalog::objects::{Objects, View},
+    connectors::worker::Worker,
     engine::{Engine, Session, object_changes::Edit},
+    request::failure::Failure,
     rights::access::Access,
     views::options::ViewOptions,
 };
@@ -25,6 +27,19 @@ pub(crate) struct Client {
 }
 
 impl Client {
+    /// Blocks until some work has ended, or the statement is cancelled.
+    pub(crate) fn wait<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T> {
+        let outcome = self.control.wait(Box::pin(work))?;
+        outcome.map_err(|failure| error_of(&self.access, &failure))
+    }
+
+    /// Returns the Connect worker, with the caller's login.
+    pub(crate) fn worker(&self) -> Result<Worker> {
+        let Self { adhoc, access, .. } = self;
+        Worker::configured(&adhoc.environment, &adhoc.engine, Some(&access.caller))
+            .map_err(|failure| error_of(access, &failure))
+    }
+
     /// Returns the present catalog with the edits of a transaction.
     pub(crate) fn scope(&self, edits: &[Edit]) -> Result<Scope<'_>> {
         self.scope_of(

@@ -7,7 +7,6 @@ use crate::{
         queries::AdHocQueries,
     },
     engine::{Response, Session},
-    ksql::statements::executor::Executor,
     request::{
         failure::{Failure, FailureKind},
         reply::{StatementResponse, with_hint},
@@ -22,7 +21,6 @@ use tokio::sync::mpsc;
 /// Returns `None` if the statement is ksqlDB's after all.
 pub(crate) async fn run(
     adhoc: &Arc<AdHocQueries>,
-    executor: &Arc<Executor>,
     access: &Access,
     session: &Session,
     statement: PostgresStatement,
@@ -38,7 +36,7 @@ pub(crate) async fn run(
             .and_then(|response| views.commit().map(|()| response)),
         PostgresStatement::Write { verb, text } => write(views, *verb, text).map(Some),
     };
-    let (response, control) = in_session(adhoc, executor, access, session, work).await?;
+    let (response, control) = in_session(adhoc, access, session, work).await?;
     if !control.temporary_views.lock().is_empty() {
         return Err(Error::new(
             SqlState::FEATURE_NOT_SUPPORTED,
@@ -54,7 +52,6 @@ pub(crate) async fn run(
 /// Does some work on a thread and in a session of its own, which end if the client leaves.
 pub(crate) async fn in_session<T: Send + 'static>(
     adhoc: &Arc<AdHocQueries>,
-    executor: &Arc<Executor>,
     access: &Access,
     session: &Session,
     work: impl FnOnce(&mut ViewSession<'_>) -> Result<T> + Send + 'static,
@@ -75,12 +72,10 @@ pub(crate) async fn in_session<T: Send + 'static>(
         control: Arc::clone(&control),
         state: Arc::new(state),
     };
-    let executor = Arc::clone(executor);
 
     spawn_limited(adhoc, &control, move || {
         let mut views = ViewSession {
             client,
-            executor: &executor,
             edits: &mut Vec::new(),
         };
         // It fails only if the client has left.

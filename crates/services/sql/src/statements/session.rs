@@ -11,10 +11,8 @@ use super::{
     table_commit::{commit, mixed_transaction},
 };
 use crate::{
-    adhoc::control::error_of,
     catalog::objects::View,
     engine::{Response, object_changes::Edit},
-    ksql::statements::executor::Executor,
 };
 use query::{
     Error, Result, SqlState,
@@ -27,7 +25,6 @@ const MAX_TEXT_BYTES: usize = 1 << 20;
 
 pub(crate) struct ViewSession<'a> {
     pub client: Client,
-    pub executor: &'a Executor,
     pub edits: &'a mut Vec<Edit>,
 }
 
@@ -129,12 +126,7 @@ impl ViewSession<'_> {
 
     /// Fails unless all servers can apply a command about schemas and views.
     pub(crate) fn check_servers(&self) -> Result<()> {
-        let Client {
-            adhoc,
-            access,
-            control,
-            ..
-        } = &self.client;
+        let Client { adhoc, access, .. } = &self.client;
         if adhoc.commands.topic().is_none()
             || adhoc.commands.check_takes_statements(access).is_err()
         {
@@ -143,18 +135,12 @@ impl ViewSession<'_> {
                 "this server runs a file of statements, and takes no others",
             ));
         }
-        control
-            .wait(self.executor.writer.features.require_views(access))?
-            .map_err(|failure| error_of(access, &failure))
+        self.client.wait(adhoc.features.require_views(access))
     }
 
     pub(crate) fn check_servers_have_tables(&self) -> Result<()> {
-        let Client {
-            access, control, ..
-        } = &self.client;
-        control
-            .wait(self.executor.writer.features.require_tables(access))?
-            .map_err(|failure| error_of(access, &failure))
+        let Client { adhoc, access, .. } = &self.client;
+        self.client.wait(adhoc.features.require_tables(access))
     }
 
     fn flush(&self, name: Option<&Name>) -> Result<Response> {

@@ -108,7 +108,7 @@ impl ViewSubscription {
     }
 
     async fn is_granted(&self, adhoc: &AdHocQueries, access: &Access) -> Result<bool, Failure> {
-        let owners = adhoc.tables.queries.applications().map(|it| it.owners());
+        let owners = adhoc.member.applications().map(|it| it.owners());
         let engine = adhoc.engine.current();
         let roles = Roles::of(&access.caller, owners, &engine).await?;
         Ok(engine

@@ -43,8 +43,8 @@ pub(super) async fn keep_balancing(context: Arc<ViewContext>) {
 /// A server that is alone asks for nothing.
 async fn reports(context: &ViewContext) -> Result<Reports> {
     let mut ids = Vec::new();
-    if context.status.has_other_servers() {
-        ids.extend(context.applications().views.lock().keys().cloned());
+    if context.member.has_other_servers() {
+        ids.extend(context.applications().views().lock().keys().cloned());
     }
 
     let mut all = Reports::new();
@@ -75,7 +75,7 @@ fn loads(earlier: &Reports, present: &Reports, time: Duration) -> Vec<WorkerLoad
 /// Returns when the worker runs here, or when there is no more reason to wait for that.
 async fn take_over(context: &ViewContext, id: &str) {
     tracing::info!("taking {id} over from a busier server");
-    let running = &context.applications().views;
+    let running = context.applications().views();
     running
         .lock()
         .get(id)

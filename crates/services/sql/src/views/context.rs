@@ -8,11 +8,10 @@ use crate::{
     catalog::definition::{Definition, RecordSource, ViewRole, WantedView},
     context::{environment::Environment, shared_engine::SharedEngine},
     engine::Engine,
-    ksql::persistent::{
-        applications::{Applications, Queries},
-        status::ServiceStatus,
+    runtime::{
+        applications::ApplicationHost, member::ServiceMember, outage::RegistryWait,
+        services::Services, storage::Replaceable,
     },
-    runtime::{outage::RegistryWait, services::Services, storage::Replaceable},
 };
 use client::{Admin, Cluster};
 use incremental::{ChunkCache, ViewPlan};
@@ -66,8 +65,7 @@ pub(crate) struct ViewContext {
     pub environment: Arc<Environment>,
     pub engine: Arc<SharedEngine>,
     pub services: Arc<Services>,
-    pub queries: Arc<dyn Queries>,
-    pub status: Arc<ServiceStatus>,
+    pub member: Arc<dyn ServiceMember>,
     /// Is chosen at random at each start.
     pub server_id: u64,
     pub open_decoder: OpenDecoder,
@@ -83,8 +81,8 @@ pub(crate) struct ViewContext {
 }
 
 impl ViewContext {
-    pub(super) fn applications(&self) -> &Applications {
-        self.queries
+    pub(super) fn applications(&self) -> &dyn ApplicationHost {
+        self.member
             .applications()
             .expect("views exist only on a real cluster")
     }

@@ -149,7 +149,7 @@ impl MaterializedViews {
     }
 
     async fn check_cluster(&self) -> Result<()> {
-        if self.context.queries.applications().is_some() {
+        if self.context.member.applications().is_some() {
             let id = self.context.prefix("check");
             let cluster = &self.context.environment.cluster;
             if cluster

@@ -15,8 +15,8 @@ use crate::{
         topic_settings::visible_settings,
     },
     engine::NewTopic,
-    ksql::persistent::status::PLAN_VERSION_FIELD,
     rights::access::Access,
+    runtime::member::earlier_release,
     topology::random_seed,
 };
 use query::{Error, Result, SqlState};
@@ -207,12 +207,8 @@ impl MaterializedViews {
             }
         }
 
-        let hosts = Box::pin(self.context.status.host_statuses(&relatives.access)).await;
-        let mut statuses = hosts.as_object().into_iter().flat_map(|it| it.values());
-        let has_earlier = statuses.any(|it| {
-            it["hostAlive"] == true && it[PLAN_VERSION_FIELD].as_u64() < Some(FAMILIES_VERSION)
-        });
-        Ok(has_earlier.then_some(Obstacle::EarlierRelease))
+        let statuses = self.context.member.statuses(&relatives.access).await;
+        Ok(earlier_release(&statuses, FAMILIES_VERSION).map(|_| Obstacle::EarlierRelease))
     }
 
     async fn new_trunk<'a>(

@@ -14,9 +14,9 @@ use crate::{
         interface::BoxFuture,
     },
     engine::QueryState,
-    ksql::persistent::applications::{Instance, Phase},
     plan::QueryPlan,
     rights::required::sink_topic,
+    runtime::applications::Instance,
 };
 use client::admin::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use query::{Error, Result};
@@ -199,10 +199,7 @@ impl MaterializedViews {
             return Err(Error::new(NOT_READY, message).with_hint(format!("EXPLAIN {id} says why.")));
         }
 
-        Ok(match self.context.applications().phase(id) {
-            Some(Phase::Started(instance)) => Some(instance),
-            _ => None,
-        })
+        Ok(self.context.applications().instance(id))
     }
 }
 

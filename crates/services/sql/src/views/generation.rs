@@ -131,7 +131,7 @@ impl Generation {
     }
 
     pub(super) fn health(&self) -> Option<Health> {
-        let running = self.context.applications().views.lock();
+        let running = self.context.applications().views().lock();
         running.get(&self.application_id).map(Handle::health)
     }
 
@@ -156,7 +156,7 @@ impl Generation {
             let outcome = Box::pin(self.serve(&wanted, &targets)).await;
             self.context
                 .applications()
-                .views
+                .views()
                 .lock()
                 .remove(&self.application_id);
             *self.obstacle.lock() = None;
@@ -196,7 +196,7 @@ impl Generation {
         );
         let application = Box::pin(start).await?;
         let handle = application.handle();
-        let running = &self.context.applications().views;
+        let running = self.context.applications().views();
         running
             .lock()
             .insert(self.application_id.clone(), handle.clone());

@@ -9,9 +9,8 @@ use crate::{
     catalog::definition::{Definition, RecordSource, ViewSource},
     cluster::brokers::system_error,
     engine::streams_settings,
-    ksql::persistent::applications::DEFAULT_SESSION_TIMEOUT,
     relations::sources::decoder::SourceDecoder,
-    runtime::outage::RegistryWait,
+    runtime::{applications::DEFAULT_SESSION_TIMEOUT, outage::RegistryWait},
 };
 use client::TopicPartition;
 use incremental::ChunkCache;

@@ -55,7 +55,7 @@ struct Entry {
 impl MaterializedViews {
     pub(crate) fn new(context: ViewContext) -> Self {
         Self {
-            entries: Mutex::new(context.queries.applications().map(|_| Entries::new())),
+            entries: Mutex::new(context.member.applications().map(|_| Entries::new())),
             context: Arc::new(context),
         }
     }

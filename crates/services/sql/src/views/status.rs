@@ -235,7 +235,7 @@ impl MaterializedViews {
         let engine = self.context.engine.current();
 
         // The list must also come during an outage. Then only the caller's known rights count.
-        let owners = self.context.queries.applications().map(|it| it.owners());
+        let owners = self.context.member.applications().map(|it| it.owners());
         let lookup = Box::pin(Roles::of(&access.caller, owners, &engine));
         let (statuses, roles) = tokio::join!(self.statuses(), timeout(LOOKUP_TIMEOUT, lookup));
         let roles = roles.ok().and_then(std::result::Result::ok);

@@ -5,6 +5,7 @@ use crate::{
     adhoc::{
         batch::{Batch, record_bytes},
         chunk::{CHUNK_BYTES, Chunk, MAX_DECODED_BYTES, Outcome},
+        ksql_bridge::{TableRecords, TableRequest},
         pushdown::{StreamBounds, key_filter},
         read_ahead::{Action, ReadAhead},
         record_decoder::{Problem, RecordDecoder},
@@ -12,10 +13,8 @@ use crate::{
         topic_read::TopicRead,
     },
     cluster::interface::{Read, Reader, StartAt, TopicRecord},
-    ksql::tables::reader::TableRead,
     relations::inference::{FAILS_ON_BAD_RECORD, HOW_TO_SKIP},
     request::failure::Failure,
-    rights::credentials::PeerCredentials,
     runtime::{outage::RegistryWait, row_memory::Reservation},
     text::SourceKind,
 };
@@ -41,7 +40,7 @@ const MAX_USED_PERCENT: usize = 25;
 
 enum Input {
     Topic(Box<TopicRead>),
-    Table(TableRead),
+    Table(Box<dyn TableRecords>),
     /// Of a cluster without a client, as the one in memory.
     Reader(Reader),
     Finished,
@@ -62,7 +61,7 @@ impl Input {
                 .await?
                 .map(|(batch, end)| Batch::of_fetched(&batch, end)),
             Self::Table(read) => {
-                let records = read.next().await.map_err(Failure::internal)?;
+                let records = read.next_batch().await?;
                 records.map(|all| Ok(Batch::of_records(0, all)))
             }
             Self::Reader(reader) => match reader
@@ -338,31 +337,30 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
 
     if source.kind == SourceKind::Table {
         let keys = key_filter(table, &request.constraints);
-        let credentials = PeerCredentials::of(&access.caller);
         if !keys.is_lookup() {
             execution.require_setting("ksql.query.pull.table.scan.enabled")?;
         }
 
-        let read = adhoc
-            .tables
-            .read_table(access, engine, source, &keys, session, &credentials);
-        let read = execution.wait(pin!(read))?;
-        if !keys.is_lookup()
-            && let count @ 1.. = adhoc.views.unreadable_records(source)
-        {
-            execution.control.count_skipped(count, &|| {
+        let read = adhoc.ksql.read_table(TableRequest {
+            access,
+            engine,
+            session,
+            source,
+            keys: &keys,
+        });
+        let scan = execution.wait(pin!(read))?;
+        if scan.unreadable > 0 {
+            execution.control.count_skipped(scan.unreadable, &|| {
                 format!(
                     "in the topic {}, and the processing log says why",
                     source.topic
                 )
             });
         }
-        if !keys.is_lookup()
-            && let Some(warning) = adhoc.views.keyless_warning(source)
-        {
+        if let Some(warning) = scan.warning {
             execution.control.warnings.push(warning);
         }
-        return Ok(Input::Table(read));
+        return Ok(Input::Table(scan.records));
     }
 
     execution.require_setting("ksql.query.pull.stream.enabled")?;

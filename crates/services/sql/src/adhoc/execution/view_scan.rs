@@ -30,14 +30,14 @@ impl ViewScan {
     pub(super) fn open(table: Arc<SourceTable>, execution: Arc<Execution>) -> Result<Self> {
         let text = select_all(&table.source.name);
         let slot = InlineSlot::default();
-        let start = execution.adhoc.select_view(
+        let start = execution.adhoc.ksql.select_view(
             &execution.access,
             &text,
             &execution.session,
             slot.clone(),
             execution.control.warnings.clone(),
         );
-        let rows = execution.wait(Box::pin(start).as_mut())?;
+        let rows = execution.wait(pin!(start))?;
 
         let query = slot
             .0

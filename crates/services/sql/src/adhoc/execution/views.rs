@@ -62,7 +62,7 @@ impl ViewReads {
 impl Execution {
     /// Returns the reader of the cluster's ACLs, if there is a cluster.
     pub(crate) fn owners(&self) -> Option<&Owners> {
-        Some(self.adhoc.tables.queries.applications()?.owners())
+        Some(self.adhoc.member.applications()?.owners())
     }
 
     pub(crate) fn roles(&self) -> Result<&Roles> {

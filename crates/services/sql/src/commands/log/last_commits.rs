@@ -5,10 +5,7 @@
 use super::CommandLog;
 use crate::{
     catalog::definition::ViewRole,
-    ksql::persistent::{
-        applications::{Applications, DEFAULT_SESSION_TIMEOUT},
-        takeover::REBUILT,
-    },
+    runtime::applications::{ApplicationHost, DEFAULT_SESSION_TIMEOUT, REBUILT},
     views::{context::application_id, family::trunks_and_views},
 };
 use client::{
@@ -25,7 +22,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 impl CommandLog {
     /// Waits until no server runs a query or a view that the catalog has ended.
     pub(super) async fn wait_for_last_commits(&self) {
-        let Some(applications) = self.queries.applications() else {
+        let Some(applications) = self.member.applications() else {
             return;
         };
         applications.wait_for_stopped_queries().await;
@@ -43,7 +40,7 @@ impl CommandLog {
     }
 
     /// An outage counts as yes.
-    async fn has_unwanted_members(&self, applications: &Applications) -> bool {
+    async fn has_unwanted_members(&self, applications: &dyn ApplicationHost) -> bool {
         let admin = Admin::new(applications.cluster());
         let filter = GroupFilter::default();
         let Ok(listed) = admin.list_groups(&filter).await else {

@@ -1,5 +1,5 @@
 //! Plans what Kafka Connect runs: database sources, sinks and plain connectors.
-use super::{Action, Planner, Verb, objects::qualified, wait, worker};
+use super::{Action, Planner, Verb, objects::qualified};
 use crate::{
     catalog::{
         connectors::{ManagedConnector, Role},
@@ -171,7 +171,7 @@ impl Planner<'_> {
 
         // A change needs the same rights as the statement.
         self.prepare(parsed)?;
-        match wait(&self.client, worker(&self.client)?.settings(name))? {
+        match self.client.wait(self.client.worker()?.settings(name))? {
             Some(found) if !was_edited && has_settings(&found, &wanted) => {}
             Some(_) => {
                 self.push(Action::ConfigurePlain(name.to_owned(), wanted.into()));

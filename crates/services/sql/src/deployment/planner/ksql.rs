@@ -1,10 +1,10 @@
 //! Plans the statements of ksqlDB's dialect. Each that differs becomes a command of its own.
-use super::{Action, Planner, Verb, no_declaration, wait};
+use super::{Action, Planner, Verb, no_declaration};
 use crate::{
     catalog::deployments::Removal,
-    deployment::file::{parse_ksql, terminated, with_variables},
+    deployment::file::with_variables,
     engine::{Outcome, PersistentQuery, Response, Session, TopicInfo, Write},
-    request::statement::parse_statement,
+    request::statement::{parse_ksql, parse_statement, terminated},
     rights::{
         read_only::check_writable,
         required,
@@ -329,11 +329,9 @@ impl Planner<'_> {
         let obstacle = |clause: &RebuildClause| -> Result<Option<Error>> {
             let write = self.prepare(&self.parse(&statement(clause))?)?;
             Ok(write.and_then(|it| {
-                wait(
-                    &self.client,
-                    self.session.executor.writer.check_rebuild(&it),
-                )
-                .err()
+                self.client
+                    .wait(self.client.adhoc.ksql.check_rebuild(&it))
+                    .err()
             }))
         };
 
@@ -401,7 +399,10 @@ impl Planner<'_> {
             let Statement::DropConnector { name, .. } = &parsed.statement else {
                 return Ok(false);
             };
-            let exists = wait(&self.client, super::worker(&self.client)?.settings(name))?.is_some();
+            let exists = self
+                .client
+                .wait(self.client.worker()?.settings(name))?
+                .is_some();
             if exists {
                 self.push(Action::Ksql(parsed.text));
             }
@@ -424,18 +425,18 @@ impl Planner<'_> {
     pub(super) fn prepare(&self, parsed: &ParsedStatement) -> Result<Option<Box<Write>>> {
         let Self { client, engine, .. } = self;
         let statement = &parsed.statement;
-        wait(
-            client,
+        client.wait(
             client
                 .access
                 .require(required::before_preparing(engine, statement)),
         )?;
         if engine.is_enabled(&Session::default(), "mainstem.sql.protect.schemas") {
             for id in schema_ids(statement) {
-                wait(
-                    client,
-                    require_schema(&client.adhoc.environment, &client.access, id),
-                )?;
+                client.wait(require_schema(
+                    &client.adhoc.environment,
+                    &client.access,
+                    id,
+                ))?;
             }
         }
 
@@ -449,8 +450,7 @@ impl Planner<'_> {
             )
             .map_err(refused)?;
         check_writable(&outcome, engine).map_err(refused)?;
-        wait(
-            client,
+        client.wait(
             client
                 .access
                 .require(required::of_outcome(engine, statement, &outcome)),

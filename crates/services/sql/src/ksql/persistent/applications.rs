@@ -11,7 +11,7 @@ mod rules;
 mod running;
 
 pub use interface::{Queries, QueryChange};
-pub(crate) use running::{Instance, Phase};
+pub(crate) use running::Phase;
 
 use super::retention::{self, WindowTopics};
 use crate::{
@@ -22,10 +22,15 @@ use crate::{
     plan::QueryPlan,
     registry::delete_subjects,
     rights::required::sink_topic,
-    runtime::{observer::Observer, services::Services},
+    runtime::{
+        applications::{ApplicationHost, DEFAULT_SESSION_TIMEOUT, Instance},
+        observer::Observer,
+        services::Services,
+    },
     topology::Host,
 };
 use client::Admin;
+use futures_util::FutureExt as _;
 use parking_lot::{Mutex, MutexGuard};
 use running::{RunningQuery, TargetState};
 use std::{
@@ -47,9 +52,6 @@ const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// How often results are committed, unless a setting says otherwise. People wait for them at a
 /// prompt.
 const DEFAULT_COMMIT_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a server may be silent until the others take over, unless a setting says otherwise.
-/// After `kill -9`, a server that starts again waits for so long, too.
-pub(crate) const DEFAULT_SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Settings = BTreeMap<String, String>;
 
@@ -59,7 +61,7 @@ pub struct Applications {
     running: Mutex<BTreeMap<String, Entry>>,
     changes: AsyncMutex<mpsc::UnboundedReceiver<QueryChange>>,
     /// The applications of the materialized views that run on the same threads, by their ids.
-    pub(crate) views: Mutex<BTreeMap<String, Handle>>,
+    views: Mutex<BTreeMap<String, Handle>>,
 }
 
 struct Entry {
@@ -134,14 +136,6 @@ impl Applications {
         self.shared.services.get_or_init(|| Arc::clone(services));
     }
 
-    pub(crate) fn owners(&self) -> &web::Owners {
-        &self.shared.owners
-    }
-
-    pub(crate) fn pool(&self) -> Result<ThreadPool, streams::Error> {
-        self.shared.pool()
-    }
-
     /// What a query does at present, if it has been started.
     pub(crate) fn phase(&self, id: &str) -> Option<Phase> {
         self.running().get(id).map(|entry| entry.query.phase())
@@ -160,36 +154,10 @@ impl Applications {
         }
     }
 
-    /// Whether a query writes a topic, or has written it.
-    pub(crate) fn has_written(&self, topic: &str) -> bool {
-        self.shared.writers.has_written(topic)
-    }
-
     /// Tells all windows what a source has declared about its topic.
     pub(crate) fn declare(&self, topic: &str, timing: DeclaredTiming) {
         let timing = SourceTiming::new(timing.lateness, timing.idle_timeout);
         self.shared.writers.declare(topic, timing);
-    }
-
-    pub(crate) fn cluster(&self) -> &client::Cluster {
-        &self.shared.cluster
-    }
-
-    /// What the names of its applications begin with.
-    pub(crate) fn prefix(&self) -> &str {
-        &self.shared.prefix
-    }
-
-    /// The settings by which a transient query waits for persistent ones.
-    pub(crate) fn transient_settings(&self, settings: &Settings) -> Option<streams::Settings> {
-        let config =
-            streams::Config::new("transient", self.shared.cluster.config().clone()).ok()?;
-        let mut settings = settings.clone();
-        settings.insert(KEEPS_HISTORIES.to_owned(), "true".to_owned());
-        let mut configured =
-            configured(config.clone(), &settings).unwrap_or_else(|_| config.into());
-        configured.wait_for_writers(&self.shared.writers);
-        Some(configured)
     }
 
     /// The applications that run.
@@ -214,16 +182,6 @@ impl Applications {
         let _ = timeout(STOP_TIMEOUT, futures_util::future::join_all(tasks)).await;
     }
 
-    /// Waits until the queries that were terminated have ended on this server.
-    pub(crate) async fn wait_for_stopped_queries(&self) {
-        let ended = async {
-            while self.has_stopping_query() {
-                tokio::time::sleep(STOP_CHECK_INTERVAL).await;
-            }
-        };
-        let _ = timeout(STOP_TIMEOUT, ended).await;
-    }
-
     fn has_stopping_query(&self) -> bool {
         self.running()
             .values()
@@ -242,6 +200,59 @@ impl Applications {
         {
             target.send_replace(state);
         }
+    }
+}
+
+impl ApplicationHost for Applications {
+    fn cluster(&self) -> &client::Cluster {
+        &self.shared.cluster
+    }
+
+    fn prefix(&self) -> &str {
+        &self.shared.prefix
+    }
+
+    fn owners(&self) -> &web::Owners {
+        &self.shared.owners
+    }
+
+    fn pool(&self) -> Result<ThreadPool, streams::Error> {
+        self.shared.pool()
+    }
+
+    fn has_written(&self, topic: &str) -> bool {
+        self.shared.writers.has_written(topic)
+    }
+
+    fn transient_settings(&self, settings: &Settings) -> Option<streams::Settings> {
+        let config =
+            streams::Config::new("transient", self.shared.cluster.config().clone()).ok()?;
+        let mut settings = settings.clone();
+        settings.insert(KEEPS_HISTORIES.to_owned(), "true".to_owned());
+        let mut configured =
+            configured(config.clone(), &settings).unwrap_or_else(|_| config.into());
+        configured.wait_for_writers(&self.shared.writers);
+        Some(configured)
+    }
+
+    fn views(&self) -> &Mutex<BTreeMap<String, Handle>> {
+        &self.views
+    }
+
+    fn instance(&self, query_id: &str) -> Option<Arc<Instance>> {
+        match self.phase(query_id)? {
+            Phase::Started(instance) => Some(instance),
+            Phase::Starting | Phase::Down => None,
+        }
+    }
+
+    fn wait_for_stopped_queries(&self) -> BoxFuture<'_, ()> {
+        let ended = async {
+            while self.has_stopping_query() {
+                tokio::time::sleep(STOP_CHECK_INTERVAL).await;
+            }
+        };
+        Box::pin(timeout(STOP_TIMEOUT, ended).map(drop))
     }
 }
 

@@ -8,7 +8,7 @@ use crate::{
     engine::{DEAD_LETTER_TOPIC, Ownership, Session, SinkOrigin, Write, find_setting, to_text},
     request::failure::Failure,
     rights::{access::Access, required},
-    runtime::failure_policy::FailurePolicy,
+    runtime::{applications::ApplicationHost, failure_policy::FailurePolicy},
     text::{QuerySelection, Statement},
 };
 use std::sync::Arc;

@@ -2,14 +2,16 @@
 
 mod queries;
 
-use super::{
-    applications::{Instance, Queries},
-    peers::Peers,
-};
+use super::{applications::Queries, peers::Peers};
 use crate::{
+    cluster::interface::BoxFuture,
     context::{environment::Environment, shared_engine::SharedEngine},
     rights::{access::Access, credentials::PeerCredentials},
-    runtime::services::Services,
+    runtime::{
+        applications::{ApplicationHost, Instance},
+        member::{PLAN_VERSION, PLAN_VERSION_FIELD, ServiceMember},
+        services::Services,
+    },
 };
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -20,10 +22,6 @@ use std::{
     time::Duration,
 };
 use streams::{Host, TaskId};
-
-/// The field of a server's status that says which plans it can run. Earlier releases lack it.
-pub(crate) const PLAN_VERSION_FIELD: &str = "planVersion";
-pub(crate) const PLAN_VERSION: u64 = 5;
 
 /// `GET` returns this server's entry of `/clusterStatus`.
 pub(crate) const STATUS_PATH: &str = "/_sql/v1/status";
@@ -119,10 +117,6 @@ impl ServiceStatus {
             .collect()
     }
 
-    pub(crate) fn has_other_servers(&self) -> bool {
-        !self.other_servers().is_empty()
-    }
-
     pub(crate) fn own_name(&self) -> String {
         self.services
             .address
@@ -135,6 +129,20 @@ impl ServiceStatus {
         status["queries"] = self.own_queries(access);
         status[PLAN_VERSION_FIELD] = PLAN_VERSION.into();
         status
+    }
+}
+
+impl ServiceMember for ServiceStatus {
+    fn applications(&self) -> Option<&dyn ApplicationHost> {
+        Some(self.queries.applications()?)
+    }
+
+    fn has_other_servers(&self) -> bool {
+        !self.other_servers().is_empty()
+    }
+
+    fn statuses<'a>(&'a self, access: &'a Access) -> BoxFuture<'a, Value> {
+        Box::pin(self.host_statuses(access))
     }
 }
 

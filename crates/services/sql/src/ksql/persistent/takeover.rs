@@ -15,6 +15,7 @@ use crate::{
     cluster::interface::ClusterError,
     functions::Functions,
     plan::{QueryPlan, Step},
+    runtime::applications::REBUILT,
     topology::{
         AggregateOptions, Host, Inventory, Layout, Naming, PartitionCheck, RowCounts, RowRules,
         StoredTable, laid_out_with,
@@ -33,9 +34,6 @@ use std::{
 };
 use streams::Topology;
 use watch::KeyWatch;
-
-/// Ends the application id of a query whose state was built anew.
-pub(crate) const REBUILT: &str = "-rebuilt";
 
 type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
 type Result<T> = std::result::Result<T, ClusterError>;

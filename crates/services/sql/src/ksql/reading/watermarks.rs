@@ -9,6 +9,7 @@ use crate::{
         watermarks::{before_windows, sorts_by_time},
     },
     plan::{JoinType, Step},
+    runtime::applications::ApplicationHost,
 };
 use client::Admin;
 use std::{collections::BTreeMap, sync::Arc};

@@ -6,6 +6,7 @@ use crate::{
     relations::inference::topic_named,
     request::failure::Failure,
     rights::{access::Access, required::schema_of_function, roles::Roles},
+    runtime::applications::ApplicationHost,
     text::Statement,
 };
 use postgres_wire::PUBLIC;

@@ -46,7 +46,7 @@ pub(crate) struct CommandWriter {
     pub guarantees: Arc<Guarantees>,
     pub owners: QueryOwners,
     pub commands: Arc<CommandLog>,
-    pub features: FeatureChecks,
+    pub features: Arc<FeatureChecks>,
 }
 
 impl CommandWriter {

@@ -11,11 +11,12 @@ use crate::{
     context::environment::Environment,
     engine::{Engine, KeyFilter, KeySpan, Session},
     ksql::persistent::{
-        applications::{Instance, Phase, Queries},
+        applications::{Phase, Queries},
         peers::Peers,
     },
     request::failure::{Failure, FailureKind},
     rights::{access::Access, credentials::PeerCredentials},
+    runtime::applications::Instance,
     topology::StoredTable,
 };
 use bytes::Bytes;

@@ -1,5 +1,8 @@
 //! The connections of the port: their limits, their cancel keys, and their end.
-use crate::{adhoc::control::Control, engine::Session, server::Server};
+use crate::{
+    adhoc::control::Control, engine::Session, runtime::applications::ApplicationHost,
+    server::Server,
+};
 use parking_lot::Mutex;
 use postgres_wire::{CancelKey, codes};
 use query::{Error, Result};

@@ -123,7 +123,6 @@ impl StatementCall<'_> {
         };
         ViewSession {
             client,
-            executor: &server.components.entrance.executor,
             edits: self.edits,
         }
     }

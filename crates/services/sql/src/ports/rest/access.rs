@@ -7,6 +7,7 @@ use crate::{
     ksql::persistent::applications::Applications,
     request::failure::Failure,
     rights::{reads::topics_behind, roles::Roles},
+    runtime::applications::ApplicationHost,
     server::{Server, grant_expiry::expire_grants},
     views::derived_topics::copies_of,
 };

@@ -89,15 +89,7 @@ pub(super) async fn in_session<T: Send + 'static>(
 ) -> RestResult<Json<T>> {
     let entrance = &server.components.entrance;
     let session = Session::default();
-    match script::in_session(
-        &entrance.adhoc,
-        &entrance.executor,
-        &server.access,
-        &session,
-        work,
-    )
-    .await
-    {
+    match script::in_session(&entrance.adhoc, &server.access, &session, work).await {
         Ok((response, _)) => Ok(Json(response)),
         Err(error) => Err(script::failure("", &error)),
     }

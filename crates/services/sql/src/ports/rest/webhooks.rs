@@ -8,6 +8,7 @@ use crate::{
         webhook::{is_proven, records_of},
     },
     request::failure::Failure,
+    runtime::applications::ApplicationHost,
     server::Server,
 };
 use axum::{

@@ -1,8 +1,7 @@
 //! The readers and writers of a server, one of each for a journal.
 use crate::{
     context::{environment::Environment, shared_engine::SharedEngine},
-    ksql::persistent::applications::{Applications, Queries},
-    runtime::storage::Storage,
+    runtime::{applications::ApplicationHost, member::ServiceMember, storage::Storage},
 };
 use parking_lot::Mutex;
 use query::{Error, Result, SqlState};
@@ -17,7 +16,7 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 pub(crate) struct StoredTables {
     pub(super) environment: Arc<Environment>,
     engine: Arc<SharedEngine>,
-    queries: Arc<dyn Queries>,
+    member: Arc<dyn ServiceMember>,
     storage: Arc<Storage>,
     journals: Mutex<BTreeMap<TopicIdentity, Journal>>,
 }
@@ -32,13 +31,13 @@ impl StoredTables {
     pub(crate) fn new(
         environment: &Arc<Environment>,
         engine: &Arc<SharedEngine>,
-        queries: &Arc<dyn Queries>,
+        member: &Arc<dyn ServiceMember>,
         storage: &Arc<Storage>,
     ) -> Self {
         Self {
             environment: Arc::clone(environment),
             engine: Arc::clone(engine),
-            queries: Arc::clone(queries),
+            member: Arc::clone(member),
             storage: Arc::clone(storage),
             journals: Mutex::default(),
         }
@@ -119,8 +118,8 @@ impl StoredTables {
         }
     }
 
-    pub(super) fn applications(&self) -> Result<&Applications> {
-        self.queries.applications().ok_or_else(|| {
+    pub(super) fn applications(&self) -> Result<&dyn ApplicationHost> {
+        self.member.applications().ok_or_else(|| {
             Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 "a table without KAFKA_TOPIC needs a Kafka cluster",

@@ -3,6 +3,7 @@
 //! Each is a member of one consumer group, with its start time and its file's digest as client id.
 use crate::{
     cluster::{brokers::system_error, interface::ClusterError},
+    runtime::applications::ApplicationHost,
     server::components::Components,
     topology::random_seed,
 };

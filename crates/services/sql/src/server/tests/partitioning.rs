@@ -1,6 +1,6 @@
 //! Joins and groups over topics whose producers partition keys in different ways.
 use super::{broker::Node, *};
-use crate::{cluster::kafka, ksql::persistent::applications};
+use crate::{cluster::kafka, runtime::applications::Instance};
 use client::{Admin, Partitioner, Producer, producer};
 use testkit::TestBroker;
 
@@ -249,7 +249,7 @@ fn all_servers_repartition_a_table_for_one_misplaced_row() {
     create(&nodes[0], 2, 2);
     nodes[0].must(JOIN);
 
-    let await_both = |what: &str, is_ready: &dyn Fn(&applications::Instance) -> bool| {
+    let await_both = |what: &str, is_ready: &dyn Fn(&Instance) -> bool| {
         let is_ready = |node: &Node| {
             node.server
                 .components

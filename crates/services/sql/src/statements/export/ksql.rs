@@ -2,8 +2,8 @@
 use super::Item;
 use crate::{
     connectors::clause::{literal, placeholder},
-    deployment::file::{parse_ksql, terminated},
     engine::{Engine, PersistentQuery, Topics, to_text},
+    request::statement::{parse_ksql, terminated},
     text::{ColumnRole, Expression, Property, SourceKind, Statement, quoted},
 };
 use serde_json::Value;

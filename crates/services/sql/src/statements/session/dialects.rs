@@ -5,7 +5,7 @@
 //! queries read it by PostgreSQL's rules. Like any statement of ksqlDB's, that acts at once.
 use super::ViewSession;
 use crate::{
-    adhoc::{control::error_of, tables::columns_of},
+    adhoc::tables::columns_of,
     catalog::objects::View,
     engine::{Engine, Outcome, Response, Session, Topics},
     request::dialect::{DIALECT_SETTING, differing_constructs},
@@ -141,12 +141,11 @@ impl ViewSession<'_> {
         // Commands store the settings of their session, and earlier versions do not know this one.
         session.properties.remove(DIALECT_SETTING);
 
-        let responses = client.control.wait(self.executor.run_pieces(
-            &client.access,
-            &[statement],
-            &mut session,
-        ))?;
-        for response in responses.map_err(|error| error_of(&client.access, &error.failure))? {
+        let running = client
+            .adhoc
+            .ksql
+            .run(&client.access, statement, &mut session);
+        for response in client.wait(running)? {
             for warning in response.warning_messages() {
                 client.warn(warning);
             }

@@ -1,6 +1,6 @@
 //! Deletes what an ended query or a completed rebuild has left in the cluster.
 use super::{Shared, staging_topic};
-use crate::{engine::is_generated_id, ksql::persistent::takeover::REBUILT};
+use crate::{engine::is_generated_id, runtime::applications::REBUILT};
 use client::{Admin, ErrorCode};
 use std::time::Duration;
 

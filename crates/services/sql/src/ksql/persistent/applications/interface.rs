@@ -1,6 +1,10 @@
 //! What the server needs of whatever runs its persistent queries.
-use super::{Applications, Instance};
-use crate::{cluster::interface::BoxFuture, plan::QueryPlan, runtime::observer::Observer};
+use super::Applications;
+use crate::{
+    cluster::interface::BoxFuture,
+    plan::QueryPlan,
+    runtime::{applications::Instance, observer::Observer},
+};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 /// A query has started to run well, or has failed.

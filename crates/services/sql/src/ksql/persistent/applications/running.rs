@@ -27,8 +27,10 @@ use crate::{
         owner::OwnerRights,
         required::{of_running, sink_topic},
     },
-    runtime::{failure_policy::FailurePolicy, observer::Observer, outage::RegistryWait},
-    topology::StoredTable,
+    runtime::{
+        applications::Instance, failure_policy::FailurePolicy, observer::Observer,
+        outage::RegistryWait,
+    },
 };
 use client::Admin;
 use parking_lot::Mutex;
@@ -39,7 +41,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
-use streams::{Application, Handle, Status, Subtopology};
+use streams::{Application, Handle, Status};
 use tokio::{sync::watch, task::JoinHandle};
 
 const FUTURE_LIMIT: &str = "mainstem.timestamp.after.max.ms";
@@ -71,19 +73,6 @@ pub(crate) enum Phase {
     Started(Arc<Instance>),
     /// It has failed, has ended, or was paused before it began.
     Down,
-}
-
-/// The application of a query.
-#[derive(Debug)]
-pub(crate) struct Instance {
-    pub query_id: String,
-    pub application_id: String,
-    pub handle: Handle,
-    pub parts: Vec<Subtopology>,
-    /// Set if pull queries can read the query's table from its state.
-    pub table: Option<Arc<StoredTable>>,
-    /// What the operator should know about its state.
-    pub notices: Vec<String>,
 }
 
 pub(super) struct RunningQuery {

@@ -1,11 +1,12 @@
 //! Merges what all servers know about a persistent query, for SHOW QUERIES and EXPLAIN. An error on
 //! one server is the query's.
-use super::{PLAN_VERSION, PLAN_VERSION_FIELD, QUERIES_PATH, ServiceStatus};
+use super::{QUERIES_PATH, ServiceStatus};
 use crate::{
     engine::{QueryState, QueryStatus, RebuildStatus, Response},
     ksql::persistent::applications::Phase,
     request::failure::Failure,
     rights::{access::Access, credentials::PeerCredentials, required},
+    runtime::member::{PLAN_VERSION, PLAN_VERSION_FIELD},
 };
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
