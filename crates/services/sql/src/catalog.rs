@@ -11,6 +11,7 @@ pub(crate) mod deployments;
 pub(crate) mod functions;
 pub(crate) mod indexes;
 pub(crate) mod objects;
+pub(crate) mod relation;
 pub(crate) mod source;
 pub(crate) mod stored_table;
 pub(crate) mod watermark;

@@ -2,7 +2,7 @@
 //! end.
 use super::limits::AdHocLimits;
 use crate::{
-    catalog::objects::{View, ViewId},
+    catalog::relation::{Relation, RelationId},
     engine::{Engine, object_changes::Edit},
     relations::tables::transaction::TableTransaction,
     request::{
@@ -46,8 +46,8 @@ pub(crate) struct Control {
     /// Shared with the replies to all ad-hoc queries of this thread.
     pub warnings: Warnings,
     /// The materialized views that were flushed since the session's last write, if it has written.
-    pub flushed_views: Mutex<Option<BTreeSet<ViewId>>>,
-    pub temporary_views: Mutex<Vec<Arc<View>>>,
+    pub flushed_views: Mutex<Option<BTreeSet<RelationId>>>,
+    pub temporary_views: Mutex<Vec<Arc<Relation>>>,
     pub tables: Mutex<TableTransaction>,
     /// Whether the session has read a granted view, so that warnings must quote no record.
     pub hides_records: AtomicBool,

@@ -37,8 +37,7 @@ use crate::{
 use indexes::ViewIndex;
 use parking_lot::Mutex;
 use postgres_wire::{
-    Database, PUBLIC, QueryProgress, Relation, SessionState, Signal, TOPICS, TableReader,
-    ViewDetails, codes,
+    Database, PUBLIC, QueryProgress, SessionState, Signal, TOPICS, TableReader, ViewDetails, codes,
 };
 use query::{
     Error, Index, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, SqlState, Table,
@@ -253,7 +252,7 @@ impl Execution {
             ))?;
             let latest = self.adhoc.engine.current();
             // This transaction has dropped or renamed a view that others still see.
-            if latest.objects().view(PUBLIC, name).is_some() {
+            if latest.objects().relation(PUBLIC, name).is_some() {
                 return Ok(None);
             }
             found = find(&latest);
@@ -400,7 +399,7 @@ fn key_of(table: &Table) -> String {
 
 impl Database for Execution {
     fn table(&self, name: &str) -> Result<Option<Arc<Table>>> {
-        if let Some(view) = self.engine.objects().view(PUBLIC, name)
+        if let Some(view) = self.engine.objects().relation(PUBLIC, name)
             && !self.prefers_topic(name)
         {
             return self.visible_table(view);
@@ -450,7 +449,7 @@ impl Database for Execution {
 
     fn table_in(&self, schema: &str, name: &str) -> Result<Option<Arc<Table>>> {
         let declared = ksql_name(schema, name);
-        match self.engine.objects().view(schema, name) {
+        match self.engine.objects().relation(schema, name) {
             Some(view) => self.visible_table(view),
             None if self.engine.is_declared(&declared) => self.table(&declared),
             None => Ok(None),
@@ -500,7 +499,7 @@ impl Database for Execution {
         Ok(found.flatten().map(|it| Arc::clone(&it.table)))
     }
 
-    fn topics(&self) -> Result<Vec<Relation>> {
+    fn topics(&self) -> Result<Vec<postgres_wire::Relation>> {
         let list = self.adhoc.adhoc_tables.topic_relations(&self.access);
         let found = self.wait_for_catalog("the topics", SAMPLING_TIME, pin!(list))?;
         Ok(found.unwrap_or_default())
@@ -516,7 +515,7 @@ impl Database for Execution {
         !has(name) && has(&name.to_ascii_uppercase())
     }
 
-    fn relations(&self) -> Result<Vec<Relation>> {
+    fn relations(&self) -> Result<Vec<postgres_wire::Relation>> {
         let tables = self.adhoc.adhoc_tables.of(&self.engine);
         let rights = tables
             .values()
@@ -555,7 +554,7 @@ impl Database for Execution {
             };
             let is_listed =
                 may_describe && self.engine.objects().by_ksql_name(&source.name).is_none();
-            is_listed.then(|| Relation {
+            is_listed.then(|| postgres_wire::Relation {
                 table: Arc::clone(table),
                 listed_columns,
                 view: self
@@ -640,12 +639,12 @@ impl Database for Execution {
             return self.scan_stored(table, request);
         }
         if let Some(view) = self.view_of(&request.table)
-            && let Some(source) = &view.source
+            && let Some(source) = view.source()
         {
             return self.scan_source(view.id, &source.rows);
         }
         if let Some(view) = self.view_of(&request.table)
-            && let Some(definition) = &view.definition
+            && let Some(definition) = view.definition()
         {
             self.access.caller.audit_read(&definition.topic);
             return self.snapshot(view.id)?.rows.scan();

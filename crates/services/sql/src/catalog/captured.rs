@@ -6,10 +6,11 @@
 use super::{
     connectors::ManagedConnector,
     definition::{Definition, ViewSource},
-    objects::{Input, Notes, Objects, View, ViewId, ViewQuery},
+    objects::Objects,
+    relation::{Input, Relation, RelationId, RelationKind},
     stored_table::StoredTable,
 };
-use query::{Error, Result, SqlState, definition::Kind};
+use query::{Error, Result, SqlState};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, sync::Arc};
@@ -27,9 +28,9 @@ pub(crate) struct Captured {
 
 /// Why a generation of a materialized view cannot follow a captured table.
 pub(crate) enum Obstacle<'a> {
-    Stopped(&'a View),
-    NewTopic(&'a View),
-    ChangedColumn(&'a View, &'a str),
+    Stopped(&'a Relation),
+    NewTopic(&'a Relation),
+    ChangedColumn(&'a Relation, &'a str),
 }
 
 impl fmt::Display for Obstacle<'_> {
@@ -56,9 +57,9 @@ impl fmt::Display for Obstacle<'_> {
     }
 }
 
-impl View {
+impl Relation {
     pub(crate) fn is_captured(&self) -> bool {
-        self.stored.as_ref().is_some_and(|it| it.captured.is_some())
+        self.stored().is_some_and(|it| it.captured.is_some())
     }
 
     /// Refuses to change the rows, the columns or the existence of a source's table.
@@ -83,7 +84,7 @@ impl Objects {
         listed: &BTreeMap<String, StoredTable>,
     ) {
         let own = self
-            .views
+            .relations
             .values()
             .filter(|it| it.schema == source.schema && it.is_captured());
         let mut known = BTreeMap::from_iter(own.map(|it| (it.name.clone(), Arc::clone(it))));
@@ -91,12 +92,12 @@ impl Objects {
         let mut changed = Vec::new();
         for (name, table) in listed {
             let view = known.remove(name);
-            if view
-                .as_ref()
-                .is_none_or(|it| it.stored.as_ref() != Some(table))
-            {
+            if view.as_ref().is_none_or(|it| it.stored() != Some(table)) {
                 changed.push((
-                    view.map_or_else(|| new_table(self, source, name), Arc::unwrap_or_clone),
+                    view.map_or_else(
+                        || new_table(self, source, name, table),
+                        Arc::unwrap_or_clone,
+                    ),
                     table,
                 ));
             }
@@ -106,7 +107,7 @@ impl Objects {
             self.forget_table(gone);
         }
         for (mut view, table) in changed.into_iter().take(MAX_TABLES_PER_COMMAND) {
-            if let Some(old) = view.stored.take() {
+            if let Some(old) = view.stored().cloned() {
                 self.follow_names(&mut view, old.versions.current(), table.versions.current());
             }
             view.set_stored(table.clone());
@@ -115,8 +116,8 @@ impl Objects {
     }
 
     /// A table stays, with an error, while a view or a sink names it.
-    fn forget_table(&mut self, view: &View) {
-        self.views.remove(&view.id);
+    fn forget_table(&mut self, view: &Relation) {
+        self.relations.remove(&view.id);
         if self.dependents(view.target(), |_| false).is_empty()
             && !self.sinks().any(|it| self.is_orphan(it))
         {
@@ -124,7 +125,7 @@ impl Objects {
         }
 
         let mut kept = view.clone();
-        if let Some(table) = &mut kept.stored {
+        if let RelationKind::Table(table) = &mut kept.kind {
             table.captured = Some(Captured {
                 error: Some("it is gone from its database".to_owned()),
             });
@@ -133,25 +134,15 @@ impl Objects {
     }
 
     /// Lets the readers, indexes and comments of a table follow its renamed columns.
-    fn follow_names(&mut self, table: &mut View, old: &Description, new: &Description) {
+    fn follow_names(&mut self, table: &mut Relation, old: &Description, new: &Description) {
         let present_name = |name: &str| {
             let id = old.columns.iter().find(|it| it.name == name)?.id;
             Some(new.column(id)?.name.clone())
         };
 
         for reader in self.dependents(table.target(), |_| false) {
-            let mut reader = View::clone(&reader);
-            let next = reader
-                .replacement
-                .iter_mut()
-                .flat_map(|it| &mut it.query.inputs);
-            for input in reader
-                .query
-                .inputs
-                .iter_mut()
-                .chain(next)
-                .filter(|it| it.target == table.target())
-            {
+            let mut reader = Relation::clone(&reader);
+            for input in reader.inputs_mut().filter(|it| it.target == table.target()) {
                 rename_input(input, &present_name);
             }
             self.put(reader);
@@ -181,10 +172,10 @@ impl Objects {
             let ViewSource::Table(input) = source else {
                 continue;
             };
-            let Some(relation) = input.captured.and_then(|id| self.views.get(&id)) else {
+            let Some(relation) = input.captured.and_then(|id| self.relations.get(&id)) else {
                 continue;
             };
-            let table = relation.stored.as_ref()?;
+            let table = relation.stored()?;
 
             if table.captured.as_ref()?.error.is_some() {
                 return Some(Obstacle::Stopped(relation));
@@ -216,7 +207,10 @@ impl Objects {
     }
 
     /// Returns some relations, and all that they read through any number of views.
-    pub(crate) fn with_inputs<'a>(&'a self, mut next: Vec<&'a View>) -> BTreeMap<ViewId, &'a View> {
+    pub(crate) fn with_inputs<'a>(
+        &'a self,
+        mut next: Vec<&'a Relation>,
+    ) -> BTreeMap<RelationId, &'a Relation> {
         let mut found = BTreeMap::new();
         while let Some(view) = next.pop() {
             if found.insert(view.id, view).is_none() {
@@ -243,7 +237,12 @@ fn rename_input(input: &mut Input, present_name: &dyn Fn(&str) -> Option<String>
     }
 }
 
-fn new_table(objects: &Objects, source: &ManagedConnector, name: &str) -> View {
+fn new_table(
+    objects: &Objects,
+    source: &ManagedConnector,
+    name: &str,
+    table: &StoredTable,
+) -> Relation {
     let mut privileges = source.privileges.clone();
     if let Some(schema) = objects.schemas.get(&source.schema) {
         privileges.inherit(schema);
@@ -251,18 +250,7 @@ fn new_table(objects: &Objects, source: &ManagedConnector, name: &str) -> View {
 
     // All servers make the same entry, so that their commands do not conflict.
     let hash = digest(&SHA256, format!("{} {name}", source.id).as_bytes());
-    View {
-        id: u64::from_be_bytes(*hash.as_ref().first_chunk().expect("a hash has 32 bytes")),
-        schema: source.schema.clone(),
-        name: name.to_owned(),
-        kind: Kind::Table,
-        privileges,
-        query: ViewQuery::default(),
-        is_in_both_dialects: false,
-        definition: None,
-        replacement: None,
-        stored: None,
-        source: None,
-        notes: Notes::default(),
-    }
+    let id = u64::from_be_bytes(*hash.as_ref().first_chunk().expect("a hash has 32 bytes"));
+    let kind = RelationKind::Table(table.clone());
+    Relation::new(id, (&source.schema, name), privileges, kind)
 }

@@ -1,5 +1,8 @@
 //! What a command stores about a sink, or about a source that follows a database.
-use super::objects::{Objects, Privileges, View, ViewId};
+use super::{
+    objects::{Objects, Privileges},
+    relation::{Relation, RelationId},
+};
 use postgres_wire::{PUBLIC, codes};
 use query::{Error, Result, definition::Name, quote_identifier};
 use serde::{Deserialize, Serialize};
@@ -34,7 +37,7 @@ pub(crate) enum Role {
     Source,
     /// It delivers one relation, whose name in the target stays when the relation is renamed.
     RelationSink {
-        input: ViewId,
+        input: RelationId,
         target: String,
     },
     /// It delivers the tables and materialized views of a schema, also later ones.
@@ -94,13 +97,6 @@ impl ManagedConnector {
     }
 }
 
-impl View {
-    /// Whether a log has its rows, or will have them after COMMIT.
-    pub(crate) fn is_deliverable(&self) -> bool {
-        !self.is_plain() && self.source.is_none()
-    }
-}
-
 impl Objects {
     pub(crate) fn database_sources(&self) -> impl Iterator<Item = &Arc<ManagedConnector>> {
         self.connectors.values().filter(|it| it.is_source())
@@ -123,8 +119,8 @@ impl Objects {
     }
 
     /// Returns the relations of a sink by their names in the target.
-    pub(crate) fn delivered_by<'a>(&'a self, role: &'a Role) -> BTreeMap<&'a str, &'a View> {
-        let views = self.views.values().filter(|it| it.is_deliverable());
+    pub(crate) fn delivered_by<'a>(&'a self, role: &'a Role) -> BTreeMap<&'a str, &'a Relation> {
+        let views = self.relations.values().filter(|it| it.is_deliverable());
         let named = views.filter_map(|view| match role {
             Role::RelationSink { input, target } if *input == view.id => {
                 Some((target.as_str(), &**view))
@@ -141,7 +137,7 @@ impl Objects {
     pub(crate) fn is_orphan(&self, connector: &ManagedConnector) -> bool {
         let has_input = match &connector.role {
             Role::Source => true,
-            Role::RelationSink { input, .. } => self.views.contains_key(input),
+            Role::RelationSink { input, .. } => self.relations.contains_key(input),
             Role::SchemaSink { input } => self.has_schema(input),
         };
         !has_input || !self.has_schema(&connector.schema)

@@ -1,5 +1,5 @@
 //! What a command stores about a materialized view, so that it runs without being planned again.
-use super::{objects::View, source::TopicSource, stored_table::TableTopics};
+use super::{relation::Relation, source::TopicSource, stored_table::TableTopics};
 use crate::{
     catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
     text::{ColumnRole, SourceKind},
@@ -58,25 +58,16 @@ pub(crate) struct Membership {
     pub backfill_end: i64,
 }
 
-impl View {
+impl Relation {
     /// Returns that of its generation and that of its replacement, as far as they have one.
     pub(crate) fn families(&self) -> impl Iterator<Item = &Membership> {
-        let next = self.replacement.iter().map(|it| &it.definition);
-        self.definition
-            .iter()
-            .chain(next)
-            .filter_map(|it| it.family.as_deref())
+        self.definitions().filter_map(|it| it.family.as_deref())
     }
 
     /// A family has one owner. So the commit defines a member again that has got another one.
     pub(crate) fn leave_foreign_family(&mut self) {
-        if self.families().all(|it| it.owner == self.privileges.owner) {
-            return;
-        }
-
-        self.definition = None;
-        if let Some(next) = self.replacement.take() {
-            self.query = next.query;
+        if self.families().any(|it| it.owner != self.privileges.owner) {
+            self.plan_again();
         }
     }
 }
@@ -251,7 +242,7 @@ pub(crate) struct TableInput {
     pub topics: TableTopics,
     /// Its entry in the catalog, if a source writes it. Any of its columns can change then.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub captured: Option<super::objects::ViewId>,
+    pub captured: Option<super::relation::RelationId>,
 }
 
 /// A stream, a table or a topic, with the columns that it had when the view was planned.

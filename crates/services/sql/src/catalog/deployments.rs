@@ -1,5 +1,5 @@
 //! What a command stores about a deployment: the objects that its file has declared.
-use super::objects::{Privileges, View};
+use super::{objects::Privileges, relation::Relation};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(crate) struct Deployment {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Displaced {
     /// They have no definition, and their topic among their options.
-    pub views: BTreeMap<String, View>,
+    pub views: BTreeMap<String, Relation>,
     pub sinks: BTreeMap<String, Privileges>,
 }
 

@@ -1,5 +1,5 @@
 //! The indexes of the catalog, and the orders of rows that follow from them.
-use super::objects::View;
+use super::relation::Relation;
 use query::{Direction, IndexColumn, IndexKind, Table};
 use serde::{Deserialize, Serialize};
 
@@ -35,11 +35,11 @@ impl Index {
     }
 }
 
-impl View {
+impl Relation {
     /// Returns the orders in which its rows are stored. An index that repeats the first columns of
     /// the key adds none.
     pub(crate) fn row_orders(&self) -> Vec<query::Index> {
-        if self.definition.is_none() && self.stored.is_none() {
+        if !self.has_row_log() {
             return Vec::new();
         }
 

@@ -1,16 +1,11 @@
-//! The schemas, and the relations that a query in PostgreSQL's dialect defines.
-//!
-//! A view refers to what it reads by a [`Target`], and never by a name that somebody else could
-//! take. Commands store these types as JSON.
+//! All objects of PostgreSQL's dialect, with their owners and grants.
 use super::{
-    connectors::ManagedConnector, definition::Definition, functions::StoredFunction,
-    indexes::Index, source::DeclaredSource,
+    connectors::ManagedConnector,
+    functions::StoredFunction,
+    relation::{Relation, RelationId, Target},
 };
-use postgres_wire::{PUBLIC, table_oid};
-use query::{
-    Column, Table, Type,
-    definition::{Kind, Name, TEMPORARY},
-};
+use postgres_wire::PUBLIC;
+use query::definition::TEMPORARY;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,15 +15,12 @@ use std::{
 /// The principal of the role `PUBLIC`.
 pub(crate) const EVERYBODY: &str = "User:*";
 
-/// A random number, which a view keeps when it is renamed or replaced.
-pub(crate) type ViewId = u64;
-
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Objects {
     pub schemas: BTreeMap<String, Arc<Privileges>>,
     /// Has `public` once its grants were changed.
     pub built_in_schemas: BTreeMap<String, Arc<Privileges>>,
-    pub views: BTreeMap<ViewId, Arc<View>>,
+    pub relations: BTreeMap<RelationId, Arc<Relation>>,
     /// The sinks and the database sources, by their ids.
     pub connectors: BTreeMap<u64, Arc<ManagedConnector>>,
     /// By their names.
@@ -36,7 +28,7 @@ pub(crate) struct Objects {
     /// By their signatures.
     pub functions: BTreeMap<String, Arc<StoredFunction>>,
     /// The last view of each topic that has none now, and when it was dropped, in milliseconds.
-    pub dropped: BTreeMap<String, (Arc<View>, i64)>,
+    pub dropped: BTreeMap<String, (Arc<Relation>, i64)>,
 }
 
 /// Who owns an object, and who else may read the view, or create objects in the schema.
@@ -90,194 +82,6 @@ impl Privileges {
     }
 }
 
-/// A plain view, a materialized view, the table of `CREATE TABLE ... AS`, a stored table, or a
-/// source.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct View {
-    pub id: ViewId,
-    pub schema: String,
-    pub name: String,
-    #[serde(with = "StoredKind")]
-    pub kind: Kind,
-    pub privileges: Privileges,
-    pub query: ViewQuery,
-    /// Whether ksqlDB's dialect has a view with the same name and text, for its own statements.
-    pub is_in_both_dialects: bool,
-    /// What runs. It is made at COMMIT, and until then the view is read like a plain one.
-    pub definition: Option<Definition>,
-    /// What takes the place of the query and the definition, once it has caught up.
-    pub replacement: Option<Replacement>,
-    /// Set for a table that statements write. Its query has only the columns.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub stored: Option<super::stored_table::StoredTable>,
-    /// Set for a source. Its query has only the columns.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub source: Option<DeclaredSource>,
-    pub notes: Notes,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Kind", rename_all = "camelCase")]
-enum StoredKind {
-    Schema,
-    View,
-    MaterializedView,
-    Table,
-    Source,
-    Sink,
-    Index,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Replacement {
-    pub query: ViewQuery,
-    pub definition: Definition,
-}
-
-/// A query whose names are resolved.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct ViewQuery {
-    pub text: String,
-    /// The time zone of the session that has written it.
-    pub zone: String,
-    pub columns: Vec<ViewColumn>,
-    pub inputs: Vec<Input>,
-    /// The names and values after WITH.
-    pub options: Vec<(String, String)>,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct ViewColumn {
-    pub name: String,
-    pub type_oid: u32,
-    pub modifier: i32,
-}
-
-impl ViewColumn {
-    pub(crate) fn column(&self) -> Column {
-        let kind = Type::from_oid(self.type_oid).unwrap_or(Type::Text);
-        Column {
-            modifier: self.modifier,
-            ..Column::new(&self.name, kind)
-        }
-    }
-}
-
-/// A name in a query, what it meant, and the visible columns that this had.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Input {
-    pub schema: Option<String>,
-    pub name: String,
-    pub target: Target,
-    pub columns: Vec<String>,
-    /// The present names of those that the database of a source has renamed.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub renamed: BTreeMap<String, String>,
-}
-
-/// What a view reads.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum Target {
-    View(ViewId),
-    /// A stream, table or view of ksqlDB's dialect. It cannot be renamed, or dropped while it is read.
-    Declared(String),
-    /// A topic by its bare name.
-    Topic(String),
-    /// A table of the schema `topics`.
-    Records(String),
-    System {
-        schema: String,
-        name: String,
-    },
-}
-
-/// What changes none of its rows.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Notes {
-    pub comment: String,
-    pub column_comments: BTreeMap<String, String>,
-    pub indexes: BTreeMap<String, Index>,
-}
-
-impl View {
-    pub(crate) fn is_plain(&self) -> bool {
-        self.kind == Kind::View
-    }
-
-    /// Whether only its session has it. No command stores such a view.
-    pub(crate) fn is_temporary(&self) -> bool {
-        self.schema == TEMPORARY
-    }
-
-    pub(crate) fn full_name(&self) -> Name {
-        Name {
-            schema: Some(self.schema.clone()),
-            name: self.name.clone(),
-        }
-    }
-
-    pub(crate) fn ksql_name(&self) -> String {
-        ksql_name(&self.schema, &self.name)
-    }
-
-    pub(crate) fn oid(&self) -> u32 {
-        table_oid(&self.id.to_string(), 0)
-    }
-
-    pub(crate) fn topic(&self) -> Option<&str> {
-        match self.table_topics() {
-            Some(topics) => Some(&topics.rows.name),
-            None => Some(&self.definition.as_ref()?.topic),
-        }
-    }
-
-    pub(crate) fn table(&self) -> Table {
-        if let Some(DeclaredSource { rows, .. }) = &self.source {
-            return Table {
-                oid: self.oid(),
-                schema: self.schema.clone(),
-                name: self.name.clone(),
-                columns: rows.columns(),
-                key: rows.description.key_positions(),
-            };
-        }
-
-        let key = self.definition.as_ref().and_then(|it| it.plan.key());
-        Table {
-            oid: self.oid(),
-            schema: self.schema.clone(),
-            name: self.name.clone(),
-            columns: match &self.stored {
-                Some(stored) => stored.columns(),
-                None => self.query.columns.iter().map(ViewColumn::column).collect(),
-            },
-            key: match &self.stored {
-                Some(stored) => stored.versions.current().key_positions(),
-                None => key.unwrap_or_default().to_vec(),
-            },
-        }
-    }
-
-    /// Returns how other views refer to this one.
-    pub(crate) fn target(&self) -> Target {
-        if self.is_in_both_dialects {
-            Target::Declared(self.ksql_name())
-        } else {
-            Target::View(self.id)
-        }
-    }
-
-    /// Returns all that it depends on, also for its replacement.
-    pub(crate) fn inputs(&self) -> impl Iterator<Item = &Input> {
-        let next = self.replacement.iter().flat_map(|it| &it.query.inputs);
-        self.query.inputs.iter().chain(next)
-    }
-}
-
 /// Returns the name of a relation in ksqlDB's dialect, which has no schemas and folds to upper case.
 pub(crate) fn ksql_name(schema: &str, name: &str) -> String {
     let fold = |name: &str| {
@@ -299,7 +103,7 @@ impl Objects {
     pub(crate) fn privileges(&self) -> impl Iterator<Item = (String, &Privileges)> {
         let schemas = self.schemas.iter().chain(&self.built_in_schemas);
         let views = self
-            .views
+            .relations
             .values()
             .map(|it| (it.full_name().to_string(), &it.privileges));
         schemas
@@ -348,36 +152,40 @@ impl Objects {
             .find(|schema| ksql_name(PUBLIC, schema) == prefix)
     }
 
-    pub(crate) fn view(&self, schema: &str, name: &str) -> Option<&Arc<View>> {
-        self.views
+    pub(crate) fn relation(&self, schema: &str, name: &str) -> Option<&Arc<Relation>> {
+        self.relations
             .values()
             .find(|it| it.name == name && it.schema == schema)
     }
 
-    pub(crate) fn by_ksql_name(&self, name: &str) -> Option<&Arc<View>> {
-        self.views.values().find(|it| it.ksql_name() == name)
+    pub(crate) fn by_ksql_name(&self, name: &str) -> Option<&Arc<Relation>> {
+        self.relations.values().find(|it| it.ksql_name() == name)
     }
 
-    pub(crate) fn by_target(&self, target: &Target) -> Option<&Arc<View>> {
+    pub(crate) fn by_target(&self, target: &Target) -> Option<&Arc<Relation>> {
         match target {
-            Target::View(id) => self.views.get(id),
-            Target::Declared(_) => self.views.values().find(|it| it.target() == *target),
+            Target::View(id) => self.relations.get(id),
+            Target::Declared(_) => self.relations.values().find(|it| it.target() == *target),
             Target::Topic(_) | Target::Records(_) | Target::System { .. } => None,
         }
     }
 
-    pub(crate) fn by_topic(&self, topic: &str) -> Option<&Arc<View>> {
-        self.views.values().find(|it| it.topic() == Some(topic))
+    pub(crate) fn by_topic(&self, topic: &str) -> Option<&Arc<Relation>> {
+        self.relations.values().find(|it| it.topic() == Some(topic))
     }
 
     /// Returns the views that read a target, directly or through the views for which `passes` holds.
-    pub(crate) fn dependents(&self, target: Target, passes: fn(&View) -> bool) -> Vec<Arc<View>> {
+    pub(crate) fn dependents(
+        &self,
+        target: Target,
+        passes: fn(&Relation) -> bool,
+    ) -> Vec<Arc<Relation>> {
         let mut found = Vec::new();
         let mut seen = BTreeSet::new();
         let mut targets = vec![target];
 
         while let Some(target) = targets.pop() {
-            for view in self.views.values() {
+            for view in self.relations.values() {
                 if view.inputs().any(|input| input.target == target) && seen.insert(view.id) {
                     targets.extend(passes(view).then(|| view.target()));
                     found.push(Arc::clone(view));
@@ -388,36 +196,32 @@ impl Objects {
     }
 
     /// Returns the views that count as persistent queries.
-    pub(crate) fn running_views(&self) -> impl Iterator<Item = &Arc<View>> {
-        self.views
+    pub(crate) fn running_views(&self) -> impl Iterator<Item = &Arc<Relation>> {
+        self.relations
             .values()
-            .filter(|it| it.kind == Kind::MaterializedView && it.definition.is_some())
+            .filter(|it| it.is_materialized_view() && it.definition().is_some())
     }
 
-    pub(crate) fn temporary_views(&self) -> Vec<Arc<View>> {
-        self.views
+    pub(crate) fn temporary_views(&self) -> Vec<Arc<Relation>> {
+        self.relations
             .values()
             .filter(|it| it.is_temporary())
             .cloned()
             .collect()
     }
 
-    pub(crate) fn put(&mut self, view: View) {
-        self.views.insert(view.id, Arc::new(view));
+    pub(crate) fn put(&mut self, view: Relation) {
+        self.relations.insert(view.id, Arc::new(view));
     }
 
     /// Takes a view out of ksqlDB's dialect, and lets its readers refer to its id.
-    pub(crate) fn leave_ksql(&mut self, view: &mut View) {
+    pub(crate) fn leave_ksql(&mut self, view: &mut Relation) {
         let earlier = view.target();
         view.is_in_both_dialects = false;
 
         for reader in self.dependents(earlier.clone(), |_| false) {
-            let mut reader = View::clone(&reader);
-            let next = reader
-                .replacement
-                .iter_mut()
-                .flat_map(|it| &mut it.query.inputs);
-            for input in reader.query.inputs.iter_mut().chain(next) {
+            let mut reader = Relation::clone(&reader);
+            for input in reader.inputs_mut() {
                 if input.target == earlier {
                     input.target = view.target();
                 }

@@ -1,8 +1,5 @@
 //! What a command stores about a relation of `CREATE SOURCE`.
-use super::{
-    objects::{Objects, View},
-    watermark::SourceWatermark,
-};
+use super::{objects::Objects, relation::Relation, watermark::SourceWatermark};
 use query::{Column, Type};
 use serde::{Deserialize, Serialize};
 use table::Description;
@@ -138,19 +135,10 @@ impl DeclaredSource {
     }
 }
 
-impl View {
-    /// Returns the topic that its readers need the right to. Unlike [`View::topic`], that of a
-    /// source may be shared.
-    pub(crate) fn read_topic(&self) -> Option<&str> {
-        self.topic()
-            .or_else(|| Some(&self.source.as_ref()?.rows.topic))
-    }
-}
-
 impl Objects {
-    pub(crate) fn sources(&self) -> impl Iterator<Item = (&View, &DeclaredSource)> {
-        self.views
+    pub(crate) fn sources(&self) -> impl Iterator<Item = (&Relation, &DeclaredSource)> {
+        self.relations
             .values()
-            .filter_map(|it| Some((&**it, it.source.as_ref()?)))
+            .filter_map(|it| Some((&**it, it.source()?)))
     }
 }

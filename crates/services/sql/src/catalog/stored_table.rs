@@ -1,5 +1,5 @@
 //! What a command stores about a table of `CREATE TABLE name (columns)`.
-use super::objects::{Objects, View, ViewColumn};
+use super::{objects::Objects, relation::Relation};
 use postgres_wire::codes;
 use query::{Error, Result};
 use serde::{Deserialize, Serialize};
@@ -41,48 +41,19 @@ pub(crate) struct TableTopics {
     pub journal: TopicIdentity,
 }
 
-impl View {
-    /// Returns the topics of a stored table that is committed.
-    pub(crate) fn table_topics(&self) -> Option<&TableTopics> {
-        self.stored.as_ref()?.topics.as_ref()
-    }
-
-    /// Whether a reader runs its query, because nothing has its rows.
-    pub(crate) fn is_inlined(&self) -> bool {
-        self.definition.is_none() && self.stored.is_none() && self.source.is_none()
-    }
-
-    /// Makes it a stored table with the latest of these columns.
-    pub(crate) fn set_stored(&mut self, stored: StoredTable) {
-        let columns = stored
-            .versions
-            .current()
-            .columns
-            .iter()
-            .filter(|it| !it.is_hidden)
-            .map(|it| ViewColumn {
-                name: it.name.clone(),
-                type_oid: it.kind().oid(),
-                modifier: it.modifier,
-            });
-        self.query.columns = columns.collect();
-        self.stored = Some(stored);
-    }
-}
-
 impl Objects {
-    pub(crate) fn stored_tables(&self) -> impl Iterator<Item = (&View, &StoredTable)> {
-        self.views
+    pub(crate) fn stored_tables(&self) -> impl Iterator<Item = (&Relation, &StoredTable)> {
+        self.relations
             .values()
-            .filter_map(|it| Some((&**it, it.stored.as_ref()?)))
+            .filter_map(|it| Some((&**it, it.stored()?)))
     }
 
     /// Checks that the stored tables of a view still have the columns that it knows by name.
-    pub(crate) fn check_table_columns(&self, reader: &View) -> Result<()> {
+    pub(crate) fn check_table_columns(&self, reader: &Relation) -> Result<()> {
         for input in reader.inputs() {
             let Some(table) = self
                 .by_target(&input.target)
-                .filter(|it| it.stored.is_some() && !it.is_captured())
+                .filter(|it| it.is_stored_table() && !it.is_captured())
             else {
                 continue;
             };

@@ -4,10 +4,7 @@
 //! first command counts, and the others find nothing left to change.
 use super::{log::CommandLog, objects::commit};
 use crate::{
-    catalog::{
-        definition::Definition,
-        objects::{Objects, View},
-    },
+    catalog::{definition::Definition, objects::Objects, relation::Relation},
     context::shared_engine::SharedEngine,
     engine::{Engine, object_changes::Edit},
     views::service::{Goal, MaterializedViews},
@@ -36,9 +33,9 @@ pub(crate) fn attend(
     let present = engine.current();
     for next in present
         .objects()
-        .views
+        .relations
         .values()
-        .filter_map(|it| it.replacement.as_ref())
+        .filter_map(|it| it.replacement())
     {
         if replaced_by(before.objects(), &next.definition).is_none() {
             tokio::spawn(Box::pin(swap_when_built(
@@ -86,9 +83,9 @@ pub(crate) async fn end(
     let Some(mut view) = replaced_by(present.objects(), next).cloned() else {
         return Ok(());
     };
-    if let (Some(replacement), Ending::Swap) = (view.replacement.take(), ending) {
-        view.query = replacement.query;
-        view.definition = Some(replacement.definition);
+    match ending {
+        Ending::Swap => view.swap(),
+        Ending::Cancel => drop(view.take_replacement()),
     }
 
     let mut objects = present.objects().clone();
@@ -101,7 +98,7 @@ pub(crate) async fn end(
     .await
 }
 
-fn replaced_by<'a>(objects: &'a Objects, next: &Definition) -> Option<&'a View> {
+fn replaced_by<'a>(objects: &'a Objects, next: &Definition) -> Option<&'a Relation> {
     let view = objects.by_topic(&next.topic)?;
-    (view.replacement.as_ref()?.definition.generation == next.generation).then_some(&**view)
+    (view.replacement()?.definition.generation == next.generation).then_some(&**view)
 }

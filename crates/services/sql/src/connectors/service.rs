@@ -5,7 +5,10 @@ use super::{
     worker::Worker,
 };
 use crate::{
-    catalog::{connectors::ManagedConnector, objects::View},
+    catalog::{
+        connectors::ManagedConnector,
+        relation::{Relation, RelationKind},
+    },
     cluster::brokers::system_error,
     commands::log::CommandLog,
     context::{environment::Environment, shared_engine::SharedEngine},
@@ -26,7 +29,7 @@ use std::{
 };
 use table::{
     TableColumn, TopicIdentity,
-    manifest::{Manifest, Origin, Relation, TOPIC_SUFFIX, TableGrant},
+    manifest::{Manifest, Origin, TOPIC_SUFFIX, TableGrant},
 };
 use tokio::{sync::Mutex, time::sleep};
 use web::Caller;
@@ -164,9 +167,11 @@ impl ManagedConnectors {
         }
     }
 
-    fn relation(&self, name: &str, view: &View) -> Option<Relation> {
-        let origin = match &view.definition {
-            Some(definition) => {
+    fn relation(&self, name: &str, view: &Relation) -> Option<table::manifest::Relation> {
+        let origin = match &view.kind {
+            RelationKind::MaterializedView(generations)
+            | RelationKind::FrozenTable(generations) => {
+                let definition = generations.current.as_ref()?;
                 let columns =
                     (1..)
                         .zip(definition.plan.columns())
@@ -183,12 +188,13 @@ impl ManagedConnectors {
                     columns: columns.collect(),
                 }
             }
-            None => Origin::Table {
-                journal: view.table_topics()?.journal.clone(),
-                id: view.stored.as_ref()?.id.clone(),
+            RelationKind::Table(table) => Origin::Table {
+                journal: table.topics.as_ref()?.journal.clone(),
+                id: table.id.clone(),
             },
+            RelationKind::View | RelationKind::Source(_) => return None,
         };
-        Some(Relation {
+        Some(table::manifest::Relation {
             name: name.to_owned(),
             topic: view.topic()?.to_owned(),
             origin,
@@ -251,7 +257,7 @@ impl ManagedConnectors {
 }
 
 /// Returns the topic of a relation and its grants, if it has any.
-fn grant_on(engine: &Engine, view: &View) -> Option<(String, TableGrant)> {
+fn grant_on(engine: &Engine, view: &Relation) -> Option<(String, TableGrant)> {
     let grant = TableGrant {
         owner: view.privileges.owner.clone()?,
         grantees: view.privileges.grantees.clone(),

@@ -2,7 +2,7 @@
 
 use crate::catalog::{
     captured::Captured,
-    objects::ViewId,
+    relation::RelationId,
     stored_table::{StoredTable, TableTopics},
 };
 use parking_lot::Mutex;
@@ -19,7 +19,7 @@ pub(crate) struct SourceTables {
     pub(super) journals: tokio::sync::Mutex<BTreeMap<u64, Journal>>,
     pub(super) moments: Mutex<BTreeMap<u64, Moment>>,
     /// The last attempt of this server for each outdated view.
-    pub rebuilds: Mutex<BTreeMap<ViewId, Rebuild>>,
+    pub rebuilds: Mutex<BTreeMap<RelationId, Rebuild>>,
 }
 
 pub(super) struct Journal {

@@ -2,7 +2,7 @@
 
 use super::{service::ManagedConnectors, source_state::Journal};
 use crate::{
-    catalog::{connectors::ManagedConnector, objects::View},
+    catalog::{connectors::ManagedConnector, relation::Relation},
     cluster::brokers::{pause, topic_id},
     commands::objects,
     engine::object_changes::Edit,
@@ -77,9 +77,9 @@ impl ManagedConnectors {
     }
 
     /// Returns what the source of a table has to say about its rows.
-    pub(crate) fn table_warnings(&self, source: &ManagedConnector, view: &View) -> Vec<String> {
+    pub(crate) fn table_warnings(&self, source: &ManagedConnector, view: &Relation) -> Vec<String> {
         let moments = self.sources.moments.lock();
-        let (Some(moment), Some(table)) = (moments.get(&source.id), &view.stored) else {
+        let (Some(moment), Some(table)) = (moments.get(&source.id), view.stored()) else {
             return Vec::new();
         };
         let own = moment

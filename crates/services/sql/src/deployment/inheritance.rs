@@ -1,9 +1,6 @@
 //! Pure: gives a view that a deployment has created again what a replacement would have kept.
 use super::planner::label_of;
-use crate::catalog::{
-    deployments::Displaced,
-    objects::{Objects, View},
-};
+use crate::catalog::{deployments::Displaced, objects::Objects, relation::Relation};
 use query::definition::Name;
 
 pub(super) const TOPIC: &str = "kafka_topic";
@@ -11,15 +8,11 @@ pub(super) const TOPIC: &str = "kafka_topic";
 /// Adds the views and sinks that a change has dropped.
 pub(super) fn note_displaced(displaced: &mut Displaced, before: &Objects, after: &Objects) {
     for view in before
-        .views
+        .relations
         .values()
-        .filter(|it| !after.views.contains_key(&it.id))
+        .filter(|it| !after.relations.contains_key(&it.id))
     {
-        let mut kept = View {
-            definition: None,
-            replacement: None,
-            ..View::clone(view)
-        };
+        let mut kept = Relation::clone(view).unplanned();
         let topic = view.topic().map(|it| (TOPIC.to_owned(), it.to_owned()));
         kept.query.options.extend(topic);
         displaced.views.insert(label_of(view), kept);
@@ -40,13 +33,16 @@ pub(super) fn note_displaced(displaced: &mut Displaced, before: &Objects, after:
 }
 
 /// Passes the owner, the grants, the comments and the indexes on to the view of the same name.
-pub(super) fn inherit(objects: &mut Objects, old: &View) {
-    let Some(new) = objects.view(&old.schema, &old.name) else {
+pub(super) fn inherit(objects: &mut Objects, old: &Relation) {
+    let Some(new) = objects.relation(&old.schema, &old.name) else {
         return;
     };
     let has_column = |name: &String| new.query.columns.iter().any(|it| it.name == *name);
     let is_taken = |index: &String| {
-        let mut neighbors = objects.views.values().filter(|it| it.schema == old.schema);
+        let mut neighbors = objects
+            .relations
+            .values()
+            .filter(|it| it.schema == old.schema);
         neighbors.any(|it| it.notes.indexes.contains_key(index))
     };
 
@@ -55,10 +51,10 @@ pub(super) fn inherit(objects: &mut Objects, old: &View) {
         !new.is_plain() && !is_taken(name) && index.columns.iter().all(has_column)
     });
 
-    let heir = View {
+    let heir = Relation {
         privileges: old.privileges.clone(),
         notes,
-        ..View::clone(new)
+        ..Relation::clone(new)
     };
     objects.put(heir);
 }

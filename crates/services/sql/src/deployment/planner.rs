@@ -15,7 +15,7 @@ use super::{
 use crate::{
     catalog::{
         deployments::{Deployment, Displaced, Member, Removal},
-        objects::{View, ViewId},
+        relation::{Relation, RelationId},
     },
     engine::{Engine, Session, Topics},
     request::dialect::Dialect,
@@ -58,7 +58,7 @@ struct Planner<'a> {
     client: Client,
     place: String,
     /// The views that keep their old columns until the edits so far are committed.
-    unswapped: BTreeSet<ViewId>,
+    unswapped: BTreeSet<RelationId>,
     /// Whether a step has effects that the copy of the engine lacks.
     is_incomplete: bool,
     is_first_round: bool,
@@ -349,8 +349,8 @@ impl<'a> Planner<'a> {
     }
 }
 
-pub(super) fn label_of(view: &View) -> String {
-    format!("{} {}", view.kind.noun(), view.full_name())
+pub(super) fn label_of(view: &Relation) -> String {
+    format!("{} {}", view.noun(), view.full_name())
 }
 
 fn no_declaration() -> Error {

@@ -4,7 +4,8 @@ use crate::{
     catalog::{
         connectors::ManagedConnector,
         deployments::{Deployment, Displaced},
-        objects::{Objects, View},
+        objects::Objects,
+        relation::Relation,
     },
     engine::object_changes::Edit,
     statements::{
@@ -36,11 +37,11 @@ pub(super) enum Action {
     /// Stores the readers that the deployment with this name has yet to create again.
     Displace(String, Displaced),
     /// Gives a new view the owner, the grants and the notes of this dropped one.
-    Inherit(Arc<View>),
+    Inherit(Arc<Relation>),
     /// Commits the edits so far, because the next step needs their effects.
     Commit,
     Ksql(String),
-    AwaitSwap(Arc<View>),
+    AwaitSwap(Arc<Relation>),
     /// Waits until the catalog has the tables of a database source.
     AwaitTables(Arc<ManagedConnector>),
     /// Waits for the rebuilds of the queries that write this stream or table.
@@ -130,7 +131,7 @@ fn edit(session: &mut ViewSession<'_>, change: impl FnOnce(&mut Objects)) -> Res
 
 /// Only the views whose loss the plan has named may lose their history.
 fn commit(session: &mut ViewSession<'_>, report: &mut Report) -> Result<()> {
-    let may_lose = |view: &View| {
+    let may_lose = |view: &Relation| {
         report
             .changes
             .iter()
@@ -138,7 +139,7 @@ fn commit(session: &mut ViewSession<'_>, report: &mut Report) -> Result<()> {
     };
     edit(session, |objects| {
         for view in objects
-            .views
+            .relations
             .values_mut()
             .filter(|it| it.is_inlined() && may_lose(it))
         {

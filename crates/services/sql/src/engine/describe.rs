@@ -233,7 +233,7 @@ impl Engine {
     fn listed_sources(&self, kind: SourceKind) -> Vec<Arc<Source>> {
         let stored = self
             .objects
-            .views
+            .relations
             .values()
             .filter_map(|it| listed_table(it));
         let all = self

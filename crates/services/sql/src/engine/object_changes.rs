@@ -9,7 +9,8 @@ use crate::{
         definition::{Definition, ViewRole, WantedView},
         deployments::Deployment,
         functions::StoredFunction,
-        objects::{Objects, Privileges, Target, View, ViewId},
+        objects::{Objects, Privileges},
+        relation::{Relation, RelationId, Target},
     },
     plan::DdlCommand,
     text::{self, ViewStatement},
@@ -36,7 +37,7 @@ struct Changes {
     schemas: BTreeMap<String, Option<Privileges>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     built_in_schemas: BTreeMap<String, Option<Privileges>>,
-    views: BTreeMap<ViewId, Option<View>>,
+    views: BTreeMap<RelationId, Option<Relation>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     functions: BTreeMap<String, Option<StoredFunction>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -60,12 +61,8 @@ impl Changes {
     fn needs_second_format(&self) -> bool {
         let mut views = self.views.values().flatten();
         views.any(|it| {
-            it.stored.is_some()
-                || it.source.is_some()
-                || it
-                    .definition
-                    .as_ref()
-                    .is_some_and(|it| it.revision.is_some())
+            !it.has_query()
+                || it.definition().is_some_and(|it| it.revision.is_some())
                 || it.families().next().is_some()
         }) || !self.functions.is_empty()
             || !self.connectors.is_empty()
@@ -77,7 +74,7 @@ impl Changes {
         Self {
             schemas: difference(&old.schemas, &new.schemas),
             built_in_schemas: difference(&old.built_in_schemas, &new.built_in_schemas),
-            views: difference(&old.views, &new.views),
+            views: difference(&old.relations, &new.relations),
             functions: difference(&old.functions, &new.functions),
             connectors: difference(&old.connectors, &new.connectors),
             deployments: difference(&old.deployments, &new.deployments),
@@ -102,7 +99,7 @@ impl Edit {
         !self.after.is_empty() || self.deleted_topic.is_some()
     }
 
-    pub(crate) fn changes_view(&self, id: ViewId) -> bool {
+    pub(crate) fn changes_view(&self, id: RelationId) -> bool {
         self.after.views.contains_key(&id)
     }
 
@@ -152,11 +149,11 @@ impl Engine {
     }
 
     /// Returns the engine with the temporary views of a session.
-    pub(crate) fn with_temporary(mut self: Arc<Self>, views: &[Arc<View>]) -> Arc<Self> {
+    pub(crate) fn with_temporary(mut self: Arc<Self>, views: &[Arc<Relation>]) -> Arc<Self> {
         for view in views {
             Arc::make_mut(&mut self)
                 .objects
-                .views
+                .relations
                 .insert(view.id, Arc::clone(view));
         }
         self
@@ -181,7 +178,7 @@ impl Engine {
                     &before.deployments,
                     &after.deployments,
                 )
-                || conflicts(&engine.objects.views, &before.views, &after.views)
+                || conflicts(&engine.objects.relations, &before.views, &after.views)
                 || conflicts(
                     &engine.objects.connectors,
                     &before.connectors,
@@ -277,7 +274,7 @@ impl Engine {
         let old_views: Vec<_> = changes
             .views
             .keys()
-            .filter_map(|id| self.objects.views.get(id).cloned())
+            .filter_map(|id| self.objects.relations.get(id).cloned())
             .collect();
         for (name, schema) in &changes.schemas {
             if schema.is_some() != self.objects.has_schema(name) {
@@ -293,7 +290,7 @@ impl Engine {
             &mut self.objects.built_in_schemas,
             &changes.built_in_schemas,
         );
-        update(&mut self.objects.views, &changes.views);
+        update(&mut self.objects.relations, &changes.views);
         update(&mut self.objects.deployments, &changes.deployments);
         update(&mut self.objects.functions, &changes.functions);
         update(&mut self.objects.connectors, &changes.connectors);
@@ -303,14 +300,14 @@ impl Engine {
         self.objects.check_connectors()?;
 
         // The topic of a stored table goes with it.
-        for view in old_views.iter().filter(|it| it.stored.is_none()) {
+        for view in old_views.iter().filter(|it| !it.is_stored_table()) {
             if let Some(topic) = view.topic() {
                 self.objects
                     .dropped
                     .insert(topic.to_owned(), (Arc::clone(view), changes.time_ms));
             }
         }
-        let taken = changes.views.values().flatten().filter_map(View::topic);
+        let taken = changes.views.values().flatten().filter_map(Relation::topic);
         for topic in taken.chain(changes.deleted_topic.as_deref()) {
             self.objects.dropped.remove(topic);
         }
@@ -337,7 +334,7 @@ impl Engine {
         }
     }
 
-    fn check_name_is_free(&self, view: &View) -> Result<()> {
+    fn check_name_is_free(&self, view: &Relation) -> Result<()> {
         let is_taken =
             |name: &str| self.is_declared(name) && self.objects.by_ksql_name(name).is_none();
         if !view.is_in_both_dialects
@@ -354,12 +351,12 @@ impl Engine {
         let mut topics = BTreeSet::new();
         let has_temporary = !self.objects.temporary_views().is_empty();
         let is_missing = |target: &Target| match target {
-            Target::View(id) => !self.objects.views.contains_key(id),
+            Target::View(id) => !self.objects.relations.contains_key(id),
             Target::Declared(name) => !self.is_declared(name),
             Target::Topic(_) | Target::Records(_) | Target::System { .. } => false,
         };
 
-        for view in self.objects.views.values() {
+        for view in self.objects.relations.values() {
             if !names.insert(view.ksql_name()) {
                 return Err(duplicate(&view.name));
             }
@@ -404,13 +401,13 @@ impl Engine {
     }
 
     /// Checks that the readers of a view can go on with its replacement.
-    fn check_readers(&self, view: &View) -> Result<()> {
-        let (Some(old), Some(new)) = (&view.definition, &view.replacement) else {
+    fn check_readers(&self, view: &Relation) -> Result<()> {
+        let (Some(old), Some(new)) = (view.definition(), view.replacement()) else {
             return Ok(());
         };
         let keeps_columns = new.query.columns.starts_with(&view.query.columns);
-        let readers = self.objects.dependents(view.target(), View::is_plain);
-        let is_broken = |reader: &&Arc<View>| {
+        let readers = self.objects.dependents(view.target(), Relation::is_plain);
+        let is_broken = |reader: &&Arc<Relation>| {
             !(keeps_columns && (reader.is_plain() || new.definition.extends(old)))
         };
         let Some(reader) = readers.iter().find(is_broken) else {
@@ -429,7 +426,7 @@ impl Engine {
     /// Keeps ksqlDB's catalog in step. It refuses to lose what its queries and views read.
     fn publish_to_ksql(
         &mut self,
-        old_views: &[Arc<View>],
+        old_views: &[Arc<Relation>],
         changes: &Changes,
     ) -> Result<(), text::Error> {
         let mut removed_views = Vec::new();
@@ -459,11 +456,11 @@ impl Engine {
         }
 
         for view in changes.views.values().flatten() {
-            if let Some(definition) = &view.definition {
+            if let Some(definition) = view.definition() {
                 self.catalogue
                     .publish(definition.public_table(&view.ksql_name()))?;
             }
-            if let Some(next) = &view.replacement {
+            if let Some(next) = view.replacement() {
                 self.catalogue
                     .clone()
                     .publish(next.definition.public_table(&view.ksql_name()))?;
@@ -475,20 +472,18 @@ impl Engine {
     /// Returns each generation of a materialized view that must run or keep its state.
     pub(crate) fn materialized_views(&self) -> Vec<WantedView> {
         let mut all = Vec::new();
-        for view in self.objects.views.values() {
+        for view in self.objects.relations.values() {
             all.extend(
-                view.definition
-                    .iter()
+                view.definition()
                     .map(|it| wanted(view, it, ViewRole::Publishing)),
             );
             all.extend(
-                view.replacement
-                    .iter()
+                view.replacement()
                     .map(|it| wanted(view, &it.definition, ViewRole::Building)),
             );
         }
         for (view, time_ms) in self.objects.dropped.values() {
-            all.extend(view.definition.iter().map(|it| WantedView {
+            all.extend(view.definition().map(|it| WantedView {
                 dropped_at_ms: Some(*time_ms),
                 ..wanted(view, it, ViewRole::Suspended)
             }));
@@ -497,7 +492,7 @@ impl Engine {
     }
 }
 
-fn wanted(view: &View, definition: &Definition, role: ViewRole) -> WantedView {
+fn wanted(view: &Relation, definition: &Definition, role: ViewRole) -> WantedView {
     let reads = definition
         .source_topics()
         .into_iter()

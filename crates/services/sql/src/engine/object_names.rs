@@ -2,7 +2,10 @@
 //! ksqlDB's dialect must leave them alone.
 use super::{Command, Engine, Result};
 use crate::{
-    catalog::objects::{Target, View, ksql_name},
+    catalog::{
+        objects::ksql_name,
+        relation::{Relation, Target},
+    },
     plan::DdlCommand,
     text::{self, Error, NameRole, Statement, ViewStatement},
 };
@@ -82,27 +85,28 @@ impl Engine {
 
     /// Returns the first schema of a search path that has a relation of this name.
     pub(crate) fn schema_with<'a>(&self, name: &'a Name, path: &'a [String]) -> Option<&'a str> {
-        if name.schema.is_none() && self.objects.view(TEMPORARY, &name.name).is_some() {
+        if name.schema.is_none() && self.objects.relation(TEMPORARY, &name.name).is_some() {
             return Some(TEMPORARY);
         }
 
         let path = name.schema.as_ref().map_or(path, std::slice::from_ref);
         path.iter().map(String::as_str).find(|schema| {
-            self.objects.view(schema, &name.name).is_some()
+            self.objects.relation(schema, &name.name).is_some()
                 || self.is_declared(&ksql_name(schema, &name.name))
         })
     }
 
-    pub(crate) fn find_view(&self, name: &Name, path: &[String]) -> Option<&Arc<View>> {
-        self.objects.view(self.schema_with(name, path)?, &name.name)
+    pub(crate) fn find_relation(&self, name: &Name, path: &[String]) -> Option<&Arc<Relation>> {
+        self.objects
+            .relation(self.schema_with(name, path)?, &name.name)
     }
 
     /// Returns the view that only PostgreSQL's dialect defines, by either spelling of its name.
-    pub(crate) fn postgres_view(&self, name: &str) -> Option<&Arc<View>> {
+    pub(crate) fn postgres_view(&self, name: &str) -> Option<&Arc<Relation>> {
         let found = self
             .objects
             .by_ksql_name(name)
-            .or_else(|| self.objects.view(PUBLIC, name));
+            .or_else(|| self.objects.relation(PUBLIC, name));
         found.filter(|it| !it.is_in_both_dialects)
     }
 
@@ -140,7 +144,7 @@ impl Engine {
     /// Returns the names that a statement of ksqlDB's dialect reads, if any can be such a view.
     fn possible_views(&self, statement: &Statement) -> Vec<String> {
         match statement {
-            _ if self.objects.views.is_empty() => Vec::new(),
+            _ if self.objects.relations.is_empty() => Vec::new(),
             Statement::Query(query) => query.sources(),
             Statement::CreateAs(create) => create.query.sources(),
             Statement::InsertInto { query, .. } => query.sources(),
@@ -150,10 +154,7 @@ impl Engine {
 
     /// Returns a stored table or a source that a statement of ksqlDB's dialect reads.
     pub(crate) fn stored_source(&self, statement: &Statement) -> Option<String> {
-        let is_stored = |name: &String| {
-            self.postgres_view(name)
-                .is_some_and(|it| it.stored.is_some() || it.source.is_some())
-        };
+        let is_stored = |name: &String| self.postgres_view(name).is_some_and(|it| !it.has_query());
         self.possible_views(statement).into_iter().find(is_stored)
     }
 
@@ -194,7 +195,7 @@ impl Engine {
 
     /// Refuses a command of ksqlDB's dialect that would break a view of PostgreSQL's.
     pub(super) fn check_beside_objects(&self, command: &Command) -> Result<()> {
-        if self.objects.views.is_empty() {
+        if self.objects.relations.is_empty() {
             return Ok(());
         }
         let created = command.plan.as_ref().and_then(|plan| plan.created());
@@ -203,7 +204,7 @@ impl Engine {
         };
 
         if let Some(view) = self.postgres_view(&name) {
-            let noun = view.kind.noun();
+            let noun = view.noun();
             let error = Error::new(format!("{name} is a {noun} in PostgreSQL's dialect."));
             return Err(error.advise(&format!(
                 "DROP {} {} removes it.",
@@ -223,7 +224,7 @@ impl Engine {
             });
         let readers = self
             .objects
-            .dependents(Target::Declared(name.clone()), View::is_plain);
+            .dependents(Target::Declared(name.clone()), Relation::is_plain);
         let broken = readers.iter().find(|it| {
             effect == Effect::Drops
                 || (!it.is_plain() && (differs || effect == Effect::DefinesView))
@@ -239,7 +240,7 @@ impl Engine {
         };
         let message = format!(
             "Cannot {verb} {name}, because the {} {} reads it.",
-            view.kind.noun(),
+            view.noun(),
             view.full_name()
         );
         Err(Error::new(message).advise("Drop the view first."))
@@ -257,7 +258,7 @@ impl Engine {
             .by_target(&Target::Declared(name.clone()))
             .map(|it| it.id)
         {
-            self.objects.views.remove(&id);
+            self.objects.relations.remove(&id);
         }
 
         if effect == Effect::Drops {

@@ -1,7 +1,7 @@
 //! Shows a stored table in the lists of ksqlDB's dialect, which cannot read it.
 use super::{Engine, Response};
 use crate::{
-    catalog::objects::View,
+    catalog::relation::Relation,
     catalogue::{Format, FormatInfo, Formats, Schema, Source},
     text::{ColumnRole, SourceKind},
 };
@@ -17,7 +17,7 @@ impl Engine {
 
         for table in tables {
             if let Some(view) = self.objects.by_topic(&table.topic)
-                && view.stored.is_some()
+                && view.is_stored_table()
                 && view.ksql_name() == table.name
             {
                 let mut name = view.full_name();
@@ -29,7 +29,7 @@ impl Engine {
 }
 
 /// Returns `None` for any other relation.
-pub(super) fn listed_table(view: &View) -> Option<Source> {
+pub(super) fn listed_table(view: &Relation) -> Option<Source> {
     let topics = view.table_topics()?;
     let table = view.table();
 

@@ -19,7 +19,7 @@ impl Engine {
                 .map(|(name, query)| (name.to_owned(), query.to_string()));
             let others = self
                 .objects
-                .views
+                .relations
                 .values()
                 .filter(|it| it.is_plain() && !it.is_in_both_dialects);
             let others = others.map(|it| (it.ksql_name(), it.query.text.clone()));

@@ -42,7 +42,7 @@ pub(crate) fn check_not_stored(topic: &str, engine: &Engine) -> Result<(), Error
     if engine
         .objects()
         .by_topic(topic)
-        .is_none_or(|it| it.stored.is_none())
+        .is_none_or(|it| !it.is_stored_table())
     {
         return Ok(());
     }

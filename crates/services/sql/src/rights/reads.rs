@@ -3,7 +3,7 @@
 //! Whoever may read the topics behind a view may read the view. A grant that
 //! [`AccessRules::check_grant`] accepts takes the place of those rights, also below other views.
 use crate::{
-    catalog::objects::{View, ViewId},
+    catalog::relation::{Relation, RelationId},
     engine::Engine,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,7 @@ pub(crate) struct UsedGrant {
 }
 
 impl Reads {
-    pub(super) fn without_grants(engine: &Engine, view: &View) -> Self {
+    pub(super) fn without_grants(engine: &Engine, view: &Relation) -> Self {
         Self {
             own: topics_behind(engine, view),
             ..Self::default()
@@ -54,7 +54,7 @@ pub(super) struct Decision<'a> {
     rules: &'a AccessRules,
     lenders: &'a Lenders,
     /// What the owners of granted views need themselves. Many paths can lead to one view.
-    own_topics: BTreeMap<ViewId, BTreeSet<String>>,
+    own_topics: BTreeMap<RelationId, BTreeSet<String>>,
 }
 
 impl<'a> Decision<'a> {
@@ -67,7 +67,7 @@ impl<'a> Decision<'a> {
         }
     }
 
-    pub(super) fn reads(&mut self, view: &View, reader: &Owner) -> Reads {
+    pub(super) fn reads(&mut self, view: &Relation, reader: &Owner) -> Reads {
         let mut grants = Vec::new();
         let mut refusal = None;
         let own = topics_outside(
@@ -93,7 +93,7 @@ impl<'a> Decision<'a> {
     }
 
     /// Like [`Self::reads`], for a new materialized view. Grants on plain views do not count there.
-    pub(super) fn materializes(&mut self, view: &View, owner: &Owner) -> Reads {
+    pub(super) fn materializes(&mut self, view: &Relation, owner: &Owner) -> Reads {
         let own = topics_outside(self.engine, view, &mut |inner| {
             !inner.is_plain() && self.grant(inner, owner).is_ok()
         });
@@ -103,7 +103,7 @@ impl<'a> Decision<'a> {
         }
     }
 
-    fn grant(&mut self, view: &View, reader: &Owner) -> Result<UsedGrant, GrantRefusal> {
+    fn grant(&mut self, view: &Relation, reader: &Owner) -> Result<UsedGrant, GrantRefusal> {
         let Self {
             engine,
             rules,
@@ -141,7 +141,7 @@ impl<'a> Decision<'a> {
         })
     }
 
-    fn topics_of_owner(&mut self, view: &View, owner: &Owner) -> BTreeSet<String> {
+    fn topics_of_owner(&mut self, view: &Relation, owner: &Owner) -> BTreeSet<String> {
         if let Some(known) = self.own_topics.get(&view.id) {
             return known.clone();
         }
@@ -155,15 +155,15 @@ impl<'a> Decision<'a> {
 }
 
 /// Returns the topics that a query of a view reads. A materialized view has only its own.
-pub(crate) fn topics_behind(engine: &Engine, view: &View) -> BTreeSet<String> {
+pub(crate) fn topics_behind(engine: &Engine, view: &Relation) -> BTreeSet<String> {
     topics_outside(engine, view, &mut |_| false)
 }
 
 /// Like [`topics_behind`], without what lies behind the views for which `is_open` holds.
 fn topics_outside(
     engine: &Engine,
-    view: &View,
-    is_open: &mut dyn FnMut(&View) -> bool,
+    view: &Relation,
+    is_open: &mut dyn FnMut(&Relation) -> bool,
 ) -> BTreeSet<String> {
     let mut topics = BTreeSet::new();
     let mut seen = BTreeSet::new();
@@ -179,7 +179,7 @@ fn topics_outside(
             .query
             .inputs
             .iter()
-            .filter(|_| view.definition.is_none())
+            .filter(|_| view.definition().is_none())
         {
             match engine.objects().by_target(&input.target) {
                 Some(inner) => views.push(&**inner),

@@ -1,7 +1,10 @@
 //! Who owns schemas and views. A role is a user or a group of the cluster.
 use super::reads::{Decision, Lenders, Reads};
 use crate::{
-    catalog::objects::{EVERYBODY, Objects, Privileges, View},
+    catalog::{
+        objects::{EVERYBODY, Objects, Privileges},
+        relation::Relation,
+    },
     engine::Engine,
 };
 use postgres_wire::PUBLIC;
@@ -55,7 +58,7 @@ impl Roles {
         }
 
         let mut lenders = Lenders::new();
-        for view in engine.objects().views.values() {
+        for view in engine.objects().relations.values() {
             if let Some(stored) = &view.privileges.owner
                 && !view.privileges.grantees.is_empty()
                 && !lenders.contains_key(stored)
@@ -110,7 +113,7 @@ impl Roles {
     }
 
     /// Returns what the team that owns `topic` needs for the inputs of a new relation.
-    pub(crate) fn inputs_for_team(&self, engine: &Engine, view: &View, topic: &str) -> Reads {
+    pub(crate) fn inputs_for_team(&self, engine: &Engine, view: &Relation, topic: &str) -> Reads {
         let rights = [Operation::Alter, Operation::Write].map(|it| it.on_topic(topic));
         if let (Some(caller), Some(rules)) = (&self.caller, &self.rules)
             && !view.is_plain()
@@ -144,7 +147,7 @@ impl Roles {
     }
 
     /// Whether the caller may rename, replace or drop a view.
-    pub(crate) fn manages(&self, objects: &Objects, view: &View) -> bool {
+    pub(crate) fn manages(&self, objects: &Objects, view: &Relation) -> bool {
         self.owns(&view.privileges)
             || objects
                 .schemas
@@ -193,7 +196,7 @@ impl Roles {
     }
 
     /// Returns what the caller needs to read a view.
-    pub(crate) fn reads(&self, engine: &Engine, view: &View) -> Reads {
+    pub(crate) fn reads(&self, engine: &Engine, view: &Relation) -> Reads {
         match (&self.rules, &self.caller) {
             (Some(rules), Some(caller)) => {
                 Decision::new(engine, rules, &self.lenders).reads(view, caller)
@@ -206,7 +209,7 @@ impl Roles {
     pub(crate) fn allowed_reads(
         &self,
         engine: &Engine,
-        view: &View,
+        view: &Relation,
         reader: &Owner,
     ) -> Option<Reads> {
         let rules = self.rules.as_ref()?;

@@ -72,7 +72,7 @@ fn without_account(objects: &Objects, principal: &str, stored: &String) -> Objec
             defaults.revoke(principal);
         }
     }
-    for view in changed.views.values_mut() {
+    for view in changed.relations.values_mut() {
         if view.privileges.accounts.get(principal) == Some(stored) {
             Arc::make_mut(view).privileges.revoke(principal);
         }

@@ -150,8 +150,8 @@ impl TestRun<'_> {
         let mut text = statement.to_owned();
         if let Some(target) = WriteTarget::of(statement)
             && engine
-                .find_view(&target.table, &[PUBLIC.to_owned()])
-                .is_some_and(|it| it.source.is_some())
+                .find_relation(&target.table, &[PUBLIC.to_owned()])
+                .is_some_and(|it| it.is_source())
             && let Some([name, _]) = tokens
                 .windows(2)
                 .find(|it| it[0].text == target.table.name && it[1].text != ".")

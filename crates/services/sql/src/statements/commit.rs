@@ -8,7 +8,8 @@ use super::{
 use crate::{
     catalog::{
         definition::Definition,
-        objects::{Objects, Replacement, View, ViewQuery},
+        objects::Objects,
+        relation::{Generations, Relation, Replacement, ViewQuery},
     },
     commands::{
         objects,
@@ -23,7 +24,7 @@ use crate::{
     },
 };
 use postgres_wire::{codes, table_oid};
-use query::{Error, Result, SqlState, definition::Kind};
+use query::{Error, Result, SqlState};
 use std::sync::Arc;
 use web::Operation;
 
@@ -40,7 +41,7 @@ pub(crate) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
         let name = view.full_name();
         let has_same_query = committed
             .objects()
-            .views
+            .relations
             .get(&view.id)
             .is_some_and(|old| old.query == view.query);
         let make = |new| client.control.wait(client.adhoc.materialized.define(new))?;
@@ -98,7 +99,7 @@ fn provide_source_topics(scope: &Scope<'_>, committed: &Objects, edits: &[Edit])
     for (view, source) in scope
         .objects()
         .sources()
-        .filter(|(view, _)| !committed.views.contains_key(&view.id))
+        .filter(|(view, _)| !committed.relations.contains_key(&view.id))
     {
         check_topic_stays(view, edits)?;
         if source.webhook().is_some() || scope.client.access.applies_file {
@@ -108,7 +109,7 @@ fn provide_source_topics(scope: &Scope<'_>, committed: &Objects, edits: &[Edit])
     Ok(())
 }
 
-fn check_topic_stays(view: &View, edits: &[Edit]) -> Result<()> {
+fn check_topic_stays(view: &Relation, edits: &[Edit]) -> Result<()> {
     if edits
         .iter()
         .all(|it| it.deleted_topic.as_deref() != view.read_topic())
@@ -124,22 +125,22 @@ fn check_topic_stays(view: &View, edits: &[Edit]) -> Result<()> {
 
 /// A server builds an index for its first reader at the latest. This one begins at once.
 fn start_index_builds(client: &Client, committed: &Objects, edited: &Objects) {
-    for view in edited.views.values() {
-        let has_other_indexes = match committed.views.get(&view.id) {
+    for view in edited.relations.values() {
+        let has_other_indexes = match committed.relations.get(&view.id) {
             Some(earlier) => earlier.notes.indexes != view.notes.indexes,
             None => !view.notes.indexes.is_empty(),
         };
-        if has_other_indexes && let Some(definition) = &view.definition {
+        if has_other_indexes && let Some(definition) = view.definition() {
             client.adhoc.materialized.update_indexes(definition);
         }
     }
 }
 
 /// Returns a materialized view without a definition that reads no other such view.
-pub(crate) fn next_to_define(objects: &Objects) -> Option<View> {
+pub(crate) fn next_to_define(objects: &Objects) -> Option<Relation> {
     let waiting = || {
         objects
-            .views
+            .relations
             .values()
             .filter(|it| !it.is_plain() && it.is_inlined())
     };
@@ -147,18 +148,18 @@ pub(crate) fn next_to_define(objects: &Objects) -> Option<View> {
         Vec::from_iter(waiting().flat_map(|it| objects.dependents(it.target(), |_| true)));
     waiting()
         .find(|it| readers.iter().all(|reader| reader.id != it.id))
-        .map(|it| View::clone(it))
+        .map(|it| Relation::clone(it))
 }
 
 /// `make` returns the definition with its warnings. For a plan, it creates no topic.
 pub(crate) fn define(
     scope: &Scope<'_>,
     committed: &Objects,
-    mut view: View,
+    mut view: Relation,
     make: impl FnOnce(NewView) -> Result<(Definition, Vec<String>)>,
-) -> Result<View> {
+) -> Result<Relation> {
     let (compiled, options) = scope.compile(&view)?;
-    let replaced = committed.views.get(&view.id);
+    let replaced = committed.relations.get(&view.id);
     let topic = match (replaced.and_then(|it| it.topic()), &options.topic) {
         (Some(old), Some(new)) if old != new => {
             let error = Error::new(
@@ -182,7 +183,7 @@ pub(crate) fn define(
         .setting(&scope.client.session, PROTECT_HISTORY);
     let new = NewView {
         repeats_statement: previous.is_some_and(|it| {
-            it.kind == view.kind
+            it.keyword() == view.keyword()
                 && it.query.text == view.query.text
                 && it.query.options == view.query.options
         }),
@@ -192,8 +193,10 @@ pub(crate) fn define(
         sources: compiled.sources,
         relatives: Relatives::of(&view, scope.objects(), &scope.client.access),
         options,
-        is_frozen: view.kind == Kind::Table,
-        previous: previous.and_then(|it| it.definition.clone()).map(Arc::new),
+        is_frozen: view.is_frozen_table(),
+        previous: previous
+            .and_then(|it| it.definition().cloned())
+            .map(Arc::new),
         dropped_at_ms: committed.dropped.get(&topic).map(|(_, time_ms)| *time_ms),
         topic,
     };
@@ -203,7 +206,7 @@ pub(crate) fn define(
         client.warn(warning);
     }
 
-    if let Some(old) = replaced.and_then(|it| it.definition.as_ref())
+    if let Some(old) = replaced.and_then(|it| it.definition())
         && old.generation == definition.generation
         && !definition.extends(old)
     {
@@ -214,38 +217,39 @@ pub(crate) fn define(
     view.query
         .options
         .retain(|(name, _)| !name.eq_ignore_ascii_case("accept_loss"));
-    if view.kind == Kind::Table {
+    if view.is_frozen_table() {
         // A table keeps its rows, whatever becomes of the relations that they came from.
         view.query.inputs.clear();
     }
 
-    let generation = |view: &View| Some(view.definition.as_ref()?.generation);
-    Ok(
-        match replaced.filter(|old| generation(old) != Some(definition.generation)) {
-            Some(old) => View {
-                replacement: Some(Replacement {
-                    query: view.query,
-                    definition,
-                }),
-                query: running_query(old, committed, scope.objects()),
-                definition: old.definition.clone(),
-                ..view
-            },
-            None => View {
-                definition: Some(definition),
-                ..view
-            },
+    let generation = |view: &Relation| Some(view.definition()?.generation);
+    let generations = match replaced.filter(|old| generation(old) != Some(definition.generation)) {
+        Some(old) => {
+            let running = running_query(old, committed, scope.objects());
+            let query = std::mem::replace(&mut view.query, running);
+            Generations {
+                current: old.definition().cloned(),
+                replacement: Some(Replacement { query, definition }),
+            }
+        }
+        None => Generations {
+            current: Some(definition),
+            replacement: None,
         },
-    )
+    };
+    *view
+        .generations_mut()
+        .expect("only what is materialized gets a definition") = generations;
+    Ok(view)
 }
 
 /// Refuses to give a view other columns or another key in place, while a plan relies on them.
-fn require_no_reader(committed: &Objects, objects: &Objects, view: &View) -> Result<()> {
-    let readers = objects.dependents(view.target(), View::is_plain);
+fn require_no_reader(committed: &Objects, objects: &Objects, view: &Relation) -> Result<()> {
+    let readers = objects.dependents(view.target(), Relation::is_plain);
     // A reader that this transaction creates is planned afterwards.
     let Some(reader) = readers
         .iter()
-        .find(|it| !it.is_plain() && committed.views.contains_key(&it.id))
+        .find(|it| !it.is_plain() && committed.relations.contains_key(&it.id))
     else {
         return Ok(());
     };
@@ -261,12 +265,12 @@ fn require_no_reader(committed: &Objects, objects: &Objects, view: &View) -> Res
 
 /// Returns the query that a view keeps until its swap. This transaction may have taken a view that
 /// it reads out of ksqlDB's dialect, which changes the way to refer to that.
-fn running_query(old: &View, committed: &Objects, edited: &Objects) -> ViewQuery {
+fn running_query(old: &Relation, committed: &Objects, edited: &Objects) -> ViewQuery {
     let mut query = old.query.clone();
     for input in &mut query.inputs {
         let read = committed
             .by_target(&input.target)
-            .and_then(|it| edited.views.get(&it.id));
+            .and_then(|it| edited.relations.get(&it.id));
         if let Some(read) = read {
             input.target = read.target();
         }
@@ -275,28 +279,30 @@ fn running_query(old: &View, committed: &Objects, edited: &Objects) -> ViewQuery
 }
 
 /// Returns `NAME` or `SCHEMA-NAME`, with a number if a view that was renamed still has that topic.
-fn default_topic(objects: &Objects, view: &View) -> String {
-    topic_names(objects, view)
+fn default_topic(objects: &Objects, view: &Relation) -> String {
+    topic_names(objects, &view.schema, &view.name)
         .find(|topic| objects.by_topic(topic).is_none())
         .expect("some name is free")
 }
 
 /// Returns the usual name for the topic of a relation, and then that name with each number.
-pub(crate) fn topic_names(objects: &Objects, view: &View) -> impl Iterator<Item = String> + use<> {
-    let mut name = view
-        .name
-        .replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_");
-    if name != view.name {
+pub(crate) fn topic_names(
+    objects: &Objects,
+    schema: &str,
+    relation: &str,
+) -> impl Iterator<Item = String> + use<> {
+    let mut name = relation.replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_");
+    if name != relation {
         // A hash keeps names apart that differ only in characters which no topic can have.
-        name += &format!("-{:x}", table_oid(&view.name, 0));
+        name += &format!("-{:x}", table_oid(relation, 0));
     }
-    let first = objects.prefix_of(&view.schema) + &name;
+    let first = objects.prefix_of(schema) + &name;
 
     std::iter::once(first.clone()).chain((2..).map(move |number: u32| format!("{first}-{number}")))
 }
 
 /// Checks that the caller may publish to a topic, and returns the view that did so before.
-fn claim_topic<'a>(scope: &'a Scope<'_>, topic: &str) -> Result<Option<&'a View>> {
+fn claim_topic<'a>(scope: &'a Scope<'_>, topic: &str) -> Result<Option<&'a Relation>> {
     check_topic(topic).map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
     scope.execution.require(vec![
         Operation::Create.on_topic(topic),
@@ -330,7 +336,7 @@ fn claim_topic<'a>(scope: &'a Scope<'_>, topic: &str) -> Result<Option<&'a View>
 }
 
 /// A materialized view counts as a persistent query.
-fn check_limit(scope: &Scope<'_>, view: &View) -> Result<()> {
+fn check_limit(scope: &Scope<'_>, view: &Relation) -> Result<()> {
     let engine = scope.engine();
     if !scope.execution.roles()?.is_administrator()
         && let Some(owner) = view.privileges.owner()
@@ -357,9 +363,9 @@ fn check_limit(scope: &Scope<'_>, view: &View) -> Result<()> {
 }
 
 /// Waits until a view equals its query. A replacement that fails is given up.
-pub(crate) fn await_rows(client: &Client, view: &View) -> Result<()> {
+pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
     let Client { adhoc, control, .. } = client;
-    let next = view.replacement.as_ref().map(|it| &it.definition);
+    let next = view.replacement().map(|it| &it.definition);
 
     if let Some(next) = next {
         let built = control.wait(adhoc.materialized.wait(next, Goal::Built))?;
@@ -378,7 +384,7 @@ pub(crate) fn await_rows(client: &Client, view: &View) -> Result<()> {
         built?;
     }
 
-    let Some(definition) = next.or(view.definition.as_ref()) else {
+    let Some(definition) = next.or(view.definition()) else {
         return Ok(());
     };
     control.wait(adhoc.materialized.wait(definition, Goal::Published))??;

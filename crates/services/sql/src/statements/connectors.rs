@@ -103,7 +103,7 @@ pub(super) fn sinks(scope: &Scope<'_>) -> Result<Rows> {
             _ if !may_see(scope, sink)? => continue,
             Role::Source => continue,
             Role::RelationSink { input, .. } => {
-                scope.objects().views[input].full_name().to_string()
+                scope.objects().relations[input].full_name().to_string()
             }
             Role::SchemaSink { input } => format!("SCHEMA {input}"),
         };

@@ -5,7 +5,8 @@ use crate::{
     adhoc::queries::AdHocQueries,
     catalog::{
         connectors::{ConnectorChange, ManagedConnector},
-        objects::{Objects, View, ViewId},
+        objects::Objects,
+        relation::{Relation, RelationId},
     },
     connectors::source_state::Rebuild,
     engine::Session,
@@ -79,7 +80,7 @@ pub(super) fn await_dropped(
             ));
         }
         let tables = before
-            .views
+            .relations
             .values()
             .filter(|it| it.schema == source.schema);
         for topic in tables
@@ -94,12 +95,12 @@ pub(super) fn await_dropped(
 
 /// Waits until the tables behind a relation, or all, have what their databases have committed, and
 /// until the views between have followed the migrations.
-pub(super) fn flush(client: &Client, only: Option<&View>) -> Result<()> {
+pub(super) fn flush(client: &Client, only: Option<&Relation>) -> Result<()> {
     let scope = client.scope(&[])?;
     let objects = scope.objects();
     let mut named = Vec::from_iter(only);
     for view in objects
-        .views
+        .relations
         .values()
         .filter(|_| only.is_none() && !objects.connectors.is_empty())
     {
@@ -143,10 +144,14 @@ pub(super) fn follow(client: &Client, source: &ManagedConnector) -> Result<()> {
         .map(drop)
 }
 
-fn awaits_rebuild(client: &Client, id: ViewId) -> bool {
+fn awaits_rebuild(client: &Client, id: RelationId) -> bool {
     let engine = client.adhoc.engine.current();
     let objects = engine.objects();
-    let Some(view) = objects.views.get(&id).filter(|it| is_outdated(objects, it)) else {
+    let Some(view) = objects
+        .relations
+        .get(&id)
+        .filter(|it| is_outdated(objects, it))
+    else {
         return false;
     };
 
@@ -194,7 +199,7 @@ fn start_rebuilds(adhoc: &Arc<AdHocQueries>) {
     let objects = engine.objects();
     let mut rebuilds = adhoc.connectors.sources.rebuilds.lock();
     rebuilds.retain(
-        |id, rebuild| match (&rebuild.outcome, objects.views.get(id)) {
+        |id, rebuild| match (&rebuild.outcome, objects.relations.get(id)) {
             (None, _) => true,
             (Some((ended, Err(_))), Some(view)) => {
                 ended.elapsed() < RETRY_INTERVAL
@@ -206,7 +211,7 @@ fn start_rebuilds(adhoc: &Arc<AdHocQueries>) {
     );
 
     // Members of families come last and one by one, so that each finds its relatives' replacements.
-    let is_member = |view: &View| view.families().next().is_some();
+    let is_member = |view: &Relation| view.families().next().is_some();
     let mut waiting: Vec<_> = objects
         .running_views()
         .filter(|it| is_outdated(objects, it) && !is_being_replaced(objects, it))
@@ -234,7 +239,7 @@ fn start_rebuilds(adhoc: &Arc<AdHocQueries>) {
 }
 
 /// The view keeps its owner and its inputs, and runs only while that owner may read them.
-async fn rebuild(adhoc: Arc<AdHocQueries>, view: Arc<View>) {
+async fn rebuild(adhoc: Arc<AdHocQueries>, view: Arc<Relation>) {
     let id = view.id;
     let access = Access::unrestricted(&adhoc.engine);
     let outcome = in_session(&adhoc, &access, &Session::default(), move |it| {
@@ -254,34 +259,31 @@ async fn rebuild(adhoc: Arc<AdHocQueries>, view: Arc<View>) {
     }
 }
 
-fn replace(client: &Client, id: ViewId) -> Result<()> {
+fn replace(client: &Client, id: RelationId) -> Result<()> {
     let scope = client.scope(&[])?;
-    let Some(view) = scope.objects().views.get(&id) else {
+    let Some(view) = scope.objects().relations.get(&id) else {
         return Ok(());
     };
 
     let mut editor = Editor::new(&scope)?;
-    editor.bind_again(View::clone(view))?;
+    editor.bind_again(Relation::clone(view))?;
     commit(client, vec![editor.finish("")?])
 }
 
-fn is_outdated(objects: &Objects, view: &View) -> bool {
-    view.definition
-        .as_ref()
-        .is_some_and(|it| objects.is_outdated(it))
+fn is_outdated(objects: &Objects, view: &Relation) -> bool {
+    view.definition().is_some_and(|it| objects.is_outdated(it))
 }
 
-fn is_being_replaced(objects: &Objects, view: &View) -> bool {
-    view.replacement
-        .as_ref()
+fn is_being_replaced(objects: &Objects, view: &Relation) -> bool {
+    view.replacement()
         .is_some_and(|it| !objects.is_outdated(&it.definition))
 }
 
-fn table_versions(objects: &Objects, view: &View) -> Vec<(TableId, u32)> {
+fn table_versions(objects: &Objects, view: &Relation) -> Vec<(TableId, u32)> {
     let tables = objects
         .with_inputs(vec![view])
         .into_values()
-        .flat_map(|it| &it.stored);
+        .filter_map(Relation::stored);
     tables
         .map(|it| (it.id.clone(), it.versions.number()))
         .collect()

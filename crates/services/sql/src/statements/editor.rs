@@ -12,7 +12,10 @@ mod table;
 
 use super::scope::{Scope, missing};
 use crate::{
-    catalog::objects::{Objects, Privileges, View},
+    catalog::{
+        objects::{Objects, Privileges},
+        relation::Relation,
+    },
     engine::object_changes::{Edit, missing_schema},
     relations::inference::topic_named,
     rights::roles::{Roles, principal_of},
@@ -146,22 +149,22 @@ impl<'a> Editor<'a> {
         }
     }
 
-    fn view_with_index(&self, index: &Name) -> Option<View> {
+    fn view_with_index(&self, index: &Name) -> Option<Relation> {
         let path = index
             .schema
             .clone()
             .map_or_else(|| self.scope.client.state.search_path(), |it| vec![it]);
-        let mut views = self.objects.views.values();
+        let mut views = self.objects.relations.values();
         views
             .find(|it| path.contains(&it.schema) && it.notes.indexes.contains_key(&index.name))
-            .map(|it| View::clone(it))
+            .map(|it| Relation::clone(it))
     }
 
-    pub(crate) fn require_manager(&self, view: &View) -> Result<()> {
+    pub(crate) fn require_manager(&self, view: &Relation) -> Result<()> {
         if self.roles.manages(&self.objects, view) {
             Ok(())
         } else {
-            Err(not_owner(view.kind, &view.name))
+            Err(not_owner(view.keyword(), &view.name))
         }
     }
 
@@ -228,15 +231,15 @@ impl<'a> Editor<'a> {
     }
 }
 
-fn require_kind(view: &View, kind: Kind) -> Result<()> {
-    if view.kind == kind {
+fn require_kind(view: &Relation, kind: Kind) -> Result<()> {
+    if view.keyword() == kind {
         return Ok(());
     }
     let error = Error::new(
         SqlState::WRONG_OBJECT_TYPE,
         format!("\"{}\" is not a {}", view.name, kind.noun()),
     );
-    Err(error.with_hint(format!("It is a {}.", view.kind.noun())))
+    Err(error.with_hint(format!("It is a {}.", view.noun())))
 }
 
 fn denied(message: impl Display) -> Error {
@@ -251,7 +254,7 @@ fn unsupported(message: impl Display) -> Error {
     Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
 }
 
-fn require_column(view: &View, name: &str) -> Result<()> {
+fn require_column(view: &Relation, name: &str) -> Result<()> {
     if view.query.columns.iter().any(|it| it.name == name) {
         return Ok(());
     }

@@ -8,7 +8,7 @@ use super::{
     session::ViewSession,
 };
 use crate::{
-    catalog::objects::{View, ksql_name},
+    catalog::{objects::ksql_name, relation::Relation},
     connectors::clause::PLACEHOLDER,
     request::statement::terminated,
 };
@@ -131,7 +131,7 @@ fn functions(scope: &Scope<'_>) -> Vec<Item> {
 }
 
 /// Returns the relations, the database sources and the sinks.
-fn relations(scope: &Scope<'_>, is_wanted: impl Fn(&View) -> bool) -> Result<Vec<Item>> {
+fn relations(scope: &Scope<'_>, is_wanted: impl Fn(&Relation) -> bool) -> Result<Vec<Item>> {
     let client = scope.client;
     let objects = scope.objects();
     let roles = scope.execution.roles()?;
@@ -150,7 +150,7 @@ fn relations(scope: &Scope<'_>, is_wanted: impl Fn(&View) -> bool) -> Result<Vec
     let mut in_ksql = ksql::relations(scope.engine(), &visible, &topics);
 
     let mut in_postgres = Vec::new();
-    for view in objects.views.values().filter(|it| !it.is_temporary()) {
+    for view in objects.relations.values().filter(|it| !it.is_temporary()) {
         // A view in both dialects gets PostgreSQL's, unless a statement of ksqlDB's reads it.
         let name = view.ksql_name();
         let stays_in_ksql = view.is_in_both_dialects

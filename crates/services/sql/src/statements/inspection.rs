@@ -3,7 +3,8 @@ use super::{connectors, editor::Editor, late_rows, scope::Scope};
 use crate::{
     catalog::{
         definition::Definition,
-        objects::{Privileges, View},
+        objects::Privileges,
+        relation::{Relation, RelationKind},
         source::{DeclaredSource, ProofMethod},
         stored_table::StoredTable,
     },
@@ -134,7 +135,7 @@ fn source_details(source: &DeclaredSource) -> Vec<(&'static str, String)> {
 fn materialized_views(scope: &Scope<'_>) -> Result<Rows> {
     let mut rows = Vec::new();
     for view in scope.materialized()? {
-        let Some(definition) = &view.definition else {
+        let Some(definition) = view.definition() else {
             continue;
         };
         let status = status(scope, &view, definition)?;
@@ -152,7 +153,7 @@ fn materialized_views(scope: &Scope<'_>) -> Result<Rows> {
     Ok(rows)
 }
 
-fn columns_of(view: &View) -> Rows {
+fn columns_of(view: &Relation) -> Rows {
     let table = view.table();
     let mut rows = Vec::new();
     for (index, column) in table.columns.iter().filter(|it| !it.is_hidden).enumerate() {
@@ -170,20 +171,22 @@ fn columns_of(view: &View) -> Rows {
     rows
 }
 
-fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
+fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
     let mut properties = vec![
         ("name", view.full_name().to_string()),
-        ("kind", view.kind.noun().to_owned()),
+        ("kind", view.noun().to_owned()),
         ("owner", owner(&view.privileges)),
         ("grantees", grantees(&view.privileges)),
     ];
-    match &view.stored {
-        Some(table) => properties.extend(table_details(table)),
-        None if let Some(source) = &view.source => properties.extend(source_details(source)),
-        None => properties.extend([
-            ("query", view.query.text.clone()),
-            ("time zone", view.query.zone.clone()),
-        ]),
+    match &view.kind {
+        RelationKind::Table(table) => properties.extend(table_details(table)),
+        RelationKind::Source(source) => properties.extend(source_details(source)),
+        RelationKind::View | RelationKind::MaterializedView(_) | RelationKind::FrozenTable(_) => {
+            properties.extend([
+                ("query", view.query.text.clone()),
+                ("time zone", view.query.zone.clone()),
+            ])
+        }
     }
     properties.extend(
         columns_of(view)
@@ -197,7 +200,7 @@ fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
             .map(|(name, value)| ("option", format!("{name} = {value}"))),
     );
 
-    if let Some(definition) = &view.definition {
+    if let Some(definition) = view.definition() {
         properties.push(("topic", definition.topic.clone()));
         for (index, ..) in definition.timed_sources() {
             properties.push((
@@ -243,7 +246,7 @@ fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
                 .map(|line| ("status", line)),
         );
     }
-    if let Some(next) = &view.replacement {
+    if let Some(next) = view.replacement() {
         properties.push(("next query", next.query.text.clone()));
         properties.extend(
             status(scope, view, &next.definition)?
@@ -282,8 +285,8 @@ fn table_details(table: &StoredTable) -> Vec<(&'static str, String)> {
     properties
 }
 
-fn plan(scope: &Scope<'_>, view: &View) -> Result<Vec<String>> {
-    let Some(definition) = &view.definition else {
+fn plan(scope: &Scope<'_>, view: &Relation) -> Result<Vec<String>> {
+    let Some(definition) = view.definition() else {
         let error = Error::new(
             SqlState::WRONG_OBJECT_TYPE,
             format!("{} is no committed materialized view", view.full_name()),
@@ -313,7 +316,7 @@ fn new_plan(scope: &Scope<'_>, create: &CreateView) -> Result<Vec<String>> {
 }
 
 /// An error can quote a record, so only the readers of all sources see it.
-fn status(scope: &Scope<'_>, view: &View, definition: &Definition) -> Result<ViewStatus> {
+fn status(scope: &Scope<'_>, view: &Relation, definition: &Definition) -> Result<ViewStatus> {
     let client = scope.client;
     let mut status = client
         .control

@@ -1,7 +1,7 @@
 //! `SHOW LATE ROWS FROM view`.
 use super::scope::Scope;
 use crate::{
-    catalog::objects::View,
+    catalog::relation::Relation,
     relations::sources::decoder::SourceDecoder,
     views::{rights::to_read_source, trends::time_text},
 };
@@ -11,10 +11,9 @@ use streams::InputRecord;
 
 pub(super) const COLUMNS: [&str; 6] = ["source", "partition", "offset", "time", "watermark", "row"];
 
-pub(super) fn list(scope: &Scope<'_>, view: &View) -> Result<Vec<Vec<String>>> {
+pub(super) fn list(scope: &Scope<'_>, view: &Relation) -> Result<Vec<Vec<String>>> {
     let Some(definition) = view
-        .definition
-        .as_ref()
+        .definition()
         .filter(|it| it.timed_sources().next().is_some())
     else {
         let message = format!(

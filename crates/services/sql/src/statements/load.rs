@@ -15,7 +15,7 @@ use super::{
     writes::check_writes_enabled,
 };
 use crate::{
-    catalog::{objects::View, stored_table::StoredTable},
+    catalog::{relation::Relation, stored_table::StoredTable},
     engine::object_changes::Edit,
     relations::tables::{
         file::{FileHeader, key_names},
@@ -108,10 +108,11 @@ impl ViewSession<'_> {
 
         let view = editor
             .objects
-            .view(&file.schema, &file.table)
+            .relation(&file.schema, &file.table)
             .expect("the table was found or created");
         if view.topic().is_none() {
-            let usual = super::commit::topic_names(scope.objects(), view).take(1);
+            let usual =
+                super::commit::topic_names(scope.objects(), &view.schema, &view.name).take(1);
             scope
                 .execution
                 .require(usual.map(|it| Operation::Create.on_topic(it)).collect())?;
@@ -133,9 +134,9 @@ impl ViewSession<'_> {
         let edits = self.edits_for(file)?;
 
         let scope = client.scope(&edits)?;
-        let view = scope.objects().view(&file.schema, &file.table);
+        let view = scope.objects().relation(&file.schema, &file.table);
         let view = view
-            .filter(|it| it.stored.is_some())
+            .filter(|it| it.is_stored_table())
             .ok_or(table::Error::Conflict)?;
         let table = stored(view);
         if table.topics.is_some() != writer.is_some() {
@@ -175,7 +176,7 @@ impl ViewSession<'_> {
     fn writer_for(&self, file: &FileHeader) -> Result<Option<OwnedMutexGuard<Writer>>> {
         let Client { adhoc, control, .. } = &self.client;
         let engine = adhoc.engine.current();
-        let view = engine.objects().view(&file.schema, &file.table);
+        let view = engine.objects().relation(&file.schema, &file.table);
         let Some(topics) = view.and_then(|it| it.table_topics()) else {
             return Ok(None);
         };
@@ -187,7 +188,7 @@ impl ViewSession<'_> {
 
 fn difference(
     scope: &Scope<'_>,
-    view: &View,
+    view: &Relation,
     file: &FileHeader,
     rows: &Spool,
 ) -> Result<table::Difference> {
@@ -207,10 +208,10 @@ fn difference(
 }
 
 /// Finds a stored table, and checks that the caller may write it.
-fn find_table(scope: &Scope<'_>, name: &Name) -> Result<Option<View>> {
+fn find_table(scope: &Scope<'_>, name: &Name) -> Result<Option<Relation>> {
     match scope.find(name) {
         Ok(None) => Ok(None),
-        Ok(Some(view)) if view.stored.is_some() => {
+        Ok(Some(view)) if view.is_stored_table() => {
             let rights = view.topic().map(|it| Operation::Write.on_topic(it));
             scope.execution.require(Vec::from_iter(rights))?;
             view.check_not_captured()?;
@@ -228,7 +229,7 @@ fn find_table(scope: &Scope<'_>, name: &Name) -> Result<Option<View>> {
 }
 
 /// Returns the ids of the columns that have had no value from a file, and have none now.
-fn untyped_columns(scope: &Scope<'_>, view: &View) -> Result<BTreeSet<u32>> {
+fn untyped_columns(scope: &Scope<'_>, view: &Relation) -> Result<BTreeSet<u32>> {
     let versions = &stored(view).versions;
     let columns = &versions.current().columns;
     let mut empty = Vec::from_iter((0..columns.len()).filter(|it| columns[*it].is_untyped));
@@ -247,7 +248,7 @@ fn untyped_columns(scope: &Scope<'_>, view: &View) -> Result<BTreeSet<u32>> {
 }
 
 /// Returns the rows of a table, if the caller may read them. A scope can do that once.
-fn open(scope: &Scope<'_>, view: &View) -> Result<Snapshot> {
+fn open(scope: &Scope<'_>, view: &Relation) -> Result<Snapshot> {
     if view.topic().is_none() {
         return Ok(Snapshot::default());
     }
@@ -267,10 +268,8 @@ fn new_spool(scope: &Scope<'_>) -> Result<Spool> {
     Ok(Spool::new(space.create_file()?))
 }
 
-fn stored(view: &View) -> &StoredTable {
-    view.stored
-        .as_ref()
-        .expect("files go only into stored tables")
+fn stored(view: &Relation) -> &StoredTable {
+    view.stored().expect("files go only into stored tables")
 }
 
 /// Stands for a statement in the command topic and the audit log.

@@ -4,7 +4,7 @@
 //! commit, or never commit. So the way back is another statement, with the caller's rights.
 use super::session::ViewSession;
 use crate::{
-    catalog::objects::{Target, View},
+    catalog::relation::{Relation, Target},
     engine::Engine,
     text::quoted,
 };
@@ -17,7 +17,7 @@ use std::sync::Arc;
 struct Meaning {
     query: Option<String>,
     /// Set if the view has both dialects.
-    in_postgres: Option<Arc<View>>,
+    in_postgres: Option<Arc<Relation>>,
 }
 
 impl Meaning {
@@ -78,7 +78,7 @@ impl Undo {
             None => format!("DROP VIEW {name};"),
         })?;
         match &self.before.in_postgres {
-            Some(view) => session.add_postgres_reading(View::clone(view)),
+            Some(view) => session.add_postgres_reading(Relation::clone(view)),
             None => Ok(()),
         }
     }

@@ -4,7 +4,7 @@
 //! PostgreSQL's, or is a query of a session that has chosen that dialect.
 use super::subscription::ViewSubscription;
 use crate::{
-    catalog::objects::View,
+    catalog::relation::Relation,
     engine::{Engine, Session, Topics},
     request::{
         dialect::Dialect,
@@ -74,7 +74,7 @@ impl<'t> KsqlText<'t> {
 /// What a SUBSCRIBE stands for.
 pub(crate) enum SubscriptionRoute {
     /// It sends what SELECT gives, moment by moment.
-    Moments(Arc<View>),
+    Moments(Arc<Relation>),
     /// It is a push query on the topic of a view.
     Topic(ViewSubscription),
 }
@@ -150,8 +150,8 @@ impl<'a> Router<'a> {
             Some(target)
                 if self
                     .engine
-                    .find_view(&target.table, &self.search_path)
-                    .is_some_and(|it| it.source.is_some()) =>
+                    .find_relation(&target.table, &self.search_path)
+                    .is_some_and(|it| it.is_source()) =>
             {
                 let message = format!("{} is a source, which no statement writes", target.table);
                 return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
@@ -287,7 +287,7 @@ impl<'a> Router<'a> {
                         self.names_view(name)
                     }
                     Some(_) => false,
-                    None => self.engine.find_view(name, &self.search_path).is_some(),
+                    None => self.engine.find_relation(name, &self.search_path).is_some(),
                 }
             }
             _ => true,
@@ -383,19 +383,19 @@ impl<'a> Router<'a> {
 
     fn names_stored_table(&self, name: &Name) -> bool {
         self.engine
-            .find_view(name, &self.search_path)
-            .is_some_and(|it| it.stored.is_some())
+            .find_relation(name, &self.search_path)
+            .is_some_and(|it| it.is_stored_table())
     }
 
     fn names_view(&self, name: &Name) -> bool {
         self.engine
-            .find_view(name, &self.search_path)
+            .find_relation(name, &self.search_path)
             .is_some_and(|it| !it.is_in_both_dialects)
     }
 
     pub(crate) fn subscription(&self, statement: &Subscribe) -> Result<SubscriptionRoute> {
         let name = &statement.relation;
-        let found = self.engine.find_view(name, &self.search_path);
+        let found = self.engine.find_relation(name, &self.search_path);
         let Some(view) = found.filter(|it| it.read_topic().is_some()) else {
             let message = format!("materialized view, table or source {name} does not exist");
             return Err(Error::new(SqlState::UNDEFINED_TABLE, message).with_hint(
@@ -404,7 +404,7 @@ impl<'a> Router<'a> {
             ));
         };
 
-        if statement.has_progress || view.definition.is_none() {
+        if statement.has_progress || view.definition().is_none() {
             return Ok(SubscriptionRoute::Moments(Arc::clone(view)));
         }
         let has_snapshot = statement.start == SubscriptionStart::Snapshot;

@@ -5,7 +5,7 @@ use crate::{
         execution::{Execution, planning::CompiledView},
         queries::AdHocQueries,
     },
-    catalog::objects::{Objects, View},
+    catalog::{objects::Objects, relation::Relation},
     connectors::worker::Worker,
     engine::{Engine, Session, object_changes::Edit},
     request::failure::Failure,
@@ -97,13 +97,13 @@ impl<'a> Scope<'a> {
     }
 
     /// Finds a view by its name, whether or not the caller may see it.
-    pub(crate) fn find(&self, name: &Name) -> Result<Option<View>> {
+    pub(crate) fn find(&self, name: &Name) -> Result<Option<Relation>> {
         let path = self.client.state.search_path();
         let Some(schema) = self.engine().schema_with(name, &path) else {
             return Ok(None);
         };
-        match self.objects().view(schema, &name.name) {
-            Some(view) => Ok(Some(View::clone(view))),
+        match self.objects().relation(schema, &name.name) {
+            Some(view) => Ok(Some(Relation::clone(view))),
             None => {
                 let error = Error::new(
                     SqlState::WRONG_OBJECT_TYPE,
@@ -115,7 +115,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Finds a view. What the caller may not see does not exist.
-    pub(crate) fn visible(&self, name: &Name) -> Result<View> {
+    pub(crate) fn visible(&self, name: &Name) -> Result<Relation> {
         match self.find(name)? {
             Some(view) if self.execution.may_see(&view)? => Ok(view),
             _ => Err(missing(name)),
@@ -123,18 +123,18 @@ impl<'a> Scope<'a> {
     }
 
     /// Returns the materialized views and tables that the caller may see.
-    pub(super) fn materialized(&self) -> Result<Vec<View>> {
+    pub(super) fn materialized(&self) -> Result<Vec<Relation>> {
         let mut views = Vec::new();
-        for view in self.objects().views.values() {
-            if view.definition.is_some() && self.execution.may_see(view)? {
-                views.push(View::clone(view));
+        for view in self.objects().relations.values() {
+            if view.definition().is_some() && self.execution.may_see(view)? {
+                views.push(Relation::clone(view));
             }
         }
         Ok(views)
     }
 
     /// Compiles a materialized view of this scope that has no definition yet.
-    pub(crate) fn compile(&self, view: &View) -> Result<(CompiledView, ViewOptions)> {
+    pub(crate) fn compile(&self, view: &Relation) -> Result<(CompiledView, ViewOptions)> {
         let options = ViewOptions::parse(&view.query.options)?;
         Ok((
             self.execution

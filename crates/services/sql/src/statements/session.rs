@@ -11,7 +11,7 @@ use super::{
     table_commit::{commit, mixed_transaction},
 };
 use crate::{
-    catalog::objects::View,
+    catalog::relation::Relation,
     engine::{Response, object_changes::Edit},
 };
 use query::{
@@ -61,7 +61,7 @@ impl ViewSession<'_> {
     }
 
     /// Fails unless the caller may read a relation, and other sessions see it as this one does.
-    pub(crate) fn check_subscriber(&self, view: &View) -> Result<()> {
+    pub(crate) fn check_subscriber(&self, view: &Relation) -> Result<()> {
         let execution = self.client.scope(self.edits)?.execution;
         execution.require(execution.rights_to_read_view(view)?)?;
 
@@ -161,7 +161,7 @@ impl ViewSession<'_> {
         let mut first_error = None;
         while let Some(view) = views.get(next).cloned() {
             next += 1;
-            if let Some(definition) = &view.definition {
+            if let Some(definition) = view.definition() {
                 let flushed = self
                     .client
                     .control

@@ -5,7 +5,7 @@
 //! present rows, and then the changes.
 use crate::{
     adhoc::queries::AdHocQueries,
-    catalog::objects::View,
+    catalog::relation::Relation,
     engine::{Engine, Session},
     request::{
         failure::Failure,
@@ -24,12 +24,12 @@ const OFFSET_RESET: &str = "auto.offset.reset";
 
 /// One `SUBSCRIBE`. Its queries have no semicolon.
 pub(crate) struct ViewSubscription {
-    view: Arc<View>,
+    view: Arc<Relation>,
     pub has_snapshot: bool,
 }
 
 impl ViewSubscription {
-    pub(super) fn new(view: &Arc<View>, has_snapshot: bool) -> Self {
+    pub(super) fn new(view: &Arc<Relation>, has_snapshot: bool) -> Self {
         Self {
             view: Arc::clone(view),
             has_snapshot,
@@ -113,7 +113,7 @@ impl ViewSubscription {
         let roles = Roles::of(&access.caller, owners, &engine).await?;
         Ok(engine
             .objects()
-            .views
+            .relations
             .get(&self.view.id)
             .is_some_and(|view| {
                 let reads = roles.reads(&engine, view);
@@ -158,7 +158,7 @@ pub(crate) async fn granted_pull_query(
         [name] if query.sources() == names => engine.postgres_view(name),
         _ => None,
     };
-    match view.filter(|it| it.definition.is_some() && !it.privileges.grantees.is_empty()) {
+    match view.filter(|it| it.definition().is_some() && !it.privileges.grantees.is_empty()) {
         Some(view) => {
             Box::pin(ViewSubscription::new(view, true).granted_access(adhoc, access)).await
         }

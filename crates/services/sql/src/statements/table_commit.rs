@@ -8,7 +8,8 @@ use super::{
 };
 use crate::{
     catalog::{
-        objects::{Objects, View},
+        objects::Objects,
+        relation::{Relation, RelationKind},
         stored_table::{StoredTable, TableTopics},
     },
     engine::object_changes::Edit,
@@ -97,15 +98,15 @@ fn create_topics(
             ..table.clone()
         };
         created.push(table.clone());
-        objects.put(View {
-            stored: Some(table),
+        objects.put(Relation {
+            kind: RelationKind::Table(table),
             ..view.clone()
         });
     }
     Ok(())
 }
 
-fn topics_for(scope: &Scope<'_>, view: &View) -> Result<TableTopics> {
+fn topics_for(scope: &Scope<'_>, view: &Relation) -> Result<TableTopics> {
     let Client { adhoc, control, .. } = scope.client;
     let is_reserved = |topic: &str| {
         scope.objects().by_topic(topic).is_some()
@@ -117,7 +118,7 @@ fn topics_for(scope: &Scope<'_>, view: &View) -> Result<TableTopics> {
                 .any(|it| it.topic == topic)
     };
 
-    for (attempt, topic) in topic_names(scope.objects(), view)
+    for (attempt, topic) in topic_names(scope.objects(), &view.schema, &view.name)
         .enumerate()
         .filter(|(_, it)| !is_reserved(it))
     {

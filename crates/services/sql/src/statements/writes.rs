@@ -5,7 +5,7 @@ use super::{
     table_commit::{commit_rows, mixed_transaction},
 };
 use crate::{
-    catalog::{objects::View, stored_table::StoredTable},
+    catalog::{relation::Relation, stored_table::StoredTable},
     engine::{Session, object_changes::Edit},
     relations::tables::transaction::{TableChanges, TableTransaction},
     text::without_literals,
@@ -13,7 +13,6 @@ use crate::{
 use postgres_wire::{Context, Database, WriteDescription, WriteRequest, codes};
 use query::{
     Environment, Error, Result, SqlState, Table, Type,
-    definition::Kind,
     write::{self, Write, WriteResult},
 };
 use std::{
@@ -111,7 +110,7 @@ impl<'a> PlannedWrite<'a> {
         Ok(planned)
     }
 
-    fn target(&self, write: &Write) -> (&View, &StoredTable) {
+    fn target(&self, write: &Write) -> (&Relation, &StoredTable) {
         self.scope
             .execution
             .stored_table(write.table())
@@ -155,8 +154,8 @@ impl<'a> PlannedWrite<'a> {
         }
 
         // Such a table gets its rows at COMMIT, and would see this later statement.
-        let mut views = self.scope.objects().views.values();
-        if views.any(|it| it.kind == Kind::Table && it.is_inlined()) {
+        let mut views = self.scope.objects().relations.values();
+        if views.any(|it| it.is_frozen_table() && it.is_inlined()) {
             return Err(
                 unsupported("a transaction cannot write rows after CREATE TABLE ... AS")
                     .with_hint("Commit it first."),

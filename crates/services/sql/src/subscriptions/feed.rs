@@ -10,7 +10,7 @@ use crate::{
         http_query::thread_failed,
         queries::AdHocQueries,
     },
-    catalog::objects::View,
+    catalog::relation::Relation,
     cluster::{brokers::system_error, range::RangeReader},
     relations::sources::{
         decoder::{BadRecords, SourceDecoder},
@@ -57,7 +57,7 @@ pub(crate) struct Subscription {
     pub rows: mpsc::Receiver<Result<Vec<Value>>>,
 }
 
-pub(crate) fn columns(view: &View) -> Vec<Column> {
+pub(crate) fn columns(view: &Relation) -> Vec<Column> {
     let own = OWN_COLUMNS.map(|name| Column::new(name, Type::Text));
     let visible = visible_columns(view).into_iter().map(|(_, column)| column);
     own.into_iter().chain(visible).collect()
@@ -67,7 +67,7 @@ pub(crate) fn columns(view: &View) -> Vec<Column> {
 pub(crate) async fn subscribe(
     adhoc: &Arc<AdHocQueries>,
     access: &Access,
-    view: Arc<View>,
+    view: Arc<Relation>,
     start: SubscriptionStart,
     warnings: Warnings,
 ) -> Result<Subscription> {
@@ -154,7 +154,7 @@ impl<'a> Feed<'a> {
             .audit_read(view.read_topic().unwrap_or_default());
 
         let mut decoder = None;
-        if let Some(source) = &view.source {
+        if let Some(source) = view.source() {
             decoder = Some(Arc::new(adhoc.sources.decoder(&source.rows)?));
             if let Some(warning) = subscriber.wait(adhoc.sources.expiry_warning(&source.rows))? {
                 subscriber.warnings.push(warning);

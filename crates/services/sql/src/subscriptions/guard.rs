@@ -7,7 +7,7 @@
 use super::subscriber::{changed, dropped};
 use crate::{
     adhoc::queries::AdHocQueries,
-    catalog::{definition::Definition, objects::View},
+    catalog::{definition::Definition, relation::Relation},
     cluster::brokers::{NOT_READY, until_stable},
     request::{
         dialect::words_of,
@@ -52,7 +52,7 @@ pub(crate) enum Reader {
 struct Guard {
     adhoc: Arc<AdHocQueries>,
     /// As they were at the start.
-    views: Vec<Arc<View>>,
+    views: Vec<Arc<Relation>>,
     /// Those of the query, which tell the columns that it may read.
     words: Vec<String>,
     warnings: Warnings,
@@ -78,7 +78,7 @@ pub(crate) fn guarded(
 ) -> Reply<Rows> {
     let engine = adhoc.engine.current();
     let query = match &statement.statement {
-        Statement::Query(query) if !engine.objects().views.is_empty() => query,
+        Statement::Query(query) if !engine.objects().relations.is_empty() => query,
         _ => return reply,
     };
     let names = engine.sources_behind(query);
@@ -189,9 +189,9 @@ impl Guard {
     }
 
     /// Returns the warnings of a view, or fails if its topic can mislead the query.
-    async fn check(&self, known: &View) -> Result<Vec<String>> {
+    async fn check(&self, known: &Relation) -> Result<Vec<String>> {
         let present = self.current(known)?;
-        let Some(definition) = &present.definition else {
+        let Some(definition) = present.definition() else {
             return Ok(Vec::new());
         };
 
@@ -234,15 +234,20 @@ impl Guard {
     }
 
     /// Returns the view that has the topic now. Tools drop a view and create it again at once.
-    fn current(&self, known: &View) -> Result<Arc<View>> {
+    fn current(&self, known: &Relation) -> Result<Arc<Relation>> {
         let engine = self.adhoc.engine.current();
         let present = known.topic().and_then(|it| engine.objects().by_topic(it));
         present.cloned().ok_or_else(|| dropped(known))
     }
 
     /// Whether the records of a later generation still have all that the query reads.
-    fn fits(&self, known: &View, present: &View, is_same: fn(&Field, &Field) -> bool) -> bool {
-        let Some((old, new)) = known.definition.as_ref().zip(present.definition.as_ref()) else {
+    fn fits(
+        &self,
+        known: &Relation,
+        present: &Relation,
+        is_same: fn(&Field, &Field) -> bool,
+    ) -> bool {
+        let Some((old, new)) = known.definition().zip(present.definition()) else {
             return false;
         };
         if old.layout == new.layout {

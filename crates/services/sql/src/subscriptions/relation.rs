@@ -6,7 +6,7 @@ use super::{
 use crate::{
     catalog::{
         definition::Definition,
-        objects::View,
+        relation::Relation,
         stored_table::{StoredTable, TableTopics},
     },
     cluster::brokers::system_error,
@@ -70,8 +70,8 @@ impl Snapshot {
         let time_ms = subscriber.adhoc.environment.now();
 
         let mut snapshot = match (
-            view.stored.as_ref().zip(view.table_topics()),
-            &view.definition,
+            view.stored().zip(view.table_topics()),
+            view.definition(),
             decoder,
         ) {
             (Some((table, topics)), ..) => Self::of_table(subscriber, &view, table, topics)?,
@@ -88,7 +88,7 @@ impl Snapshot {
 
     fn of_table(
         subscriber: &Subscriber,
-        view: &View,
+        view: &Relation,
         table: &StoredTable,
         topics: &TableTopics,
     ) -> Result<Self> {
@@ -142,7 +142,7 @@ impl Snapshot {
 
     fn of_source(
         subscriber: &Subscriber,
-        view: &View,
+        view: &Relation,
         decoder: &Arc<SourceDecoder>,
     ) -> Result<Self> {
         let SourceSnapshot { extent, keyed_rows } =

@@ -5,7 +5,7 @@ use crate::{
         execution::Execution,
         queries::AdHocQueries,
     },
-    catalog::objects::View,
+    catalog::relation::Relation,
     cluster::brokers::system_error,
     relations::sources::decoder::BadRecords,
     request::reply::Warnings,
@@ -33,7 +33,7 @@ pub(super) struct Subscriber {
     pub access: Access,
     pub control: Arc<Control>,
     /// As it was at the start.
-    pub view: Arc<View>,
+    pub view: Arc<Relation>,
     pub rows: mpsc::Sender<Result<Vec<Value>>>,
     pub warnings: Warnings,
     pub last_check: Cell<Instant>,
@@ -41,10 +41,10 @@ pub(super) struct Subscriber {
 
 impl Subscriber {
     /// Returns the relation as it is now, unless its columns or its query have changed.
-    pub(super) fn current_view(&self) -> Result<Arc<View>> {
+    pub(super) fn current_view(&self) -> Result<Arc<Relation>> {
         let engine = self.adhoc.engine.current();
         let known = &self.view;
-        match engine.objects().views.get(&known.id) {
+        match engine.objects().relations.get(&known.id) {
             None => Err(dropped(known)),
             Some(view)
                 if Arc::ptr_eq(view, known)
@@ -79,7 +79,7 @@ impl Subscriber {
         let view = execution
             .engine
             .objects()
-            .views
+            .relations
             .get(&self.view.id)
             .ok_or_else(|| dropped(&self.view))?;
         execution.require(execution.rights_to_read_view(view)?)
@@ -151,7 +151,7 @@ impl Subscriber {
 }
 
 /// Returns the columns of `SELECT *`, each with its position among all.
-pub(super) fn visible_columns(view: &View) -> Vec<(usize, Column)> {
+pub(super) fn visible_columns(view: &Relation) -> Vec<(usize, Column)> {
     view.table()
         .columns
         .into_iter()
@@ -160,18 +160,14 @@ pub(super) fn visible_columns(view: &View) -> Vec<(usize, Column)> {
         .collect()
 }
 
-pub(super) fn dropped(view: &View) -> Error {
+pub(super) fn dropped(view: &Relation) -> Error {
     Error::new(
         SqlState::UNDEFINED_TABLE,
-        format!(
-            "the {} {} has been dropped",
-            view.kind.noun(),
-            view.full_name()
-        ),
+        format!("the {} {} has been dropped", view.noun(), view.full_name()),
     )
 }
 
-pub(super) fn changed(view: &View) -> Error {
+pub(super) fn changed(view: &Relation) -> Error {
     let message = format!("the definition of {} has changed", view.full_name());
     Error::new(codes::SERIALIZATION_FAILURE, message).with_hint("Subscribe again.")
 }

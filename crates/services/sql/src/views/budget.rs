@@ -336,7 +336,10 @@ fn remedy(objects: &Objects, sizes: &[(WantedView, ViewSize)], budget: i64) -> R
         .max_by_key(|(bytes, _)| *bytes);
 
     let is_taken = |name: &str| {
-        let mut names = objects.views.values().map(|it| it.full_name().to_string());
+        let mut names = objects
+            .relations
+            .values()
+            .map(|it| it.full_name().to_string());
         names.any(|it| it == name)
     };
     match largest.unwrap_or_default() {

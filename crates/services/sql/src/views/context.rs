@@ -138,8 +138,8 @@ impl ViewContext {
 }
 
 fn declared_indexes(engine: &Engine, id: &str) -> IndexList {
-    (engine.objects().views.values())
-        .filter(|view| view.definition.as_ref().is_some_and(|it| it.id == id))
+    (engine.objects().relations.values())
+        .filter(|view| view.definition().is_some_and(|it| it.id == id))
         .flat_map(|view| view.row_orders())
         .filter(query::Index::is_secondary)
         .map(|index| index.columns)

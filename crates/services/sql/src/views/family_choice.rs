@@ -8,7 +8,8 @@ use super::{
 use crate::{
     catalog::{
         definition::{Definition, Membership, TrunkStart},
-        objects::{Objects, View},
+        objects::Objects,
+        relation::Relation,
     },
     cluster::{
         brokers::{extent, system_error},
@@ -38,17 +39,16 @@ pub(crate) struct Relatives {
 }
 
 impl Relatives {
-    pub(crate) fn of(view: &View, objects: &Objects, access: &Access) -> Self {
+    pub(crate) fn of(view: &Relation, objects: &Objects, access: &Access) -> Self {
         let owner = &view.privileges.owner;
         let others = objects
-            .views
+            .relations
             .values()
             .filter(|it| it.id != view.id && it.privileges.owner == *owner);
         let latest = others.filter_map(|it| {
-            it.replacement
-                .as_ref()
+            it.replacement()
                 .map(|next| &next.definition)
-                .or(it.definition.as_ref())
+                .or(it.definition())
         });
         Self {
             owner: owner.clone(),

@@ -207,7 +207,7 @@ impl WriterDirectory for MaterializedViews {
     fn has_writers(&self, topic: &str) -> bool {
         let engine = self.context.engine.current();
         let relation = engine.objects().by_topic(topic);
-        relation.is_some_and(|it| it.definition.is_some())
+        relation.is_some_and(|it| it.definition().is_some())
             || self.context.applications().has_written(topic)
             || !self.queries_into(topic).is_empty()
     }

@@ -79,7 +79,7 @@ fn detour_warning(engine: &Engine, sources: &[ViewSource]) -> Option<String> {
 
 fn running_view<'a>(engine: &'a Engine, topic: &str) -> Option<&'a Definition> {
     let view = engine.objects().by_topic(topic)?;
-    view.definition.as_ref().filter(|it| !it.is_frozen)
+    view.definition().filter(|it| !it.is_frozen)
 }
 
 /// Returns some topics and all from which they are made. Queries can form a cycle.

@@ -4,7 +4,7 @@ use super::context::ViewContext;
 use crate::{
     catalog::{
         definition::{Definition, ViewSource, WantedView},
-        objects::View,
+        relation::Relation,
         source::TopicSource,
     },
     engine::Engine,
@@ -83,17 +83,14 @@ pub(super) async fn until_lost(context: &ViewContext, view: &WantedView) {
 }
 
 /// Returns the relations that are granted to somebody, and show all that a source has.
-fn granted_relations<'a>(engine: &'a Engine, source: &ViewSource) -> Vec<&'a View> {
-    let shows_source = |view: &&View| match source {
+fn granted_relations<'a>(engine: &'a Engine, source: &ViewSource) -> Vec<&'a Relation> {
+    let shows_source = |view: &&Relation| match source {
         ViewSource::Table(_) | ViewSource::View { .. } => view.topic() == Some(source.topic()),
-        ViewSource::Topic(read) => view
-            .source
-            .as_ref()
-            .is_some_and(|it| covers(&it.rows, read)),
+        ViewSource::Topic(read) => view.source().is_some_and(|it| covers(&it.rows, read)),
         ViewSource::Records(_) => false,
     };
 
-    let views = engine.objects().views.values().map(|it| &**it);
+    let views = engine.objects().relations.values().map(|it| &**it);
     views
         .filter(|it| !it.privileges.grantees.is_empty())
         .filter(shows_source)

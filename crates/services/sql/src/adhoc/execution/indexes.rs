@@ -1,6 +1,6 @@
 //! The indexes of materialized views and stored tables, as one query reads them.
 use super::Execution;
-use crate::catalog::{objects::View, stored_table::StoredTable};
+use crate::catalog::{relation::Relation, stored_table::StoredTable};
 use query::{Error, Index, IndexReader, KeyRange, Result, Scan, ScanDirection, SqlState, Table};
 use std::sync::{Arc, OnceLock};
 use table::TableIndex;
@@ -9,17 +9,14 @@ use table::TableIndex;
 /// indexes, and a view that it never reads cannot fail it.
 pub(super) struct ViewIndex {
     execution: Arc<Execution>,
-    view: Arc<View>,
+    view: Arc<Relation>,
     index: Index,
     reader: OnceLock<Arc<dyn IndexReader>>,
 }
 
 impl ViewIndex {
     pub(super) fn open(execution: Arc<Execution>, table: &Table, index: &Index) -> Result<Self> {
-        let Some(view) = execution
-            .view_of(table)
-            .filter(|it| it.definition.is_some() || it.stored.is_some())
-        else {
+        let Some(view) = execution.view_of(table).filter(|it| it.has_row_log()) else {
             let message = format!("{} has just changed; try again", table.name);
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         };
@@ -32,7 +29,7 @@ impl ViewIndex {
         }
 
         Ok(Self {
-            view: Arc::clone(&execution.engine.objects().views[&view.id]),
+            view: Arc::clone(&execution.engine.objects().relations[&view.id]),
             execution,
             index: index.clone(),
             reader: OnceLock::new(),
@@ -44,12 +41,12 @@ impl ViewIndex {
             return Ok(reader);
         }
 
-        if let Some(table) = &self.view.stored {
+        if let Some(table) = self.view.stored() {
             let reader = self.table_reader(table)?;
             return Ok(self.reader.get_or_init(|| reader));
         }
 
-        let definition = (self.view.definition.as_ref()).expect("`open` has checked it");
+        let definition = self.view.definition().expect("`open` has checked it");
         self.execution.access.caller.audit_read(&definition.topic);
         let snapshot = self.execution.snapshot(self.view.id)?;
         let reader = snapshot.rows.reader(&self.index)?;

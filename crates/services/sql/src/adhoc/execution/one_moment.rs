@@ -4,7 +4,7 @@
 //! that moment. If they have passed it, the changes in between are laid over the tables.
 use super::Execution;
 use crate::{
-    catalog::{objects::View, stored_table::StoredTable},
+    catalog::{relation::Relation, stored_table::StoredTable},
     views::copy::ViewSnapshot,
 };
 use incremental::{Coverage, Cut};
@@ -19,10 +19,10 @@ impl Execution {
     /// Finds the journals of which a query reads a table both directly and through a view.
     pub(super) fn find_meeting_tables(&self, tables: &[&Table]) {
         let named = self.views_behind(tables);
-        let views: Vec<&View> = named
+        let views: Vec<&Relation> = named
             .iter()
             .copied()
-            .filter(|it| it.definition.is_some())
+            .filter(|it| it.definition().is_some())
             .collect();
         if views.is_empty() || views.len() == named.len() {
             return;
@@ -32,7 +32,7 @@ impl Execution {
         let mut meeting = MeetingTables::new();
         let mut shared = Vec::new();
         for relation in named {
-            if let Some(table) = &relation.stored
+            if let Some(table) = relation.stored()
                 && let Some(topics) = &table.topics
             {
                 meeting

@@ -1,7 +1,7 @@
 //! Tells a statement why rows that come from a database may differ from it, also behind views.
 
 use super::Execution;
-use crate::catalog::{objects::Target, source::Envelope};
+use crate::catalog::{relation::Target, source::Envelope};
 use query::Result;
 use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed};
 
@@ -23,8 +23,7 @@ impl Execution {
                 warnings.extend(connectors.table_warnings(source, view));
             }
             let events = view
-                .source
-                .as_ref()
+                .source()
                 .filter(|it| it.rows.envelope == Envelope::Debezium);
             event_topics.extend(events.map(|it| it.rows.topic.clone()));
         }

@@ -4,7 +4,7 @@ use crate::{
     adhoc::{tables::Origin, view_source},
     catalog::{
         definition::{TableInput, ViewSource},
-        objects::{Input, Target, View, ViewColumn, ViewQuery},
+        relation::{Input, Relation, Target, ViewColumn, ViewQuery},
     },
     functions::Functions,
     text::SourceKind,
@@ -156,11 +156,11 @@ impl Execution {
     pub(crate) fn compile(
         &self,
         context: &Context,
-        view: &View,
+        view: &Relation,
         partitions: u32,
     ) -> Result<CompiledView> {
         let is_append_only = |table: &Table| {
-            if let Some(source) = self.view_of(table).and_then(|it| it.source.as_ref()) {
+            if let Some(source) = self.view_of(table).and_then(|it| it.source()) {
                 return !source.rows.is_keyed();
             }
 
@@ -172,14 +172,14 @@ impl Execution {
         // `CREATE TABLE AS` reads a finite input, as a query does, so no row is late for it.
         let event_time = |table: &Table| {
             let input = self.view_of(table)?;
-            if input.kind == Kind::MaterializedView {
+            if input.is_materialized_view() {
                 materialized_input.replace(Some(input.full_name()));
             }
-            let source = input.source.as_ref()?;
+            let source = input.source()?;
             source
                 .rows
                 .event_time()
-                .filter(|_| view.kind != Kind::Table)
+                .filter(|_| view.keyword() != Kind::Table)
         };
         let catalog = PlanningCatalog {
             context,
@@ -252,7 +252,7 @@ impl Execution {
             return Ok(ViewSource::Table(Box::new(input)));
         }
 
-        if let Some(source) = self.view_of(table).and_then(|it| it.source.as_ref()) {
+        if let Some(source) = self.view_of(table).and_then(|it| it.source()) {
             // The topic of a new webhook is created at COMMIT.
             if source.webhook().is_none() {
                 self.warn_of_expiry(&source.rows)?;
@@ -260,7 +260,7 @@ impl Execution {
             return Ok(ViewSource::Topic(Box::new(source.rows.clone())));
         }
 
-        if let Some(upstream) = self.view_of(table).and_then(|it| it.definition.as_ref()) {
+        if let Some(upstream) = self.view_of(table).and_then(|it| it.definition()) {
             return Ok(ViewSource::of_view(upstream));
         }
 

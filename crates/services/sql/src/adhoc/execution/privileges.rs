@@ -1,7 +1,7 @@
 //! What the catalog says about the rights of others. It is the decision that their queries get.
 use super::Execution;
 use crate::{
-    catalog::objects::Target,
+    catalog::relation::Target,
     rights::{
         reads::topics_behind,
         roles::{principal_of, role_of},

@@ -2,7 +2,7 @@
 use super::Execution;
 use crate::{
     adhoc::batch::record_bytes,
-    catalog::{objects::ViewId, source::TopicSource},
+    catalog::{relation::RelationId, source::TopicSource},
     cluster::{
         brokers::system_error,
         range::{BUFFER_BYTES, RangeReader},
@@ -22,12 +22,12 @@ use std::{
 use streams::InputRecord;
 
 /// All scans of a source end at the same offsets.
-pub(super) type SourceSnapshots = Mutex<BTreeMap<ViewId, SourceSnapshot>>;
+pub(super) type SourceSnapshots = Mutex<BTreeMap<RelationId, SourceSnapshot>>;
 
 impl Execution {
     pub(super) fn scan_source(
         self: &Arc<Self>,
-        id: ViewId,
+        id: RelationId,
         source: &TopicSource,
     ) -> Result<Box<dyn Scan>> {
         self.access.caller.audit_read(&source.topic);
@@ -72,7 +72,7 @@ impl Execution {
         Ok(())
     }
 
-    fn source_snapshot(&self, id: ViewId, decoder: &SourceDecoder) -> Result<SourceSnapshot> {
+    fn source_snapshot(&self, id: RelationId, decoder: &SourceDecoder) -> Result<SourceSnapshot> {
         if let Some(known) = self.source_snapshots.lock().get(&id) {
             return Ok(known.clone());
         }

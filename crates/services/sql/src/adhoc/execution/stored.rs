@@ -2,7 +2,7 @@
 use super::Execution;
 use crate::{
     adhoc::limits::MEMORY,
-    catalog::{objects::View, stored_table::StoredTable},
+    catalog::{relation::Relation, stored_table::StoredTable},
 };
 use parking_lot::Mutex;
 use postgres_wire::{Database, system_table};
@@ -18,9 +18,9 @@ pub(super) type StoredRows = Mutex<BTreeMap<TableId, Draft>>;
 
 impl Execution {
     /// Returns a stored table with its entry in the catalog.
-    pub(crate) fn stored_table(&self, table: &Table) -> Option<(&View, &StoredTable)> {
+    pub(crate) fn stored_table(&self, table: &Table) -> Option<(&Relation, &StoredTable)> {
         let view = self.view_of(table)?;
-        Some((view, view.stored.as_ref()?))
+        Some((view, view.stored()?))
     }
 
     /// Admits a statement that writes some tables. The caller has checked the rights on those.
@@ -40,7 +40,7 @@ impl Execution {
             .named
             .lock()
             .extend(behind.iter().map(|view| view.id));
-        for table in behind.iter().filter_map(|view| view.stored.as_ref()) {
+        for table in behind.iter().filter_map(|view| view.stored()) {
             let own = self.control.tables.lock().draft(&table.id);
             if let (None, Some(topics)) = (&own, &table.topics) {
                 let codec = Arc::new(RowCodec::new(&table.versions));
@@ -67,7 +67,7 @@ impl Execution {
         Ok(())
     }
 
-    pub(super) fn views_behind(&self, tables: &[&Table]) -> Vec<&View> {
+    pub(super) fn views_behind(&self, tables: &[&Table]) -> Vec<&Relation> {
         let mut views = Vec::from_iter(tables.iter().filter_map(|it| self.view_of(it)));
         let mut seen = BTreeSet::new();
         let mut found = Vec::new();

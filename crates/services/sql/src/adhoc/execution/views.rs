@@ -4,7 +4,7 @@ use crate::{
     adhoc::tables::SourceTable,
     catalog::{
         definition::Definition,
-        objects::{Target, View, ViewId},
+        relation::{Relation, RelationId, Target},
     },
     relations::inference::TopicName,
     rights::{
@@ -18,7 +18,7 @@ use crate::{
     },
 };
 use parking_lot::Mutex;
-use postgres_wire::{Index, Relation, ViewDetails, codes, system_table};
+use postgres_wire::{Index, ViewDetails, codes, system_table};
 use query::{Error, Result, Scan, SqlState, Table, Value, ViewInput, Zone, definition::Kind};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,15 +34,15 @@ pub(super) struct ViewReads {
     /// The tables behind plain views. The caller may have no right to name them.
     sources: Mutex<BTreeMap<Target, Arc<SourceTable>>>,
     /// The relations that the statement reads, also through plain views.
-    pub named: Mutex<BTreeSet<ViewId>>,
+    pub named: Mutex<BTreeSet<RelationId>>,
     /// Is emptied when the snapshots are taken.
     pub meeting_tables: Mutex<MeetingTables>,
     /// All scans of a materialized view see the same epoch.
-    snapshots: Mutex<BTreeMap<ViewId, Result<ViewSnapshot>>>,
+    snapshots: Mutex<BTreeMap<RelationId, Result<ViewSnapshot>>>,
     /// The views whose warnings the caller has got.
-    warned: Mutex<BTreeSet<ViewId>>,
+    warned: Mutex<BTreeSet<RelationId>>,
     /// The indexes that those snapshots must have.
-    pub needed_indexes: Mutex<BTreeMap<ViewId, IndexList>>,
+    pub needed_indexes: Mutex<BTreeMap<RelationId, IndexList>>,
 }
 
 impl ViewReads {
@@ -75,7 +75,7 @@ impl Execution {
     }
 
     /// Returns the caller's roles, if the caller acts for the owner of a view.
-    pub(crate) fn roles_as_owner(&self, view: &View) -> Result<Option<&Roles>> {
+    pub(crate) fn roles_as_owner(&self, view: &Relation) -> Result<Option<&Roles>> {
         let roles = self.roles()?;
         Ok(roles.owns(&view.privileges).then_some(roles))
     }
@@ -84,7 +84,7 @@ impl Execution {
         self.wait(pin!(self.access.require(rights)))
     }
 
-    pub(crate) fn may_see(&self, view: &View) -> Result<bool> {
+    pub(crate) fn may_see(&self, view: &Relation) -> Result<bool> {
         let roles = self.roles()?;
         if roles.manages(self.engine.objects(), view) {
             return Ok(true);
@@ -104,17 +104,17 @@ impl Execution {
                 .contains(&false))
     }
 
-    fn may(&self, operation: Operation, view: &View) -> Result<bool> {
+    fn may(&self, operation: Operation, view: &Relation) -> Result<bool> {
         let rights = self.roles()?.reads(&self.engine, view).rights(operation);
         Ok(!self.has(&rights)?.contains(&false))
     }
 
-    pub(super) fn view_of(&self, table: &Table) -> Option<&View> {
-        let view = self.engine.objects().view(&table.schema, &table.name)?;
+    pub(super) fn view_of(&self, table: &Table) -> Option<&Relation> {
+        let view = self.engine.objects().relation(&table.schema, &table.name)?;
         (view.oid() == table.oid).then_some(&**view)
     }
 
-    pub(super) fn visible_table(&self, view: &View) -> Result<Option<Arc<Table>>> {
+    pub(super) fn visible_table(&self, view: &Relation) -> Result<Option<Arc<Table>>> {
         if !self.may_see(view)? {
             return Ok(None);
         }
@@ -138,7 +138,7 @@ impl Execution {
         self.rights_to_read_view(view)
     }
 
-    pub(crate) fn rights_to_read_view(&self, view: &View) -> Result<Vec<Right>> {
+    pub(crate) fn rights_to_read_view(&self, view: &Relation) -> Result<Vec<Right>> {
         let roles = self.roles()?;
         let reads = roles.reads(&self.engine, view);
         let rights = reads.rights(Operation::Read);
@@ -156,7 +156,7 @@ impl Execution {
     }
 
     /// Returns the query of a view with the tables that it reads. Rights are checked when it runs.
-    pub(crate) fn expand(&self, view: &View) -> Result<query::View> {
+    pub(crate) fn expand(&self, view: &Relation) -> Result<query::View> {
         let mut inputs = Vec::new();
         for input in &view.query.inputs {
             // The binder reports a topic that was deleted.
@@ -218,7 +218,7 @@ impl Execution {
     }
 
     /// Returns the rows of a materialized view. They include what this session has written.
-    pub(super) fn snapshot(&self, id: ViewId) -> Result<ViewSnapshot> {
+    pub(super) fn snapshot(&self, id: RelationId) -> Result<ViewSnapshot> {
         if !self.views.snapshots.lock().contains_key(&id) {
             self.views.named.lock().insert(id);
             self.take_snapshots()?;
@@ -235,13 +235,13 @@ impl Execution {
     }
 
     /// A failing row can have columns that its view hides, so only readers of the sources see it.
-    fn with_failing_row(&self, id: ViewId, error: Error) -> Result<Error> {
-        let definition = self.engine.objects().views[&id].definition.as_ref();
+    fn with_failing_row(&self, id: RelationId, error: Error) -> Result<Error> {
+        let definition = self.engine.objects().relations[&id].definition();
         let Some(view) = definition.filter(|_| error.code().is_caused_by_data()) else {
             return Ok(error);
         };
 
-        let owner = self.roles_as_owner(&self.engine.objects().views[&id])?;
+        let owner = self.roles_as_owner(&self.engine.objects().relations[&id])?;
         let rights = to_read_sources(&self.engine, view, owner);
         if self.has(&rights)?.contains(&false) {
             return Ok(error);
@@ -257,8 +257,8 @@ impl Execution {
         let mut ids = Vec::new();
         let mut reads = Vec::new();
         for id in named {
-            let view = &self.engine.objects().views[&id];
-            let Some(definition) = &view.definition else {
+            let view = &self.engine.objects().relations[&id];
+            let Some(definition) = view.definition() else {
                 continue;
             };
 
@@ -291,7 +291,7 @@ impl Execution {
         Ok(())
     }
 
-    fn await_own_writes(&self, id: ViewId, definition: &Definition) -> Result<()> {
+    fn await_own_writes(&self, id: RelationId, definition: &Definition) -> Result<()> {
         let views = &self.adhoc.materialized;
         let flushed = &self.control.flushed_views;
         if flushed
@@ -318,32 +318,32 @@ impl Execution {
     }
 
     /// Returns the views that the catalog lists.
-    pub(super) fn view_relations(&self) -> Result<Vec<Relation>> {
+    pub(super) fn view_relations(&self) -> Result<Vec<postgres_wire::Relation>> {
         let mut relations = Vec::new();
-        for view in self.engine.objects().views.values() {
+        for view in self.engine.objects().relations.values() {
             if self.may_see(view)? {
                 let mut table = view.table();
-                if view.definition.is_some() {
+                if view.definition().is_some() {
                     // The key of a view can be NULL, so it is no primary key.
                     table.key.clear();
                 }
                 let write = Vec::from_iter(view.topic().map(|it| Operation::Write.on_topic(it)));
 
-                relations.push(Relation {
+                relations.push(postgres_wire::Relation {
                     table: Arc::new(table),
                     listed_columns: view.query.columns.len(),
-                    view: (!matches!(view.kind, Kind::Table | Kind::Source))
+                    view: (!matches!(view.keyword(), Kind::Table | Kind::Source))
                         .then(|| view.query.text.clone()),
                     comment: view.notes.comment.clone(),
                     may_select: self.may(Operation::Read, view)?,
-                    may_insert: view.stored.is_some() && !self.has(&write)?.contains(&false),
+                    may_insert: view.is_stored_table() && !self.has(&write)?.contains(&false),
                 });
             }
         }
         Ok(relations)
     }
 
-    pub(super) fn details(&self, view: &View) -> ViewDetails {
+    pub(super) fn details(&self, view: &Relation) -> ViewDetails {
         let oid_of = |target: &Target| match (self.engine.objects().by_target(target), target) {
             (Some(view), _) => Some(view.oid()),
             (None, Target::Declared(name)) => self.declared(name).map(|it| it.table.oid),
@@ -358,7 +358,7 @@ impl Execution {
         });
 
         ViewDetails {
-            kind: view.kind,
+            kind: view.keyword(),
             owner: view.privileges.owner().map(|it| role_of(it.principal())),
             grantees: view
                 .privileges
@@ -370,8 +370,7 @@ impl Execution {
             indexes: indexes.collect(),
             comments: view.notes.column_comments.clone(),
             rules: view
-                .stored
-                .as_ref()
+                .stored()
                 .map_or(Vec::new(), |it| it.versions.current().rules().columns),
         }
     }

@@ -64,7 +64,7 @@ impl Planner<'_> {
             && self
                 .engine
                 .objects()
-                .views
+                .relations
                 .values()
                 .all(|it| it.schema != source.schema)
     }

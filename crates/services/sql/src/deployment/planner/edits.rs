@@ -1,7 +1,7 @@
 //! Tries the changes of PostgreSQL's dialect, and foresees what COMMIT does to materialized views.
 use super::{Action, Planner, Verb, label_of};
 use crate::{
-    catalog::objects::View,
+    catalog::relation::Relation,
     deployment::inheritance::{inherit, note_displaced},
     engine::{Engine, object_changes::Edit},
     statements::{
@@ -59,8 +59,7 @@ impl Planner<'_> {
             change: Box::new(change),
         });
         for (view, forecast) in forecasts {
-            self.unswapped
-                .extend(view.replacement.as_ref().map(|_| view.id));
+            self.unswapped.extend(view.replacement().map(|_| view.id));
             match forecast {
                 Forecast::New => self.note(Verb::Create, &label_of(&view), None),
                 Forecast::KeepsState => self.note(Verb::Change, &label_of(&view), None),
@@ -85,7 +84,7 @@ impl Planner<'_> {
     /// then create them again, with their state if that still fits.
     pub(super) fn edit_below_readers(
         &mut self,
-        old: &View,
+        old: &Relation,
         text: &str,
         change: Change,
     ) -> Result<bool> {
@@ -113,7 +112,7 @@ impl Planner<'_> {
         {
             self.edit_by(&format!(
                 "DROP {} IF EXISTS {} CASCADE",
-                view.kind.noun(),
+                view.noun(),
                 view.full_name()
             ))?;
         }
@@ -134,8 +133,8 @@ impl Planner<'_> {
     }
 
     /// Does nothing unless this plan or an interrupted one has dropped the view.
-    pub(super) fn inherit_from(&mut self, old: &Arc<View>) -> Result<()> {
-        if self.engine.objects().views.contains_key(&old.id) {
+    pub(super) fn inherit_from(&mut self, old: &Arc<Relation>) -> Result<()> {
+        if self.engine.objects().relations.contains_key(&old.id) {
             return Ok(());
         }
         self.require_manager(old)?;
@@ -150,7 +149,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn foresee(&self, engine: &Arc<Engine>, view: View) -> Result<(View, Forecast)> {
+    fn foresee(&self, engine: &Arc<Engine>, view: Relation) -> Result<(Relation, Forecast)> {
         let committed = self.committed.objects();
         let mut found = Forecast::New;
         let make = |mut new: NewView| {
@@ -158,7 +157,9 @@ impl Planner<'_> {
             let previous = committed
                 .by_topic(&new.topic)
                 .or(committed.dropped.get(&new.topic).map(|(view, _)| view));
-            new.previous = previous.and_then(|it| it.definition.clone()).map(Arc::new);
+            new.previous = previous
+                .and_then(|it| it.definition().cloned())
+                .map(Arc::new);
 
             let running = new.previous.as_ref().map(|it| it.marker_generation());
             let mut warnings = new.plan.warnings().to_vec();
@@ -186,21 +187,17 @@ impl Planner<'_> {
 
 /// Returns the engine in which each replacement has taken the place of its view.
 pub(super) fn after_swaps(mut engine: Arc<Engine>) -> Result<Arc<Engine>> {
-    for view in Arc::clone(&engine).objects().views.values() {
-        if let Some(next) = view.replacement.clone() {
-            let swapped = View {
-                query: next.query,
-                definition: Some(next.definition),
-                replacement: None,
-                ..View::clone(view)
-            };
+    for view in Arc::clone(&engine).objects().relations.values() {
+        if view.replacement().is_some() {
+            let mut swapped = Relation::clone(view);
+            swapped.swap();
             engine = with_view(engine, swapped)?;
         }
     }
     Ok(engine)
 }
 
-fn with_view(engine: Arc<Engine>, view: View) -> Result<Arc<Engine>> {
+fn with_view(engine: Arc<Engine>, view: Relation) -> Result<Arc<Engine>> {
     let mut objects = engine.objects().clone();
     objects.put(view);
     let edit = Edit::new("", engine.objects(), &objects);

@@ -1,7 +1,7 @@
 //! Plans the statements of PostgreSQL's dialect, and itself those whose objects have no rows.
 use super::{Planner, Verb, no_declaration};
 use crate::{
-    catalog::{deployments::Removal, functions::signature, objects::View},
+    catalog::{deployments::Removal, functions::signature, relation::Relation},
     deployment::file::is_same_sql,
     statements::{editor::Editor, export::postgres::function_name},
 };
@@ -82,7 +82,7 @@ impl Planner<'_> {
         &mut self,
         kind: Kind,
         name: &Name,
-    ) -> Result<(String, Option<View>)> {
+    ) -> Result<(String, Option<Relation>)> {
         if name.schema.as_deref() == Some(TEMPORARY) {
             return Err(no_declaration());
         }
@@ -94,12 +94,12 @@ impl Planner<'_> {
 
         let old = scope.visible(name)?;
         self.require_manager(&old)?;
-        if old.kind != kind {
+        if old.keyword() != kind {
             return Err(Error::new(
                 SqlState::WRONG_OBJECT_TYPE,
                 format!(
                     "{name} is a {}, and cannot become a {}",
-                    old.kind.noun(),
+                    old.noun(),
                     kind.noun()
                 ),
             )
@@ -109,7 +109,7 @@ impl Planner<'_> {
     }
 
     /// Even an unchanged relation needs this, because no other file can prune what this one has.
-    pub(super) fn require_manager(&self, view: &View) -> Result<()> {
+    pub(super) fn require_manager(&self, view: &Relation) -> Result<()> {
         Editor::new(&self.scope()?)?.require_manager(view)
     }
 
@@ -175,7 +175,7 @@ impl Planner<'_> {
     }
 
     fn index(&mut self, text: &str, create: &CreateIndex) -> Result<()> {
-        let find = |view: &View| {
+        let find = |view: &Relation| {
             let (name, _) = view.notes.indexes.iter().find(|(name, index)| {
                 create
                     .name
@@ -216,7 +216,7 @@ impl Planner<'_> {
             }),
         )?;
 
-        let name = find(&self.engine.objects().views[&view.id]).unwrap_or_default();
+        let name = find(&self.engine.objects().relations[&view.id]).unwrap_or_default();
         let label = self.declare_object(Kind::Index, &in_schema(name))?;
         self.note(verb, &label, None);
         Ok(())

@@ -3,7 +3,7 @@ use super::{Action, Planner, Verb, label_of};
 use crate::{
     catalog::{
         deployments::{Member, Removal},
-        objects::View,
+        relation::Relation,
     },
     deployment::file::located,
     engine::Engine,
@@ -137,16 +137,16 @@ impl Planner<'_> {
 
         let dropped = before
             .objects()
-            .views
+            .relations
             .values()
-            .find(|it| !self.engine.objects().views.contains_key(&it.id));
-        let committed = dropped.and_then(|it| self.committed.objects().views.get(&it.id));
+            .find(|it| !self.engine.objects().relations.contains_key(&it.id));
+        let committed = dropped.and_then(|it| self.committed.objects().relations.get(&it.id));
         committed.map_or(Ok(None), |it| self.loss_of(it))
     }
 
-    fn loss_of(&self, view: &View) -> Result<Option<String>> {
-        match &view.definition {
-            _ if view.kind == Kind::Table => Ok(Some("its rows are deleted".to_owned())),
+    fn loss_of(&self, view: &Relation) -> Result<Option<String>> {
+        match view.definition() {
+            _ if view.keyword() == Kind::Table => Ok(Some("its rows are deleted".to_owned())),
             Some(running) => self.client.control.wait(Box::pin(
                 self.client.adhoc.materialized.sole_history(running),
             ))?,
@@ -159,8 +159,8 @@ impl Planner<'_> {
         let before = self.committed.objects();
         let after = self.engine.objects();
         let mut vanished = Vec::new();
-        for view in before.views.values().filter(|it| !it.is_captured()) {
-            if after.view(&view.schema, &view.name).is_none()
+        for view in before.relations.values().filter(|it| !it.is_captured()) {
+            if after.relation(&view.schema, &view.name).is_none()
                 && !self.engine.is_declared(&view.ksql_name())
             {
                 vanished.push((label_of(view), self.loss_of(view)?));

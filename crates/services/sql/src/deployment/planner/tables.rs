@@ -1,7 +1,7 @@
 //! Plans the relations that have a list of columns: stored tables, and sources over topics.
 use super::{Action, Planner, Verb};
 use crate::{
-    catalog::objects::View,
+    catalog::relation::Relation,
     deployment::{TEST_INPUT, file::is_same_sql},
     engine::TopicInfo,
     statements::{
@@ -35,8 +35,7 @@ impl Planner<'_> {
         }
 
         let (label, old) = self.declare_relation(Kind::Table, &create.name)?;
-        let Some((old, stored)) = old.as_ref().and_then(|it| Some((it, it.stored.as_ref()?)))
-        else {
+        let Some((old, stored)) = old.as_ref().and_then(|it| Some((it, it.stored()?))) else {
             let create = CreateTable {
                 existing: Existing::Refuse,
                 ..create.clone()
@@ -69,7 +68,7 @@ impl Planner<'_> {
     }
 
     /// Returns the columns to drop.
-    fn surplus_columns(&mut self, table: &View, wanted: &Description) -> Vec<String> {
+    fn surplus_columns(&mut self, table: &Relation, wanted: &Description) -> Vec<String> {
         let names = table.query.columns.iter().map(|it| it.name.clone());
         let surplus = Vec::from_iter(names.filter(|name| column(wanted, name).is_none()));
         if self.request.prune {
@@ -123,7 +122,7 @@ impl Planner<'_> {
         self.push(Action::Commit);
 
         let input = self.scope()?.visible(&input.name)?;
-        let topic = topic_names(self.engine.objects(), &input)
+        let topic = topic_names(self.engine.objects(), &input.schema, &input.name)
             .next()
             .unwrap_or_default();
         let mut options = create.options.clone();

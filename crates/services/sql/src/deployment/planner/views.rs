@@ -1,7 +1,7 @@
 //! Plans the relations that a query defines.
 use super::{Action, Planner, Verb};
 use crate::{
-    catalog::objects::{View, ViewQuery},
+    catalog::relation::{Relation, ViewQuery},
     deployment::{file::is_same_sql, inheritance::TOPIC},
     statements::{editor::Editor, export::names::present_text},
 };
@@ -48,10 +48,10 @@ impl Planner<'_> {
     }
 
     /// Returns the view of this name that exists, or else the one that an interrupted run has dropped.
-    fn earlier_view(&self, create: &CreateView, label: &str) -> Option<Arc<View>> {
+    fn earlier_view(&self, create: &CreateView, label: &str) -> Option<Arc<Relation>> {
         let running = self
             .committed
-            .find_view(&create.name, &self.client.state.search_path());
+            .find_relation(&create.name, &self.client.state.search_path());
         let displaced = || {
             self.stored
                 .displaced
@@ -67,7 +67,7 @@ impl Planner<'_> {
     fn keep_skipped_records(&mut self, create: &mut CreateView, label: &str) {
         let Some(running) = self
             .earlier_view(create, label)
-            .filter(|it| it.kind == create.kind)
+            .filter(|it| it.keyword() == create.kind)
         else {
             return;
         };
@@ -93,7 +93,7 @@ impl Planner<'_> {
         &mut self,
         text: &str,
         mut create: CreateView,
-        old: Option<&View>,
+        old: Option<&Relation>,
         label: &str,
     ) -> Result<()> {
         let kind = create.kind;
@@ -129,7 +129,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn is_unchanged(&self, old: &View, new: &ViewQuery) -> Result<bool> {
+    fn is_unchanged(&self, old: &Relation, new: &ViewQuery) -> Result<bool> {
         let options = |query: &ViewQuery| {
             let chosen = query
                 .options
@@ -141,7 +141,7 @@ impl Planner<'_> {
             is_same_sql(&present_text(self.engine.objects(), &old.query), &new.text)
                 && options(&old.query) == options(new)
                 && old.query.zone == new.zone;
-        if old.kind == Kind::Table {
+        if old.keyword() == Kind::Table {
             return Ok(has_same_statement);
         }
 
@@ -152,15 +152,14 @@ impl Planner<'_> {
         if !has_same_statement || !has_same_inputs || old.query.columns != new.columns {
             return Ok(false);
         }
-        let Some(running) = &old.definition else {
+        let Some(running) = old.definition() else {
             return Ok(true);
         };
 
         // Its plan has copies of its functions, and the types that its streams had.
-        let fresh = View {
+        let fresh = Relation {
             query: new.clone(),
-            definition: None,
-            ..old.clone()
+            ..old.clone().unplanned()
         };
         let mut objects = self.engine.objects().clone();
         objects.put(fresh.clone());
@@ -170,12 +169,11 @@ impl Planner<'_> {
             .any(|it| running.plan.computes_like(it)))
     }
 
-    fn finish_swap(&mut self, view: &View, label: &str) {
-        let running = self.committed.objects().views.get(&view.id);
-        let is_awaited = |it: &&Arc<View>| {
-            it.replacement
-                .as_ref()
-                .is_some_and(|next| Some(&next.definition) == view.definition.as_ref())
+    fn finish_swap(&mut self, view: &Relation, label: &str) {
+        let running = self.committed.objects().relations.get(&view.id);
+        let is_awaited = |it: &&Arc<Relation>| {
+            it.replacement()
+                .is_some_and(|next| Some(&next.definition) == view.definition())
         };
         if let Some(running) = running.filter(is_awaited) {
             self.push(Action::AwaitSwap(Arc::clone(running)));
@@ -201,7 +199,7 @@ impl Planner<'_> {
     }
 }
 
-fn topic_of(view: &View) -> Option<&str> {
+fn topic_of(view: &Relation) -> Option<&str> {
     let option = view.query.options.iter().find(|(name, _)| name == TOPIC);
     view.topic().or(option.map(|(_, topic)| topic.as_str()))
 }

@@ -1,7 +1,7 @@
 //! The routes for `mainstem acl who`, `user delete` and `security secrets reencrypt`.
 use super::{RestResult, body};
 use crate::{
-    catalog::objects::View,
+    catalog::relation::Relation,
     commands::reencryption::encrypt_again,
     engine::Engine,
     ksql::persistent::applications::Applications,
@@ -92,8 +92,8 @@ async fn readers(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult
     })))
 }
 
-fn granted_views<'a>(engine: &'a Engine, topics: &BTreeSet<String>) -> Vec<&'a View> {
-    let views = engine.objects().views.values().map(|it| &**it);
+fn granted_views<'a>(engine: &'a Engine, topics: &BTreeSet<String>) -> Vec<&'a Relation> {
+    let views = engine.objects().relations.values().map(|it| &**it);
     views
         .filter(|it| {
             !it.privileges.grantees.is_empty() && !topics_behind(engine, it).is_disjoint(topics)
@@ -102,7 +102,7 @@ fn granted_views<'a>(engine: &'a Engine, topics: &BTreeSet<String>) -> Vec<&'a V
 }
 
 /// A grant on a view below this one has an entry of its own.
-fn grant_of(engine: &Engine, roles: &Roles, view: &View, user: &Owner) -> Option<Value> {
+fn grant_of(engine: &Engine, roles: &Roles, view: &Relation, user: &Owner) -> Option<Value> {
     let name = view.full_name().to_string();
     let reads = roles.allowed_reads(engine, view, user)?;
     let used = reads.grants.iter().find(|it| it.view == name)?;

@@ -1,7 +1,7 @@
 //! `POST /sources/NAME`, which writes the rows of a source `FROM WEBHOOK`.
 use super::{check_type, refusal};
 use crate::{
-    catalog::{objects::View, source::Proof},
+    catalog::{relation::Relation, source::Proof},
     context::blocking::blocking,
     relations::sources::{
         secrets,
@@ -79,10 +79,13 @@ pub(super) async fn receive(
 
     let engine = components.engine.current();
     let (schema, own_name) = name.split_once('.').unwrap_or((PUBLIC, &name));
-    let found = engine.objects().view(schema, own_name).and_then(|view| {
-        let source = view.source.as_ref()?;
-        Some((view, &source.rows, source.webhook()?))
-    });
+    let found = engine
+        .objects()
+        .relation(schema, own_name)
+        .and_then(|view| {
+            let source = view.source()?;
+            Some((view, &source.rows, source.webhook()?))
+        });
     let Some((view, source, webhook)) = found else {
         access.require(Vec::new()).await.map_err(Error::Request)?;
         return Err(Error::Unknown(name));
@@ -138,7 +141,11 @@ fn check_proof(
 }
 
 /// A secret lends the rights of the source's owner, for as long as the owner has them.
-async fn check_owner(server: &Server, source: &View, rights: &[web::Right]) -> Result<(), Error> {
+async fn check_owner(
+    server: &Server,
+    source: &Relation,
+    rights: &[web::Right],
+) -> Result<(), Error> {
     let (Some(owner), Some(applications)) = (
         source.privileges.owner(),
         server.components.queries.applications(),

@@ -4,11 +4,7 @@ use super::{
     decoder::SourceDecoder,
 };
 use crate::{
-    catalog::{
-        definition::Extent,
-        objects::{Objects, ViewId},
-        source::TopicSource,
-    },
+    catalog::{definition::Extent, objects::Objects, relation::RelationId, source::TopicSource},
     cluster::{
         brokers::{NOT_READY, extent, system_error, topic_id, until_known},
         topic_settings::visible_settings,
@@ -37,7 +33,7 @@ const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Sources {
     environment: Arc<Environment>,
     storage: Arc<Storage>,
-    copies: Mutex<BTreeMap<ViewId, Arc<AsyncMutex<Option<SourceCopy>>>>>,
+    copies: Mutex<BTreeMap<RelationId, Arc<AsyncMutex<Option<SourceCopy>>>>>,
     producer: OnceLock<Producer>,
 }
 
@@ -84,7 +80,7 @@ impl Sources {
     /// Returns a source with every record that was committed before. It blocks on the disk.
     pub(crate) async fn snapshot(
         &self,
-        id: ViewId,
+        id: RelationId,
         decoder: &SourceDecoder,
     ) -> Result<SourceSnapshot> {
         let cluster = self.cluster()?;
@@ -209,7 +205,7 @@ impl Sources {
     pub(crate) fn forget_dropped(&self, objects: &Objects) {
         self.copies
             .lock()
-            .retain(|id, _| objects.views.contains_key(id));
+            .retain(|id, _| objects.relations.contains_key(id));
     }
 }
 

@@ -1,6 +1,6 @@
 //! Changes the names, owners and comments of schemas and views.
 use super::{Editor, require_column, require_kind, unsupported};
-use crate::catalog::objects::View;
+use crate::catalog::relation::Relation;
 use query::{
     Result,
     definition::{Alteration, Kind, Name, TEMPORARY},
@@ -35,7 +35,7 @@ impl Editor<'_> {
         }
     }
 
-    fn alter_view(&mut self, mut view: View, alteration: &Alteration) -> Result<()> {
+    fn alter_view(&mut self, mut view: Relation, alteration: &Alteration) -> Result<()> {
         match alteration {
             Alteration::Rename(name) => {
                 self.claim(&view.schema, name)?;
@@ -47,7 +47,7 @@ impl Editor<'_> {
                     "cannot move objects into or out of temporary schemas",
                 ));
             }
-            Alteration::Columns(_) if view.source.is_some() => {
+            Alteration::Columns(_) if view.is_source() => {
                 return Err(unsupported("the columns of a source cannot change")
                     .with_hint("Give it the new ones with CREATE OR REPLACE SOURCE."));
             }

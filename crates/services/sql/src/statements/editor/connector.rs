@@ -3,7 +3,8 @@ use super::{Editor, denied, unsupported};
 use crate::{
     catalog::{
         connectors::{ManagedConnector, Role},
-        objects::{Privileges, View},
+        objects::Privileges,
+        relation::Relation,
     },
     connectors::{
         clause::{options_clause, source_clause},
@@ -172,7 +173,7 @@ impl Editor<'_> {
             }
             for view in self
                 .objects
-                .views
+                .relations
                 .values_mut()
                 .filter(|it| it.schema == changed.schema)
             {
@@ -190,7 +191,7 @@ impl Editor<'_> {
         &mut self,
         connector: &ManagedConnector,
         cascades: bool,
-    ) -> Result<Vec<Arc<View>>> {
+    ) -> Result<Vec<Arc<Relation>>> {
         self.forget_connector(connector)?;
 
         let mut dependents = Vec::new();
@@ -199,11 +200,11 @@ impl Editor<'_> {
             self.drop_functions_in(&connector.schema, cascades)?;
             self.objects.schemas.remove(&connector.schema);
             for view in before
-                .views
+                .relations
                 .values()
                 .filter(|it| it.schema == connector.schema)
             {
-                self.objects.views.remove(&view.id);
+                self.objects.relations.remove(&view.id);
                 dependents.extend(before.dependents(view.target(), |_| true));
             }
         }
@@ -286,7 +287,7 @@ impl Editor<'_> {
         Ok(message)
     }
 
-    fn deliverable(&self, name: &Name) -> Result<View> {
+    fn deliverable(&self, name: &Name) -> Result<Relation> {
         let is_schema = name.schema.is_none() && self.objects.has_schema(&name.name);
         let view = self.scope.visible(name).map_err(|error| {
             if is_schema && error.code() == SqlState::UNDEFINED_TABLE {
@@ -302,7 +303,7 @@ impl Editor<'_> {
         }
         let message = format!(
             "{name} is a {}, and a sink needs a table or a materialized view",
-            view.kind.noun()
+            view.noun()
         );
         Err(
             Error::new(SqlState::WRONG_OBJECT_TYPE, message).with_hint(format!(
@@ -314,7 +315,7 @@ impl Editor<'_> {
     fn warn_of_undeliverable(&mut self, schema: &str) {
         if self
             .objects
-            .views
+            .relations
             .values()
             .any(|it| it.schema == schema && !it.is_deliverable())
         {

@@ -3,7 +3,8 @@ use super::{Editor, require_column, require_kind, unsupported};
 use crate::{
     catalog::{
         indexes::Index,
-        objects::{Notes, View, ViewQuery, ksql_name},
+        objects::ksql_name,
+        relation::{Generations, Relation, RelationKind, ViewQuery},
     },
     engine::object_changes::duplicate,
     topology::random_seed,
@@ -80,7 +81,10 @@ impl Editor<'_> {
     pub(super) fn create_view(&mut self, create: &CreateView) -> Result<String> {
         let schema = self.schema_for(&create.name);
         let name = &create.name.name;
-        let old = self.objects.view(&schema, name).map(|it| View::clone(it));
+        let old = self
+            .objects
+            .relation(&schema, name)
+            .map(|it| Relation::clone(it));
         let is_taken = old.is_some() || self.scope.engine().is_declared(&ksql_name(&schema, name));
 
         let (view, verb) = match (create.existing, old) {
@@ -114,39 +118,41 @@ impl Editor<'_> {
             changed.compile(&view)?;
         }
         // Without a schema, the same statement makes a table of ksqlDB's, which does follow.
-        let note = if view.kind == Kind::Table {
+        let note = if view.is_frozen_table() {
             " It keeps its rows, and does not follow its input."
         } else {
             ""
         };
         Ok(format!(
             "{verb} the {} {}, in PostgreSQL's dialect.{note}",
-            view.kind.noun(),
+            view.noun(),
             view.full_name()
         ))
     }
 
     /// Returns a view that is not in the catalog yet.
-    pub(crate) fn new_view(&self, create: &CreateView) -> Result<View> {
-        Ok(View {
-            id: random_seed(),
-            schema: self.schema_for(&create.name),
-            name: create.name.name.clone(),
-            kind: create.kind,
-            privileges: self.roles.new_privileges(),
+    pub(crate) fn new_view(&self, create: &CreateView) -> Result<Relation> {
+        let kind = match create.kind {
+            Kind::MaterializedView => RelationKind::MaterializedView(Generations::default()),
+            Kind::Table => RelationKind::FrozenTable(Generations::default()),
+            _ => RelationKind::View,
+        };
+        let schema = self.schema_for(&create.name);
+        let privileges = self.roles.new_privileges();
+        Ok(Relation {
             query: self.query_of(create)?,
-            is_in_both_dialects: false,
-            definition: None,
-            replacement: None,
-            stored: None,
-            source: None,
-            notes: Notes::default(),
+            ..Relation::new(
+                random_seed(),
+                (&schema, &create.name.name),
+                privileges,
+                kind,
+            )
         })
     }
 
     /// Gives a new view to the team that owns the topic which it has, or would have. It then
     /// gets the default grants.
-    pub(super) fn for_team(&self, mut view: View) -> View {
+    pub(super) fn for_team(&self, mut view: Relation) -> Relation {
         let mut options = view.query.options.iter();
         let topic = match options.find(|(name, _)| name.eq_ignore_ascii_case("kafka_topic")) {
             Some((_, topic)) => topic.clone(),
@@ -189,14 +195,14 @@ impl Editor<'_> {
         )
     }
 
-    fn replace(&mut self, mut view: View, create: &CreateView) -> Result<View> {
+    fn replace(&mut self, mut view: Relation, create: &CreateView) -> Result<Relation> {
         self.require_manager(&view)?;
         require_kind(&view, create.kind)?;
         self.refuse_for_stored(&view.full_name(), "OR REPLACE")?;
         let query = self.query_of(create)?;
 
         let readers = self.objects.dependents(view.target(), |_| true);
-        let is_read = |other: &View| query.inputs.iter().any(|it| it.target == other.target());
+        let is_read = |other: &Relation| query.inputs.iter().any(|it| it.target == other.target());
         if is_read(&view) || readers.iter().any(|it| is_read(it)) {
             return Err(Error::new(
                 SqlState::INVALID_RECURSION,
@@ -210,18 +216,10 @@ impl Editor<'_> {
         self.objects.leave_ksql(&mut view);
         if view.is_plain() {
             // The plans of materialized views have the old query in them, so COMMIT makes new ones.
-            for reader in self.objects.dependents(view.target(), View::is_plain) {
-                let query = reader
-                    .replacement
-                    .as_ref()
-                    .map_or(&reader.query, |it| &it.query)
-                    .clone();
-                self.objects.put(View {
-                    query,
-                    definition: None,
-                    replacement: None,
-                    ..View::clone(&reader)
-                });
+            for reader in self.objects.dependents(view.target(), Relation::is_plain) {
+                let mut reader = Relation::clone(&reader);
+                reader.plan_again();
+                self.objects.put(reader);
             }
         }
 
@@ -231,18 +229,16 @@ impl Editor<'_> {
                 .iter()
                 .all(|name| query.columns.iter().any(|it| it.name == *name))
         });
-        Ok(View {
+        Ok(Relation {
             query,
-            definition: None,
-            replacement: None,
-            ..view
+            ..view.unplanned()
         })
     }
 
     pub(super) fn create_index(&mut self, create: &CreateIndex) -> Result<String> {
         let mut view = self.scope.visible(&create.relation)?;
         self.require_manager(&view)?;
-        if view.source.is_some() {
+        if view.is_source() {
             return Err(unsupported(
                 "a source has no indexes; create a materialized view of it",
             ));
@@ -285,7 +281,7 @@ impl Editor<'_> {
     }
 
     /// Returns PostgreSQL's name for an index. It has a number if a different index has the name.
-    fn default_index_name(&self, view: &View, index: &Index) -> String {
+    fn default_index_name(&self, view: &Relation, index: &Index) -> String {
         let is_usable = |name: &String| match view.notes.indexes.get(name) {
             Some(known) => {
                 known.columns == index.columns && known.all_directions() == index.directions
@@ -306,7 +302,7 @@ impl Editor<'_> {
     }
 }
 
-fn require_same_columns(view: &View, query: &ViewQuery) -> Result<()> {
+fn require_same_columns(view: &Relation, query: &ViewQuery) -> Result<()> {
     let mut new = query.columns.iter();
     let Some(lost) = view
         .query

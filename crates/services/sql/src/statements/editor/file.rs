@@ -3,7 +3,7 @@ use super::{Editor, table::set_key};
 use crate::{
     catalog::{
         definition::{Definition, ViewSource},
-        objects::View,
+        relation::Relation,
         stored_table::StoredTable,
     },
     relations::tables::file::FileHeader,
@@ -16,20 +16,20 @@ impl Editor<'_> {
     pub(crate) fn create_for_file(&mut self, file: &FileHeader) -> Result<()> {
         let mut description = file.extend(&Description::default(), 1, &BTreeSet::new())?;
         set_key(&mut description, &file.key)?;
-        self.add_table(file.schema.clone(), &file.table, description)
+        self.add_table(&file.schema, &file.table, description)
             .map(drop)
     }
 
     /// The columns with an id in `untyped` take any type.
     pub(crate) fn alter_for_file(
         &mut self,
-        mut view: View,
+        mut view: Relation,
         file: &FileHeader,
         untyped: &BTreeSet<u32>,
     ) -> Result<()> {
         let mut stored = view
-            .stored
-            .clone()
+            .stored()
+            .cloned()
             .expect("files go only into stored tables");
         let old = stored.versions.current();
         file.check_key(old)?;
@@ -48,20 +48,15 @@ impl Editor<'_> {
         self.objects.put(view.clone());
 
         if has_new_types {
-            for reader in self.objects.dependents(view.target(), View::is_plain) {
-                self.follow_types(View::clone(&reader), &stored)?;
+            for reader in self.objects.dependents(view.target(), Relation::is_plain) {
+                self.follow_types(Relation::clone(&reader), &stored)?;
             }
         }
         Ok(())
     }
 
-    fn follow_types(&mut self, reader: View, table: &StoredTable) -> Result<()> {
-        let next = reader.replacement.iter().map(|it| &it.definition);
-        let is_outdated = reader
-            .definition
-            .iter()
-            .chain(next)
-            .any(|it| reads_old_type(it, table));
+    fn follow_types(&mut self, reader: Relation, table: &StoredTable) -> Result<()> {
+        let is_outdated = reader.definitions().any(|it| reads_old_type(it, table));
         if !reader.is_plain() && !is_outdated {
             return Ok(());
         }
@@ -71,11 +66,8 @@ impl Editor<'_> {
     }
 
     /// Binds a view again. COMMIT rebuilds a materialized one, which loses its definition here.
-    pub(crate) fn bind_again(&mut self, mut reader: View) -> Result<()> {
-        if let Some(next) = reader.replacement.take() {
-            reader.query = next.query;
-        }
-        reader.definition = None;
+    pub(crate) fn bind_again(&mut self, mut reader: Relation) -> Result<()> {
+        reader.plan_again();
         self.objects.put(reader.clone());
 
         let name = reader.full_name();

@@ -231,8 +231,8 @@ impl Editor<'_> {
             }
         }
 
-        for view in self.objects.views.values() {
-            let attempt = |scope: &Scope<'_>| match &view.stored {
+        for view in self.objects.relations.values() {
+            let attempt = |scope: &Scope<'_>| match view.stored() {
                 Some(table) => table.versions.current().rules().validate(
                     &view.table(),
                     &*scope.context,

@@ -1,7 +1,10 @@
 //! GRANT and REVOKE. A statement that changes less than it seems to gets a warning.
 use super::{Editor, denied, not_owner, unsupported};
 use crate::{
-    catalog::objects::{EVERYBODY, Privileges, View},
+    catalog::{
+        objects::{EVERYBODY, Privileges},
+        relation::Relation,
+    },
     engine::{Engine, object_changes::missing_schema},
     rights::{
         reads::topics_behind,
@@ -71,7 +74,12 @@ impl Editor<'_> {
         }
 
         let mut names = Vec::new();
-        for view in self.objects.views.values().filter(|it| it.schema == schema) {
+        for view in self
+            .objects
+            .relations
+            .values()
+            .filter(|it| it.schema == schema)
+        {
             if !self.roles.owns(&view.privileges) {
                 return Err(denied(format!(
                     "must be owner of all relations in schema {schema}"
@@ -151,7 +159,7 @@ impl Editor<'_> {
     }
 
     /// Gives a new relation the default grants of its schema.
-    pub(super) fn add_default_grants(&self, view: &mut View) {
+    pub(super) fn add_default_grants(&self, view: &mut Relation) {
         let Some(schema) = self.objects.schemas.get(&view.schema) else {
             return;
         };
@@ -168,7 +176,7 @@ impl Editor<'_> {
         // A grant lends the rights of the view's owner, so owning the schema is not enough.
         let mut view = self.scope.visible(name)?;
         if !self.roles.owns(&view.privileges) {
-            return Err(not_owner(view.kind, &view.name));
+            return Err(not_owner(view.keyword(), &view.name));
         }
 
         if grant.is_revoked {
@@ -199,7 +207,7 @@ impl Editor<'_> {
         }
     }
 
-    fn require_lender(&self, name: &Name, view: &View) -> Result<()> {
+    fn require_lender(&self, name: &Name, view: &Relation) -> Result<()> {
         if self.roles.caller.is_none() {
             return Ok(());
         }
@@ -301,7 +309,7 @@ impl Editor<'_> {
         Ok(())
     }
 
-    fn warn_if_still_reading(&mut self, engine: &Engine, view: &View, reader: &Owner) {
+    fn warn_if_still_reading(&mut self, engine: &Engine, view: &Relation, reader: &Owner) {
         let Some(reads) = self.roles.allowed_reads(engine, view, reader) else {
             return;
         };

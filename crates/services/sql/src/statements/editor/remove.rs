@@ -1,7 +1,7 @@
 //! Drops schemas, views and indexes.
 use super::{Editor, require_kind, unsupported};
 use crate::{
-    catalog::objects::View,
+    catalog::relation::Relation,
     rights::{read_only::check_topic, roles::Roles},
 };
 use postgres_wire::codes;
@@ -30,7 +30,11 @@ impl Editor<'_> {
                     self.own_schema(&name.name)?;
                     self.drop_functions_in(&name.name, cascades)?;
                     self.objects.schemas.remove(&name.name);
-                    for view in before.views.values().filter(|it| it.schema == name.name) {
+                    for view in before
+                        .relations
+                        .values()
+                        .filter(|it| it.schema == name.name)
+                    {
                         dependents.push(view.clone());
                         dependents.extend(before.dependents(view.target(), |_| true));
                     }
@@ -42,7 +46,7 @@ impl Editor<'_> {
                     self.require_remover(&view)?;
                     require_kind(&view, kind)?;
                     view.check_not_captured()?;
-                    self.objects.views.remove(&view.id);
+                    self.objects.relations.remove(&view.id);
                     dependents.extend(before.dependents(view.target(), |_| true));
                 }
             }
@@ -50,10 +54,10 @@ impl Editor<'_> {
 
         let named = Vec::from_iter(names.iter().map(ToString::to_string)).join(", ");
         for view in dependents {
-            if self.objects.views.remove(&view.id).is_none() {
+            if self.objects.relations.remove(&view.id).is_none() {
                 continue;
             }
-            let dependent = format!("{} {}", view.kind.noun(), view.full_name());
+            let dependent = format!("{} {}", view.noun(), view.full_name());
             if !cascades {
                 let error = Error::new(
                     codes::DEPENDENT_OBJECTS_STILL_EXIST,
@@ -71,11 +75,8 @@ impl Editor<'_> {
 
     /// A view keeps its streams from being dropped. So whoever may delete one of their topics, which
     /// would break the view anyway, may drop it.
-    fn require_remover(&self, view: &View) -> Result<()> {
-        let as_plain = View {
-            definition: None,
-            ..view.clone()
-        };
+    fn require_remover(&self, view: &Relation) -> Result<()> {
+        let as_plain = view.clone().unplanned();
         let rights = Roles::default()
             .reads(self.scope.engine(), &as_plain)
             .rights(Operation::Delete);
@@ -110,7 +111,7 @@ impl Editor<'_> {
     }
 
     /// Returns the caller's dropped view that had this one name, unless that is in use again.
-    pub(super) fn dropped_view(&self, names: &[Name]) -> Option<View> {
+    pub(super) fn dropped_view(&self, names: &[Name]) -> Option<Relation> {
         let [name] = names else { return None };
         if !matches!(self.scope.find(name), Ok(None)) {
             return None;
@@ -122,11 +123,11 @@ impl Editor<'_> {
             .find(|it| {
                 it.schema == schema && it.name == name.name && self.roles.manages(&self.objects, it)
             })
-            .map(|it| View::clone(it))
+            .map(|it| Relation::clone(it))
     }
 
     /// Deletes what a dropped view has left. Its state goes with its topic.
-    pub(super) fn purge(&mut self, view: &View) -> Result<String> {
+    pub(super) fn purge(&mut self, view: &Relation) -> Result<String> {
         self.delete_topic_of(view)?;
         Ok(format!(
             "Deleted the state and the topic of the dropped view {}.",
@@ -134,9 +135,9 @@ impl Editor<'_> {
         ))
     }
 
-    fn delete_topic_of(&mut self, view: &View) -> Result<()> {
+    fn delete_topic_of(&mut self, view: &Relation) -> Result<()> {
         // A stored table loses its topic in any case.
-        let Some(topic) = view.read_topic().filter(|_| view.stored.is_none()) else {
+        let Some(topic) = view.read_topic().filter(|_| !view.is_stored_table()) else {
             return Ok(());
         };
         self.scope
@@ -153,7 +154,7 @@ impl Editor<'_> {
             .filter(|it| it.topic == topic);
         let relations = self
             .objects
-            .views
+            .relations
             .values()
             .filter(|it| it.read_topic() == Some(topic));
         let mut users = declared

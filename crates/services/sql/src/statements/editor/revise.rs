@@ -1,7 +1,7 @@
 //! Changes the options of a materialized view, and the declaration of a source. COMMIT then decides
 //! whether each view goes on in place, or is rebuilt.
 use super::{Editor, require_kind};
-use crate::catalog::objects::View;
+use crate::catalog::relation::Relation;
 use postgres_wire::codes;
 use query::{
     Error, Result,
@@ -13,13 +13,10 @@ const SKIP_RECORDS: &str = "skip_records";
 impl Editor<'_> {
     pub(super) fn with_options(
         &mut self,
-        mut view: View,
+        mut view: Relation,
         options: &[(String, String)],
-    ) -> Result<View> {
-        if let Some(next) = view.replacement.take() {
-            view.query = next.query;
-        }
-        view.definition = None;
+    ) -> Result<Relation> {
+        view.plan_again();
 
         let is_kept = |name: &str| {
             options
@@ -35,7 +32,7 @@ impl Editor<'_> {
         Ok(view)
     }
 
-    pub(super) fn with_skipped_record(&mut self, view: View, record: &str) -> Result<View> {
+    pub(super) fn with_skipped_record(&mut self, view: Relation, record: &str) -> Result<Relation> {
         let options = view
             .query
             .options
@@ -52,7 +49,7 @@ impl Editor<'_> {
 
     pub(super) fn create_or_replace_source(&mut self, create: &CreateSource) -> Result<String> {
         let name = &create.table.name;
-        let found = self.objects.view(&self.schema_for(name), &name.name);
+        let found = self.objects.relation(&self.schema_for(name), &name.name);
         let Some(old) = found
             .filter(|_| create.table.existing == Existing::Replace)
             .cloned()
@@ -62,19 +59,19 @@ impl Editor<'_> {
         self.require_manager(&old)?;
         require_kind(&old, Kind::Source)?;
 
-        self.objects.views.remove(&old.id);
+        self.objects.relations.remove(&old.id);
         self.create_source(create)?;
         let created = self
             .objects
-            .view(&old.schema, &old.name)
-            .map(|it| View::clone(it))
+            .relation(&old.schema, &old.name)
+            .map(|it| Relation::clone(it))
             .expect("it was just created");
-        self.objects.views.remove(&created.id);
+        self.objects.relations.remove(&created.id);
 
-        let new = View {
+        let new = Relation {
             query: created.query,
-            source: created.source,
-            ..View::clone(&old)
+            kind: created.kind,
+            ..Relation::clone(&old)
         };
         if new.read_topic() != old.read_topic() {
             let message = format!(
@@ -85,15 +82,15 @@ impl Editor<'_> {
                 .with_hint("Create another source for the new topic."));
         }
 
-        let has_changed = new.source != old.source;
+        let has_changed = new.source() != old.source();
         self.objects.put(new);
         for reader in self
             .objects
-            .dependents(old.target(), View::is_plain)
+            .dependents(old.target(), Relation::is_plain)
             .iter()
             .filter(|_| has_changed)
         {
-            self.bind_again(View::clone(reader))?;
+            self.bind_again(Relation::clone(reader))?;
         }
         Ok(format!("Replaced the source {}.", old.full_name()))
     }

@@ -2,7 +2,8 @@
 use super::{Editor, unsupported};
 use crate::{
     catalog::{
-        objects::{Notes, View, ViewColumn, ViewQuery, ksql_name},
+        objects::ksql_name,
+        relation::{Relation, RelationKind},
         source::{DeclaredSource, Webhook},
     },
     engine::object_changes::duplicate,
@@ -14,9 +15,7 @@ use crate::{
 use postgres_wire::codes;
 use query::{
     Error, Result, SqlState, Type,
-    definition::{
-        ColumnDefinition, CreateSource, CreateTable, Existing, Kind, SourceSystem, TEMPORARY,
-    },
+    definition::{ColumnDefinition, CreateSource, CreateTable, Existing, SourceSystem, TEMPORARY},
 };
 use web::Operation;
 
@@ -27,7 +26,7 @@ impl Editor<'_> {
         if schema == TEMPORARY {
             return Err(unsupported("a source cannot be temporary"));
         }
-        if self.objects.view(&schema, &name.name).is_some()
+        if self.objects.relation(&schema, &name.name).is_some()
             || self
                 .scope
                 .engine()
@@ -41,38 +40,24 @@ impl Editor<'_> {
         self.claim(&schema, &name.name)?;
 
         let description = self.first_description(&with_columns(create)?)?;
-        let columns = description.columns.iter().map(|it| ViewColumn {
-            name: it.name.clone(),
-            type_oid: it.kind().oid(),
-            modifier: it.modifier,
-        });
-        let mut view = View {
-            id: random_seed(),
-            schema,
-            name: name.name.clone(),
-            kind: Kind::Source,
-            privileges: self.roles.new_privileges(),
-            query: ViewQuery {
-                columns: columns.collect(),
-                ..ViewQuery::default()
-            },
-            is_in_both_dialects: false,
-            definition: None,
-            replacement: None,
-            stored: None,
-            source: None,
-            notes: Notes::default(),
-        };
 
-        let usual_topic = topic_names(&self.objects, &view).next().unwrap_or_default();
+        let usual_topic = topic_names(&self.objects, &schema, &name.name)
+            .next()
+            .unwrap_or_default();
         let source = declare(create, description, &usual_topic)?;
         self.check_source(&source)?;
 
+        let is_webhook = source.webhook().is_some();
+        let view = Relation::new(
+            random_seed(),
+            (&schema, &name.name),
+            self.roles.new_privileges(),
+            RelationKind::Source(source),
+        );
         let mut message = format!("Created the source {}.", view.full_name());
-        if source.webhook().is_some() {
+        if is_webhook {
             message += &format!(" It takes POST /sources/{}.{}.", view.schema, view.name);
         }
-        view.source = Some(source);
         self.objects.put(self.for_team(view));
         Ok(message)
     }

@@ -2,7 +2,8 @@
 use super::{Editor, unsupported};
 use crate::{
     catalog::{
-        objects::{Notes, View, ViewQuery, ksql_name},
+        objects::ksql_name,
+        relation::{Notes, Relation, RelationKind},
         stored_table::StoredTable,
     },
     engine::object_changes::duplicate,
@@ -13,8 +14,7 @@ use postgres_wire::codes;
 use query::{
     Environment, Error, Result, SqlState, Type, Zone,
     definition::{
-        ColumnDefinition, CreateTable, Existing, Kind, Name, TEMPORARY, TableAction,
-        TableConstraint,
+        ColumnDefinition, CreateTable, Existing, Name, TEMPORARY, TableAction, TableConstraint,
     },
     write::{Check, ColumnRules, StoredExpression, constant_default},
 };
@@ -29,7 +29,7 @@ impl Editor<'_> {
     pub(super) fn create_table(&mut self, create: &CreateTable) -> Result<String> {
         let schema = self.schema_for(&create.name);
         let name = &create.name.name;
-        if self.objects.view(&schema, name).is_some()
+        if self.objects.relation(&schema, name).is_some()
             || self.scope.engine().is_declared(&ksql_name(&schema, name))
         {
             return match create.existing {
@@ -37,41 +37,28 @@ impl Editor<'_> {
                 Existing::Refuse | Existing::Replace => Err(duplicate(name)),
             };
         }
-        self.add_table(schema, name, self.first_description(create)?)
+        self.add_table(&schema, name, self.first_description(create)?)
     }
 
     pub(super) fn add_table(
         &mut self,
-        schema: String,
+        schema: &str,
         name: &str,
         description: Description,
     ) -> Result<String> {
         if schema == TEMPORARY {
             return Err(unsupported("a table cannot be temporary"));
         }
-        self.claim(&schema, name)?;
+        self.claim(schema, name)?;
 
         let id = random_seed();
-        let mut view = View {
-            id,
-            schema,
-            name: name.to_owned(),
-            kind: Kind::Table,
-            privileges: self.roles.new_privileges(),
-            query: ViewQuery::default(),
-            is_in_both_dialects: false,
-            definition: None,
-            replacement: None,
-            stored: None,
-            source: None,
-            notes: Notes::default(),
-        };
-        view.set_stored(StoredTable {
+        let kind = RelationKind::Table(StoredTable {
             id: id.into(),
             versions: Versions::new(description),
             topics: None,
             captured: None,
         });
+        let view = Relation::new(id, (schema, name), self.roles.new_privileges(), kind);
         self.validate_rules(&view)?;
 
         let message = format!(
@@ -82,8 +69,12 @@ impl Editor<'_> {
         Ok(message)
     }
 
-    pub(super) fn alter_columns(&mut self, view: &mut View, actions: &[TableAction]) -> Result<()> {
-        let Some(stored) = view.stored.clone() else {
+    pub(super) fn alter_columns(
+        &mut self,
+        view: &mut Relation,
+        actions: &[TableAction],
+    ) -> Result<()> {
+        let Some(stored) = view.stored().cloned() else {
             return Err(unsupported(format!(
                 "the columns of {} are those of its query",
                 view.full_name()
@@ -106,7 +97,7 @@ impl Editor<'_> {
             self.validate_rules(view)?;
             self.objects.put(view.clone());
             self.objects
-                .views
+                .relations
                 .values()
                 .try_for_each(|reader| self.objects.check_table_columns(reader))?;
         }
@@ -118,9 +109,9 @@ impl Editor<'_> {
         let found = self
             .scope
             .engine()
-            .find_view(name, &self.scope.client.state.search_path());
+            .find_relation(name, &self.scope.client.state.search_path());
         match found {
-            Some(view) if view.stored.is_some() && self.scope.execution.may_see(view)? => Err(
+            Some(view) if view.is_stored_table() && self.scope.execution.may_see(view)? => Err(
                 unsupported(format!("{what} is not supported for the table {name}")),
             ),
             _ => Ok(()),
@@ -130,7 +121,7 @@ impl Editor<'_> {
     /// Checks that the caller may delete the topics of the tables that the statement has dropped.
     pub(super) fn check_dropped_tables(&self) -> Result<()> {
         let tables = self.scope.objects().stored_tables();
-        let dropped = tables.filter(|(view, _)| !self.objects.views.contains_key(&view.id));
+        let dropped = tables.filter(|(view, _)| !self.objects.relations.contains_key(&view.id));
         for topic in dropped.filter_map(|(view, _)| view.topic()) {
             self.scope
                 .execution
@@ -291,9 +282,9 @@ impl Editor<'_> {
         Ok(value.map(|it| it.to_text(column.kind(), &Zone::utc())))
     }
 
-    pub(super) fn validate_rules(&self, view: &View) -> Result<()> {
+    pub(super) fn validate_rules(&self, view: &Relation) -> Result<()> {
         let context = &*self.scope.context;
-        view.stored.iter().try_for_each(|it| {
+        view.stored().iter().try_for_each(|it| {
             it.versions
                 .current()
                 .rules()

@@ -1,5 +1,8 @@
 //! Pure: finds the names of other objects in the text of a query.
-use crate::catalog::objects::{Input, Objects, ViewQuery};
+use crate::catalog::{
+    objects::Objects,
+    relation::{Input, ViewQuery},
+};
 use postgres_wire::PUBLIC;
 use query::{Token, TokenKind, definition::Name, quote_identifier, tokenize};
 

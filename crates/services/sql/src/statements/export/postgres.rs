@@ -6,7 +6,8 @@ use super::{
 use crate::{
     catalog::{
         connectors::{ManagedConnector, Role},
-        objects::{EVERYBODY, Objects, Privileges, Target, View, ViewQuery, ksql_name},
+        objects::{EVERYBODY, Objects, Privileges, ksql_name},
+        relation::{Relation, RelationKind, Target, ViewQuery},
         source::{DeclaredSource, ProofMethod},
     },
     connectors::clause::{literal, options_clause},
@@ -81,45 +82,46 @@ pub(crate) fn function_name(function: &SqlFunction) -> String {
     Vec::from_iter(function.name.split('.').map(quote_identifier)).join(".")
 }
 
-pub(super) fn relation(scope: &Scope<'_>, view: &View) -> Item {
+pub(super) fn relation(scope: &Scope<'_>, view: &Relation) -> Item {
     let name = view.full_name();
-    let query = view
-        .replacement
-        .as_ref()
-        .map_or(&view.query, |it| &it.query);
+    let query = view.latest_query();
     let mut zone = query.zone.as_str();
-    let create = if let Some(table) = &view.stored {
-        let description = table.versions.current();
-        let defaults = description.columns.iter().flat_map(|it| &it.rules.default);
-        zone = defaults
-            .chain(description.checks.iter().map(|it| &it.condition))
-            .next()
-            .map_or("", |it| &it.zone);
-        let remark = if view.is_captured() {
-            "-- Its source has this table. Only a test creates it.\n"
-        } else {
-            ""
-        };
-        format!(
-            "{remark}CREATE TABLE {name} {};",
-            columns(description, None)
-        )
-    } else if let Some(source) = &view.source {
-        let system = source.webhook().map_or("KAFKA", |_| "WEBHOOK");
-        // Only a webhook without a list of columns takes each body as one value.
-        let takes_bodies =
-            source.webhook().is_some() && name_in(&FORMATS, &source.rows.format) == "text";
-        let list = if takes_bodies {
-            String::new()
-        } else {
-            columns(&source.rows.description, source.rows.watermark_clause()) + " "
-        };
-        format!(
-            "CREATE SOURCE {name} {list}FROM {system}{};",
-            options_clause(&view.name, &source_options(source))
-        )
-    } else {
-        view_statement(scope, view, query)
+    let create = match &view.kind {
+        RelationKind::Table(table) => {
+            let description = table.versions.current();
+            let defaults = description.columns.iter().flat_map(|it| &it.rules.default);
+            zone = defaults
+                .chain(description.checks.iter().map(|it| &it.condition))
+                .next()
+                .map_or("", |it| &it.zone);
+            let remark = if view.is_captured() {
+                "-- Its source has this table. Only a test creates it.\n"
+            } else {
+                ""
+            };
+            format!(
+                "{remark}CREATE TABLE {name} {};",
+                columns(description, None)
+            )
+        }
+        RelationKind::Source(source) => {
+            let system = source.webhook().map_or("KAFKA", |_| "WEBHOOK");
+            // Only a webhook without a list of columns takes each body as one value.
+            let takes_bodies =
+                source.webhook().is_some() && name_in(&FORMATS, &source.rows.format) == "text";
+            let list = if takes_bodies {
+                String::new()
+            } else {
+                columns(&source.rows.description, source.rows.watermark_clause()) + " "
+            };
+            format!(
+                "CREATE SOURCE {name} {list}FROM {system}{};",
+                options_clause(&view.name, &source_options(source))
+            )
+        }
+        RelationKind::View | RelationKind::MaterializedView(_) | RelationKind::FrozenTable(_) => {
+            view_statement(scope, view, query)
+        }
     };
 
     let mut statements = vec![create];
@@ -128,7 +130,11 @@ pub(super) fn relation(scope: &Scope<'_>, view: &View) -> Item {
         statements.push(format!("SET TIME ZONE '{DEFAULT_ZONE}';"));
     }
     statements.extend(notes(view));
-    statements.extend(privileges(view.kind, &name.to_string(), &view.privileges));
+    statements.extend(privileges(
+        view.keyword(),
+        &name.to_string(),
+        &view.privileges,
+    ));
     Item {
         name: view.ksql_name(),
         needs: needs(scope.objects(), view, query),
@@ -136,9 +142,9 @@ pub(super) fn relation(scope: &Scope<'_>, view: &View) -> Item {
     }
 }
 
-fn needs(objects: &Objects, view: &View, query: &ViewQuery) -> Vec<String> {
+fn needs(objects: &Objects, view: &Relation, query: &ViewQuery) -> Vec<String> {
     // The table of CREATE TABLE ... AS has forgotten its inputs.
-    if view.kind == Kind::Table {
+    if view.keyword() == Kind::Table {
         let names = references(&query.text).into_iter().map(|it| it.name);
         return names
             .map(|it| ksql_name(it.schema.as_deref().unwrap_or(PUBLIC), &it.name))
@@ -155,7 +161,7 @@ fn needs(objects: &Objects, view: &View, query: &ViewQuery) -> Vec<String> {
         .collect()
 }
 
-fn view_statement(scope: &Scope<'_>, view: &View, query: &ViewQuery) -> String {
+fn view_statement(scope: &Scope<'_>, view: &Relation, query: &ViewQuery) -> String {
     let name = view.full_name();
     let text = present_text(scope.objects(), query);
     let names = Vec::from_iter(query.columns.iter().map(|it| &it.name));
@@ -191,7 +197,7 @@ fn view_statement(scope: &Scope<'_>, view: &View, query: &ViewQuery) -> String {
     let with = if options.is_empty() { "" } else { " WITH" };
     format!(
         "CREATE {} {name}{list}{with}{} AS\n  {text};",
-        view.kind.noun().to_uppercase(),
+        view.noun().to_uppercase(),
         options_clause(&view.name, &options)
     )
 }
@@ -270,7 +276,7 @@ fn source_options(source: &DeclaredSource) -> Vec<(String, OptionValue)> {
 }
 
 /// Returns the indexes and the comments.
-fn notes(view: &View) -> Vec<String> {
+fn notes(view: &Relation) -> Vec<String> {
     let name = view.full_name();
     let mut statements = Vec::new();
     for (index_name, index) in &view.notes.indexes {
@@ -298,7 +304,7 @@ fn notes(view: &View) -> Vec<String> {
     if !view.notes.comment.is_empty() {
         statements.push(format!(
             "COMMENT ON {} {name} IS {};",
-            view.kind.noun().to_uppercase(),
+            view.noun().to_uppercase(),
             literal(&view.notes.comment)
         ));
     }
@@ -367,7 +373,7 @@ pub(super) fn connector(objects: &Objects, connector: &ManagedConnector) -> Item
         ),
         Role::RelationSink { input, target } => {
             // The target keeps its name when the relation is renamed.
-            let input = &objects.views[input];
+            let input = &objects.relations[input];
             let option = format!("{} = {}", quote_identifier("table"), literal(target));
             if *target != input.name && !system.contains(&option) {
                 system = system.replacen('(', &format!("({option}, "), 1);

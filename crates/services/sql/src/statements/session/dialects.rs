@@ -6,7 +6,7 @@
 use super::ViewSession;
 use crate::{
     adhoc::tables::columns_of,
-    catalog::objects::View,
+    catalog::relation::Relation,
     engine::{Engine, Outcome, Response, Session, Topics},
     request::dialect::{DIALECT_SETTING, differing_constructs},
     statements::{commit::commit, editor::Editor, routing::ViewRequest},
@@ -90,7 +90,7 @@ impl ViewSession<'_> {
         engine: &Engine,
         create: &CreateView,
         parsed: &ParsedStatement,
-    ) -> Result<View> {
+    ) -> Result<Relation> {
         let differs = |what: &str| Error::new(SqlState::DATATYPE_MISMATCH, what);
         let scope = self.client.scope(&[])?;
         let mut view = Editor::new(&scope)?.new_view(create)?;
@@ -111,21 +111,21 @@ impl ViewSession<'_> {
         }
 
         self.check_servers()?;
-        if let Some(old) = engine.objects().view(&view.schema, &view.name)
+        if let Some(old) = engine.objects().relation(&view.schema, &view.name)
             && scope.execution.roles()?.owns(&old.privileges)
         {
-            view = View {
+            view = Relation {
                 query: view.query,
-                ..View::clone(old)
+                ..Relation::clone(old)
             };
         }
-        Ok(View {
+        Ok(Relation {
             is_in_both_dialects: true,
             ..view
         })
     }
 
-    fn create_in_both(&self, view: View, parsed: &ParsedStatement) -> Result<Response> {
+    fn create_in_both(&self, view: Relation, parsed: &ParsedStatement) -> Result<Response> {
         self.run_in_ksql(&parsed.text)?;
         self.add_postgres_reading(view)?;
         Ok(Response::Done("View created".to_owned()))
@@ -154,7 +154,7 @@ impl ViewSession<'_> {
     }
 
     /// Gives a view of ksqlDB's dialect both dialects.
-    pub(crate) fn add_postgres_reading(&self, view: View) -> Result<()> {
+    pub(crate) fn add_postgres_reading(&self, view: Relation) -> Result<()> {
         let scope = self.client.scope(&[])?;
         let mut editor = Editor::new(&scope)?;
         editor.objects.put(view);
