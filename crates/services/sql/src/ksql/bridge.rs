@@ -10,7 +10,7 @@ use crate::{
     request::{
         failure::Failure,
         reply::{Rows, StatementResponse, Warnings},
-        statement::classify,
+        statement::{KsqlText, classify},
     },
     rights::{access::Access, credentials::PeerCredentials},
     runtime::inline::InlineSlot,
@@ -80,7 +80,10 @@ impl KsqlBridge for Bridge {
         session: &'a mut Session,
     ) -> Pending<'a, Vec<StatementResponse>> {
         Box::pin(async move {
-            let responses = self.executor.run_pieces(access, &[text], session).await;
+            let responses = self
+                .executor
+                .run_pieces(access, &[KsqlText::new(text)], session)
+                .await;
             responses.map_err(|error| error.failure)
         })
     }

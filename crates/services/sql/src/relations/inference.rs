@@ -18,7 +18,7 @@ use crate::{
     engine::{Engine, Outcome, Session, StatementError, Topics},
     format::SAMPLED,
     plan::DdlCommand,
-    request::{failure::Failure, reply::Warnings, statement::parse_statement},
+    request::{failure::Failure, reply::Warnings, statement::KsqlText},
     rights::{access::Access, user_limits::UserLimits},
     text::{self, Description, Error, Query, SqlType, Statement},
 };
@@ -272,13 +272,13 @@ impl Inference {
     pub(crate) async fn declarations(
         &self,
         access: &Access,
-        pieces: &[&str],
+        pieces: &[KsqlText<'_>],
         session: &Session,
     ) -> Result<Declarations, Failure> {
         let has_word = |word: &str| {
             let mut parts = pieces
                 .iter()
-                .flat_map(|piece| piece.as_bytes().windows(word.len()));
+                .flat_map(|piece| piece.text.as_bytes().windows(word.len()));
             parts.any(|part| part.eq_ignore_ascii_case(word.as_bytes()))
         };
         if !has_word("select") && !has_word("describe") {
@@ -290,7 +290,7 @@ impl Inference {
         let mut created = Vec::new();
         for parsed in pieces
             .iter()
-            .filter_map(|piece| parse_statement(&engine, piece, session).ok())
+            .filter_map(|piece| piece.parse(&engine, session).ok())
         {
             let unknown = query_of(&parsed.statement).map(|query| unknown_sources(query, &engine));
             names.extend(

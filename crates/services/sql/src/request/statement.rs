@@ -4,7 +4,9 @@ use crate::{
     engine::{Engine, Session, StatementError},
     text::{self, Error, ParsedStatement, Statement, ViewStatement},
 };
+use parking_lot::Mutex;
 use postgres_wire::is_query;
+use std::sync::Arc;
 
 /// Decides who runs a statement, and whether it can have a lasting effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,8 +46,88 @@ impl StatementKind {
 pub(crate) struct ClassifiedStatement<'a> {
     /// The text as the client has sent it, before variables were substituted.
     pub text: &'a str,
-    pub parsed: ParsedStatement,
+    pub parsed: Arc<ParsedStatement>,
     pub kind: StatementKind,
+    pub cache: ParseCache,
+}
+
+/// A statement on its way through the router, the dry run, the executor and the audit.
+#[derive(Clone)]
+pub(crate) struct KsqlText<'t> {
+    pub text: &'t str,
+    pub cache: ParseCache,
+}
+
+impl<'t> KsqlText<'t> {
+    pub(crate) fn new(text: &'t str) -> Self {
+        Self {
+            text,
+            cache: ParseCache::default(),
+        }
+    }
+
+    /// Returns what ksqlDB's parser makes of it. It may lack its semicolon.
+    pub(crate) fn parse(
+        &self,
+        engine: &Engine,
+        session: &Session,
+    ) -> Result<Arc<ParsedStatement>, ExecutionError> {
+        match text::split(self.text).unfinished {
+            Some(_) => self
+                .cache
+                .parse(engine, &format!("{}\n;", self.text), session),
+            None => self.cache.parse(engine, self.text, session),
+        }
+    }
+
+    /// Returns it as ksqlDB's dialect runs it.
+    pub(crate) fn classified(
+        self,
+        engine: &Engine,
+        session: &Session,
+    ) -> Result<ClassifiedStatement<'t>, ExecutionError> {
+        let parsed = self.parse(engine, session)?;
+        engine
+            .check_readable(&parsed.statement)
+            .map_err(|error| ExecutionError::rejected(self.text, error.into()))?;
+        Ok(ClassifiedStatement {
+            text: self.text,
+            kind: StatementKind::of(&parsed.statement),
+            parsed,
+            cache: self.cache,
+        })
+    }
+}
+
+/// The parser's last result for one statement. Clones share it.
+///
+/// A variable or a schema can change between two steps, and with it the parser's input. Only then
+/// does the parser run again.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ParseCache(Arc<Mutex<Option<(String, ParseResult)>>>);
+
+type ParseResult = Result<Arc<ParsedStatement>, Error>;
+
+impl ParseCache {
+    fn parse(
+        &self,
+        engine: &Engine,
+        piece: &str,
+        session: &Session,
+    ) -> Result<Arc<ParsedStatement>, ExecutionError> {
+        let failed = |error| ExecutionError::rejected(piece, StatementError::Syntax(error));
+        let input = engine.substitute(piece, session).map_err(failed)?;
+        let input = engine.join_qualified_names(input);
+
+        let mut last = self.0.lock();
+        last.take_if(|(earlier, _)| *earlier != input);
+        let (_, result) = last.get_or_insert_with(|| {
+            let parsed = text::parse(&input)
+                .and_then(|mut all| all.pop().ok_or_else(|| Error::new("there is no statement")));
+            (input, parsed.map(Arc::new))
+        });
+        result.clone().map_err(failed)
+    }
 }
 
 /// Parses one statement and finds its kind.
@@ -54,20 +136,7 @@ pub(crate) fn classify<'a>(
     text: &'a str,
     session: &Session,
 ) -> Result<ClassifiedStatement<'a>, ExecutionError> {
-    classify_parsed(engine, text, parse_statement(engine, text, session)?)
-}
-
-/// Finds the kind of a statement that is parsed already.
-pub(crate) fn classify_parsed<'a>(
-    engine: &Engine,
-    text: &'a str,
-    parsed: ParsedStatement,
-) -> Result<ClassifiedStatement<'a>, ExecutionError> {
-    engine
-        .check_readable(&parsed.statement)
-        .map_err(|error| ExecutionError::rejected(text, error.into()))?;
-    let kind = StatementKind::of(&parsed.statement);
-    Ok(ClassifiedStatement { text, parsed, kind })
+    KsqlText::new(text).classified(engine, session)
 }
 
 /// Cuts a request into statements.
@@ -91,11 +160,8 @@ pub(crate) fn parse_statement(
     piece: &str,
     session: &Session,
 ) -> Result<ParsedStatement, ExecutionError> {
-    let failed = |error: Error| ExecutionError::rejected(piece, StatementError::Syntax(error));
-    let text = engine.substitute(piece, session).map_err(failed)?;
-    let text = engine.join_qualified_names(text);
-    let parsed = text::parse(&text).map_err(failed)?.pop();
-    parsed.ok_or_else(|| failed(Error::new("there is no statement")))
+    let parsed = ParseCache::default().parse(engine, piece, session);
+    parsed.map(Arc::unwrap_or_clone)
 }
 
 /// Whether a statement that the engine refuses is tried as an ad-hoc query. A missing semicolon

@@ -23,12 +23,12 @@ use crate::{
         dialect::{DIALECT_SETTING, Dialect, names_postgres_relation},
         failure::{ExecutionError, Failure, FailureKind},
         reply::{Reply, Rows, StatementResponse, Warnings, with_hint},
-        statement::{ClassifiedStatement, classify, split_script},
+        statement::{ClassifiedStatement, KsqlText, classify, split_script},
     },
     rights::access::Access,
     runtime::selects::Selects,
     statements::{
-        routing::{KsqlText, PostgresStatement, Route, Router, SubscriptionRoute, ViewRequest},
+        routing::{PostgresStatement, Route, Router, ScriptRoute, SubscriptionRoute, ViewRequest},
         script,
         subscription::{ViewSubscription, granted_pull_query},
     },
@@ -36,7 +36,7 @@ use crate::{
         feed,
         guard::{Reader, guarded},
     },
-    text::{self, Statement},
+    text::Statement,
 };
 use changes::as_push_query;
 use explanation::explanation;
@@ -66,7 +66,7 @@ impl Entrance {
         dialect: Dialect,
     ) -> Result<Reply<Vec<StatementResponse>>, ExecutionError> {
         self.accept(session).await?;
-        let pieces = split_script(script)?;
+        let pieces = Vec::from_iter(split_script(script)?.into_iter().map(KsqlText::new));
         self.log_stream.provide_log_stream(script).await?;
 
         let mut responses = Vec::new();
@@ -107,43 +107,44 @@ impl Entrance {
     async fn run_first(
         &self,
         access: &Access,
-        pieces: &[&str],
+        pieces: &[KsqlText<'_>],
         session: &mut Session,
         dialect: Dialect,
     ) -> (usize, Result<Vec<StatementResponse>, ExecutionError>) {
         let engine = self.engine.current();
         let router = Router::for_http(&engine, session, dialect, access.caller.principal());
-        let count = router.count_ksql(pieces);
+        let outcome = match router.route_script(pieces) {
+            Ok(ScriptRoute::Ksql(count)) => {
+                let responses = self.run_in_ksql(access, &pieces[..count], session).await;
+                return (count, responses);
+            }
+            Ok(ScriptRoute::Postgres(statement)) => {
+                script::run(&self.adhoc, access, session, statement).await
+            }
+            Err(error) => Err(error),
+        };
 
-        if let (0, Some(piece)) = (count, pieces.first()) {
-            let outcome = match router.route(piece) {
-                Ok(Route::Postgres(request)) => {
-                    script::run(&self.adhoc, access, session, request).await
-                }
-                other => other.map(|_| None),
-            };
-            return match outcome {
-                Ok(Some(response)) => (1, Ok(vec![response])),
-                Ok(None) => (1, self.run_in_ksql(access, &pieces[..1], session).await),
-                Err(error) => (1, Err(script::failure(piece, &error).into())),
-            };
+        match outcome {
+            Ok(Some(response)) => (1, Ok(vec![response])),
+            Ok(None) => (1, self.run_in_ksql(access, &pieces[..1], session).await),
+            Err(error) => (1, Err(script::failure(pieces[0].text, &error).into())),
         }
-        (
-            count,
-            self.run_in_ksql(access, &pieces[..count], session).await,
-        )
     }
 
     /// Runs a statement that its port has found to be ksqlDB's.
     pub(crate) async fn run_statement(
         &self,
         access: &Access,
-        statement: &str,
+        statement: &ClassifiedStatement<'_>,
         session: &mut Session,
     ) -> Result<Reply<Vec<StatementResponse>>, ExecutionError> {
         self.accept(session).await?;
-        let pieces = split_script(statement)?;
-        self.log_stream.provide_log_stream(statement).await?;
+        let with_cache = |text| KsqlText {
+            text,
+            cache: statement.cache.clone(),
+        };
+        let pieces = Vec::from_iter(split_script(statement.text)?.into_iter().map(with_cache));
+        self.log_stream.provide_log_stream(statement.text).await?;
         let responses = self.run_in_ksql(access, &pieces, session).await?;
         Ok(self.reply(responses, Dialect::Postgres))
     }
@@ -151,14 +152,16 @@ impl Entrance {
     async fn run_in_ksql(
         &self,
         access: &Access,
-        pieces: &[&str],
+        pieces: &[KsqlText<'_>],
         session: &mut Session,
     ) -> Result<Vec<StatementResponse>, ExecutionError> {
         // Commands store the settings of their session, and earlier versions do not know this one.
         let dialect = session.properties.remove_entry(DIALECT_SETTING);
         let responses = self.executor.run_pieces(access, pieces, session).await;
         if let Some((name, value)) = dialect
-            && !pieces.iter().copied().any(unsets_dialect)
+            && !pieces
+                .iter()
+                .any(|it| unsets_dialect(it, &self.engine.current(), session))
         {
             session.properties.entry(name).or_insert(value);
         }
@@ -461,10 +464,8 @@ impl Entrance {
     }
 }
 
-fn unsets_dialect(statement: &str) -> bool {
-    let parsed = text::parse(statement).unwrap_or_default();
-    parsed.iter().any(|it| match &it.statement {
-        Statement::UnsetProperty(name) => name == DIALECT_SETTING,
-        _ => false,
-    })
+fn unsets_dialect(piece: &KsqlText<'_>, engine: &Engine, session: &Session) -> bool {
+    piece.parse(engine, session).is_ok_and(
+        |it| matches!(&it.statement, Statement::UnsetProperty(name) if name == DIALECT_SETTING),
+    )
 }

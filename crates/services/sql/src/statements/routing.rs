@@ -8,10 +8,7 @@ use crate::{
     engine::{Engine, Session, Topics},
     request::{
         dialect::Dialect,
-        failure::ExecutionError,
-        statement::{
-            ClassifiedStatement, StatementKind, classify_parsed, is_adhoc_query, parse_statement,
-        },
+        statement::{KsqlText, ParseCache, StatementKind, is_adhoc_query},
     },
     text::{self, Description, ParsedStatement, ViewStatement},
 };
@@ -23,7 +20,7 @@ use query::{
         SubscriptionStart,
     },
 };
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 /// What a statement is.
 pub(crate) enum Route<'t> {
@@ -35,40 +32,11 @@ pub(crate) enum Route<'t> {
     Postgres(PostgresStatement),
 }
 
-/// A statement, and what ksqlDB's parser makes of it. That runs once, when somebody first asks.
-pub(crate) struct KsqlText<'t> {
-    pub text: &'t str,
-    parsed: OnceLock<Box<Result<ParsedStatement, ExecutionError>>>,
-}
-
-impl<'t> KsqlText<'t> {
-    pub(crate) fn new(text: &'t str) -> Self {
-        Self {
-            text,
-            parsed: OnceLock::new(),
-        }
-    }
-
-    /// Returns it as ksqlDB's dialect runs it.
-    pub(crate) fn classified(
-        mut self,
-        engine: &Engine,
-        session: &Session,
-    ) -> Result<ClassifiedStatement<'t>, ExecutionError> {
-        let parsed = self
-            .parsed
-            .take()
-            .unwrap_or_else(|| self.parse(engine, session));
-        classify_parsed(engine, self.text, (*parsed)?)
-    }
-
-    fn parse(
-        &self,
-        engine: &Engine,
-        session: &Session,
-    ) -> Box<Result<ParsedStatement, ExecutionError>> {
-        Box::new(parse_statement(engine, &with_semicolon(self.text), session))
-    }
+/// What runs next of a script.
+pub(crate) enum ScriptRoute {
+    /// So many statements of ksqlDB's dialect, which are validated together.
+    Ksql(usize),
+    Postgres(PostgresStatement),
 }
 
 /// What a SUBSCRIBE stands for.
@@ -94,7 +62,8 @@ pub(crate) struct ViewRequest {
     pub text: String,
     pub statement: Statement,
     /// Set for a CREATE VIEW or CREATE FUNCTION that may still turn out to be ksqlDB's.
-    pub in_ksql: Option<Box<ParsedStatement>>,
+    pub in_ksql: Option<Arc<ParsedStatement>>,
+    cache: ParseCache,
     /// `None` on the PostgreSQL port, unless the session has chosen one.
     pub dialect: Option<Dialect>,
 }
@@ -102,10 +71,9 @@ pub(crate) struct ViewRequest {
 impl ViewRequest {
     /// Returns a statement that has turned out to be ksqlDB's. `text` is what the client has sent.
     pub(crate) fn into_ksql(self, text: &str) -> KsqlText<'_> {
-        let parsed = self.in_ksql.map(|it| Box::new(Ok(*it)));
         KsqlText {
             text,
-            parsed: parsed.map(OnceLock::from).unwrap_or_default(),
+            cache: self.cache,
         }
     }
 }
@@ -138,7 +106,11 @@ impl<'a> Router<'a> {
 
     /// Fails for a statement that can only be PostgreSQL's, and has a mistake.
     pub(crate) fn route<'t>(&self, piece: &'t str) -> Result<Route<'t>> {
-        let ksql = KsqlText::new(piece);
+        self.route_text(KsqlText::new(piece))
+    }
+
+    fn route_text<'t>(&self, ksql: KsqlText<'t>) -> Result<Route<'t>> {
+        let piece = ksql.text;
         if is_adhoc_query(piece) {
             return Ok(Route::Query(self.query_dialect(&ksql), ksql));
         }
@@ -180,7 +152,7 @@ impl<'a> Router<'a> {
             Dialect::Auto
                 if self
                     .parse_in_ksql(query)
-                    .is_some_and(|it| self.would_misread(it)) =>
+                    .is_some_and(|it| self.would_misread(&it)) =>
             {
                 Dialect::Postgres
             }
@@ -218,6 +190,7 @@ impl<'a> Router<'a> {
             text: text.to_owned(),
             statement: Statement::Inspect(Inspection::QueryPlan(query.text.to_owned())),
             in_ksql: None,
+            cache: ParseCache::default(),
             dialect: Some(Dialect::Postgres),
         })
     }
@@ -228,6 +201,7 @@ impl<'a> Router<'a> {
             return Ok(None);
         };
         let ksql = self.parse_in_ksql(piece);
+        let ksql = ksql.as_ref();
         let is_declaration =
             ksql.is_some_and(|it| matches!(it.statement, text::Statement::CreateSource(_)));
         let statement = match parsed {
@@ -295,13 +269,14 @@ impl<'a> Router<'a> {
         Ok(is_about_views.then_some(ViewRequest {
             text,
             statement,
-            in_ksql: in_ksql.cloned().map(Box::new),
+            in_ksql: in_ksql.cloned(),
+            cache: piece.cache.clone(),
             dialect,
         }))
     }
 
-    /// Counts the statements of ksqlDB's dialect at the start of a script.
-    pub(crate) fn count_ksql(&self, pieces: &[&str]) -> usize {
+    /// Returns what a script begins with. Fails only for a mistake in its first statement.
+    pub(crate) fn route_script(&self, pieces: &[KsqlText<'_>]) -> Result<ScriptRoute> {
         let mut session = self.session.clone();
         for (index, piece) in pieces.iter().enumerate() {
             let router = Router {
@@ -311,8 +286,11 @@ impl<'a> Router<'a> {
                 principal: self.principal.clone(),
                 dialect: self.dialect,
             };
-            let Ok(Route::Ksql(ksql) | Route::Query(_, ksql)) = router.route(piece) else {
-                return index;
+            let ksql = match router.route_text(piece.clone()) {
+                Ok(Route::Ksql(ksql) | Route::Query(_, ksql)) => ksql,
+                _ if index > 0 => return Ok(ScriptRoute::Ksql(index)),
+                Ok(Route::Postgres(statement)) => return Ok(ScriptRoute::Postgres(statement)),
+                Err(error) => return Err(error),
             };
 
             // A variable or the dialect can change what a later statement is. Running it reports errors.
@@ -325,7 +303,7 @@ impl<'a> Router<'a> {
                     .prepare(&statement.parsed, &mut session, &Topics::new(), 0);
             }
         }
-        pieces.len()
+        Ok(ScriptRoute::Ksql(pieces.len()))
     }
 
     fn may_be_ksql(&self, create: &CreateView) -> bool {
@@ -339,11 +317,8 @@ impl<'a> Router<'a> {
             && !self.names_view(&create.name)
     }
 
-    fn parse_in_ksql<'k>(&self, piece: &'k KsqlText<'_>) -> Option<&'k ParsedStatement> {
-        let parsed = piece
-            .parsed
-            .get_or_init(|| piece.parse(self.engine, self.session));
-        (**parsed).as_ref().ok()
+    fn parse_in_ksql(&self, piece: &KsqlText<'_>) -> Option<Arc<ParsedStatement>> {
+        piece.parse(self.engine, self.session).ok()
     }
 
     fn is_valid_in_ksql(&self, parsed: &ParsedStatement) -> bool {
@@ -412,13 +387,6 @@ impl<'a> Router<'a> {
             view,
             has_snapshot,
         )))
-    }
-}
-
-fn with_semicolon(statement: &str) -> String {
-    match text::split(statement).unfinished {
-        Some(_) => format!("{statement}\n;"),
-        None => statement.to_owned(),
     }
 }
 

@@ -16,9 +16,9 @@ use crate::{
     context::{environment::Environment, shared_engine::SharedEngine},
     engine::{Outcome, Response, Session, Topics},
     ksql::persistent::statistics::Statistics,
-    request::{failure::ExecutionError, reply::StatementResponse, statement::parse_statement},
+    request::{failure::ExecutionError, reply::StatementResponse, statement::KsqlText},
     rights::access::Access,
-    text,
+    text::{self, ParsedStatement},
 };
 use std::sync::Arc;
 
@@ -36,11 +36,11 @@ pub(crate) struct Executor {
 }
 
 impl Executor {
-    /// Validates all statements, and then runs them in order. Each piece is the text of one.
+    /// Validates all statements, and then runs them in order.
     pub(crate) async fn run_pieces(
         &self,
         access: &Access,
-        pieces: &[&str],
+        pieces: &[KsqlText<'_>],
         session: &mut Session,
     ) -> Result<Vec<StatementResponse>, ExecutionError> {
         let effect = self
@@ -57,8 +57,12 @@ impl Executor {
         let mut responses = Vec::new();
 
         for piece in pieces {
+            let parsed = match piece.parse(&self.engine.current(), session) {
+                Ok(parsed) => parsed,
+                Err(error) => return Err(ExecutionError { responses, ..error }),
+            };
             match self
-                .run_statement(access, piece, session, &mut topics)
+                .run_statement(access, piece.text, &parsed, session, &mut topics)
                 .await
             {
                 Ok(response) => {
@@ -68,7 +72,7 @@ impl Executor {
                         .is_some_and(|it| matches!(it.response, Response::Command { .. }));
                     access
                         .caller
-                        .audit_step(is_command, || self.audit_detail(piece, session));
+                        .audit_step(is_command, || audit_detail(piece.text, &parsed));
                     responses.extend(response);
                 }
                 Err(error) => return Err(ExecutionError { responses, ..error }),
@@ -77,28 +81,16 @@ impl Executor {
         Ok(responses)
     }
 
-    /// Returns a statement without the literals that can be secret. The name of an owner is not.
-    fn audit_detail(&self, piece: &str, session: &Session) -> String {
-        let parsed = parse_statement(&self.engine.current(), piece, session).ok();
-        match parsed
-            .as_ref()
-            .and_then(|it| it.statement.as_owner_change())
-        {
-            Some((id, owner)) => format!("ALTER QUERY {id} OWNER TO '{owner}';"),
-            None => text::without_literals(piece),
-        }
-    }
-
     /// Plans and runs one statement. `known` caches the cluster's topics between the statements
     /// that cannot have changed them.
     async fn run_statement(
         &self,
         access: &Access,
         piece: &str,
+        parsed: &ParsedStatement,
         session: &mut Session,
         known: &mut Option<Topics>,
     ) -> Result<Option<StatementResponse>, ExecutionError> {
-        let parsed = parse_statement(&self.engine.current(), piece, session)?;
         // A statement that is planned again finds the topic of its first attempt.
         let mut creates_sink = false;
         loop {
@@ -166,5 +158,13 @@ impl Executor {
             *known = Some(topics);
             return Ok(response);
         }
+    }
+}
+
+/// Returns a statement without the literals that can be secret. The name of an owner is not.
+fn audit_detail(piece: &str, parsed: &ParsedStatement) -> String {
+    match parsed.statement.as_owner_change() {
+        Some((id, owner)) => format!("ALTER QUERY {id} OWNER TO '{owner}';"),
+        None => text::without_literals(piece),
     }
 }

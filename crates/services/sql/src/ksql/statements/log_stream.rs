@@ -4,7 +4,7 @@ use crate::{
     commands::log::CommandLog,
     context::{environment::Environment, shared_engine::SharedEngine},
     engine::Session,
-    request::failure::Failure,
+    request::{failure::Failure, statement::KsqlText},
     rights::access::Access,
     runtime::{processing_log::Creation, services::Services},
     text::quoted,
@@ -85,7 +85,11 @@ impl LogStream {
         // The stream belongs to the service, whoever is the first to read it.
         let access = Access::unrestricted(&self.engine).for_file();
         self.executor
-            .run_pieces(&access, &[&statement], &mut Session::default())
+            .run_pieces(
+                &access,
+                &[KsqlText::new(&statement)],
+                &mut Session::default(),
+            )
             .await
             .map(drop)
             .map_err(Failure::from)

@@ -7,7 +7,7 @@ use crate::{
     relations::inference::Inference,
     request::{
         failure::{ExecutionError, Failure},
-        statement::{ClassifiedStatement, StatementKind, classify},
+        statement::{ClassifiedStatement, KsqlText, ParseCache, StatementKind},
     },
     rights::{access::Access, required, schemas::require_schema, user_limits::UserLimits},
     text::{Error, ParsedStatement},
@@ -37,14 +37,17 @@ impl Validator {
     pub(crate) async fn validate(
         &self,
         access: &Access,
-        pieces: &[&str],
+        pieces: &[KsqlText<'_>],
         session: Session,
     ) -> Result<ScriptEffect, ExecutionError> {
         let declarations = self
             .inference
             .declarations(access, pieces, &session)
             .await?;
-        let pieces = pieces.iter().map(|piece| (*piece).to_owned()).collect();
+        let pieces = pieces
+            .iter()
+            .map(|it| (it.text.to_owned(), it.cache.clone()))
+            .collect();
         let mut validation = Box::new(Validation {
             dry_run: self.dry_run(access, session).await?,
             pieces,
@@ -147,7 +150,7 @@ impl Validator {
 struct Validation {
     dry_run: DryRun,
     /// The statements that are left.
-    pieces: VecDeque<String>,
+    pieces: VecDeque<(String, ParseCache)>,
     writes: bool,
 }
 
@@ -160,9 +163,13 @@ enum Need {
 impl Validation {
     /// Tries statements until one needs a right that was not checked yet, and returns that.
     fn advance(&mut self) -> Result<Option<Need>, ExecutionError> {
-        while let Some(piece) = self.pieces.front() {
+        while let Some((piece, cache)) = self.pieces.front() {
+            let ksql = KsqlText {
+                text: piece,
+                cache: cache.clone(),
+            };
             let ClassifiedStatement { parsed, kind, .. } =
-                classify(&self.dry_run.engine, piece, &self.dry_run.session)?;
+                ksql.classified(&self.dry_run.engine, &self.dry_run.session)?;
             if kind == StatementKind::Query {
                 return Err(ExecutionError::rejected(
                     &parsed.text,

@@ -14,11 +14,11 @@ use crate::{
         dialect::{Dialect, reads_records},
         failure::{ExecutionError, Failure, FailureKind},
         reply::{Item, LateFailure, Reply, StatementResponse, Warnings},
-        statement::{ClassifiedStatement, StatementKind, offset_of},
+        statement::{ClassifiedStatement, KsqlText, StatementKind, offset_of},
     },
     rights::required,
     server::Server,
-    statements::routing::{KsqlText, Router},
+    statements::routing::Router,
     subscriptions::guard::Reader,
     text::{self, Query, Statement},
 };
@@ -136,7 +136,7 @@ impl EngineCall<'_> {
         let mut session = Session::clone(self.session);
         let run = components
             .entrance
-            .run_statement(access, statement.text, &mut session);
+            .run_statement(access, statement, &mut session);
         let outcome = self.control.wait(Box::pin(run));
 
         let is_in_doubt = match &outcome {

@@ -6,10 +6,11 @@ use super::{
 };
 use crate::{
     engine::{Engine, Response, object_changes::Edit},
+    request::statement::KsqlText,
     statements::{
         inspection,
         rollback::Undo,
-        routing::{KsqlText, PostgresStatement, Route, Router, SubscriptionRoute, ViewRequest},
+        routing::{PostgresStatement, Route, Router, SubscriptionRoute, ViewRequest},
         scope::Client,
         session::{MAX_STATEMENTS, ViewSession},
     },

@@ -9,7 +9,7 @@ mod files;
 pub(crate) use files::home;
 
 use super::{RestResult, Statements, body};
-use crate::{functions::Functions, server::Server, text};
+use crate::{functions::Functions, request::statement::KsqlText, server::Server, text};
 use axum::{Json, body::Bytes, http::HeaderMap};
 use check::CheckResult;
 use serde_json::{Value, json};
@@ -43,14 +43,16 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
             .await?;
         let principal = server.access.caller.principal();
         let script = request.ksql.clone();
+        let pieces = Vec::from_iter(
+            text::split(&complete)
+                .statements
+                .into_iter()
+                .map(KsqlText::new),
+        );
         dry_run.declarations = server
             .components
             .inference
-            .declarations(
-                &server.access,
-                &text::split(&complete).statements,
-                &dry_run.session,
-            )
+            .declarations(&server.access, &pieces, &dry_run.session)
             .await?;
         dry_run.denied.clone_from(&denied);
 
