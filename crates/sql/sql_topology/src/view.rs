@@ -24,6 +24,7 @@
 //! - A generation publishes nothing before its backfill is complete and its predecessor is fenced.
 //!   It then writes only what differs from the log.
 mod alignment;
+mod alignment_timeout;
 mod budget;
 mod control;
 mod cores;
@@ -45,7 +46,6 @@ pub mod results;
 mod settling;
 mod sources;
 mod stages;
-mod standstill;
 mod store;
 mod tables;
 mod trunk;

@@ -1,6 +1,7 @@
 //! The entry from which a worker continues after a restart. This is a stored format.
 use super::{
     alignment::Reading,
+    alignment_timeout::AlignmentTimeout,
     encoding::Area,
     error::{Error, Result},
     event_time::Clocks,
@@ -9,7 +10,6 @@ use super::{
     publisher::Publisher,
     report::Report,
     sources::SourceState,
-    standstill::Standstill,
     store::Format,
 };
 use incremental::Coverage;
@@ -80,7 +80,7 @@ pub(super) struct Control {
     /// What all workers had read at the last first barrier.
     pub coverage: Option<Coverage>,
     #[serde(skip)]
-    pub standstill: Standstill,
+    pub alignment_timeout: AlignmentTimeout,
     /// How far it is with the step from one revision to the next.
     #[serde(default)]
     pub revising: Revising,
@@ -129,11 +129,11 @@ impl Control {
     pub(super) fn give_up_unreachable_moment(&mut self, now_ms: i64) -> Option<i64> {
         let has_conflict = |coverage: &Coverage| coverage.conflicts().next().is_some();
         if !self.coverage.as_ref().is_some_and(has_conflict) {
-            self.standstill.end();
-        } else if self.standstill.is_overdue(now_ms) {
+            self.alignment_timeout.end();
+        } else if self.alignment_timeout.is_overdue(now_ms) {
             self.is_completing = false;
         }
-        self.standstill.due_ms()
+        self.alignment_timeout.due_ms()
     }
 
     pub(super) fn has_read_enough(&self, now_ms: i64) -> bool {

@@ -330,7 +330,7 @@ impl Epochs {
 
     fn start_if_due(&mut self, context: &Context<'_, '_>) -> Turn {
         let now = context.task.wall_time();
-        let for_standstill = self.control.give_up_unreachable_moment(now);
+        let for_timeout = self.control.give_up_unreachable_moment(now);
         let for_tick = self.follow_ticks(context.task);
         let due =
             if context.store.format == Format::Chunks && std::mem::take(&mut self.owes_coverage) {
@@ -339,7 +339,7 @@ impl Epochs {
                 self.next_epoch_ms(context.task)
             };
         if due.is_none_or(|due| due > now) {
-            return Turn::Waits(due.into_iter().chain(for_tick).chain(for_standstill).min());
+            return Turn::Waits(due.into_iter().chain(for_tick).chain(for_timeout).min());
         }
 
         let control = &mut self.control;

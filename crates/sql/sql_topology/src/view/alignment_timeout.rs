@@ -9,7 +9,7 @@ const FIRST_WAIT_MS: i64 = 30_000;
 
 /// It is not stored, so a restart begins with the shortest wait.
 #[derive(Debug, Default)]
-pub(super) struct Standstill(Option<Wait>);
+pub(super) struct AlignmentTimeout(Option<Wait>);
 
 #[derive(Debug)]
 struct Wait {
@@ -17,7 +17,7 @@ struct Wait {
     until_ms: i64,
 }
 
-impl Standstill {
+impl AlignmentTimeout {
     /// Notes that the inputs are at different moments, and returns whether to read all of them.
     pub(super) fn is_overdue(&mut self, now_ms: i64) -> bool {
         // The clock may have gone back.
@@ -50,13 +50,13 @@ mod tests {
 
     #[test]
     fn waits_double_until_the_inputs_meet() {
-        let mut standstill = Standstill::default();
-        let overdue = Vec::from_iter((0..300).filter(|it| standstill.is_overdue(it * 1000)));
+        let mut timeout = AlignmentTimeout::default();
+        let overdue = Vec::from_iter((0..300).filter(|it| timeout.is_overdue(it * 1000)));
         assert_eq!(overdue, [30, 60, 120, 240]);
 
-        standstill.end();
+        timeout.end();
         assert_eq!(
-            (300..400).find(|it| standstill.is_overdue(it * 1000)),
+            (300..400).find(|it| timeout.is_overdue(it * 1000)),
             Some(330)
         );
     }
