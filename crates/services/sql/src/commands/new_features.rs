@@ -209,7 +209,7 @@ mod tests {
         engine::{Engine, Outcome, Session, TopicInfo},
         text::parse,
     };
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     #[test]
     fn only_a_live_server_without_the_version_is_an_earlier_release() {

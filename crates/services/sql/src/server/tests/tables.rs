@@ -26,7 +26,7 @@ fn fill(node: &Node, topic: &str) {
 
 impl Node {
     fn has_view(&self) -> bool {
-        self.server.components.adhoc.views.count() > 0
+        self.server.components.follower.views.count() > 0
     }
 
     fn metric(&self, name: &str) -> u64 {
