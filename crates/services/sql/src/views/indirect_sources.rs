@@ -32,7 +32,7 @@ pub(crate) fn running_warnings(
         }
     }
 
-    warnings.extend(detour_warning(engine, sources));
+    warnings.extend(indirect_source_warning(engine, sources));
     warnings
 }
 
@@ -56,7 +56,7 @@ fn has_row_per_event(engine: &Engine, topic: &str) -> bool {
 }
 
 /// Returns a warning if two topics behind these sources have a common origin.
-fn detour_warning(engine: &Engine, sources: &[ViewSource]) -> Option<String> {
+fn indirect_source_warning(engine: &Engine, sources: &[ViewSource]) -> Option<String> {
     let of_view =
         |topic: &str| running_view(engine, topic).map_or(Vec::new(), Definition::source_topics);
     let of_any_writer = |topic: &str| {

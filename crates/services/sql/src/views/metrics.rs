@@ -39,12 +39,12 @@ const GAUGES: [(&str, &str, Figure); 8] = [
     (
         "mainstem_sql_materialized_view_late_rows",
         "Rows that the view has left out, because they were behind a watermark.",
-        |status| status.outlook.late_rows as f64,
+        |status| status.trends.late_rows as f64,
     ),
     (
         "mainstem_sql_materialized_view_daily_growth_bytes",
         "By how much the view's state and result have grown in a day, lately.",
-        |status| status.outlook.growth_bytes_per_day as f64,
+        |status| status.trends.growth_bytes_per_day as f64,
     ),
 ];
 

@@ -5,7 +5,7 @@ use super::{
     progress::Progress,
     rights::{UNCONFIRMED, to_read_sources},
     service::MaterializedViews,
-    trends::{Outlook, share_disk},
+    trends::{Trends, share_disk},
 };
 use crate::{
     catalog::definition::{Definition, ViewRole, WantedView},
@@ -44,7 +44,7 @@ pub(crate) struct ViewStatus {
     /// The values that its topic has as NULL, because their type there cannot hold them.
     pub unfit_values: i64,
     #[serde(flatten)]
-    pub outlook: Outlook,
+    pub trends: Trends,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub family: Option<FamilyStatus>,
 }
@@ -80,7 +80,7 @@ impl ViewStatus {
         ] {
             lines.extend((count > 0).then(|| format!("{name}: {count}")));
         }
-        lines.extend(self.outlook.lines());
+        lines.extend(self.trends.lines());
         lines
     }
 
@@ -117,7 +117,7 @@ impl MaterializedViews {
         };
 
         status
-            .outlook
+            .trends
             .forecast(self.context.services.storage.free_bytes());
 
         let health = generation.health();
@@ -156,7 +156,7 @@ impl MaterializedViews {
         status.lag += shared.lag;
         status.delay_ms = status.delay_ms.max(shared.delay_ms);
         status.state_bytes += shared.state_bytes / views;
-        status.outlook.growth_bytes_per_day += shared.outlook.growth_bytes_per_day / views;
+        status.trends.growth_bytes_per_day += shared.trends.growth_bytes_per_day / views;
         status.skipped_records += shared.skipped_records;
         status.family = Some(FamilyStatus {
             group: self.context.application_id(&trunk.view),
@@ -190,7 +190,7 @@ impl MaterializedViews {
             },
             error: None,
             family: None,
-            outlook: Outlook::of(&generation.view, &progress, self.context.environment.now()),
+            trends: Trends::of(&generation.view, &progress, self.context.environment.now()),
             epoch: progress.published().cast_signed(),
             lag: lag(&progress.offsets, &present),
             delay_ms: unread_ms(generation, &progress, present).max(self.unpublished_ms(&progress)),
@@ -221,11 +221,8 @@ impl MaterializedViews {
         }
         let mut statuses = join_all(lookups).await;
 
-        let outlooks = statuses.iter_mut().map(|(_, status)| &mut status.outlook);
-        share_disk(
-            outlooks.collect(),
-            self.context.services.storage.free_bytes(),
-        );
+        let trends = statuses.iter_mut().map(|(_, status)| &mut status.trends);
+        share_disk(trends.collect(), self.context.services.storage.free_bytes());
         statuses
     }
 

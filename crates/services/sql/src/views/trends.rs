@@ -10,7 +10,7 @@ const DAY_MS: f64 = 86_400_000.0;
 
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Outlook {
+pub(crate) struct Trends {
     /// By the name of their source. One is `None` until all partitions have a time or are idle.
     watermarks: BTreeMap<String, Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -65,9 +65,9 @@ impl StalledWatermark {
     }
 }
 
-impl Outlook {
+impl Trends {
     pub(super) fn of(view: &Definition, progress: &Progress, now_ms: i64) -> Self {
-        let mut outlook = Self {
+        let mut trends = Self {
             late_rows: progress.sum(|report| report.late_rows),
             future_rows: progress.sum(|report| report.future_rows),
             stalled_watermark: StalledWatermark::of(view, progress, now_ms),
@@ -82,19 +82,18 @@ impl Outlook {
             let text = reported
                 .min()
                 .map(|time| time_text(time, source.time_type()));
-            outlook
+            trends
                 .watermarks
                 .insert(view.plan.sources()[index].table.name.clone(), text);
         }
 
         for report in &progress.reports {
             if let Some(growth) = report.growth {
-                outlook.growth_bytes_per_day +=
-                    growth.bytes_per_day(report.charged_bytes(), now_ms);
-                outlook.growth_span_ms = outlook.growth_span_ms.max(growth.span_ms(now_ms));
+                trends.growth_bytes_per_day += growth.bytes_per_day(report.charged_bytes(), now_ms);
+                trends.growth_span_ms = trends.growth_span_ms.max(growth.span_ms(now_ms));
             }
         }
-        outlook
+        trends
     }
 
     pub(super) fn forecast(&mut self, free_bytes: Option<u64>) {
@@ -133,7 +132,7 @@ impl Outlook {
 }
 
 /// All views fill one disk. The fastest gets that forecast, because the remedy begins there.
-pub(super) fn share_disk(views: Vec<&mut Outlook>, free_bytes: Option<u64>) {
+pub(super) fn share_disk(views: Vec<&mut Trends>, free_bytes: Option<u64>) {
     let total = views.iter().map(|it| it.growth_bytes_per_day.max(0)).sum();
     if let Some(fastest) = views.into_iter().max_by_key(|it| it.growth_bytes_per_day) {
         fastest.disk_full_in_ms = time_to_fill(free_bytes, total);

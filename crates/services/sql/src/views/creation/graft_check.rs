@@ -14,7 +14,11 @@ const PAGE_ROWS: usize = 4096;
 
 impl MaterializedViews {
     /// Refuses a revision that would drop rows which only the result of the `previous` one has.
-    pub(super) async fn rehearse(&self, previous: &Definition, revised: &Definition) -> Result<()> {
+    pub(super) async fn check_graft(
+        &self,
+        previous: &Definition,
+        revised: &Definition,
+    ) -> Result<()> {
         let screen = Screen::of_earlier_result(&revised.plan, self.context.max_memory_bytes);
         let Some(mut screen) = screen else {
             return Ok(());

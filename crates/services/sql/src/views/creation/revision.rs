@@ -51,7 +51,7 @@ impl MaterializedViews {
             );
         }
 
-        Box::pin(self.rehearse(previous, &revised)).await?;
+        Box::pin(self.check_graft(previous, &revised)).await?;
         Ok(Some(revised))
     }
 }
