@@ -195,13 +195,15 @@ impl Levels {
         self.closest(logger).map_or(self.root, |(_, level)| *level)
     }
 
-    /// A moved module has the level of its logger, unless the filter names its new path.
+    /// A moved module has the level of its logger, unless the filter names one of its paths.
     fn level_of_module(&self, path: &str) -> LogLevel {
         let logger = moved::logger_of(path).unwrap_or_else(|| path.to_owned());
-        match self.closest(path) {
-            Some((name, level)) if !logger.starts_with(name) => *level,
-            _ => self.level_of(&logger),
-        }
+        let earlier = moved::earlier_path(path);
+        let paths = [path].into_iter().chain(earlier.as_deref());
+        paths
+            .filter_map(|path| self.closest(path))
+            .find(|(name, _)| !logger.starts_with(*name))
+            .map_or_else(|| self.level_of(&logger), |(_, level)| *level)
     }
 
     /// Returns the level that counts for each logger.
@@ -362,6 +364,8 @@ mod tests {
         let jdbc = "mainstem_database_connectors::jdbc::sink";
         let log = "mainstem_sql::commands::log";
         let termination = "mainstem_sql::commands::log::termination";
+        let budget = "mainstem_sql::views::budget";
+        let cache = "mainstem_sql::ksql::tables::cache::follower";
 
         for (filter, module, passes) in [
             ("info", jdbc, false),
@@ -375,6 +379,11 @@ mod tests {
             ("mainstem_sql::server::statements=debug", log, true),
             ("mainstem_sql::server::statements=debug", termination, false),
             ("mainstem_sql::commands=debug", termination, true),
+            ("mainstem_sql::materialized::budget=debug", budget, true),
+            ("mainstem_sql::materialized::copy=debug", budget, false),
+            ("mainstem_sql::server::views=debug", cache, true),
+            ("mainstem_sql::tables=debug", cache, true),
+            ("mainstem_sql::ksql=debug", cache, true),
         ] {
             let targets = Levels::new(&filter.parse().expect("a filter")).filter();
             let is_enabled = targets.would_enable(module, &tracing::Level::DEBUG);

@@ -3,7 +3,7 @@
 //! Operators have the names of loggers in their filters and alerts. So a module that moves keeps
 //! its logger, through a row in this table.
 
-/// The path of a module, and its logger. A row also covers the modules below it.
+/// The path of a module in 0.3.0, and its logger. A row also covers the modules below it.
 #[rustfmt::skip]
 const MOVED: &[(&str, &str)] = &[
     ("mainstem_connector_support", "mainstem_connectors"),
@@ -39,27 +39,64 @@ const MOVED: &[(&str, &str)] = &[
     ("mainstem_sql_topology::topology", "mainstem_sql::topology"),
 ];
 
+/// The present path of a module, and that in 0.3.0, which filters can name too.
+#[rustfmt::skip]
+const MOVED_AGAIN: &[(&str, &str)] = &[
+    ("mainstem_sql::connectors", "mainstem_sql::managed"),
+    ("mainstem_sql::ksql::headless", "mainstem_sql::commands::headless"),
+    ("mainstem_sql::ksql::persistent", "mainstem_sql::persistent"),
+    ("mainstem_sql::ksql::reading", "mainstem_sql::reading"),
+    ("mainstem_sql::ksql::rebuilds", "mainstem_sql::commands::rebuilds"),
+    ("mainstem_sql::ksql::statements::log_stream", "mainstem_sql::commands::log_stream"),
+    ("mainstem_sql::ksql::tables", "mainstem_sql::tables"),
+    ("mainstem_sql::ksql::tables::cache", "mainstem_sql::tables::views"),
+    ("mainstem_sql::server::follower", "mainstem_sql::commands::follower"),
+    ("mainstem_sql::server::grant_expiry", "mainstem_sql::commands::grant_expiry"),
+    ("mainstem_sql::statements::database_sources", "mainstem_sql::entrance::views::captured"),
+    ("mainstem_sql::views", "mainstem_sql::materialized"),
+];
+
 /// Returns the logger of a module, or `None` if that is the module's own path.
 pub(crate) fn logger_of(path: &str) -> Option<String> {
-    let covering_rows = MOVED.iter().filter_map(|(module, logger)| {
-        let rest = path.strip_prefix(module)?;
-        (rest.is_empty() || rest.starts_with("::")).then_some((logger, rest))
-    });
-    let (logger, rest) = covering_rows.min_by_key(|(_, rest)| rest.len())?;
-    Some(format!("{logger}{rest}"))
+    let earlier = earlier_path(path);
+    translate(MOVED.iter().copied(), earlier.as_deref().unwrap_or(path)).or(earlier)
 }
 
-/// Returns the paths of all moved modules.
+/// Returns the path that a module had in 0.3.0, if that was another.
+pub(super) fn earlier_path(path: &str) -> Option<String> {
+    translate(MOVED_AGAIN.iter().copied(), path)
+}
+
+/// Returns the present paths of all moved modules.
 pub(super) fn modules() -> impl Iterator<Item = String> {
-    MOVED.iter().map(|(module, _)| (*module).to_owned())
+    MOVED.iter().chain(MOVED_AGAIN).map(|(module, _)| {
+        let reversed = MOVED_AGAIN.iter().map(|&(new, old)| (old, new));
+        translate(reversed, module).unwrap_or_else(|| (*module).to_owned())
+    })
 }
 
-/// Returns the paths within moved modules that the name of a logger can stand for.
-pub(super) fn paths_of(name: &str) -> impl Iterator<Item = String> {
-    MOVED.iter().filter_map(move |(module, logger)| {
-        let rest = name.strip_prefix(logger)?;
-        Some(format!("{module}{rest}"))
-    })
+/// Returns the paths that a name in a filter can stand for.
+pub(super) fn paths_of(name: &str) -> Vec<String> {
+    let mut paths = vec![name.to_owned()];
+    for table in [MOVED, MOVED_AGAIN] {
+        for path in paths.clone() {
+            paths.extend(table.iter().filter_map(|(new, old)| {
+                let rest = path.strip_prefix(old)?;
+                Some(format!("{new}{rest}"))
+            }));
+        }
+    }
+    paths
+}
+
+/// Replaces the start of a path, by the row that covers most of it.
+fn translate<'a>(rows: impl Iterator<Item = (&'a str, &'a str)>, path: &str) -> Option<String> {
+    let covering_rows = rows.filter_map(|(from, to)| {
+        let rest = path.strip_prefix(from)?;
+        (rest.is_empty() || rest.starts_with("::")).then_some((to, rest))
+    });
+    let (to, rest) = covering_rows.min_by_key(|(_, rest)| rest.len())?;
+    Some(format!("{to}{rest}"))
 }
 
 #[cfg(test)]
