@@ -5,6 +5,8 @@
 //! module and its children count as one; the layer's own file counts as one more. Tests may use
 //! everything.
 //!
+//! A module whose file only declares others is a group. The rule against circles holds within it too.
+//!
 //! A top module can be one type with its parts, and no group of modules. Its row then says
 //! `(each one module)` after the names, and its files may use each other.
 //!
@@ -89,6 +91,12 @@ fn crate_problems(folder: &str, layers: &[Layer<'_>], files: &[(String, String)]
         .collect();
     sources.retain(|source| !tests.iter().any(|test| source.module.starts_with(test)));
     let modules: BTreeSet<_> = sources.iter().map(|source| source.module.clone()).collect();
+    let groups = BTreeSet::from_iter(
+        sources
+            .iter()
+            .filter(|it| it.is_group)
+            .map(|it| &it.module[..]),
+    );
     let root = sources
         .iter()
         .find(|source| source.module.is_empty())
@@ -118,8 +126,9 @@ fn crate_problems(folder: &str, layers: &[Layer<'_>], files: &[(String, String)]
                 .get(path[0])
                 .filter(|_| rank(path).is_none())
                 .map_or(path, |path| *path);
-            let from = unit(module, &modules);
-            let to = unit(path, &modules);
+            let depth = depth_of_units(module, path, &groups);
+            let from = unit(module, depth, &modules);
+            let to = unit(path, depth, &modules);
             if layers[layer].is_one_module && path[0] == module[0] {
                 continue;
             }
@@ -146,11 +155,23 @@ fn crate_problems(folder: &str, layers: &[Layer<'_>], files: &[(String, String)]
     problems.into_iter().chain(circles(&graph)).collect()
 }
 
-/// The module of a layer that a path leads into, or else the layer itself.
-fn unit<'a>(path: &[&'a str], modules: &BTreeSet<Path<'a>>) -> Path<'a> {
-    path.get(..2)
+/// Two paths are compared below their layer, or below the innermost group that has both.
+fn depth_of_units(from: &[&str], to: &[&str], groups: &BTreeSet<&[&str]>) -> usize {
+    let mut depth = 2;
+    while from
+        .get(..depth)
+        .is_some_and(|it| to.starts_with(it) && groups.contains(it))
+    {
+        depth += 1;
+    }
+    depth
+}
+
+/// The module at this depth that a path leads into, or else its parent.
+fn unit<'a>(path: &[&'a str], depth: usize, modules: &BTreeSet<Path<'a>>) -> Path<'a> {
+    path.get(..depth)
         .filter(|module| modules.contains(*module))
-        .unwrap_or(&path[..1])
+        .unwrap_or(&path[..depth - 1])
         .to_vec()
 }
 
@@ -197,6 +218,7 @@ struct Source<'a> {
     module: Path<'a>,
     uses: Vec<Use<'a>>,
     test_modules: Vec<Path<'a>>,
+    is_group: bool,
 }
 
 struct Use<'a> {
@@ -214,13 +236,16 @@ impl<'a> Source<'a> {
         } else {
             name.split('/').collect()
         };
+        let tokens = tokens(text);
+        let mut items = tokens.split_inclusive(|token| *token == ";");
         let mut source = Self {
+            is_group: items
+                .all(|item| matches!(item, ["mod", _, ";"] | ["pub", .., "mod", _, ";"])),
             file,
             module: module.clone(),
             uses: Vec::new(),
             test_modules: Vec::new(),
         };
-        let tokens = tokens(text);
         let children: Vec<_> = tokens
             .windows(2)
             .filter(|pair| pair[0] == "mod")

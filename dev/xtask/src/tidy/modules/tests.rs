@@ -160,3 +160,20 @@ fn the_files_of_a_layer_that_is_one_module_may_use_each_other_but_no_later_layer
     assert_eq!(found.len(), 1, "{found:#?}");
     assert!(found[0].contains("`engine` uses `server`"), "{found:#?}");
 }
+
+#[test]
+fn the_modules_of_a_group_form_no_circle() {
+    let with_parent = |text| {
+        [
+            ("api/group", text),
+            ("api/group/a", "use super::b::B;"),
+            ("api/group/b", "use super::a::A;"),
+        ]
+    };
+
+    check(
+        &with_parent("mod a; pub(crate) mod b;"),
+        &["api::group::a -> api::group::b -> api::group::a"],
+    );
+    check(&with_parent("mod a; mod b; struct Whole;"), &[]);
+}
