@@ -1,5 +1,6 @@
 mod agreement;
 mod broker;
+mod definitions;
 mod exactly_once;
 mod failures;
 mod headless;

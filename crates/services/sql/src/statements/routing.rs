@@ -419,3 +419,6 @@ pub fn endpoint_of(statement: &str) -> Option<Endpoint> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
