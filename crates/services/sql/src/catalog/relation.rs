@@ -179,8 +179,9 @@ impl Relation {
         Some(source)
     }
 
-    /// Makes it a stored table with the latest of these columns.
+    /// Gives a stored table the latest of these columns.
     pub(crate) fn set_stored(&mut self, table: StoredTable) {
+        assert!(self.is_stored_table(), "a relation keeps its kind");
         self.query.columns = visible_columns(table.versions.current());
         self.kind = RelationKind::Table(table);
     }

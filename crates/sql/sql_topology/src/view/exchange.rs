@@ -123,6 +123,11 @@ impl Exchange {
         barrier: &Barrier,
         context: &mut WorkerContext<'_>,
     ) -> Result<()> {
+        assert!(
+            self.open.is_empty() && self.full.is_empty(),
+            "a barrier follows all rows of its stage"
+        );
+
         let mut message = vec![BARRIER];
         serde_json::to_writer(&mut message, barrier)?;
 

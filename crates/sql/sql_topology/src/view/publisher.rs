@@ -104,6 +104,11 @@ impl Publisher {
         coverage: Option<&Coverage>,
         context: &mut Context<'_, '_>,
     ) -> Result<bool> {
+        assert!(
+            !self.is_blocked(job),
+            "a generation publishes only after its predecessor is fenced"
+        );
+
         if let Some(trunk) = &mut self.trunk {
             if trunk.continue_snapshot(job, context)? {
                 return Ok(false);

@@ -595,6 +595,11 @@ impl Epochs {
     }
 
     fn end_next_stage(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
+        assert!(
+            self.stages.iter().all(|stage| !stage.is_paused),
+            "a stage ends only when no operator has work left"
+        );
+
         let barrier = &mut self.control.barrier;
         let event_time = &mut self.sources.event_time;
         if barrier.ended_stages == 0 {
