@@ -18,6 +18,7 @@ pub(crate) mod routing;
 pub(crate) mod scope;
 pub(crate) mod script;
 pub(crate) mod session;
+pub(crate) mod source_flush;
 pub(crate) mod subscription;
 mod table_commit;
 mod writes;

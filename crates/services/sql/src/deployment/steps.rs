@@ -9,8 +9,8 @@ use crate::{
     },
     engine::object_changes::Edit,
     statements::{
-        commit::await_rows, connectors::reach, database_sources::flush_source, editor::Editor,
-        scope::Client, session::ViewSession,
+        commit::await_rows, connectors::reach, editor::Editor, scope::Client, session::ViewSession,
+        source_flush::flush_source,
     },
 };
 use postgres_wire::codes;

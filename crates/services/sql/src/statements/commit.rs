@@ -2,8 +2,9 @@
 //!
 //! Topics are named only now, because tools create a view under a temporary name and rename it.
 use super::{
-    connectors, database_sources,
+    connectors,
     scope::{Client, Scope},
+    source_flush,
 };
 use crate::{
     catalog::{
@@ -78,9 +79,9 @@ pub(crate) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
             .audit_step(true, || crate::text::without_literals(&edit.statement));
     }
 
-    database_sources::await_dropped(client, committed.objects(), &changed)?;
+    source_flush::await_dropped(client, committed.objects(), &changed)?;
     connectors::start_created(client, &changed)?;
-    database_sources::await_created(client, &changed)?;
+    source_flush::await_created(client, &changed)?;
     start_index_builds(client, committed.objects(), scope.objects());
     for view in &defined {
         await_rows(client, view).inspect_err(|_| {

@@ -226,7 +226,7 @@ pub(super) fn refresh(scope: &Scope<'_>, subject: &Subject) -> Result<String> {
 
     let tables = ask(client, &connector, TableAction::Refresh, table)?;
     if connector.is_source() {
-        super::database_sources::follow(client, &connector)?;
+        follow(client, &connector)?;
     }
     let errors = Vec::from_iter(tables.iter().filter_map(|it| {
         Some(format!(
@@ -363,4 +363,12 @@ fn visible_status(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<Con
 
 fn number(known: Option<u64>) -> String {
     known.map(|it| it.to_string()).unwrap_or_default()
+}
+
+/// Lets the next statement see the tables of the last moment.
+pub(super) fn follow(client: &Client, source: &ManagedConnector) -> Result<()> {
+    client
+        .control
+        .wait(Box::pin(client.adhoc.connectors.follow_source(source.id)))?
+        .map(drop)
 }

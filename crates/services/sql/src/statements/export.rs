@@ -3,10 +3,7 @@ pub(crate) mod ksql;
 pub(crate) mod names;
 pub(crate) mod postgres;
 
-use super::{
-    scope::{Scope, missing},
-    session::ViewSession,
-};
+use super::scope::{Client, Scope, missing};
 use crate::{
     catalog::{objects::ksql_name, relation::Relation},
     connectors::clause::PLACEHOLDER,
@@ -41,10 +38,9 @@ impl Item {
     }
 }
 
-impl ViewSession<'_> {
+impl Client {
     pub(crate) fn export(&self) -> Result<Export> {
-        let client = &self.client;
-        let scope = client.scope(&[])?;
+        let scope = self.scope(&[])?;
         let roles = scope.execution.roles()?;
         let mut all = postgres::schemas(scope.objects(), |it| roles.owns(it));
         all.extend(ksql::types(scope.engine()));
@@ -60,24 +56,24 @@ impl ViewSession<'_> {
 
         if roles.is_administrator() {
             all.extend(ksql::insert_queries(scope.engine()));
-            match client.wait(client.worker()?.get("/connectors?expand=info")) {
+            match self.wait(self.worker()?.get("/connectors?expand=info")) {
                 Ok(listed) => all.extend(ksql::connectors(&listed)),
                 Err(error) => {
-                    client.warn(format!("the export lacks the plain connectors: {error}"));
+                    self.warn(format!("the export lacks the plain connectors: {error}"));
                 }
             }
         } else {
-            client.warn("the export lacks what others own, INSERT INTO and plain connectors");
+            self.warn("the export lacks what others own, INSERT INTO and plain connectors");
         }
 
         let script =
             Vec::from_iter(all.iter().map(|it| it.statements.join("\n") + "\n")).join("\n");
         if script.contains(PLACEHOLDER) {
-            client.warn(format!("secrets in plain text are left out; give Connect the variables that the file names as {PLACEHOLDER}..."));
+            self.warn(format!("secrets in plain text are left out; give Connect the variables that the file names as {PLACEHOLDER}..."));
         }
         Ok(Export {
             script,
-            warnings: std::iter::from_fn(|| client.control.warnings.pop()).collect(),
+            warnings: std::iter::from_fn(|| self.control.warnings.pop()).collect(),
         })
     }
 }

@@ -147,7 +147,7 @@ impl ViewSession<'_> {
         let named = name
             .map(|it| self.client.scope(self.edits)?.visible(it))
             .transpose()?;
-        super::database_sources::flush(&self.client, named.as_ref())?;
+        super::source_flush::flush(&self.client, named.as_ref())?;
 
         // A migration may have changed the catalog meanwhile.
         let scope = self.client.scope(self.edits)?;

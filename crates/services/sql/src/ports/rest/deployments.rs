@@ -41,7 +41,7 @@ async fn apply(mut server: Server, headers: HeaderMap, bytes: Bytes) -> RestResu
 
 async fn export(server: Server) -> RestResult<Json<Export>> {
     server.components.commands.ready().await?;
-    in_session(&server, |session| session.export()).await
+    in_session(&server, |session| session.client.export()).await
 }
 
 async fn accept(server: &mut Server, mut request: Request) -> RestResult<Request> {
