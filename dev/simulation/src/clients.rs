@@ -193,7 +193,7 @@ pub(crate) fn spawn(runtime: &Runtime, member: &Member, shared: &Shared, mut ran
                 work.push(Box::pin(mistakes::make_and_undo(client(), name)));
             }
         }
-        Scenario::Tail | Scenario::Silence => {}
+        Scenario::Tail | Scenario::Silence | Scenario::Power => {}
     }
 
     shared.seen().working = work.len();

@@ -22,7 +22,7 @@ pub(crate) struct Layout {
 
 impl Layout {
     pub(crate) fn choose(random: &mut Random, scenario: Scenario) -> Self {
-        if scenario == Scenario::Tail {
+        if matches!(scenario, Scenario::Tail | Scenario::Power) {
             // A controller must elect while most brokers are down.
             return Self {
                 scenario,

@@ -350,7 +350,7 @@ fn settings(id: i32, layout: &Layout, syncs: bool) -> Vec<(String, String)> {
     // The default flushes only transactions. The scenarios of losses must be able to lose those too.
     let durability = match layout.scenario {
         _ if syncs => "flush",
-        Scenario::Machines | Scenario::Undo => "default",
+        Scenario::Machines | Scenario::Undo | Scenario::Power => "default",
         _ => "os",
     };
 

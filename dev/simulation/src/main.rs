@@ -15,6 +15,7 @@ mod faults;
 mod large;
 mod layout;
 mod machine;
+mod power;
 mod replicas;
 mod run;
 mod scenario;
@@ -31,7 +32,7 @@ const USAGE: &str = "\
 mainstem-simulation [--seeds FIRST..END] [--jobs N]   run many simulations (default: 0..200, on all cores)
 mainstem-simulation --seed N [--log LEVEL]            run one, and print what happened
 
-  --scenario NAME   what fails: machines (default), files, the tail of a log, all disks, nodes in silence, or machines during an undo
+  --scenario NAME   what fails: machines (default), files, the tail of a log, all disks, the power of all brokers, nodes in silence, or machines during an undo
   --brokers N       instead of a scenario, time failovers and restarts among 6 to 250 brokers
   --tiered          topics keep only their newest records on the disks, and the bucket fails too
   --no-power-cuts   no machine loses what was not synced
@@ -205,6 +206,7 @@ fn one(seed: u64, variant: Variant, log_level: Option<&str>) -> bool {
         }
         match variant.brokers {
             Some(brokers) => large::run(seed, brokers),
+            None if variant.scenario == Scenario::Power => power::run(seed),
             None => run::run(seed, variant),
         }
     });

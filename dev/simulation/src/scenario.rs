@@ -22,13 +22,15 @@ pub(crate) enum Scenario {
     Silence,
     /// As `Machines`, while a topic is deleted or emptied again and again, and brought back.
     Undo,
+    /// All brokers lose power, with records that are not synced. Their replicas must agree again.
+    Power,
 }
 
 /// The broker whose files or whose tail are lost.
 pub(crate) const VICTIM: i32 = 3;
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Machines,
         Self::Files,
         Self::Tail,
@@ -36,6 +38,7 @@ impl Scenario {
         Self::Survivors,
         Self::Silence,
         Self::Undo,
+        Self::Power,
     ];
 
     pub(crate) fn name(self) -> String {
@@ -44,7 +47,10 @@ impl Scenario {
 
     /// Whether logs are compacted, and a share group reads.
     pub(crate) fn runs_everything(self) -> bool {
-        !matches!(self, Self::Machines | Self::Silence | Self::Undo)
+        !matches!(
+            self,
+            Self::Machines | Self::Silence | Self::Undo | Self::Power
+        )
     }
 
     pub(crate) fn bucket_settings(self) -> &'static [(&'static str, &'static str)] {

@@ -28,6 +28,12 @@ fn clusters_lose_nothing_whatever_fails() {
 }
 
 #[test]
+fn replicas_have_the_same_records_after_all_brokers_have_lost_power() {
+    let (is_kept, output) = run(&["--scenario", "power", "--seeds", "0..4"]);
+    assert!(is_kept, "{output}");
+}
+
+#[test]
 fn deleted_topics_and_records_come_back_whatever_fails() {
     let (is_kept, output) = run(&["--scenario", "undo", "--seeds", "11..14"]);
     assert!(is_kept, "{output}");

@@ -1,4 +1,4 @@
-//! Sets a large cluster up, and waits for its states. It asks only the first three brokers for
+//! Sets a cluster up, and waits for its states. It asks only the first three brokers for
 //! metadata, so faults must spare them.
 use super::{Client, MS, Shared, TOPIC, failover, topics};
 use host::network::Member;

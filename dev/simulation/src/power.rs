@@ -1,0 +1,194 @@
+//! All brokers lose power at once, twice, with acknowledged records that no disk has synced.
+//!
+//! Each disk keeps another part of each log, so records may be lost, and the promises to the usual
+//! clients do not hold. Two others do:
+//!
+//! - Replicas that are in sync have the same records.
+//! - A record survives the first cut if one disk has it, and its broker reaches the others in time.
+use crate::{
+    clients::{Operator, Shared, TOPIC},
+    layout::{BROKERS, Layout},
+    machine::{DATA, Machine},
+    replicas,
+    run::{self, Outcomes},
+    scenario::{Scenario, VICTIM},
+    world::World,
+};
+use mainstem_simulation::{Random, system};
+use records::Batches;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+const PARTITIONS: i32 = 12;
+const RECORDS_PER_PARTITION: usize = 6;
+
+const SECOND: Duration = Duration::from_secs(1);
+const SLOWEST_PACKET: Duration = Duration::from_millis(10);
+const OUTAGE: Duration = Duration::from_secs(3);
+/// Longer than a leader waits for a replica that may have its lost records.
+const LONG_ABSENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Debug, thiserror::Error)]
+#[error("the operator has waited {TIMEOUT:?} for {0}")]
+struct Timeout(&'static str);
+
+/// With an odd seed, one broker reaches the others only when they have gone on without it.
+pub(crate) fn run(seed: u64) -> Outcomes {
+    run::record_panics();
+    system::simulate(seed);
+    let mut random = Random::new(seed);
+    let network = World::network(&mut random, SLOWEST_PACKET);
+    let layout = Layout::choose(&mut random, Scenario::Power);
+    let mut world = World::with_layout(&mut random, network, layout, false);
+
+    let late = (!seed.is_multiple_of(2)).then_some(VICTIM);
+    let mut violations = play(&mut world, late).unwrap_or_else(|error| vec![error.to_string()]);
+    violations.extend(run::take_panics());
+
+    Outcomes {
+        violations,
+        trace: world.network.trace(),
+        summary: format!("{PARTITIONS} partitions have lost power on all brokers"),
+        log: vec![(Duration::ZERO, world.layout.to_string())],
+    }
+}
+
+/// Returns the promises that were broken.
+fn play(world: &mut World, late: Option<i32>) -> Result<Vec<String>, Timeout> {
+    wait_until_whole(world)?;
+    let creation = operator(world).create(TOPIC, PARTITIONS);
+    finish(world, "the topic", creation)?;
+
+    // It gives each record another value.
+    let shared = Shared::default();
+    write_records(world, &shared)?;
+    cut_power(world);
+    let survivors: Vec<_> = (0..PARTITIONS)
+        .map(|partition| longest_log(world, partition, late))
+        .collect();
+    recover(world, late)?;
+    let mut violations = check(world, &survivors);
+
+    // The second cut meets logs with gaps. A leader can now lose whole leader epochs, whose records
+    // its followers must then truncate. So no record is sure to survive.
+    write_records(world, &shared)?;
+    cut_power(world);
+    recover(world, late)?;
+    violations.extend(check(world, &[0; PARTITIONS as usize]));
+    Ok(violations)
+}
+
+fn cut_power(world: &mut World) {
+    // The checkpoints of the high watermarks later tell each broker what it has lost.
+    world.run_for(3 * SECOND);
+
+    for machine in &mut world.machines[..BROKERS.len()] {
+        machine.turn_off(&world.network, world.now + OUTAGE);
+    }
+}
+
+fn recover(world: &mut World, late: Option<i32>) -> Result<(), Timeout> {
+    world.run_for(OUTAGE);
+    restore_power(world, late);
+    wait_until_whole(world)?;
+    // A leader that still lacks records hands over, and is out of sync once more.
+    world.run_for(3 * SECOND);
+    wait_until_whole(world)
+}
+
+fn write_records(world: &mut World, shared: &Shared) -> Result<(), Timeout> {
+    for _ in 0..RECORDS_PER_PARTITION {
+        let writes: Vec<_> = (0..PARTITIONS)
+            .map(|partition| {
+                Operator::new(world.client.clone(), shared.clone()).write(partition, None)
+            })
+            .collect();
+        finish(world, "acknowledgements", async move {
+            writes.into_iter().collect::<JoinSet<_>>().join_all().await;
+        })?;
+    }
+    Ok(())
+}
+
+/// The late broker does reach the controller, which would otherwise wait for it with the elections.
+fn restore_power(world: &mut World, late: Option<i32>) {
+    let brokers = &world.machines[..BROKERS.len()];
+    for machine in brokers {
+        world.network.is_back(&machine.member);
+    }
+
+    if let Some(late) = brokers.iter().find(|machine| Some(machine.id) == late) {
+        for other in brokers.iter().filter(|other| other.id != late.id) {
+            world.network.block(&late.member, &other.member, 9092);
+        }
+        world.run_for(LONG_ABSENCE);
+        world.network.heal();
+    }
+}
+
+/// Returns how many records the best disk has kept of a partition, among the brokers in time.
+fn longest_log(world: &World, partition: i32, late: Option<i32>) -> usize {
+    let in_time = world.machines.iter().filter(|it| Some(it.id) != late);
+    let counts = in_time.map(|machine| intact_records(machine, partition));
+    counts.max().unwrap_or(0)
+}
+
+/// Each batch has one record, and each log one segment.
+fn intact_records(machine: &Machine, partition: i32) -> usize {
+    let segment = format!("{DATA}/{TOPIC}-{partition}/00000000000000000000.log");
+    let mut files = machine.disk.files().into_iter();
+    let Some((_, content)) = files.find(|(path, _)| path.ends_with(&segment)) else {
+        return 0;
+    };
+
+    Batches::new(content.into())
+        .map_while(Result::ok)
+        .take_while(|batch| batch.verify_crc().is_ok())
+        .count()
+}
+
+fn check(world: &World, survivors: &[usize]) -> Vec<String> {
+    let logs = match replicas::scan(&world.machines, TOPIC) {
+        Ok(logs) => logs,
+        Err(damage) => return vec![damage],
+    };
+
+    let mut violations = Vec::new();
+    for (partition, &survived) in (0..).zip(survivors) {
+        let of_partition = logs.iter().filter(|log| log.partition == partition);
+        let replicas: Vec<_> = of_partition.map(|log| &log.entries).collect();
+        let counts: Vec<_> = replicas.iter().map(|entries| entries.len()).collect();
+
+        if replicas.len() < BROKERS.len() || replicas.iter().any(|it| *it != replicas[0]) {
+            violations.push(format!(
+                "the in-sync replicas of {TOPIC}-{partition} differ: they have {counts:?} records"
+            ));
+        } else if counts[0] < survived {
+            violations.push(format!(
+                "{TOPIC}-{partition} has {} records, although a disk had kept {survived}",
+                counts[0]
+            ));
+        }
+    }
+    violations
+}
+
+fn wait_until_whole(world: &mut World) -> Result<(), Timeout> {
+    let waiting = operator(world).wait_until_whole(BROKERS.len());
+    finish(world, "all replicas to be in sync", waiting)
+}
+
+fn operator(world: &World) -> Operator {
+    Operator::new(world.client.clone(), Shared::default())
+}
+
+fn finish(
+    world: &mut World,
+    what: &'static str,
+    work: impl Future<Output = ()> + Send + 'static,
+) -> Result<(), Timeout> {
+    let task = world.clients.spawn(work);
+    let is_in_time = world.run_until(TIMEOUT, &|_| task.is_finished());
+    is_in_time.then_some(()).ok_or(Timeout(what))
+}
