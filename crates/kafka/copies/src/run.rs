@@ -147,7 +147,10 @@ pub fn check(bytes: Bytes, inflated_limit: usize) -> Result<Vec<RecordBatch>, Er
     for batch in &mut batches {
         let batch = batch?;
         batch.verify_crc()?;
-        if batch.has_producer_id() || batch.is_transactional() || batch.is_control() {
+
+        // Brokers mark abandoned offsets by the producer epoch of an empty batch.
+        let is_marked = batch.record_count == 0 && batch.producer_epoch != ProducerEpoch::NONE;
+        if is_marked || batch.has_producer_id() || batch.is_transactional() || batch.is_control() {
             return Err(Error::NotPlain(batch.base_offset));
         }
 
@@ -224,6 +227,18 @@ mod tests {
                 .collect();
             assert_eq!(found, expected);
         }
+    }
+
+    #[test]
+    fn an_empty_batch_with_a_producer_epoch_is_refused() {
+        let mut header = BatchHeader::read(&run(0, 5)).unwrap();
+        header.producer_epoch = ProducerEpoch(i16::MAX);
+        header.set_crc(&[]);
+        let checked = check(
+            Bytes::copy_from_slice(&header.to_bytes()),
+            DEFAULT_INFLATED_LIMIT,
+        );
+        assert!(matches!(checked, Err(Error::NotPlain(_))));
     }
 
     #[test]

@@ -25,8 +25,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+mod gaps;
 #[cfg(test)]
 mod tests;
+
+pub use gaps::GapVerdict;
 
 /// What decides whether replicas are in sync, and whether they are enough.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +95,7 @@ pub struct Leader {
     /// The end of what may be acknowledged.
     end: Offset,
     high_watermark: Offset,
+    gaps: gaps::Gaps,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -170,6 +174,7 @@ impl Leader {
             elected_at: now,
             end: log.durable_end(),
             high_watermark: log.high_watermark(),
+            gaps: gaps::Gaps::default(),
         }
     }
 

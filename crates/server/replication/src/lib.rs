@@ -40,5 +40,5 @@ pub use divergence::{EpochEnd, FetchPosition, LogEnds, Mismatch};
 pub use follower::{Answer, Follower, Step};
 pub use isolation::{Contacts, Isolation, Reachability};
 pub use isr::{InSyncReplica, IsrChange, Partition};
-pub use leader::{Brokers, FollowerFetch, Leader, Progress, Registration, Settings};
+pub use leader::{Brokers, FollowerFetch, GapVerdict, Leader, Progress, Registration, Settings};
 pub use throttle::{Allowance, Throttle, ThrottledReplicas};

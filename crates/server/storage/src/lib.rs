@@ -8,7 +8,7 @@
 //! ```text
 //! TOPIC-PARTITION/  00000000000000000000.log  .index  .timeindex  .txnindex  .snapshot
 //!                   leader-epoch-checkpoint  partition.metadata  mainstem-manifest  missing-offsets  damaged-batches
-//!                   mainstem-remote-prefix  mainstem-removed  mainstem-kept
+//!                   mainstem-remote-prefix  mainstem-removed  mainstem-kept  abandoned-offsets
 //! at the root       meta.properties  .lock  .kafka_cleanshutdown  recovery-point-offset-checkpoint
 //!                   replication-offset-checkpoint  log-start-offset-checkpoint  cleaner-offset-checkpoint  .mainstem-last-run
 //!                   .mainstem-scrubber  mainstem-NUMBER-MARKER.wal  TOPIC-PARTITION.ID-future/
@@ -94,8 +94,8 @@ pub use file_records::FileRecords;
 pub use flusher::batch_flushes;
 pub use fs::FileSystem;
 pub use log::{
-    DamageSummary, FlushCallback, Gap, Log, LogPin, ReadAhead, ReadAheadStep, Resumption,
-    SegmentFacts, StartMove, empty_batch,
+    AbandonedOffsets, DamageSummary, FlushCallback, Gap, Log, LogPin, ReadAhead, ReadAheadStep,
+    Resumption, SegmentFacts, StartMove, empty_batch,
 };
 pub use manager::{
     CreateLog, DirectoryDescription, KeptLog, LogDescription, LogManager, MetaProperties,

@@ -11,6 +11,7 @@
 //! So a reader never waits for a write, and an append waits for nothing but appends before it. A
 //! reader whose segment is removed while it reads looks again at what is there then; only for a
 //! truncation, it waits.
+mod abandoned;
 mod aborted;
 mod append;
 mod cleaning;
@@ -41,6 +42,7 @@ mod tiered;
 mod transactions;
 mod truncate;
 
+pub use abandoned::AbandonedOffsets;
 pub(crate) use closing::close_all;
 pub use known_damage::DamageSummary;
 pub(crate) use open::OpenLog;
@@ -119,6 +121,8 @@ pub struct Log {
     removed: Mutex<removed::RemovedPrefix>,
     /// Memory only.
     known_damage: Mutex<known_damage::KnownDamage>,
+    /// Changes under the writer's lock.
+    abandoned: Mutex<Vec<AbandonedOffsets>>,
     /// Deleted or shut down. Set under the first two locks.
     closed: AtomicBool,
     /// A copy of it grows in another directory. Set under the first lock.

@@ -119,6 +119,7 @@ pub(crate) const REMOVED: &str = "mainstem-removed";
 /// The offsets of a log when its topic was last deleted.
 pub(crate) const KEPT: &str = "mainstem-kept";
 pub(crate) const MISSING_OFFSETS: &str = "missing-offsets";
+pub(crate) const ABANDONED_OFFSETS: &str = "abandoned-offsets";
 pub(crate) const DAMAGED_BATCHES: &str = "damaged-batches";
 pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";

@@ -5,7 +5,8 @@ use crate::support::*;
 use base::{BrokerEpoch, ByteCount, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use bytes::Bytes;
 use mainstem_storage::{
-    Append, AppendOrigin, Error, FileSystem, Log, LogConfig, LogManager, Read, RecordLocation,
+    AbandonedOffsets, Append, AppendOrigin, Error, FileSystem, Log, LogConfig, LogManager, Read,
+    RecordLocation,
     cleaner::{self, Candidate, Cleaner, CompactionConfig, Report},
     fs::{Failure, Fault, MemoryFileSystem, Operation},
 };
@@ -1259,4 +1260,43 @@ fn a_folder_that_kafka_compacted_halfway_opens() {
         };
         assert!(!listing(&fs).iter().any(is_left), "{:?}", listing(&fs));
     }
+}
+
+#[test]
+fn abandoned_offsets_outlive_a_power_cut_and_reach_new_replicas_after_compaction() {
+    let lost = AbandonedOffsets {
+        from: Offset(0),
+        to: Offset(5),
+        decided_in: LeaderEpoch(3),
+    };
+    let (_leader_manager, leader) = fresh(&MemoryFileSystem::new(), compacted());
+    leader
+        .append_as_follower(Batch::of(1).stored(5, 0), NOW)
+        .unwrap();
+    let cover = leader.cover_abandoned(lost).unwrap().unwrap();
+
+    let fs = MemoryFileSystem::new();
+    let (_manager, log) = fresh(&fs, compacted());
+    log.flush().unwrap();
+    log.append_as_follower(Bytes::copy_from_slice(&cover.to_bytes()), NOW)
+        .unwrap();
+    let restarted = open(&fs.crash(0), compacted());
+    assert_eq!(
+        restarted.get(&partition()).unwrap().abandoned_offsets(),
+        [lost]
+    );
+
+    put_with(
+        &log,
+        BatchBuilder::new(Compression::None),
+        &[(Some("a"), Some("1"))],
+    );
+    log.roll(NOW).unwrap();
+    clean(&log, NOW);
+
+    let (_new_manager, new) = fresh(&MemoryFileSystem::new(), compacted());
+    for batch in stored_batches(&log).into_values() {
+        new.append_as_follower(batch, NOW).unwrap();
+    }
+    assert_eq!(new.abandoned_offsets(), [lost]);
 }

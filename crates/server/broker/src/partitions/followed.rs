@@ -488,7 +488,8 @@ fn report_truncation(log: &Log, to: Offset) {
     let end = log.log_end_offset();
     let high_watermark = log.high_watermark();
     if to < high_watermark {
-        // Only an unclean election takes back what was committed.
+        // Only an unclean election, or a leader that has abandoned lost records, takes back what
+        // was committed.
         tracing::error!(%partition, %to, %end, %high_watermark, "the new leader lacks committed records; they are removed");
     } else if to < end {
         tracing::info!(%partition, %to, %end, "records that the leader does not have are removed");

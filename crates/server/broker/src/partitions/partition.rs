@@ -74,6 +74,8 @@ pub(crate) struct Partition {
     /// Whether the log's high watermark stands still for a restore point. Changed under the lock of
     /// `leader`.
     is_held: AtomicBool,
+    /// The replicas that followers have waited for at a gap, so that each is logged once.
+    awaited_replicas: Mutex<BTreeSet<NodeId>>,
     /// The error code that says why nothing more will be committed: a flush failed, or the
     /// leadership has ended. 0 until then.
     commit_error: AtomicI16,
@@ -118,6 +120,7 @@ impl Partition {
             in_doubt: Mutex::default(),
             has_doubts: AtomicBool::new(false),
             is_held: AtomicBool::new(false),
+            awaited_replicas: Mutex::default(),
             commit_error: AtomicI16::new(0),
         });
         partition.begin_epoch(leadership);
@@ -184,13 +187,17 @@ impl Partition {
         self.log.start_leader_epoch(epoch);
         {
             let mut present = self.leader.lock();
-            let leader = Leader::new(
+            let mut leader = Leader::new(
                 me,
                 partition,
                 &WholeLog(&self.log),
                 settings,
                 Instant::now(),
             );
+            for offsets in self.log.abandoned_offsets() {
+                leader.note_abandoned(offsets.from..offsets.to, offsets.decided_in);
+            }
+
             self.epoch_start.store(leader.epoch_start().0, Release);
             self.cache_replica_state(&leader);
             *present = Some(leader);

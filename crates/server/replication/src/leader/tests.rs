@@ -1,3 +1,5 @@
+mod gaps;
+
 use super::*;
 use crate::divergence::tests::Epochs;
 use base::{LeaderEpoch, PartitionEpoch};

@@ -5,7 +5,7 @@ use super::{
     retained::{Kind, RetainedRecords, Retention, Rules, Verdict},
     transactions::Transactions,
 };
-use crate::Log;
+use crate::{AbandonedOffsets, Log};
 use base::Offset;
 use records::{
     BatchHeader, Codec, Compression, KeyedRecord, RecordBatch, RecordVisitor, recompress,
@@ -92,6 +92,11 @@ impl BatchFilter {
         rules: &Rules<'_>,
         has_unread: bool,
     ) -> Result<Outcome, records::Error> {
+        // New replicas learn of the loss from this batch.
+        if AbandonedOffsets::of_batch(header).is_some() {
+            return Ok(Outcome::Unchanged);
+        }
+
         let mut staying = Bits::default();
         let stay = rules.for_batch(header, kind);
         let inflated = if stay == Retention::ByKey {

@@ -362,6 +362,10 @@ impl Log {
                 });
             }
 
+            if let Some(offsets) = super::AbandonedOffsets::of_batch(&header) {
+                self.abandon_locked(offsets)?;
+            }
+
             if self.needs_roll(config, group, &header, header.base_offset, now_ms) {
                 self.write_group(writer, config, std::mem::take(group), now_ms)?;
                 self.roll_to(writer, header.base_offset, now_ms)?;

@@ -206,7 +206,9 @@ impl Log {
         };
 
         let remote = super::tiered::RemotePrefix::read(&files, &listing, start)?;
+        let abandoned = super::AbandonedOffsets::read_all(&files, &listing)?;
         let log = Arc::new_cyclic(|this| Self {
+            abandoned: Mutex::new(abandoned),
             remote,
             removed: Mutex::new(removed),
             partition: open.partition,

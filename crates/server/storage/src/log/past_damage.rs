@@ -25,6 +25,16 @@ impl Log {
     ///
     /// The batch lies within one leader epoch, so it may take several to get there.
     pub fn cover_gap(&self, read: Read) -> Result<Option<FetchedRecords>, Error> {
+        Ok(self.cover_header(read)?.map(|header| FetchedRecords {
+            chunks: vec![Bytes::copy_from_slice(&header.to_bytes())],
+            size: HEADER_LEN,
+            base_offset: read.from,
+            next_offset: header.next_offset(),
+            first_batch_too_large: false,
+        }))
+    }
+
+    pub(super) fn cover_header(&self, read: Read) -> Result<Option<BatchHeader>, Error> {
         self.undisturbed(|| {
             let Some(read) = self.bounded(read)? else {
                 return Ok(None);
@@ -48,16 +58,10 @@ impl Log {
 
             // A log that has lost all its batches may know only the epoch of its present leader.
             let epoch = epoch
+                .or_else(|| self.epoch_at(end))
                 .or_else(|| self.latest_epoch())
                 .unwrap_or(LeaderEpoch::NONE);
-            let header = empty_batch(read.from, last_offset_delta, epoch);
-            Ok(Some(FetchedRecords {
-                chunks: vec![Bytes::copy_from_slice(&header.to_bytes())],
-                size: HEADER_LEN,
-                base_offset: read.from,
-                next_offset: header.next_offset(),
-                first_batch_too_large: false,
-            }))
+            Ok(Some(empty_batch(read.from, last_offset_delta, epoch)))
         })
     }
 }

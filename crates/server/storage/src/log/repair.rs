@@ -7,7 +7,9 @@
 //!
 //! A lost segment comes in many pieces. Only the first and the last cost a copy; the others are
 //! appended.
-use super::{Log, Writer, cleaning::Replacement, manifest::SyncMode, read::Segment};
+use super::{
+    AbandonedOffsets, Log, Writer, cleaning::Replacement, manifest::SyncMode, read::Segment,
+};
 use crate::{
     Error,
     cleaner::Output,
@@ -161,6 +163,10 @@ impl Log {
             },
             batches,
         )?;
+        for offsets in &piece.abandoned {
+            self.abandon_locked(*offsets)?;
+        }
+
         writer.note_rewrite(old.base);
         for snapshot in writer.snapshots.split_off(&(gap.from.0 + 1)) {
             self.remove_snapshot(Offset(snapshot));
@@ -351,11 +357,13 @@ struct Piece {
     batches: Vec<RecordBatch>,
     /// The offset up to which nothing more is to be had.
     end: Offset,
+    abandoned: Vec<AbandonedOffsets>,
 }
 
 impl Piece {
     fn parse(gap: Gap, bytes: Bytes) -> Result<Self, Error> {
         let mut batches = Vec::new();
+        let mut abandoned = Vec::new();
         let mut end = gap.from;
         for batch in Batches::new(bytes) {
             let invalid = |error| Error::InvalidBatch(Arc::new(error));
@@ -363,6 +371,7 @@ impl Piece {
             batch.verify_crc().map_err(invalid)?;
             let base = batch.base_offset;
             let next = batch.next_offset();
+            abandoned.extend(AbandonedOffsets::of_batch(batch.header()));
 
             // A leader that lacks the records, too, covers their offsets with an empty batch.
             if base >= gap.to || batch.record_count == 0 && next > gap.to {
@@ -381,7 +390,12 @@ impl Piece {
             end = next;
             batches.push(batch);
         }
-        Ok(Self { gap, batches, end })
+        Ok(Self {
+            gap,
+            batches,
+            end,
+            abandoned,
+        })
     }
 
     fn size(&self) -> u64 {

@@ -1,14 +1,17 @@
 //! What the leader of a partition knows of its followers, and learns from their fetches.
-use super::Partition;
+use super::{Partition, storage_error_code};
 use crate::partitions::{log_ends::WholeLog, waiters::Waiter};
 use ::metadata::MetadataImage;
 use base::{BrokerEpoch, NodeId, Offset};
 use protocol::ErrorCode;
-use replication::{EpochEnd, FetchPosition, InSyncReplica, Mismatch, Progress, Registration};
+use replication::{
+    EpochEnd, FetchPosition, GapVerdict, InSyncReplica, Mismatch, Progress, Registration,
+};
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Instant,
 };
+use storage::{AbandonedOffsets, Gap};
 
 impl Partition {
     /// Records that a follower has everything before the position that it fetches from. Returns
@@ -45,6 +48,10 @@ impl Partition {
                 // It may know of a reassignment that is not known here yet.
                 false => Err(Mismatch::UnknownLeaderEpoch),
             };
+            let fetch = fetch.and_then(|fetch| {
+                leader.check_abandoned(follower.broker, position, self.log.earliest_offset())?;
+                Ok(fetch)
+            });
 
             match fetch {
                 Ok(fetch) => {
@@ -74,6 +81,43 @@ impl Partition {
             Err(Mismatch::UnknownLeaderEpoch) => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
             Err(Mismatch::OffsetOutOfRange) => Err(ErrorCode::OFFSET_OUT_OF_RANGE),
         }
+    }
+
+    /// Gives up lost records, so that a follower can skip them. Fails while another replica may
+    /// have them.
+    pub(crate) fn abandon(
+        &self,
+        Gap { from, to }: Gap,
+        follower: NodeId,
+    ) -> Result<AbandonedOffsets, ErrorCode> {
+        let (verdict, decided_in) = {
+            let mut leader = self.leader.lock();
+            let leader = leader.as_mut().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+            let verdict = leader.reached_gap(follower, from..to, Instant::now());
+            (verdict, leader.partition().leader_epoch)
+        };
+
+        let partition = self.log.partition();
+        if let GapVerdict::WaitFor(replica) = verdict {
+            if self.awaited_replicas.lock().insert(replica) {
+                tracing::warn!(%partition, %from, %to, %replica, "followers wait for a replica that may have records which this leader has lost; if its broker is gone for good, unregister it");
+            }
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
+
+        let offsets = AbandonedOffsets {
+            from,
+            to,
+            decided_in,
+        };
+        let is_new = self
+            .log
+            .abandon(offsets)
+            .map_err(|error| storage_error_code(&error))?;
+        if is_new {
+            tracing::error!(%partition, %from, %to, "no replica has brought these lost records, so all go on without them");
+        }
+        Ok(offsets)
     }
 
     /// Like [`Self::watch`], for a follower, which waits for the log end offset.

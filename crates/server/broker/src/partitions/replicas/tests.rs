@@ -142,6 +142,12 @@ impl Nodes {
         log.read(read).unwrap().chunks.concat()
     }
 
+    /// The offsets of the records in a node's log.
+    fn offsets(&self, id: i32) -> Vec<i64> {
+        let records = testkit::values_in(Some(Bytes::from(self.batches(id)).into()));
+        records.into_iter().map(|(offset, _)| offset).collect()
+    }
+
     /// Damages the middle of a node's log, and has somebody meet it. Returns what the log was.
     fn damage(&self, id: i32) -> Vec<u8> {
         let whole = self.batches(id);
@@ -457,20 +463,70 @@ async fn the_last_leader_gives_what_is_left_of_a_damaged_log() {
         (nodes.isr(1) == [1, 2]).then_some(())
     });
 
-    let log = nodes.log(2);
-    let read = |from| {
-        let read = Read {
-            from: Offset(from),
-            max_bytes: 1,
-            upper_bound: Offset(5),
-            min_one_batch: true,
-        };
-        log.read(read).unwrap().base_offset
+    assert_eq!(nodes.offsets(2), [0, 1, 3, 4]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_returns_with_abandoned_records_copies_the_log_again() {
+    let settings = [
+        ("mainstem.tail.cache.bytes", "0"),
+        ("replica.lag.time.max.ms", "1000"),
+    ];
+    let nodes = Nodes::start(3, &settings).await;
+    nodes.elect(1, &[1], &[1, 3]).await;
+    let mut wire = nodes.connect(1);
+    for value in ["a", "b", "c", "d", "e"] {
+        wire.append("t", 0, &[value]);
+    }
+    nodes.wait_until_equal(&[1, 3]);
+
+    // Node 3 does not hear of this epoch, in which node 2 skips the damage.
+    let elected = PartitionRecord {
+        // The in-sync replicas may still be changing.
+        partition_epoch: 1000,
+        ..nodes.elect(1, &[1], &[]).await
     };
-    assert_eq!(
-        (0..5).map(|from| read(from).0).collect::<Vec<_>>(),
-        [0, 1, 3, 3, 4]
-    );
+    nodes.tell(&[1], vec![elected.clone().into()]).await;
+    nodes.damage(1);
+    nodes.tell(&[2], vec![elected.into()]).await;
+    eventually("node 2 has what is left", || {
+        (nodes.offsets(2) == [0, 1, 3, 4]).then_some(())
+    });
+
+    nodes.elect(2, &[2], &[2, 3]).await;
+    eventually("node 3 is in sync", || {
+        nodes.isr(2).contains(&3).then_some(())
+    });
+    assert_eq!(nodes.offsets(3), [0, 1, 3, 4]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_eligible_replica_with_the_same_damage_holds_nobody_up() {
+    let settings = [
+        ("mainstem.tail.cache.bytes", "0"),
+        ("replica.lag.time.max.ms", "3600000"),
+    ];
+    let nodes = Nodes::start(3, &settings).await;
+    nodes.set("min.insync.replicas", "2").await;
+    nodes.elect(1, &[1, 2], &[1, 2]).await;
+    let mut wire = nodes.connect(1);
+    for value in ["a", "b", "c", "d", "e"] {
+        wire.append("t", 0, &[value]);
+    }
+
+    let elected = PartitionRecord {
+        eligible_leader_replicas: Some(vec![2]),
+        ..nodes.elect(1, &[1], &[]).await
+    };
+    nodes.tell(&[1], vec![elected.clone().into()]).await;
+    nodes.damage(1);
+    nodes.damage(2);
+
+    // Node 3 is a new replica.
+    nodes.tell(&[2, 3], vec![elected.into()]).await;
+    eventually("a follower is in sync", || {
+        (nodes.isr(1) != [1]).then_some(())
+    });
 }
 
 /// Behind the damage there is nothing that could show a follower how far the log goes.

@@ -15,13 +15,14 @@ use crate::partitions::{
     topics::{Topic, TopicTable},
 };
 use base::{LeaderEpoch, Offset};
+use bytes::Bytes;
 use protocol::{
     ErrorCode,
     fetch::response::{AbortedTransaction, EpochEndOffset, PartitionData},
 };
 use replication::{Allowance, FetchPosition};
 use std::{ops::Range, sync::Arc, task::Poll};
-use storage::{Log, Read, RecordLocation};
+use storage::{Gap, Log, Read, RecordLocation};
 use wire::RecordBytes;
 
 /// Records in a file up to this size are copied into the response. One write then sends them with
@@ -230,13 +231,27 @@ impl Fetch {
         let from = requested.from;
         let is_follower = self.limits.follower.is_some();
 
-        // No replica has more than a leader that is the last one in sync. So its followers skip the
-        // damage, and get all that it can read.
+        let known_loss = log.missing_from(from);
         let mut read = requested;
-        if is_follower && log.has_gap() && source.leads_alone() && is_damaged(log, read) {
-            read.from = log
-                .offset_after_damage(from)
-                .map_err(|error| storage_error_code(&error))?;
+        if let (Some(follower), Source::Leader(partition)) = (&self.limits.follower, source)
+            && let Some(gap) = next_gap(log, read).map_err(|error| storage_error_code(&error))?
+        {
+            if from < gap.from {
+                // A read would pass over the gap, and the follower would not notice.
+                read.upper_bound = gap.from;
+            } else {
+                let offsets = partition.abandon(gap, follower.replica.broker)?;
+                let cover = log
+                    .cover_abandoned(offsets)
+                    .map_err(|error| storage_error_code(&error))?;
+                if let Some(cover) = cover {
+                    part.data.records = Some(Bytes::copy_from_slice(&cover.to_bytes()).into());
+                    part.is_urgent = true;
+                    return Ok(());
+                }
+                // The gap has batches, such as those of an older copy of its segment.
+                read.upper_bound = gap.to;
+            }
         }
 
         // Compaction removes aborted records together with their index entries, so both must come
@@ -260,6 +275,10 @@ impl Fetch {
         })?;
 
         self.check_missing_records(source, from)?;
+        if is_follower && log.missing_from(from) != known_loss {
+            // The read itself has found a loss, and may have passed over it.
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
 
         // The last records may be lost. If no other replica is about to lead with them, the reader
         // is led past their offsets.
@@ -272,7 +291,7 @@ impl Fetch {
         };
         if part.record_bytes() == 0 && may_skip() {
             let cover = log
-                .cover_gap(requested)
+                .cover_gap(read)
                 .map_err(|error| storage_error_code(&error))?;
             part.data.records = Some(cover.into_iter().flat_map(|cover| cover.chunks).collect());
         }
@@ -545,6 +564,28 @@ fn to_wire(transactions: Vec<storage::AbortedTransaction>) -> Vec<AbortedTransac
         first_offset: transaction.first_offset.0,
     };
     transactions.into_iter().map(entry).collect()
+}
+
+/// Returns the first lost or damaged offsets that a read would pass over, within its bounds.
+fn next_gap(log: &Log, read: Read) -> Result<Option<Gap>, storage::Error> {
+    if !log.has_gap() {
+        return Ok(None);
+    }
+
+    // A read ends before later damage by itself.
+    if is_damaged(log, read) {
+        let to = log.offset_after_damage(read.from)?;
+        return Ok(Some(Gap {
+            from: read.from,
+            to,
+        }));
+    }
+
+    let lost = log.missing_from(read.from).map(|gap| Gap {
+        from: gap.from.max(read.from),
+        to: gap.to.min(read.upper_bound),
+    });
+    Ok(lost.filter(|gap| gap.from < gap.to))
 }
 
 fn is_damaged(log: &Log, read: Read) -> bool {
