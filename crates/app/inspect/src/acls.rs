@@ -285,16 +285,30 @@ impl Rules {
     /// Returns what could make a broker decide otherwise on reading a topic, for anybody.
     pub(crate) fn caveats_on(&self, topic: &str) -> Vec<String> {
         let depends_on_host = |acl: &&Acl| {
-            acl.host != WILDCARD
-                && acl.resource_type == ResourceType::Topic
-                && acl.matches_name(topic)
-                && acl.covers(Operation::Read)
+            acl.host != WILDCARD && self.affects(acl, Operation::Read, ResourceType::Topic, topic)
         };
         let left_out = self.acls.iter().flatten().filter(depends_on_host);
         left_out
             .map(|acl| format!("the ACL `{acl}` depends on the client's address"))
             .chain(self.caveats.clone())
             .collect()
+    }
+
+    /// Whether an ACL can change the verdict. For a reserved topic, Alter on the cluster does too.
+    fn affects(
+        &self,
+        acl: &Acl,
+        operation: Operation,
+        resource_type: ResourceType,
+        name: &str,
+    ) -> bool {
+        let reserved = self
+            .authorizer
+            .reserved_prefix(operation, resource_type, name);
+        if reserved.is_some() && acl.resource_type == ResourceType::Cluster {
+            return acl.covers(Operation::Alter);
+        }
+        acl.resource_type == resource_type && acl.matches_name(name) && acl.covers(operation)
     }
 
     /// Decides as a broker does. Returns `None` for an operation or a type of resource that only
@@ -353,8 +367,8 @@ impl Rules {
         let depends_on_host = |acl: &&Acl| {
             acl.host != WILDCARD
                 && is_own(&acl.principal)
-                && acl.resource_type == resource_type
-                && acl.matches_name(action.name)
+                && (acl.resource_type == resource_type && acl.matches_name(action.name)
+                    || self.affects(acl, operation, resource_type, action.name))
         };
 
         if action.address.is_none() && verdict != Verdict::SuperUser {
@@ -367,9 +381,7 @@ impl Rules {
         let would_change = |acl: &&Acl| {
             acl.principal.starts_with(GROUP_PREFIX)
                 && !is_own(&acl.principal)
-                && acl.resource_type == resource_type
-                && acl.matches_name(action.name)
-                && acl.covers(operation)
+                && self.affects(acl, operation, resource_type, action.name)
                 && (acl.permission == Permission::Deny) == verdict.is_allowed()
         };
 

@@ -20,7 +20,7 @@ config! {
         /// Otherwise work keeps the groups of the login that created it.
         "mainstem.acl.owners.follow.directory" => mainstem_acl_owners_follow_directory: bool = false;
         /// Beginnings of topic names, separated by commas. An ACL for `*` or a shorter prefix allows
-        /// only to describe these topics.
+        /// only to describe these topics, unless the user has Alter on the cluster.
         "mainstem.acl.reserved.prefixes" => mainstem_acl_reserved_prefixes: String = String::new();
         /// Whether this node writes its audit log to the topic `__mainstem-audit`, and protects that topic. It needs an authorizer.
         "mainstem.audit.topic.enable" => mainstem_audit_topic_enable: bool = false;

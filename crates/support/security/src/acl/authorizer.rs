@@ -1,6 +1,7 @@
 //! Decides whether a principal may do something.
 use super::{
-    Acl, Acls, GROUP_PREFIX, Groups, Operation, PatternType, Permission, ResourceType, WILDCARD,
+    Acl, Acls, CLUSTER_NAME, GROUP_PREFIX, Groups, Operation, PatternType, Permission,
+    ResourceType, WILDCARD,
 };
 use std::{collections::BTreeSet, fmt, net::IpAddr};
 
@@ -125,7 +126,8 @@ impl Authorizer {
     }
 
     /// Takes the value of `mainstem.acl.reserved.prefixes`. Such topics have copies of the records
-    /// of others, so an ACL opens them only if its own name begins with the prefix.
+    /// of others, so an ACL opens them only if its own name begins with the prefix. Wider ones
+    /// count for a principal with Alter on the cluster, which could create that ACL itself.
     #[must_use]
     pub fn with_reserved_prefixes(mut self, list: &str) -> Self {
         let prefixes = list.split(',').map(|it| it.trim().trim_end_matches('*'));
@@ -202,6 +204,7 @@ impl Authorizer {
         let is_too_wide = |acl: &Acl| {
             acl.permission == Permission::Allow
                 && reserved.is_some_and(|prefix| !acl.resource_name.starts_with(prefix))
+                && !self.may_change_acls(acls, member)
         };
         let mut allowing = None;
         let mut denying = None;
@@ -228,6 +231,18 @@ impl Authorizer {
                 is_allowed: self.allow_everyone_if_no_acl_found,
             },
         }
+    }
+
+    /// Only an ACL counts, because `allow.everyone.if.no.acl.found` opens no reserved topic.
+    fn may_change_acls(&self, acls: &Acls, member: Member<'_>) -> bool {
+        let verdict = self.authorize_member(
+            acls,
+            member,
+            Operation::Alter,
+            ResourceType::Cluster,
+            CLUSTER_NAME,
+        );
+        matches!(verdict, Verdict::AllowedBy(_))
     }
 
     /// Whether the operation is allowed on at least one resource of the type, which need not exist.

@@ -45,6 +45,43 @@ fn check(acls: &[&str], operation: Operation, topic: &str, expected: bool) {
 }
 
 #[test]
+fn a_wildcard_opens_reserved_topics_only_with_alter_on_the_cluster() {
+    const WIDE: &str = "ALLOW alice * ALL *";
+    const ALTER: &str = "ALLOW alice * ALTER kafka-cluster";
+    let authorizer = Authorizer::new("", true)
+        .unwrap()
+        .with_reserved_prefixes("_schemas");
+    let reads = |texts: &[&str]| {
+        let acls = texts.iter().map(|text| match text.ends_with(CLUSTER_NAME) {
+            true => Acl {
+                resource_type: ResourceType::Cluster,
+                ..acl(text)
+            },
+            false => acl(text),
+        });
+        authorizer
+            .authorize(
+                &acls.collect(),
+                ALICE,
+                Read,
+                ResourceType::Topic,
+                "_schemas",
+            )
+            .is_allowed()
+    };
+
+    assert!(reads(&[WIDE, ALTER]));
+    assert!(reads(&["ALLOW alice * READ _+", ALTER]));
+    assert!(!reads(&[WIDE]));
+    assert!(!reads(&[ALTER]));
+    assert!(!reads(&["ALLOW alice * WRITE *", ALTER]));
+    assert!(!reads(&[WIDE, "ALLOW alice * DESCRIBE kafka-cluster"]));
+    assert!(!reads(&[WIDE, "ALLOW alice 10.9.9.9 ALTER kafka-cluster"]));
+    assert!(!reads(&[WIDE, ALTER, "DENY alice * READ _+"]));
+    assert!(!reads(&[WIDE, ALTER, "DENY * * ALTER kafka-cluster"]));
+}
+
+#[test]
 fn a_denial_wins_however_wide_it_is() {
     check(&["ALLOW alice * READ orders"], Read, "orders", true);
     check(&["ALLOW alice * READ orders"], Read, "orders2", false);
