@@ -21,6 +21,7 @@ mod fanout;
 mod groups;
 mod log_dirs;
 mod offsets;
+mod own_topics;
 mod partitions;
 mod quorum;
 mod quotas;

@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from urllib.request import Request, urlopen
 
+import pytest
 from company import Company
 from secured import BINARY, TIMEOUT_S, properties, wait
 
@@ -72,3 +73,21 @@ def test_own_servers_run_as_an_administrator(company: Company) -> None:
 
     # Other tests count the readers of their topics.
     company.command("acl deny ops all --topic *")
+
+
+@pytest.mark.parametrize(
+    ("kind", "pattern"),
+    [
+        ("registry", "_schemas-wide-registry"),
+        ("connect", "_connect-status"),
+        ("sql", "_confluent-ksql-wide-sql*"),
+    ],
+)
+def test_own_servers_name_the_missing_acl(company: Company, kind: str, pattern: str) -> None:
+    user = f"wide-{kind}"
+    company.add_user(user, f"allow {user} all {EVERYTHING}")
+
+    with own_server(company, kind, user) as log:
+        advice = f"acl allow USER all --topic '{pattern}'"
+        wait("the log names the ACL", lambda: advice in log.read_text())
+    company.command(f"acl deny {user} all --topic *")

@@ -125,6 +125,10 @@ impl Server {
             settings,
         });
 
+        let topic = &shared.settings.topic.name;
+        let admin = client::Admin::new(&shared.cluster);
+        admin.warn_of_missing_acl(topic, topic).await;
+
         let mut reader = Reader::new(Arc::clone(&shared), receiver);
         match reader.catch_up(!shared.settings.is_embedded).await {
             // Its node goes on, so it reports the problem until that is corrected.

@@ -162,7 +162,11 @@ pub(super) async fn open(
 
 async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<GroupClients> {
     let admin = shared.clients.admin(&Settings::new()).await?;
-    for topic in [&config.configs, &config.offsets, &config.statuses] {
+    let own_topics = [&config.configs, &config.offsets, &config.statuses];
+    for topic in own_topics {
+        admin.warn_of_missing_acl(&topic.name, &topic.name).await;
+    }
+    for topic in own_topics {
         topics::prepare(&admin, topic).await?;
     }
     admin.flush_definitions(&config.configs.name).await;

@@ -32,6 +32,10 @@ async fn follow_topic(
     file: Option<ServiceFile>,
 ) -> Result<Components, ClusterError> {
     let cluster = Arc::clone(&environment.cluster);
+    if let Some(admin) = cluster.client().map(client::Admin::new) {
+        let own_topics = format!("_confluent-ksql-{}*", environment.service_id());
+        admin.warn_of_missing_acl(&topic.name, &own_topics).await;
+    }
     await_brokers(&*cluster, &topic, Instant::now() + BROKERS_TIMEOUT).await;
     cluster.create_topic(&topic).await?;
 
