@@ -1,7 +1,7 @@
 //! Dead letter queues (KIP-1191).
 use super::*;
 use crate::{compaction, features, metrics::scrape};
-use records::Batches;
+use records::{BatchBuilder, Batches, Compression, Header, NewRecord};
 
 pub(super) const QUEUE: (&str, &str) = ("errors.deadletterqueue.topic.name", "dlq.g");
 pub(super) const ENABLED: (&str, &str) = ("errors.deadletterqueue.group.enable", "true");
@@ -36,6 +36,7 @@ pub(super) fn dead_letters(wire: &mut Wire) -> Vec<String> {
                 record
                     .headers
                     .map(|header| header.key_text())
+                    .skip_while(|key| key.starts_with("own."))
                     .eq(names.map(|name| format!("__dlq.errors.{name}")))
             );
 
@@ -70,6 +71,48 @@ fn rejected_and_exhausted_records_are_copied_as_far_as_they_fit() {
         "a 1 t 0 0 g 1 Offset rejected by client.",
         "null null t 0 1 g 1 Offset rejected by client.",
         "c 3 t 0 2 g 2 Offset delivery count exceeded the threshold.",
+    ];
+    assert_eq!(dead_letters(&mut wire), expected);
+}
+
+#[test]
+fn a_copy_keeps_the_headers_of_its_record_if_they_fit() {
+    let (broker, mut wire) = start(&[], &[EARLIEST, QUEUE, COPY]);
+    wire.create_with("dlq.g", 1, &[ENABLED, ("max.message.bytes", "600")]);
+    for schema in ["7".to_owned(), "7".repeat(1000)] {
+        let headers = [
+            Header {
+                key: b"own.schema",
+                value: Some(schema.as_bytes()),
+            },
+            Header {
+                key: b"__dlq.errors.topic",
+                value: Some(b"earlier"),
+            },
+            Header {
+                key: b"own.flag",
+                value: None,
+            },
+        ];
+        let record = NewRecord {
+            value: Some(b"v"),
+            headers: &headers,
+            key: None,
+            timestamp: records::NO_TIMESTAMP,
+        };
+        let mut builder = BatchBuilder::new(Compression::None);
+        builder.append(&record).unwrap();
+        assert_eq!(wire.produce("t", 0, builder.build()).error_code, 0);
+    }
+
+    let mut consumer = Consumer::join(&broker, "a");
+    consumer.fetch();
+    consumer.acknowledge(0, &[REJECT, REJECT]);
+    wait_for_progress(&mut wire, (2, 0));
+
+    let expected = [
+        "null v 7 null t 0 0 g 1 Offset rejected by client.",
+        "null v t 0 1 g 1 Offset rejected by client.",
     ];
     assert_eq!(dead_letters(&mut wire), expected);
 }

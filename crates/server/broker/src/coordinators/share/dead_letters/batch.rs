@@ -22,12 +22,31 @@ use storage::Read;
 /// No record is added to a batch of this size.
 const TARGET_BYTES: usize = 1 << 20;
 
-/// The key and the value of a record.
-type Content = (Option<Bytes>, Option<Bytes>);
+/// What is copied of a record.
+#[derive(Clone, Debug, Default)]
+struct Content {
+    key: Option<Bytes>,
+    value: Option<Bytes>,
+    headers: Vec<(Bytes, Option<Bytes>)>,
+}
+
+impl Content {
+    /// Returns the record's headers, and then the context. As in Kafka, that replaces headers of
+    /// the same names, which a record has that was a dead letter before.
+    fn headers_with<'a>(&'a self, context: &[Header<'a>]) -> Vec<Header<'a>> {
+        let own = self.headers.iter().map(|(key, value)| Header {
+            key,
+            value: value.as_deref(),
+        });
+        own.filter(|header| context.iter().all(|added| added.key != header.key))
+            .chain(context.iter().copied())
+            .collect()
+    }
+}
 
 pub(super) struct DeadLetterBatch<'a> {
     source: &'a LoadedPartition,
-    /// `None` unless keys and values are copied.
+    /// `None` unless records are copied.
     originals: Option<Originals>,
     /// `max.message.bytes` of the dead letter queue.
     max_bytes: usize,
@@ -83,7 +102,7 @@ impl<'a> DeadLetterBatch<'a> {
     }
 
     /// Returns whether there was room. There always is for the first record.
-    fn add(&mut self, letters: &DeadLetters, offset: Offset, (key, value): &Content) -> bool {
+    fn add(&mut self, letters: &DeadLetters, offset: Offset, content: &Content) -> bool {
         let group = &self.source.key.group_id;
         let partition = self.source.partition.log.partition();
         let reason = match letters.cause {
@@ -96,7 +115,7 @@ impl<'a> DeadLetterBatch<'a> {
             letters.delivery_count.into(),
         ]
         .map(|n| n.to_string());
-        let headers = [
+        let context = [
             ("__dlq.errors.topic", &*partition.topic),
             ("__dlq.errors.partition", &numbers[0]),
             ("__dlq.errors.offset", &numbers[1]),
@@ -109,12 +128,18 @@ impl<'a> DeadLetterBatch<'a> {
             value: Some(value.as_bytes()),
         });
 
+        let headers = content.headers_with(&context);
         let mut record = NewRecord {
             timestamp: self.timestamp,
-            key: key.as_deref(),
-            value: value.as_deref(),
+            key: content.key.as_deref(),
+            value: content.value.as_deref(),
             headers: &headers,
         };
+        if HEADER_LEN + BatchBuilder::size_of_record(&record) > self.max_bytes {
+            // The key and the value may still fit.
+            record.headers = &context;
+        }
+
         let size = self.size + BatchBuilder::size_of_record(&record);
         if !self.builder.is_empty() && size > self.max_bytes.min(TARGET_BYTES) {
             return false;
@@ -122,7 +147,10 @@ impl<'a> DeadLetterBatch<'a> {
 
         if size > self.max_bytes {
             tracing::warn!(%group, %partition, %offset, "a dead letter has only headers: its record exceeds max.message.bytes of the queue");
-            (record.key, record.value) = (None, None);
+            record.key = None;
+            record.value = None;
+        } else if record.headers.len() < headers.len() {
+            tracing::warn!(%group, %partition, %offset, "a dead letter lacks its record's headers: they exceed max.message.bytes of the queue");
         }
 
         self.size += BatchBuilder::size_of_record(&record);
@@ -141,7 +169,7 @@ pub(super) struct Originals {
 }
 
 impl Originals {
-    /// A record that is deleted or cannot be read has no key and no value.
+    /// A record that is deleted or cannot be read has no content.
     async fn get(
         &mut self,
         partition: &Arc<Partition>,
@@ -193,7 +221,16 @@ fn contents(batch: &RecordBatch) -> Result<BTreeMap<Offset, Content>, records::E
     records
         .iter()
         .map(|record| {
-            record.map(|record| (record.offset, (share(record.key), share(record.value))))
+            let record = record?;
+            let headers = record
+                .headers
+                .map(|it| (records.share(it.key), share(it.value)));
+            let content = Content {
+                key: share(record.key),
+                value: share(record.value),
+                headers: headers.collect(),
+            };
+            Ok::<_, records::Error>((record.offset, content))
         })
         .try_collect_map()
 }
