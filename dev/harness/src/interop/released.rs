@@ -27,7 +27,22 @@ const PARALLEL_PARTS: usize = 4;
 
 /// The commit of each release, and what it has stored. The parts with views stand apart,
 /// because together they would use up the suite's share of the processor.
-const RELEASES: [(&str, &[&str]); 4] = [
+const RELEASES: [(&str, &[&str]); 5] = [
+    (
+        "aa90cf05",
+        &[
+            "tables",
+            "captured",
+            "views",
+            "undo",
+            "tables-killed",
+            "standby",
+            "views-killed",
+            "rights",
+            "tables-moved",
+            "views-moved",
+        ],
+    ),
     (
         "6fbd5372",
         &[
