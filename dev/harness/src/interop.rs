@@ -90,16 +90,15 @@ use std::{
     path::PathBuf,
     time::{Duration, Instant},
 };
-use suites::SUITES;
 
 /// Runs `cargo xtask interop` with these arguments.
 pub fn run(arguments: &[String]) -> Result<()> {
     let options = Options::parse(arguments)?;
     match options.action {
         Action::List => {
-            for suite in SUITES {
+            for suite in suites::all() {
                 println!(
-                    "{:<21} {:<10} {}",
+                    "{:<23} {:<10} {}",
                     suite.name,
                     suite.set.name(),
                     suite.about

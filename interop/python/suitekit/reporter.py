@@ -1,6 +1,7 @@
 """A plug-in of pytest that reports each test to `cargo xtask interop` as a check.
 
-It appends a line of JSON to CHECKS_FILE, and leaves out the tests whose name lacks CHECKS_ONLY.
+It appends a line of JSON to CHECKS_FILE. A test runs only if its name contains CHECKS_ONLY, and one
+of the lines of CHECKS_ANY_OF.
 """
 
 import json
@@ -13,8 +14,14 @@ import pytest
 phases: list[pytest.TestReport] = []
 
 
+def is_selected(name: str) -> bool:
+    # An empty variable gives one empty line, which every name contains.
+    choices = os.environ.get("CHECKS_ANY_OF", "").split("\n")
+    return os.environ["CHECKS_ONLY"] in name and any(text in name for text in choices)
+
+
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    items[:] = [item for item in items if os.environ["CHECKS_ONLY"] in item.nodeid]
+    items[:] = [item for item in items if is_selected(item.nodeid)]
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:

@@ -61,6 +61,7 @@ fn run_with(
             "a_silent_connection",
         ])
         .args(skipped.iter().flat_map(|name| ["--skip", name]))
+        .args(session.short_form)
         .envs(variable);
 
     if let Some((name, value)) = variable {

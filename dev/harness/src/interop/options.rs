@@ -2,7 +2,7 @@
 
 use super::{
     broker::Kind,
-    suites::{self, SUITES, Set, Suite},
+    suites::{self, Set, Suite},
 };
 use anyhow::{Context, Result, bail};
 use std::time::Duration;
@@ -87,7 +87,7 @@ impl Options {
             [] => suite.belongs_to(set),
             named => named.iter().any(|other| other.name == suite.name),
         };
-        SUITES.iter().filter(is_chosen).collect()
+        suites::all().iter().filter(is_chosen).collect()
     }
 
     /// Returns how long a suite starts further rounds with new seeds.
@@ -133,8 +133,8 @@ mod tests {
     #[test]
     fn the_three_long_runs_have_every_suite() {
         let names = ["--all", "--soak", "--packages"].map(chosen).concat();
-        for suite in SUITES {
-            assert!(names.contains(&suite.name), "{}", suite.name);
+        for suite in suites::all() {
+            assert!(names.contains(&suite.whole_name()), "{}", suite.name);
         }
     }
 

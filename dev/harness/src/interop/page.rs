@@ -45,7 +45,7 @@ pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
 
 /// Adds Apache Kafka, all screens, an outage, and thousands of topics.
 pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
-    if must_run("console/cluster", session.only) {
+    if is_selected(session, "console/cluster") {
         let kafka = session.broker_of(Kind::Kafka, "kafka", &[])?;
         run_files(
             session,
@@ -79,7 +79,7 @@ pub(super) fn run_health(session: &mut Session<'_>) -> Result<()> {
         "console/health-clusters",
     ];
     let mut runs = Vec::new();
-    for file in files.iter().filter(|file| must_run(file, session.only)) {
+    for file in files.iter().filter(|file| is_selected(session, file)) {
         let mut node = node(session, file, &[("PREFERRED_SCRATCH", "/dev/shm")]);
         let run = thread::spawn(move || process::capture(&mut node, b"", LONG_TIMEOUT));
         runs.push((file, run));
@@ -98,12 +98,30 @@ fn run_files(
     variables: &[(&str, &str)],
     timeout: Duration,
 ) -> Result<()> {
-    let only = session.only;
-    for file in files.iter().filter(|file| must_run(file, only)) {
+    for file in files {
+        if !is_selected(session, file) {
+            continue;
+        }
         let mut node = node(session, file, variables);
         report(session, file, &process::capture(&mut node, b"", timeout)?)?;
     }
     Ok(())
+}
+
+fn is_selected(session: &Session<'_>, file: &str) -> bool {
+    let is_in_form = !session.is_short() || !short_form_titles(session, file).is_empty();
+    is_in_form && must_run(file, session.only)
+}
+
+/// Returns how the titles begin that the short form takes from this file. Those tests must not build
+/// on any that it leaves out.
+fn short_form_titles(session: &Session<'_>, file: &str) -> Vec<&'static str> {
+    let prefix = format!("{file}{EXTENSION}::");
+    session
+        .short_form
+        .iter()
+        .filter_map(|text| text.strip_prefix(&prefix))
+        .collect()
 }
 
 /// Whether a file must run, which it need not if `--only` names another file. A file runs whole,
@@ -115,6 +133,9 @@ fn must_run(file: &str, only: Option<&str>) -> bool {
 
 fn node(session: &Session<'_>, file: &str, variables: &[(&str, &str)]) -> Command {
     let mut node = process::command("node");
+    for title in short_form_titles(session, file) {
+        node.arg(format!("--test-name-pattern=^{title}"));
+    }
     node.args(["--test-reporter", "tap"])
         .arg(workspace::root().join(format!("interop/{file}{EXTENSION}")));
     node.env("MAINSTEM", broker::binary())

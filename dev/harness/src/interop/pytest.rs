@@ -43,6 +43,7 @@ fn run(session: &mut Session<'_>, python: &mut Command, tests: &str) -> Result<(
         .env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
         .env("CHECKS_FILE", &report)
         .env("CHECKS_ONLY", session.only.unwrap_or_default())
+        .env("CHECKS_ANY_OF", session.short_form.join("\n"))
         .env("MAINSTEM_BINARY", broker::binary());
 
     let earlier_failures = session.failed.len();
@@ -52,7 +53,8 @@ fn run(session: &mut Session<'_>, python: &mut Command, tests: &str) -> Result<(
     // A module that cannot be imported fails without a failed test.
     let outcome = outcome?;
     let is_reported = session.failed.len() > earlier_failures;
-    let is_left_out = session.only.is_some() && outcome.status.code() == Some(NO_TESTS);
+    let is_selection = session.only.is_some() || session.is_short();
+    let is_left_out = is_selection && outcome.status.code() == Some(NO_TESTS);
     ensure!(
         outcome.status.success() || is_reported || is_left_out,
         "{outcome}"

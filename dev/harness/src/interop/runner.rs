@@ -256,7 +256,10 @@ pub fn run_suite(arguments: &[String]) -> Result<()> {
     session.budget = options.budget_of(suite);
     // A script times out before its suite does, so that the error has its output.
     session.script_timeout = suite.time_limit() * 3 / 4;
-    if let Err(error) = (suite.run)(&mut session) {
+    session.short_form = suite.selected_checks();
+
+    let outcome = (suite.run)(&mut session).and_then(|()| session.ensure_short_form_has_run());
+    if let Err(error) = outcome {
         session.fail("suite", &error);
     }
 

@@ -42,6 +42,10 @@ pub(super) struct Session<'a> {
     pub(super) budget: Duration,
     pub(super) suite: &'static str,
     pub(super) only: Option<&'a str>,
+    /// The texts that select the checks of a short form. A whole suite has none.
+    pub(super) short_form: &'static [&'static str],
+    /// The names of the checks that have passed, failed or been skipped.
+    reported: Vec<String>,
 }
 
 impl<'a> Session<'a> {
@@ -64,12 +68,35 @@ impl<'a> Session<'a> {
             budget: Duration::ZERO,
             suite,
             only,
+            short_form: &[],
+            reported: Vec::new(),
         }
     }
 
-    /// Whether `--only` leaves this check in. A check that others build on is not asked.
+    /// Whether `--only` and the short form leave this check in. A check that others build on is not
+    /// asked.
     pub(super) fn selected(&self, name: &str) -> bool {
-        self.only.is_none_or(|only| name.contains(only))
+        let is_in_form = !self.is_short() || self.short_form.iter().any(|text| name.contains(text));
+        is_in_form && self.only.is_none_or(|only| name.contains(only))
+    }
+
+    pub(super) fn is_short(&self) -> bool {
+        !self.short_form.is_empty()
+    }
+
+    /// Fails if the short form names a check that has not run. Otherwise a renamed check would
+    /// leave the gate unnoticed.
+    pub(super) fn ensure_short_form_has_run(&self) -> Result<()> {
+        if self.only.is_some() {
+            return Ok(());
+        }
+        for text in self.short_form {
+            ensure!(
+                self.reported.iter().any(|name| name.contains(text)),
+                "no check with `{text}` in its name has run; correct `suites/short_forms.rs`"
+            );
+        }
+        Ok(())
     }
 
     /// One check: a line of output with its time, and a count. What failed is shown and the suite
@@ -111,11 +138,14 @@ impl<'a> Session<'a> {
             steps::seconds(elapsed)
         );
         self.passed += 1;
+        self.reported.push(name.to_owned());
     }
 
     pub(super) fn fail(&mut self, name: &str, error: &anyhow::Error) {
         let why = format!("{error:#}").replace('\n', "\n            ");
         println!("    FAILED  {}: {name}\n            {why}", self.suite);
+        self.reported.push(name.to_owned());
+
         let end = steps::tail(why.trim_end(), REPEATED_LINES);
         let end = end.lines().map(|line| format!("    {:.200}", line.trim()));
         self.failed.push(
@@ -132,6 +162,7 @@ impl<'a> Session<'a> {
         if self.selected(name) {
             println!("    skipped {}: {name} ({reason})", self.suite);
             self.skipped += 1;
+            self.reported.push(name.to_owned());
         }
     }
 
@@ -220,4 +251,23 @@ pub(super) fn contains(what: &str, found: &str, part: &str) -> Result<()> {
         steps::tail(found, 25)
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_form_runs_its_checks_and_misses_none() {
+        let tools = Tools::new();
+        let mut session = Session::new(&tools, "java-quick", Kind::Mainstem, None);
+        session.short_form = &["creates", "deletes"];
+
+        session.check("it creates", || Ok(()));
+        session.check("it removes", || panic!("this check is not selected"));
+        assert!(session.ensure_short_form_has_run().is_err());
+
+        session.check("it deletes", || Ok(()));
+        session.ensure_short_form_has_run().unwrap();
+    }
 }

@@ -36,6 +36,10 @@ pub(super) fn run_transfers(session: &mut Session<'_>) -> Result<()> {
         println!("    seed {seed}");
         let mut python = python(session.tools);
         python.env("MAINSTEM_TEST_SEED", seed.to_string());
+        if session.is_short() {
+            // Six migrations include one kill of the platform and one of the database.
+            python.env("MAINSTEM_TEST_STEPS", "6");
+        }
         pytest::check(session, &mut python, "test_transfers.py");
         Ok(())
     })

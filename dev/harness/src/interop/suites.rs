@@ -1,5 +1,7 @@
 //! The table of suites: what each needs, how long it may take, and which runs have it.
 
+mod short_forms;
+
 use super::{
     acls, backup, batches, broker::Kind, capture, chaos, client, cloud, cluster, compaction,
     configs, confluent_rust, connect, converters, coordinators, databases, deployment, disks, dist,
@@ -9,9 +11,10 @@ use super::{
     sinks, sources, sql, streams, systems, tools, tutorials, undo, views,
 };
 use anyhow::{Context, Result};
-use std::time::Duration;
+use short_forms::{SHORT_FORMS, ShortForm};
+use std::{sync::LazyLock, time::Duration};
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Suite {
     pub(super) name: &'static str,
     pub(super) about: &'static str,
@@ -30,7 +33,7 @@ pub(super) struct Suite {
 pub(super) enum Set {
     /// What every change must pass. In it, each part meets a real client or server.
     Gate,
-    /// The gate, and all other suites that take minutes.
+    /// The gate with the whole suites in place of short forms, and all others that take minutes.
     All,
     /// Runs of an hour. The random suites run that long, too.
     Soak,
@@ -63,9 +66,23 @@ impl Suite {
     pub(super) fn belongs_to(&self, set: Set) -> bool {
         match set {
             Set::Gate | Set::Packages => self.set == set,
-            Set::All => matches!(self.set, Set::Gate | Set::All),
+            Set::All => matches!(self.set, Set::Gate | Set::All) && self.short_form().is_none(),
             Set::Soak => self.set == Set::Soak || self.is_random(),
         }
+    }
+
+    fn short_form(&self) -> Option<&'static ShortForm> {
+        SHORT_FORMS.iter().find(|form| form.name == self.name)
+    }
+
+    /// Returns its own name, or for a short form that of the whole suite.
+    pub(super) fn whole_name(&self) -> &'static str {
+        self.short_form().map_or(self.name, ShortForm::whole_suite)
+    }
+
+    /// Returns the texts that select the checks of a short form, and none for a whole suite.
+    pub(super) fn selected_checks(&self) -> &'static [&'static str] {
+        self.short_form().map_or(&[], |form| form.checks)
     }
 
     pub(super) fn is_random(&self) -> bool {
@@ -83,8 +100,31 @@ impl Suite {
     }
 }
 
+/// Returns every suite, each followed by its short form if it has one.
+pub(super) fn all() -> &'static [Suite] {
+    static ALL: LazyLock<Vec<Suite>> = LazyLock::new(|| {
+        let mut suites = Vec::new();
+        for whole in SUITES {
+            suites.push(*whole);
+
+            let form = SHORT_FORMS
+                .iter()
+                .find(|form| form.whole_suite() == whole.name);
+            suites.extend(form.map(|form| Suite {
+                name: form.name,
+                about: "a few checks of the whole suite",
+                set: Set::Gate,
+                minutes: 2,
+                ..*whole
+            }));
+        }
+        suites
+    });
+    &ALL
+}
+
 pub(super) fn find(name: &str) -> Result<&'static Suite> {
-    let suite = SUITES.iter().find(|suite| suite.name == name);
+    let suite = all().iter().find(|suite| suite.name == name);
     suite.with_context(|| format!("no suite `{name}`; see --list"))
 }
 
@@ -97,7 +137,7 @@ const RANDOM_SUITES: &[&str] = &[
     "views-random",
 ];
 
-pub(super) const SUITES: &[Suite] = &[
+const SUITES: &[Suite] = &[
     Suite {
         name: "client",
         about: "the Rust client's own tests",
@@ -174,7 +214,7 @@ pub(super) const SUITES: &[Suite] = &[
     Suite {
         name: "databases",
         about: "rows to records and back, on PostgreSQL, MariaDB and SQLite",
-        set: Set::Gate,
+        set: Set::All,
         needs: &[Need::Databases, Need::Openssl, Need::TestPrograms],
         minutes: 3,
         placement: Placement::Shared,
@@ -897,7 +937,12 @@ pub(super) const SUITES: &[Suite] = &[
         name: "sinks",
         about: "a view over a database is delivered to another one, checked and repaired",
         set: Set::Gate,
-        needs: &[Need::PostgresClients, Need::Pytest],
+        needs: &[
+            Need::FileJudges,
+            Need::Iceberg,
+            Need::PostgresClients,
+            Need::Pytest,
+        ],
         minutes: 1,
         placement: Placement::Shared,
         run: sinks::run,
@@ -1014,7 +1059,7 @@ pub(super) const SUITES: &[Suite] = &[
         name: "health",
         about: "faults of every part in each view of health, the advice for them, and the alerts in \
              Prometheus",
-        set: Set::Gate,
+        set: Set::All,
         needs: &[Need::Browser, Need::Openssl, Need::Prometheus],
         minutes: 8,
         placement: Placement::Shared,
@@ -1032,9 +1077,9 @@ pub(super) const SUITES: &[Suite] = &[
     Suite {
         name: "released",
         about: "data that released versions have stored",
-        set: Set::Gate,
+        set: Set::All,
         needs: &[Need::PythonClient, Need::FileJudges, Need::Iceberg],
-        minutes: 3,
+        minutes: 10,
         placement: Placement::Shared,
         run: released::run,
     },
@@ -1393,7 +1438,7 @@ pub(super) const SUITES: &[Suite] = &[
     Suite {
         name: "java",
         about: "Apache Kafka's own tools, from topics to perf tests",
-        set: Set::Gate,
+        set: Set::All,
         needs: &[Need::Kafka],
         minutes: 5,
         placement: Placement::Shared,

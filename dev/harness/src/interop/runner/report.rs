@@ -20,11 +20,11 @@ impl Row {
 
     fn print(&self) {
         let Some(verdict) = &self.verdict else {
-            println!("{:<21} not run", self.name);
+            println!("{:<23} not run", self.name);
             return;
         };
         println!(
-            "{:<21} {:<7} {:>6} {:>6} {:>7} {:>12} {:>7.1} {:>11.1}{}",
+            "{:<23} {:<7} {:>6} {:>6} {:>7} {:>12} {:>7.1} {:>11.1}{}",
             self.name,
             verdict.summary(),
             verdict.passed,
@@ -42,7 +42,7 @@ impl Row {
 /// last two lines.
 pub(in crate::interop) fn print(rows: &[Row]) -> Result<()> {
     println!(
-        "\nsuite                 verdict passed failed skipped second tries minutes CPU minutes"
+        "\nsuite                   verdict passed failed skipped second tries minutes CPU minutes"
     );
     rows.iter().for_each(Row::print);
 

@@ -1,0 +1,150 @@
+//! The checks that the gate takes from suites which are too long for it.
+//!
+//! The short form of `NAME` is the suite `NAME-quick`. It runs the same code with fewer checks.
+
+/// A selection from one suite.
+#[derive(Debug)]
+pub(super) struct ShortForm {
+    pub(super) name: &'static str,
+    /// A check is selected if its name contains one of these. Each must select at least one.
+    pub(super) checks: &'static [&'static str],
+}
+
+impl ShortForm {
+    pub(super) fn whole_suite(&self) -> &'static str {
+        self.name.trim_end_matches("-quick")
+    }
+}
+
+pub(super) const SHORT_FORMS: &[ShortForm] = &[
+    ShortForm {
+        name: "access-quick",
+        checks: &[
+            "test_no_topic_gets_around_a_denied_prefix",
+            "test_a_file_has_only_its_users_rights",
+            "test_a_materialized_view_follows_its_grants",
+            "test_new_relations_get_the_default_grants",
+            "test_a_sink_follows_its_grant",
+        ],
+    },
+    ShortForm {
+        name: "console-quick",
+        checks: &[
+            "console/modules.test.mjs::",
+            "console/load.test.mjs::the demo goes from sources through a view to a sink",
+            "console/load.test.mjs::a result says what it leaves out",
+            "console/pages.test.mjs::a topic is created",
+            "console/rights.test.mjs::a stranger gets nothing",
+        ],
+    },
+    ShortForm {
+        name: "databases-quick",
+        checks: &[
+            "capture::judge::",
+            "capture::mysql::",
+            "capture::postgres::",
+            "columns::",
+            "flow::",
+        ],
+    },
+    ShortForm {
+        name: "health-quick",
+        checks: &[
+            "console/health.test.mjs::a new platform raises no alert",
+            "console/health.test.mjs::a group that is overtaken",
+            "console/health.test.mjs::a sink whose records were deleted",
+            "console/health.test.mjs::a query that skips records",
+            "console/health.test.mjs::the topic of the registry is deleted",
+        ],
+    },
+    ShortForm {
+        name: "java-quick",
+        checks: &[
+            "kafka-topics creates",
+            "kafka-configs changes and describes a topic",
+            "kafka-broker-api-versions",
+            "console producer and consumer",
+            "kafka-consumer-groups lists",
+            "VerifiableProducer",
+            "a group of three loses a member (CooperativeStickyAssignor)",
+        ],
+    },
+    ShortForm {
+        name: "page-quick",
+        checks: &[
+            "page/modules.test.mjs::",
+            "page/page.test.mjs::rows appear as they arrive",
+            "page/page.test.mjs::text of records stays text",
+        ],
+    },
+    // Each format has at least one part here, and the newest has most.
+    ShortForm {
+        name: "released-quick",
+        checks: &[
+            "aa90cf05: tables-killed",
+            "aa90cf05: captured",
+            "aa90cf05: rights",
+            "aa90cf05: undo",
+            "6fbd5372: views-killed",
+            "6fbd5372: dev",
+            "ea6f424b: tiered",
+            "69664710: single-killed",
+            "a18ffc9: cluster",
+            "b56b69f",
+        ],
+    },
+    ShortForm {
+        name: "sources-transfers-quick",
+        checks: &["test_transfers_stay_whole_and_copies_end_equal"],
+    },
+    ShortForm {
+        name: "sql-deployments-quick",
+        checks: &[
+            "test_a_pipeline_goes_from_the_prompt_to_two_headless_servers",
+            "test_edits_pruning_and_losses",
+            "test_an_export_has_no_secrets",
+        ],
+    },
+    ShortForm {
+        name: "tables-quick",
+        checks: &[
+            "test_tables.py::",
+            "test_a_correction_writes_only_the_difference_under_a_view",
+            "test_a_server_that_has_missed_a_tombstone_starts_again",
+        ],
+    },
+    ShortForm {
+        name: "views-event-time-quick",
+        checks: &[
+            "test_views_and_queries_equal_postgres",
+            "test_a_window_is_sent_once_and_late_rows_are_kept",
+            "test_a_lookup_keeps_what_it_found",
+        ],
+    },
+    ShortForm {
+        name: "views-history-quick",
+        checks: &[
+            "test_the_last_projection_changes",
+            "test_what_needs_the_records_is_refused",
+            "test_an_error_names_its_record_which_can_be_skipped",
+        ],
+    },
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::interop::suites::{self, Set};
+
+    #[test]
+    fn the_gate_has_each_short_form_and_the_long_run_its_whole_suite() {
+        let sets_of = |name| {
+            let suite = suites::find(name).unwrap();
+            [Set::Gate, Set::All].map(|set| suite.belongs_to(set))
+        };
+        for form in SHORT_FORMS {
+            assert_eq!(sets_of(form.name), [true, false], "{}", form.name);
+            assert_eq!(sets_of(form.whole_suite()), [false, true], "{}", form.name);
+        }
+    }
+}
