@@ -1,7 +1,7 @@
 //! The folders of the checkout, and the cargo that builds it.
 
 use crate::steps;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use std::{
     path::{Path, PathBuf},
     process::Command,
@@ -42,6 +42,46 @@ pub fn target() -> PathBuf {
 pub(crate) fn shared() -> PathBuf {
     std::env::var_os("MAINSTEM_SHARED")
         .map_or_else(|| root().join("../shared"), |named| root().join(named))
+}
+
+/// Returns the paths of all files that are, or are about to be, in the repository of `checkout`.
+pub fn files(checkout: &Path) -> Result<Vec<String>> {
+    let list = [
+        "ls-files",
+        "-z",
+        "--cached",
+        "--others",
+        "--exclude-standard",
+    ];
+    git_paths(checkout, &list).context("this needs a clone by git")
+}
+
+/// Returns the files that have changed since this branch left `revision`, committed or not.
+pub(crate) fn changed_files(revision: &str) -> Result<Vec<String>> {
+    // A moved file counts for both of its folders.
+    let diff = [
+        "diff",
+        "-z",
+        "--name-only",
+        "--no-renames",
+        "--merge-base",
+        "--end-of-options",
+        revision,
+        "--",
+    ];
+    let changed = git_paths(root(), &diff)
+        .with_context(|| format!("cannot compare with `{revision}`; name a branch or a commit"))?;
+
+    let added = git_paths(
+        root(),
+        &["ls-files", "-z", "--others", "--exclude-standard"],
+    )?;
+    Ok([changed, added].concat())
+}
+
+fn git_paths(checkout: &Path, arguments: &[&str]) -> Result<Vec<String>> {
+    let list = steps::quiet(Command::new("git").args(arguments).current_dir(checkout))?;
+    Ok(list.split_terminator('\0').map(str::to_owned).collect())
 }
 
 /// Compiles `mainstem` with a profile of `Cargo.toml`, and returns its path.

@@ -37,6 +37,7 @@ cargo xtask COMMAND
   shared-tests           the tests that read $MAINSTEM_SHARED or ../shared; they are skipped without that folder
   interop [NAME...]      real clients against our binary; without a name, the suites of the gate. What has passed is not repeated
           --all                     also all other suites that take minutes
+          --changed REVISION        the whole suites of the folders that have changed since this branch or commit
           --soak                    the runs of an hour
           --packages                the builds for other systems, and the crates as they are published
           --release                 with a release build

@@ -6,7 +6,7 @@
 mod contents;
 mod site_links;
 
-use crate::{markdown, steps, tidy, workspace};
+use crate::{markdown, steps, workspace};
 use anyhow::{Context, Result, ensure};
 use contents::{Contents, Page};
 use std::{
@@ -37,7 +37,7 @@ pub(crate) fn check() -> Result<()> {
 }
 
 fn build(mdbook: &Path) -> Result<()> {
-    let files = tidy::committed_files()?;
+    let files = workspace::files(workspace::root())?;
     let text = fs::read_to_string(CONTENTS)?;
     let contents = Contents::parse(&text, &files);
     let problems = contents.problems();

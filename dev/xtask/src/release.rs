@@ -2,7 +2,7 @@
 //!
 //! Not here: the commit, the tag and the uploads. `CONTRIBUTING.md` lists those steps.
 
-use crate::{steps, tidy, workspace};
+use crate::{steps, workspace};
 use anyhow::{Context, Result, bail, ensure};
 use std::fs;
 
@@ -29,7 +29,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let heading = format!("\n## {version}\n");
     fs::write(CHANGELOG, changelog.replacen(UNRELEASED, &heading, 1))?;
 
-    for path in tidy::committed_files()? {
+    for path in workspace::files(workspace::root())? {
         if path == CHART || path.ends_with("Cargo.toml") || path.ends_with(".md") {
             rewrite(&path, version).with_context(|| format!("cannot update {path}"))?;
         }

@@ -15,20 +15,17 @@ mod systems;
 #[cfg(test)]
 mod tests;
 
-use crate::{
-    steps,
-    workspace::{self, Workspace},
-};
+use crate::workspace::{self, Workspace};
 use anyhow::{Result, bail};
 use sources::PureModules;
-use std::{fs, process::Command};
+use std::fs;
 
 pub(crate) fn run() -> Result<()> {
     let workspace = Workspace::load()?;
     let mut problems = layers::problems(&workspace);
     let mut files = Vec::new();
     let mut pure = PureModules::default();
-    let mut paths = committed_files()?;
+    let mut paths = workspace::files(workspace::root())?;
 
     // Some are deleted, but that is not committed yet.
     paths.retain(|path| workspace::root().join(path).exists());
@@ -62,15 +59,4 @@ pub(crate) fn run() -> Result<()> {
         println!("    {problem}");
     }
     bail!("{} problems", problems.len());
-}
-
-/// Paths from the root of all files that are, or are about to be, in the repository.
-pub(crate) fn committed_files() -> Result<Vec<String>> {
-    let list = steps::quiet(Command::new("git").args([
-        "ls-files",
-        "--cached",
-        "--others",
-        "--exclude-standard",
-    ]))?;
-    Ok(list.lines().map(str::to_owned).collect())
 }

@@ -8,7 +8,7 @@ use std::{
     path::PathBuf,
 };
 
-pub(crate) use harness::workspace::{cargo, root, target};
+pub(crate) use harness::workspace::{cargo, files, root, target};
 
 /// How a dependency is used: a development dependency may point anywhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

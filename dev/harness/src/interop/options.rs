@@ -4,6 +4,7 @@ use super::{
     broker::Kind,
     suites::{self, Set, Suite},
 };
+use crate::workspace;
 use anyhow::{Context, Result, bail};
 use std::time::Duration;
 
@@ -32,6 +33,8 @@ pub(super) struct Options {
     /// Whether suites run again that have passed.
     pub(super) is_fresh: bool,
     named: Vec<&'static Suite>,
+    /// The files that `--changed` has found.
+    changed: Option<Vec<String>>,
     set: Set,
     budget: Option<Duration>,
 }
@@ -47,6 +50,7 @@ impl Options {
             profile: "dev",
             is_fresh: false,
             named: Vec::new(),
+            changed: None,
             set: Set::Gate,
             budget: None,
         };
@@ -68,6 +72,7 @@ impl Options {
                 "--against-kafka" => options.against_kafka = true,
                 "--broker" => options.kind = Kind::parse(value()?)?,
                 "--only" => options.only = Some(value()?.clone()),
+                "--changed" => options.changed = Some(workspace::changed_files(value()?)?),
                 "--budget" => options.budget = Some(parse_minutes(value()?)?),
                 _ if word.starts_with('-') => bail!("no option `{word}`; see `cargo xtask help`"),
                 name => options.named.push(suites::find(name)?),
@@ -76,16 +81,19 @@ impl Options {
         Ok(options)
     }
 
-    /// Returns the suites that were named, or else those of the chosen set.
+    /// Returns the suites that were named or that the changed files ask for, or else those of the
+    /// chosen set.
     pub(super) fn suites(&self) -> Vec<&'static Suite> {
         let set = if self.against_kafka {
             Set::All
         } else {
             self.set
         };
-        let is_chosen = |suite: &&Suite| match self.named.as_slice() {
-            [] => suite.belongs_to(set),
-            named => named.iter().any(|other| other.name == suite.name),
+        let is_named = |suite: &Suite| self.named.iter().any(|other| other.name == suite.name);
+        let is_chosen = |suite: &&Suite| match &self.changed {
+            Some(files) => is_named(suite) || files.iter().any(|file| suite.is_due_after(file)),
+            None if self.named.is_empty() => suite.belongs_to(set),
+            None => is_named(suite),
         };
         suites::all().iter().filter(is_chosen).collect()
     }

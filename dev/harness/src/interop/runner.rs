@@ -6,6 +6,7 @@
 //! stored at once ([`verdicts`]), and a second call runs only what has not passed.
 
 mod costs;
+mod inputs;
 mod isolation;
 pub(super) mod report;
 mod schedule;
@@ -23,6 +24,7 @@ use super::{
 use crate::steps;
 use anyhow::{Context, Result, bail, ensure};
 use costs::Costs;
+use inputs::Product;
 use isolation::Isolation;
 use report::Row;
 use schedule::Schedule;
@@ -39,15 +41,25 @@ use verdicts::{Store, Verdict};
 
 /// Runs the chosen suites that have not passed yet, and prints the table of all chosen ones.
 pub(super) fn run(options: &Options) -> Result<()> {
-    broker::build_with(options.profile)?;
-    println!("--- {}", broker::which_build());
-    let store = Store::open(&Tools::new(), &broker::binary())?;
+    if options.suites().is_empty() {
+        println!("--- no suite depends on the changed files");
+        return Ok(());
+    }
+
+    // The sources are read before the build, so that an edit during it leaves no verdict.
+    let product = match env::var_os("MAINSTEM_BINARY") {
+        Some(binary) => Product::Named(binary.into()),
+        None => Product::Compiled {
+            profile: options.profile,
+        },
+    };
+    let store = Store::open(&Tools::new(), product)?;
 
     let trusts_store = options.gives_whole_verdicts() && !options.is_fresh;
     let stored_row = |suite: &'static Suite| Row {
         name: suite.name,
         verdict: store
-            .read(suite.name, options.budget_of(suite))
+            .read(suite, options.budget_of(suite))
             .filter(|_| trusts_store),
         is_stored: true,
     };
@@ -87,9 +99,12 @@ fn run_missing(options: &Options, store: &Store, rows: &mut [Row]) -> Result<()>
         return Ok(());
     }
 
+    broker::build_with(options.profile)?;
+    println!("--- {}", broker::which_build());
+
     let mut finish = |suite: &Suite, verdict: Verdict| {
         if options.gives_whole_verdicts()
-            && let Err(error) = store.write(suite.name, options.budget_of(suite), &verdict)
+            && let Err(error) = store.write(suite, options.budget_of(suite), &verdict)
         {
             println!("--- the verdict of {} is not stored: {error:#}", suite.name);
         }

@@ -1,5 +1,6 @@
 //! The table of suites: what each needs, how long it may take, and which runs have it.
 
+mod areas;
 mod short_forms;
 
 use super::{

@@ -8,7 +8,7 @@ use crate::{
 use anyhow::{Context, Result};
 use std::{collections::BTreeMap, fmt::Write as _, fs, time::Duration};
 
-pub(super) const FILE: &str = "interop/costs.txt";
+const FILE: &str = "interop/costs.txt";
 const HEADER: &str = "\
 # The seconds and the CPU seconds of each suite, by which the runner admits it.
 # `cargo xtask interop --record-costs` writes those of the last run.
@@ -66,7 +66,7 @@ impl Costs {
         for (name, Cost { elapsed, cpu }) in &self.0 {
             writeln!(
                 text,
-                "{name:<22} {:>5} {:>5}",
+                "{name:<23} {:>5} {:>5}",
                 elapsed.as_secs(),
                 cpu.as_secs()
             )?;

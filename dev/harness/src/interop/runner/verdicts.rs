@@ -1,42 +1,17 @@
 //! What each suite has found, stored under a hash of everything that it has judged.
 
-use super::costs;
+use super::inputs::{Inputs, Product};
 use crate::{
-    interop::{
-        provision::{self, Tools},
-        session::Session,
-    },
-    steps, workspace,
+    interop::{provision::Tools, session::Session, suites::Suite},
+    workspace,
 };
-use anyhow::{Context, Result, ensure};
-use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use ring::digest::{self, SHA256};
-use rustix::process::geteuid;
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use std::{
-    collections::BTreeSet,
-    env, fs,
-    os::unix::fs::PermissionsExt,
+    fs,
     path::{Path, PathBuf},
-    process::Command,
     time::Duration,
 };
-
-const EXECUTABLE: u32 = 0o111;
-/// How the variables begin that choose checks, their seeds or their sizes.
-const STEERING_PREFIXES: [&str; 11] = [
-    "INDEX_QUERIES",
-    "KAFKA",
-    "MAINSTEM_",
-    "PROPTEST_",
-    "PYTEST_",
-    "PYTHONOPTIMIZE",
-    "QUERIES",
-    "ROWS",
-    "TPCH_",
-    "TRANSACTIONS",
-    "VIEWS",
-];
 
 /// The outcome of one suite. [`Session`] explains the counts.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -118,111 +93,57 @@ impl Verdict {
     }
 }
 
-/// The verdicts on one binary, with one state of the checkout.
+/// The verdicts on the product and the checkout as they were when it was opened.
 #[derive(Debug)]
 pub(super) struct Store {
     folder: PathBuf,
     checkout: PathBuf,
-    binary: PathBuf,
-    hash: String,
+    product: Product,
+    inputs: Inputs,
 }
 
 impl Store {
-    pub(super) fn open(tools: &Tools, binary: &Path) -> Result<Self> {
-        Self::open_in(&tools.root.join("verdicts"), workspace::root(), binary)
+    pub(super) fn open(tools: &Tools, product: Product) -> Result<Self> {
+        Self::open_in(&tools.root.join("verdicts"), workspace::root(), product)
     }
 
-    fn open_in(parent: &Path, checkout: &Path, binary: &Path) -> Result<Self> {
-        let hash = hash_inputs(checkout, binary)?;
+    fn open_in(folder: &Path, checkout: &Path, product: Product) -> Result<Self> {
         Ok(Self {
-            folder: parent.join(&hash),
+            folder: folder.to_path_buf(),
             checkout: checkout.to_path_buf(),
-            binary: binary.to_path_buf(),
-            hash,
+            inputs: Inputs::read(checkout, &product)?,
+            product,
         })
     }
 
-    pub(super) fn read(&self, suite: &str, budget: Duration) -> Option<Verdict> {
+    pub(super) fn read(&self, suite: &Suite, budget: Duration) -> Option<Verdict> {
         Verdict::read(&self.file(suite, budget))
     }
 
-    pub(super) fn write(&self, suite: &str, budget: Duration, verdict: &Verdict) -> Result<()> {
+    pub(super) fn write(&self, suite: &Suite, budget: Duration, verdict: &Verdict) -> Result<()> {
+        let current = Inputs::read(&self.checkout, &self.product)?;
         ensure!(
-            hash_inputs(&self.checkout, &self.binary)? == self.hash,
-            "the checkout or the binary has changed during the run"
+            current.hash_for(suite) == self.inputs.hash_for(suite),
+            "the product or the suite's files have changed during the run"
         );
+
         fs::create_dir_all(&self.folder)?;
         verdict.write(&self.file(suite, budget))
     }
 
     /// A short run of a random suite says nothing about a long one, so each has its own file.
-    fn file(&self, suite: &str, budget: Duration) -> PathBuf {
+    fn file(&self, suite: &Suite, budget: Duration) -> PathBuf {
+        let hash = self.inputs.hash_for(suite);
         self.folder
-            .join(format!("{suite}.{}s.json", budget.as_secs()))
+            .join(format!("{}.{}s.{hash}.json", suite.name, budget.as_secs()))
     }
-}
-
-/// Hashes the binary, the variables that steer the suites, and every file of the checkout. That
-/// has the scripts, the sources of the test programs, and the pages whose examples are run.
-fn hash_inputs(checkout: &Path, binary: &Path) -> Result<String> {
-    let mut hash = digest::Context::new(&SHA256);
-    let mut add = |bytes: &[u8]| {
-        hash.update(&bytes.len().to_le_bytes());
-        hash.update(bytes);
-    };
-
-    add(&fs::read(binary).with_context(|| format!("cannot read {}", binary.display()))?);
-
-    // Checks are skipped without these.
-    add(&[
-        workspace::shared().is_dir(),
-        provision::has_micromamba(),
-        geteuid().is_root(),
-    ]
-    .map(u8::from));
-
-    for (name, value) in BTreeSet::from_iter(env::vars_os()) {
-        if steers_suites(&name.to_string_lossy()) {
-            add(name.as_encoded_bytes());
-            add(value.as_encoded_bytes());
-        }
-    }
-
-    let mut git = Command::new("git");
-    git.args([
-        "ls-files",
-        "-z",
-        "--cached",
-        "--others",
-        "--exclude-standard",
-    ]);
-    let names =
-        steps::quiet(git.current_dir(checkout)).context("the suites need a clone by git")?;
-    for name in BTreeSet::from_iter(names.split_terminator('\0')) {
-        // Git also lists a file whose deletion is not committed.
-        if name != costs::FILE
-            && let Ok(content) = fs::read(checkout.join(name))
-        {
-            add(name.as_bytes());
-            add(&content);
-            let mode = fs::metadata(checkout.join(name))?.permissions().mode();
-            add(&(mode & EXECUTABLE).to_le_bytes());
-        }
-    }
-    Ok(URL_SAFE_NO_PAD.encode(hash.finish()))
-}
-
-/// The binary counts by its content, and not by its path.
-fn steers_suites(variable: &str) -> bool {
-    variable != "MAINSTEM_BINARY"
-        && STEERING_PREFIXES
-            .iter()
-            .any(|prefix| variable.starts_with(prefix))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{interop::suites, steps};
+    use std::{os::unix::fs::PermissionsExt, process::Command};
 
     #[test]
     fn a_verdict_holds_only_for_what_it_has_judged() {
@@ -234,26 +155,38 @@ mod tests {
         fs::write(&binary, "first").unwrap();
         fs::write(&script, "first").unwrap();
 
-        let open = || Store::open_in(scratch.path(), &checkout, &binary).unwrap();
+        let kcat = suites::find("kcat").unwrap();
+        let open_with = |product| Store::open_in(scratch.path(), &checkout, product).unwrap();
+        let open = || open_with(Product::Named(binary.clone()));
         let verdict = Verdict {
             passed: 3,
             failures: vec!["a check".to_owned()],
             ..Verdict::default()
         };
         let store = open();
-        store.write("kcat", Duration::ZERO, &verdict).unwrap();
-        assert_eq!(open().read("kcat", Duration::from_mins(1)), None);
+        store.write(kcat, Duration::ZERO, &verdict).unwrap();
+        assert_eq!(open().read(kcat, Duration::from_mins(1)), None);
 
         for changed in [&binary, &script] {
             fs::write(changed, "second").unwrap();
-            assert_eq!(open().read("kcat", Duration::ZERO), None);
-            assert!(store.write("java", Duration::ZERO, &verdict).is_err());
+            assert_eq!(open().read(kcat, Duration::ZERO), None);
+            assert!(store.write(kcat, Duration::ZERO, &verdict).is_err());
 
             fs::write(changed, "first").unwrap();
-            assert_eq!(open().read("kcat", Duration::ZERO), Some(verdict.clone()));
+            assert_eq!(open().read(kcat, Duration::ZERO), Some(verdict.clone()));
         }
 
         fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
-        assert_eq!(open().read("kcat", Duration::ZERO), None);
+        assert_eq!(open().read(kcat, Duration::ZERO), None);
+
+        // A commit to the changelog gives the compiled binary other bytes.
+        let compiled = |profile| open_with(Product::Compiled { profile });
+        compiled("dev")
+            .write(kcat, Duration::ZERO, &verdict)
+            .unwrap();
+        fs::write(checkout.join("CHANGELOG.md"), "news").unwrap();
+        fs::write(&binary, "second").unwrap();
+        assert_eq!(compiled("dev").read(kcat, Duration::ZERO), Some(verdict));
+        assert_eq!(compiled("release").read(kcat, Duration::ZERO), None);
     }
 }
