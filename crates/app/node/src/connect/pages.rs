@@ -75,6 +75,10 @@ mod tests {
         let folder =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/connectors");
         for (name, text) in super::pages() {
+            if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
+                fs::write(folder.join(&name), &text).unwrap();
+            }
+
             let is_fresh = fs::read_to_string(folder.join(&name)).is_ok_and(|found| found == text);
             assert!(
                 is_fresh,
