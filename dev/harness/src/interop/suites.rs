@@ -238,7 +238,7 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "mongodb",
         about: "a copy from MongoDB to MongoDB, with all types and an election",
-        set: Set::All,
+        set: Set::Gate,
         needs: &[Need::PythonClient, Need::Mongodb],
         minutes: 4,
         placement: Placement::Shared,

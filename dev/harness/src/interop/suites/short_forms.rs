@@ -31,9 +31,10 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
         name: "console-quick",
         checks: &[
             "console/modules.test.mjs::",
-            "console/load.test.mjs::the demo goes from sources through a view to a sink",
-            "console/load.test.mjs::a result says what it leaves out",
+            "console/load.test.mjs::",
+            "console/pages.test.mjs::one click starts the demo",
             "console/pages.test.mjs::a topic is created",
+            "console/rights.test.mjs::a password begins a session",
             "console/rights.test.mjs::a stranger gets nothing",
         ],
     },
