@@ -12,6 +12,7 @@ mod modules;
 mod pins;
 mod sources;
 mod systems;
+mod targets;
 #[cfg(test)]
 mod tests;
 
@@ -48,6 +49,7 @@ pub(crate) fn run() -> Result<()> {
             .flat_map(|(path, text)| systems::problems(path, text)),
     );
     problems.extend(modules::problems(&files));
+    problems.extend(targets::problems(&files));
     problems.extend(sources::unsafe_problems(&workspace));
     problems.extend(documents::problems(&workspace));
     problems.extend(pins::problems(&workspace));
