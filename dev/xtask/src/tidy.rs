@@ -12,23 +12,21 @@ mod modules;
 mod pins;
 mod sources;
 mod systems;
+mod targets;
 #[cfg(test)]
 mod tests;
 
-use crate::{
-    steps,
-    workspace::{self, Workspace},
-};
+use crate::workspace::{self, Workspace};
 use anyhow::{Result, bail};
 use sources::PureModules;
-use std::{fs, process::Command};
+use std::fs;
 
 pub(crate) fn run() -> Result<()> {
     let workspace = Workspace::load()?;
     let mut problems = layers::problems(&workspace);
     let mut files = Vec::new();
     let mut pure = PureModules::default();
-    let mut paths = committed_files()?;
+    let mut paths = workspace::files(workspace::root())?;
 
     // Some are deleted, but that is not committed yet.
     paths.retain(|path| workspace::root().join(path).exists());
@@ -51,6 +49,7 @@ pub(crate) fn run() -> Result<()> {
             .flat_map(|(path, text)| systems::problems(path, text)),
     );
     problems.extend(modules::problems(&files));
+    problems.extend(targets::problems(&files));
     problems.extend(sources::unsafe_problems(&workspace));
     problems.extend(documents::problems(&workspace));
     problems.extend(pins::problems(&workspace));
@@ -62,15 +61,4 @@ pub(crate) fn run() -> Result<()> {
         println!("    {problem}");
     }
     bail!("{} problems", problems.len());
-}
-
-/// Paths from the root of all files that are, or are about to be, in the repository.
-pub(crate) fn committed_files() -> Result<Vec<String>> {
-    let list = steps::quiet(Command::new("git").args([
-        "ls-files",
-        "--cached",
-        "--others",
-        "--exclude-standard",
-    ]))?;
-    Ok(list.lines().map(str::to_owned).collect())
 }
