@@ -127,6 +127,7 @@ class Postgres:
 
 class Mariadb:
     system = "MYSQL"
+    program = "/usr/sbin/mariadbd"
     OPTIONS = ("--no-defaults", "--user=root", "--innodb-log-file-size=16M")
 
     def __init__(self) -> None:
@@ -146,7 +147,7 @@ class Mariadb:
 
     def start(self) -> None:
         self.process = start(
-            "/usr/sbin/mariadbd",
+            self.program,
             *self.OPTIONS,
             f"--datadir={self.data}",
             f"--socket={self.data}/socket",
@@ -183,6 +184,17 @@ class Mariadb:
             tuple(None if it == "NULL" else it for it in line.split("\t"))
             for line in output.splitlines()
         ]
+
+
+class Mysql(Mariadb):
+    OPTIONS = ("--no-defaults", "--user=root", "--mysqlx=0")
+
+    def __init__(self, program: str) -> None:
+        self.program = program
+        self.port = free_port()
+        self.data = folder()
+        run(program, *self.OPTIONS, f"--datadir={self.data}", "--initialize-insecure")
+        self.start()
 
 
 def copy_files(origin: object, target: object) -> None:

@@ -11,6 +11,8 @@ mod gtid;
 #[cfg(feature = "mariadb")]
 mod history;
 mod json;
+#[cfg(feature = "mariadb")]
+mod lock;
 pub(super) mod log;
 mod lookahead;
 mod position;

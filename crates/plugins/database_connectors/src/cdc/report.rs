@@ -24,6 +24,8 @@ struct State {
     findings: Vec<String>,
     divergence: Option<String>,
     dropped: u64,
+    /// What the next snapshot of a source waits for.
+    wait: Option<String>,
 }
 
 impl Report {
@@ -102,6 +104,14 @@ impl Report {
             tracing::warn!(connector = self.connector, "{text}");
         }
         state.findings = texts;
+    }
+
+    pub(super) fn set_wait(&self, wait: Option<String>) {
+        self.state().wait = wait;
+    }
+
+    pub(super) fn wait(&self) -> Option<String> {
+        self.state().wait.clone()
     }
 
     pub(super) fn migrated(&self) -> MutexGuard<'_, Migrated> {

@@ -58,7 +58,7 @@ pub(crate) struct Mysql {
     mark: Position,
 }
 
-async fn open(settings: &Settings) -> Result<TextSession> {
+pub(super) async fn open(settings: &Settings) -> Result<TextSession> {
     let mut session = TextSession::connect(&settings.address)
         .await
         .map_err(explain)?;
@@ -249,36 +249,6 @@ impl Mysql {
             session.run("UNLOCK TABLES").await.map_err(explain)?;
         }
         Ok(position)
-    }
-
-    /// Returns a session that keeps others from writing to the captured tables. Hosted services
-    /// allow no global lock.
-    async fn lock(&mut self) -> Result<TextSession> {
-        let mut session = open(&self.settings).await?;
-        let seconds = (self.settings.config.int("snapshot.lock.timeout.ms") / 1000).max(1);
-        session
-            .run(&format!("SET lock_wait_timeout = {seconds}"))
-            .await
-            .map_err(explain)?;
-
-        match session.run("FLUSH LOCAL TABLES WITH READ LOCK").await {
-            Err(error) if !error.is_retriable() => {
-                let tables: Vec<_> = self
-                    .tables()
-                    .await?
-                    .iter()
-                    .map(|id| Flavor::Mysql.table(id) + " READ")
-                    .collect();
-                if !tables.is_empty() {
-                    session
-                        .run(&format!("LOCK TABLES {}", tables.join(", ")))
-                        .await
-                        .map_err(explain)?;
-                }
-            }
-            locked => locked.map_err(explain)?,
-        }
-        Ok(session)
     }
 
     async fn start_at(&mut self, offset: Option<&Document>, snapshot: bool) -> Result<()> {

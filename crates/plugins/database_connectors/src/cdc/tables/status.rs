@@ -17,7 +17,6 @@ pub(super) struct SharedStatus(Arc<Mutex<Status>>);
 pub(super) struct Status {
     pub(super) tables: Vec<TableStatus>,
     pub(super) last_contact: Option<Instant>,
-    pub(super) waits_for: Option<&'static str>,
     pub(super) failure: Option<Failure>,
     /// The time of the oldest commit that readers lack, in microseconds since 1970.
     pub(super) behind_since: Option<i64>,

@@ -115,12 +115,13 @@ impl SourceTask for Task {
         let status = self.context.status.lock();
         match &status.failure {
             Some(failure) => Some(format!("another attempt: {}", failure.message)),
-            None => status.waits_for.map(str::to_owned),
+            None => self.context.settings.report.wait(),
         }
     }
 
     fn paused(&mut self) {
         self.work = None;
+        self.context.settings.report.set_wait(None);
     }
 
     fn will_be_shown(&mut self) {

@@ -82,10 +82,10 @@ impl Capture<'_> {
         self.review_catalog().await?;
         self.report_tables();
 
-        self.context.status.lock().waits_for =
-            Some("the database's open transactions, which a snapshot must outlast");
+        let wait = "the database's open transactions, which a snapshot must outlast";
+        self.context.settings.report.set_wait(Some(wait.to_owned()));
         let connected = self.reconnect(offset, true).await;
-        self.context.status.lock().waits_for = None;
+        self.context.settings.report.set_wait(None);
         connected?;
 
         while self.database.is_before_snapshot() {

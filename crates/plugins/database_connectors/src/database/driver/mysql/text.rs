@@ -75,6 +75,11 @@ impl TextSession {
         })
     }
 
+    /// Returns the number by which `KILL` knows this connection.
+    pub(crate) async fn id(&self) -> u32 {
+        self.client.lock().await.id()
+    }
+
     pub(crate) async fn run(&mut self, sql: &str) -> Result<(), Error> {
         self.client
             .lock()
