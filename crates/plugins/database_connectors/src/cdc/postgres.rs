@@ -20,3 +20,5 @@ mod review;
 mod setup;
 #[cfg(feature = "postgres")]
 mod shapes;
+#[cfg(feature = "postgres")]
+mod slot_creation;

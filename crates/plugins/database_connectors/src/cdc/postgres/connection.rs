@@ -17,6 +17,7 @@ use super::{
     inventory::Inventory,
     pgoutput::{self, Message},
     position::{ChangeId, Position, is_visible, parse_lsn, precedes, show_lsn},
+    slot_creation,
 };
 use crate::database::driver::{
     ErrorClass,
@@ -88,7 +89,7 @@ pub(crate) struct Postgres {
     published_by: HashMap<TableId, u32>,
 }
 
-async fn open(settings: &Settings, is_replication: bool) -> Result<TextSession> {
+pub(super) async fn open(settings: &Settings, is_replication: bool) -> Result<TextSession> {
     let mut session = TextSession::connect(&settings.address, is_replication)
         .await
         .map_err(explain)?;
@@ -156,27 +157,22 @@ impl Postgres {
     /// queries then see the state there.
     async fn create_slot(&mut self, is_temporary: bool, snapshot: bool) -> Result<u64> {
         let slot = match is_temporary {
-            true => format!("mainstem_snapshot_{:016x} TEMPORARY", rand::random::<u64>()),
-            false => Flavor::Postgres.quote(self.slot_name()),
+            true => format!("mainstem_snapshot_{:016x}", rand::random::<u64>()),
+            false => self.slot_name().to_owned(),
         };
-        let is_failover = !is_temporary && self.settings.config.boolean("slot.failover");
-        let options = if is_failover {
-            "(SNAPSHOT 'export', FAILOVER)"
+        let options = if is_temporary {
+            "TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT"
+        } else if self.settings.config.boolean("slot.failover") {
+            "LOGICAL pgoutput (SNAPSHOT 'export', FAILOVER)"
         } else {
-            "EXPORT_SNAPSHOT"
+            "LOGICAL pgoutput EXPORT_SNAPSHOT"
         };
         tracing::info!(
             connector = self.settings.name,
             "creating the slot {slot}, which waits for open transactions"
         );
 
-        let mut session = open(&self.settings, true).await?;
-        let created = session
-            .run(&format!(
-                "CREATE_REPLICATION_SLOT {slot} LOGICAL pgoutput {options}"
-            ))
-            .await
-            .map_err(explain)?;
+        let (created, _exporter) = slot_creation::create(&self.settings, &slot, options).await?;
         let column = |index: usize| {
             String::from_utf8_lossy(
                 created
@@ -900,7 +896,9 @@ impl Postgres {
                 Err(error) if error.is_retriable() => {
                     tokio::time::sleep(std::time::Duration::from_millis(100)).await;
                 }
-                dropped => return dropped.is_ok(),
+                Ok(_) => return true,
+                // A slot whose creation was cancelled goes by itself.
+                Err(_) => return matches!(self.slot().await, Ok(None)),
             }
         }
         false
