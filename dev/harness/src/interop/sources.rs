@@ -24,10 +24,21 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
         "test_traces.py",
         "test_faults.py",
         "test_cluster.py",
+        "test_flushes.py",
+        "test_slots.py",
         "test_sizes.py",
     ] {
         check(session, tests);
     }
+
+    let mut python = python(session.tools);
+    python.envs(
+        session
+            .tools
+            .mysqld()
+            .map(|it| ("MAINSTEM_TEST_MYSQLD", it)),
+    );
+    pytest::check(session, &mut python, "test_mysql_locks.py");
     Ok(())
 }
 

@@ -1,12 +1,14 @@
-//! Looks up the settings of topics.
-use super::kafka::validate_topic;
+//! Looks up the settings of topics, and turns on their flushes.
+use super::{brokers::pause, kafka::validate_topic};
 use crate::engine::NewTopic;
 use base::CollectOrdered;
 use client::{
     Admin, Cluster, Error, ErrorCode,
     admin::{ConfigEntry, DescribeConfigsOptions, Resource},
 };
-use std::collections::BTreeMap;
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, time::Duration};
+use tokio::time::Instant;
 
 type TopicSettings = BTreeMap<String, String>;
 
@@ -57,6 +59,66 @@ pub(crate) async fn prospective_settings(
     }
 }
 
+/// Has the brokers flush the topics that this server writes outside transactions. By default, a
+/// power cut on all brokers takes the newest of such records.
+#[derive(Default)]
+pub(crate) struct FlushedTopics {
+    /// By the name and the id of each topic.
+    checked_at: Mutex<BTreeMap<(String, String), Instant>>,
+}
+
+impl FlushedTopics {
+    /// A topic can get more replicas, and the server a right that it lacked.
+    const CHECK_INTERVAL: Duration = Duration::from_secs(600);
+
+    /// Call this before each write. A durability that somebody has chosen stays, and a refusal is
+    /// only logged. An outage is an error.
+    pub(crate) async fn ensure(
+        &self,
+        cluster: &Cluster,
+        topic: &str,
+        id: &str,
+    ) -> Result<(), Error> {
+        let key = (topic.to_owned(), id.to_owned());
+        let is_recent = |at: &Instant| at.elapsed() < Self::CHECK_INTERVAL;
+        if self.checked_at.lock().get(&key).is_some_and(is_recent) {
+            return Ok(());
+        }
+
+        let settings = settings_when_known(cluster, topic).await?;
+        let setting = |name| settings.get(name).map(String::as_str);
+        match (setting("mainstem.durability"), setting("flush.messages")) {
+            (Some("os" | "flush"), _) | (_, Some("1")) => {}
+            (Some(_), _) => Admin::new(cluster).flush_definitions(topic).await,
+            // The brokers are not Mainstem's, or they hide the settings.
+            (None, _) => tracing::warn!(
+                topic,
+                "cannot make sure that the topic survives a power cut on all brokers; set \
+                 `flush.messages=1` on it"
+            ),
+        }
+
+        let mut checked_at = self.checked_at.lock();
+        checked_at.retain(|_, at| is_recent(at));
+        checked_at.insert(key, Instant::now());
+        Ok(())
+    }
+}
+
+/// Some brokers learn of a new topic a moment after the others.
+async fn settings_when_known(cluster: &Cluster, topic: &str) -> Result<TopicSettings, Error> {
+    const TIMEOUT: Duration = Duration::from_secs(5);
+
+    let began = Instant::now();
+    let is_unknown = |error: &Error| error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    loop {
+        match visible_settings(cluster, topic).await {
+            Err(error) if is_unknown(&error) && began.elapsed() < TIMEOUT => pause(began).await,
+            outcome => return outcome,
+        }
+    }
+}
+
 fn by_name(entries: Vec<ConfigEntry>) -> TopicSettings {
     entries
         .into_iter()
@@ -83,7 +145,6 @@ fn is_lasting_refusal(error: &Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
     use testkit::{Fate, Proxy, TestBroker};
 
     fn new_topic() -> NewTopic {

@@ -9,7 +9,7 @@ use crate::{
         connectors::ManagedConnector,
         relation::{Relation, RelationKind},
     },
-    cluster::brokers::system_error,
+    cluster::{brokers::system_error, topic_settings::FlushedTopics},
     commands::log::CommandLog,
     context::{environment::Environment, shared_engine::SharedEngine},
     engine::Engine,
@@ -56,6 +56,7 @@ pub(crate) struct Published {
     topic: TopicIdentity,
     /// Without their offsets.
     sinks: BTreeMap<String, Manifest>,
+    flushed: FlushedTopics,
 }
 
 /// What a server remembers from one look at Connect to the next.
@@ -131,7 +132,14 @@ impl ManagedConnectors {
         }
 
         if !records.is_empty() {
-            let producer = Producer::new(self.applications()?.cluster(), Config::default());
+            let cluster = self.applications()?.cluster();
+            published
+                .flushed
+                .ensure(cluster, &topic.name, &topic.id)
+                .await
+                .map_err(system_error)?;
+
+            let producer = Producer::new(cluster, Config::default());
             for (id, value) in &records {
                 let record = Record {
                     topic: &topic.name,
@@ -144,10 +152,8 @@ impl ManagedConnectors {
                 delivery.wait().await.map_err(system_error)?;
             }
         }
-        *published = Published {
-            topic,
-            sinks: wanted,
-        };
+        published.topic = topic;
+        published.sinks = wanted;
         Ok(())
     }
 

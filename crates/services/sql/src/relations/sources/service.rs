@@ -7,7 +7,7 @@ use crate::{
     catalog::{definition::Extent, objects::Objects, relation::RelationId, source::TopicSource},
     cluster::{
         brokers::{NOT_READY, extent, system_error, topic_id, until_known},
-        topic_settings::visible_settings,
+        topic_settings::{FlushedTopics, visible_settings},
     },
     context::environment::Environment,
     engine::{NewTopic, find_setting},
@@ -35,6 +35,7 @@ pub(crate) struct Sources {
     storage: Arc<Storage>,
     copies: Mutex<BTreeMap<RelationId, Arc<AsyncMutex<Option<SourceCopy>>>>>,
     producer: OnceLock<Producer>,
+    flushed: FlushedTopics,
 }
 
 /// A source up to the offsets that its topic had at one time.
@@ -58,6 +59,7 @@ impl Sources {
             storage: Arc::clone(storage),
             copies: Mutex::default(),
             producer: OnceLock::new(),
+            flushed: FlushedTopics::default(),
         }
     }
 
@@ -163,21 +165,31 @@ impl Sources {
             .create_topic(&topic)
             .await
             .map_err(system_error)?;
-        until_known(self.cluster()?, &topic.name).await.map(drop)
+
+        let cluster = self.cluster()?;
+        let id = until_known(cluster, &topic.name).await?;
+        self.flushed
+            .ensure(cluster, &topic.name, &id)
+            .await
+            .map_err(system_error)
     }
 
     /// Returns when the brokers have acknowledged all records. After an error, they may have some.
     pub(crate) async fn write(&self, source: &TopicSource, records: &[NewRecord]) -> Result<()> {
         // The brokers might create it again, with their own retention.
         let topic = &source.topic;
-        if !self.has_topic(source).await? {
+        let cluster = self.cluster()?;
+        let Some(id) = topic_id(cluster, topic).await? else {
             return Err(Error::new(
                 NOT_READY,
                 format!("the topic {topic} was deleted"),
             ));
-        }
+        };
+        self.flushed
+            .ensure(cluster, topic, &id)
+            .await
+            .map_err(system_error)?;
 
-        let cluster = self.cluster()?;
         let producer = self
             .producer
             .get_or_init(|| Producer::new(cluster, Config::default()));
