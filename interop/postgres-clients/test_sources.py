@@ -48,7 +48,10 @@ def secrets() -> Path:
 def dev(start_dev: Callable[..., Dev], secrets: Path) -> Dev:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("SQL_SECRET_SHOP", "sesame")
-        return start_dev(f"mainstem.sql.secrets.dir={secrets}")
+        patch.setenv("SHOP_HOOK", "sesame")
+        return start_dev(
+            f"mainstem.sql.secrets.dir={secrets}", "mainstem.sql.secret.variables=.*_HOOK"
+        )
 
 
 def follow(dev: Dev, source: str) -> closing[Subscriber]:
@@ -251,6 +254,17 @@ def test_a_webhook_checks_its_token_or_signature(dev: Dev, secrets: Path) -> Non
     assert status("plain", "Authorization", "Bearer sesam") == 401
     assert status("plain", "Other", "sesame") == 401
     assert dev.query("SELECT body FROM plain WHERE rowtime <= now()") == [(body,)]
+
+    outside = folder() / "hooks"
+    for path in (secrets / "hooks", outside):
+        path.write_text("shop=sesame")
+    for name, reference in [("by_env", "env:SHOP_HOOK"), ("by_key", f"file:{secrets}/hooks:shop")]:
+        dev.query(f"CREATE SOURCE {name} FROM WEBHOOK (token = SECRET '{reference}')")
+        assert status(name, "Authorization", "sesame") == 200
+        assert status(name, "Authorization", "sesam") == 401
+    for path in (outside, f"{secrets}/../{outside.parent.name}/hooks"):
+        with pytest.raises(psycopg.Error, match="no properties file"):
+            dev.query(f"CREATE SOURCE outside FROM WEBHOOK (token = SECRET 'file:{path}:shop')")
 
     (secrets / "key").write_text("first\n")
     dev.query("CREATE SOURCE signed FROM WEBHOOK (hmac = SECRET 'file:key', header = 'Signature')")

@@ -202,8 +202,10 @@ settings! {
         "Whether a row is merged into a closed session that is still stored, as in ksqlDB.";
     Session "mainstem.sql.rollback.views": Type::Boolean, "false",
         "Whether ROLLBACK also reverses CREATE VIEW and DROP VIEW for a view that has ksqlDB's dialect.";
+    File "mainstem.sql.secret.variables": Type::Text, "",
+        "A pattern of the variables that a webhook can name as `SECRET 'env:NAME'`, beside those that begin with `SQL_SECRET_`.";
     File "mainstem.sql.secrets.dir": Type::Text, "",
-        "Directory of the files that a source can name as `SECRET 'file:NAME'`. If empty, there are none.";
+        "Directory of the files that a webhook can name as `SECRET 'file:PATH:KEY'` or `SECRET 'file:NAME'`. If empty, there are none.";
     File "mainstem.sql.select.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "",
         "Memory for the rows that all push and pull queries keep. If empty, half of what the process may use.";
     Session "mainstem.sql.skip.failed.rows": Type::Boolean, "false", "Whether a persistent query skips the row of a stream whose filter or projection fails, and sends its record to the dead letter queue. Otherwise the value is NULL.";

@@ -316,7 +316,7 @@ impl<'a> Options<'a> {
                 "a statement is stored, so it must not have a secret in it",
             )
             .with_hint(format!(
-                "Write {name} = SECRET 'env:SQL_SECRET_NAME' or SECRET 'file:NAME'."
+                "Write {name} = SECRET 'env:SQL_SECRET_NAME' or SECRET 'file:PATH:KEY'."
             ))),
         }
     }

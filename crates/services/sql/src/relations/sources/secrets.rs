@@ -3,16 +3,27 @@
 //! Any user can write a reference. So it reaches only what the operator has set aside for that, and
 //! not the server's own passwords.
 use crate::{context::environment::Environment, engine::find_setting};
-use std::{io, path::Path};
+use client::{Properties, TopicPattern};
+use std::{fs, io, path::Path};
 
 const VARIABLE_PREFIX: &str = "SQL_SECRET_";
+const VARIABLES_SETTING: &str = "mainstem.sql.secret.variables";
 const DIRECTORY_SETTING: &str = "mainstem.sql.secrets.dir";
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     /// It does not quote the text, which may be the secret itself.
-    #[error("a SECRET is 'env:{VARIABLE_PREFIX}NAME' or 'file:NAME'")]
+    #[error("a SECRET is 'env:NAME', 'file:PATH:KEY' or 'file:NAME'")]
     NoReference,
+    #[error(
+        "the variable must begin with {VARIABLE_PREFIX}, or match the server's {VARIABLES_SETTING}"
+    )]
+    ForbiddenVariable,
+    #[error("the server's {VARIABLES_SETTING} is no regular expression")]
+    InvalidPattern,
+    /// It does not tell whether a file outside that directory exists.
+    #[error("{0} is no properties file in the server's {DIRECTORY_SETTING}")]
+    ForbiddenFile(String),
     #[error("a secret in a file needs the server's setting {DIRECTORY_SETTING}")]
     NoDirectory,
     #[error("the server cannot read the secret {0}: {1}")]
@@ -28,16 +39,28 @@ pub(crate) fn resolve(environment: &Environment, reference: &str) -> Result<Vec<
             .all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it))
     };
 
-    let value = match reference.split_once(':').filter(|(_, name)| is_plain(name)) {
-        Some(("env", name)) if name.starts_with(VARIABLE_PREFIX) => {
+    let setting = |name| find_setting(&environment.settings, name).filter(|it| !it.is_empty());
+    let directory = || {
+        setting(DIRECTORY_SETTING)
+            .map(Path::new)
+            .ok_or(Error::NoDirectory)
+    };
+
+    let value = match reference.split_once(':') {
+        Some(("env", name)) if is_plain(name) => {
+            if !name.starts_with(VARIABLE_PREFIX) {
+                let pattern = setting(VARIABLES_SETTING).ok_or(Error::ForbiddenVariable)?;
+                check_variable(name, pattern)?;
+            }
             std::env::var(name).unwrap_or_default().into_bytes()
         }
-        Some(("file", name)) => {
-            let directory = find_setting(&environment.settings, DIRECTORY_SETTING)
-                .filter(|it| !it.is_empty())
-                .ok_or(Error::NoDirectory)?;
-            std::fs::read(Path::new(directory).join(name))
-                .map_err(|error| Error::Unreadable(reference.to_owned(), error.kind()))?
+        Some(("file", name)) if is_plain(name) => fs::read(directory()?.join(name))
+            .map_err(|error| Error::Unreadable(reference.to_owned(), error.kind()))?,
+        Some(("file", place)) => {
+            let (path, key) = place.rsplit_once(':').ok_or(Error::NoReference)?;
+            let properties = read_properties(directory()?, path)
+                .ok_or_else(|| Error::ForbiddenFile(path.to_owned()))?;
+            properties.get(key).unwrap_or_default().into()
         }
         _ => return Err(Error::NoReference),
     };
@@ -46,4 +69,21 @@ pub(crate) fn resolve(environment: &Environment, reference: &str) -> Result<Vec<
         [] => Err(Error::Empty(reference.to_owned())),
         secret => Ok(secret.to_vec()),
     }
+}
+
+fn check_variable(name: &str, pattern: &str) -> Result<(), Error> {
+    match TopicPattern::new(pattern).and_then(|it| it.is_match(name)) {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(Error::ForbiddenVariable),
+        Err(_) => Err(Error::InvalidPattern),
+    }
+}
+
+/// Reads a file below the directory. Neither `..` nor a link leads out of it.
+fn read_properties(directory: &Path, path: &str) -> Option<Properties> {
+    let directory = fs::canonicalize(directory).ok()?;
+    let path = fs::canonicalize(directory.join(path))
+        .ok()
+        .filter(|it| it.starts_with(&directory))?;
+    Properties::read(&fs::read(path).ok()?).ok()
 }
