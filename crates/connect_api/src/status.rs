@@ -4,6 +4,12 @@
 //! records, which have room only for one text, and which workers of several releases share. Their
 //! texts are therefore a format: each is written and read here, and its marker never changes.
 
+mod response;
+
+// These grow with the worker, so they are no part of the API for plug-ins.
+#[doc(hidden)]
+pub use response::{ConnectorStatus, TaskStatus, may_quote_record, replace_free_texts};
+
 use std::time::Duration;
 
 const LOSS_MARKER: &str = ". The task stays failed until you run";

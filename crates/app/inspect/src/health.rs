@@ -29,6 +29,7 @@ mod views;
 
 pub use bundle::bundle;
 pub use checks::Platform;
+pub use connect_api::status::{ConnectorStatus, TaskStatus};
 pub use connectors::{connector_state, trace_summary};
 pub use members::{ServerGroup, server_groups};
 pub use monitor::Monitor;

@@ -20,6 +20,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
+use connect_api::status::{ConnectorStatus, TaskStatus};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::time::Instant;
@@ -95,22 +96,22 @@ impl Api {
         })
     }
 
-    fn state(&self, status: &Status, connector: &Connector) -> Map<String, Value> {
-        let mut state = Map::new();
-        state.insert("state".to_owned(), json!(status.state));
+    fn state(&self, status: &Status, connector: &Connector) -> TaskStatus {
         let worker_id = status.worker_id.as_deref().unwrap_or(&self.worker_id);
-        state.insert("worker_id".to_owned(), json!(worker_id));
-        state.insert("version".to_owned(), json!(connector.version));
-        if let Some(trace) = &status.trace {
-            state.insert("trace".to_owned(), json!(trace));
+        TaskStatus {
+            state: text_of(status.state),
+            worker_id: Some(worker_id.to_owned()),
+            version: Some(connector.version.clone()),
+            trace: status.trace.clone(),
+            ..TaskStatus::default()
         }
-        state
     }
 
-    fn status(&self, name: &str, connector: &Connector) -> Value {
+    fn status(&self, name: &str, connector: &Connector) -> ConnectorStatus {
         let task = |(id, task): (usize, &crate::herder::Task)| {
-            let mut state = Map::from_iter([("id".to_owned(), json!(id))]);
-            state.extend(self.state(&task.status, connector));
+            let mut state = self.state(&task.status, connector);
+            state.id = Some(id);
+
             let is_here = task
                 .status
                 .worker_id
@@ -130,27 +131,22 @@ impl Api {
                 (State::Running, Some(true)) => "healthy",
                 _ => "unknown",
             };
-            state.insert("health".to_owned(), json!(health));
+            state.health = Some(health.to_owned());
             state
         };
 
-        let mut status = json!({
-            "name": name,
-            "connector": self.state(&connector.status, connector),
-            "tasks": connector.tasks.iter().enumerate().map(task).collect::<Vec<_>>(),
-            "type": connector.kind,
-        });
-        if let Some(name) = connector.config.get(connect_api::managed::NAME) {
-            status["sql_name"] = name.as_str().into();
+        ConnectorStatus {
+            name: name.to_owned(),
+            connector: self.state(&connector.status, connector),
+            tasks: connector.tasks.iter().enumerate().map(task).collect(),
+            kind: Some(text_of(connector.kind)),
+            sql_name: connector.config.get(connect_api::managed::NAME).cloned(),
+            owner: owner_of(&connector.config).map(|it| it.principal().to_owned()),
         }
-        if let Some(owner) = owner_of(&connector.config) {
-            status["owner"] = owner.principal().into();
-        }
-        status
     }
 
     /// Adds what only the worker of a task knows. Returns whether the task is healthy.
-    fn add_progress(&self, id: &TaskId, state: &mut Map<String, Value>) -> Option<bool> {
+    fn add_progress(&self, id: &TaskId, state: &mut TaskStatus) -> Option<bool> {
         let metrics = self.connect.shared.metrics.find(id)?;
         let now = Instant::now();
         let health = metrics.health().clone();
@@ -160,39 +156,22 @@ impl Api {
             .chain([("dropped_records", metrics.errors.skipped.get())]);
         let numbers = numbers
             .chain(Some(("last_error_ms", metrics.errors.last_ms.get())).filter(|(_, at)| *at > 0));
-        let fields = [
-            ("last_progress_ms", json!(self.connect.last_progress_ms(id))),
-            ("waits_for", json!(health.awaited(now))),
-            (
-                "wait_kind",
-                json!(health.awaited_kind().map(|kind| kind.name())),
-            ),
-            (
-                "warnings",
-                json!(Some(health.warnings()).filter(|warnings| !warnings.is_empty())),
-            ),
-            (
-                "past_warnings",
-                json!(Some(health.past_warnings(now)).filter(|past| !past.is_empty())),
-            ),
-            ("progress", numbers.collect()),
-            (
-                "urgent",
-                json!(Some(&health.progress.urgent).filter(|it| !it.is_empty())),
-            ),
-            (
-                "tables",
-                json!(Some(health.tables(now)).filter(|it| !it.is_empty())),
-            ),
-        ];
-        state.extend(
-            fields
-                .into_iter()
-                .filter(|(_, value)| !value.is_null())
-                .map(|(name, value)| (name.to_owned(), value)),
-        );
+
+        state.last_progress_ms = self.connect.last_progress_ms(id);
+        state.waits_for = health.awaited(now);
+        state.wait_kind = health.awaited_kind().map(|kind| kind.name().to_owned());
+        state.warnings = health.warnings().into_iter().cloned().collect();
+        state.past_warnings = health.past_warnings(now);
+        state.progress = numbers.collect();
+        state.urgent.clone_from(&health.progress.urgent);
+        state.tables = health.tables(now);
         health.is_healthy(now)
     }
+}
+
+/// Returns the word that JSON has for a variant.
+fn text_of(variant: impl serde::Serialize) -> String {
+    json!(variant).as_str().unwrap_or_default().to_owned()
 }
 
 impl Call {
@@ -201,7 +180,7 @@ impl Call {
         self.redacted(
             connector.kind,
             &connector.config,
-            self.api.status(name, connector),
+            json!(self.api.status(name, connector)),
         )
         .await
     }

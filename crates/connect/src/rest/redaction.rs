@@ -11,6 +11,7 @@ use crate::{
         guard::{DENIAL, owner_of},
     },
 };
+use connect_api::status::replace_free_texts;
 use serde_json::Value;
 use web::Operation;
 
@@ -26,7 +27,7 @@ impl Call {
         response: Value,
     ) -> ApiResult<Value> {
         let mut redacted = response.clone();
-        redact(&mut redacted);
+        replace_free_texts(&mut redacted, hidden);
         Ok(
             if redacted == response || self.may_see_records(kind, config).await? {
                 response
@@ -67,32 +68,12 @@ impl Call {
     }
 }
 
-/// Hides the free texts in a status, or in the response to an accepted loss.
-fn redact(response: &mut Value) {
-    match response {
-        Value::Array(items) => items.iter_mut().for_each(redact),
-        Value::Object(fields) => {
-            for (name, value) in fields {
-                match name.as_str() {
-                    "trace" | "waits_for" | "warnings" | "accepted" | "urgent" | "error"
-                    | "examples" => hide(value),
-                    _ => redact(value),
-                }
-            }
-        }
-        _ => {}
+/// Returns what anybody may see of a free text: a denial, or the stage of a failure.
+fn hidden(text: &str) -> String {
+    if text.starts_with(DENIAL) {
+        return text.to_owned();
     }
-}
-
-fn hide(value: &mut Value) {
-    match value {
-        Value::Array(items) => items.iter_mut().for_each(hide),
-        Value::String(text) if !text.starts_with(DENIAL) => {
-            *text = without_record(text)
-                .map_or_else(|| HIDDEN.to_owned(), |stage| format!("{stage}\n{HIDDEN}"));
-        }
-        _ => {}
-    }
+    without_record(text).map_or_else(|| HIDDEN.to_owned(), |stage| format!("{stage}\n{HIDDEN}"))
 }
 
 #[cfg(test)]
@@ -106,7 +87,7 @@ mod tests {
             "connector": { "trace": "salary" },
             "tasks": [{ "state": "FAILED", "trace": trace, "waits_for": "salary", "warnings": ["salary"] }],
         });
-        redact(&mut status);
+        replace_free_texts(&mut status, hidden);
         let text = status.to_string();
         assert!(
             !text.contains("salary")

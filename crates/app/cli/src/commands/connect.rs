@@ -13,7 +13,7 @@ use crate::{
 };
 use api::{Api, connector_path};
 use clap::{Args, Subcommand};
-use inspect::health::{connector_state, trace_summary};
+use inspect::health::{ConnectorStatus, TaskStatus, connector_state, trace_summary};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::path::PathBuf;
@@ -342,26 +342,27 @@ struct ConnectorRow {
     connector_type: String,
     state: String,
     trace: Option<String>,
-    tasks: Vec<Value>,
+    tasks: Vec<TaskStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     owner: Option<String>,
 }
 
 impl ConnectorRow {
-    fn new(mut status: Value) -> Self {
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let tasks = match status["tasks"].take() {
-            Value::Array(tasks) => tasks,
-            _ => Vec::new(),
-        };
-        Self {
-            name: text(&status["name"]),
-            owner: status["owner"].as_str().map(str::to_owned),
-            connector_type: text(&status["type"]),
-            state: text(&status["connector"]["state"]),
-            trace: status["connector"]["trace"].as_str().map(str::to_owned),
-            tasks,
-        }
+    fn new(status: Value) -> Result<Self, Failure> {
+        let status: ConnectorStatus = serde_json::from_value(status).map_err(|error| {
+            Failure::new(
+                Exit::Other,
+                format!("cannot read the status of a connector: {error}"),
+            )
+        })?;
+        Ok(Self {
+            name: status.name,
+            owner: status.owner,
+            connector_type: status.kind.unwrap_or_default(),
+            state: status.connector.state,
+            trace: status.connector.trace,
+            tasks: status.tasks,
+        })
     }
 }
 
@@ -371,11 +372,7 @@ impl Row for ConnectorRow {
         Column::text("TYPE", |c| c.connector_type.clone()),
         Column::text("STATE", |c| connector_state(&c.state, &c.tasks).to_owned()),
         Column::text("TASKS", |c| {
-            let running = c
-                .tasks
-                .iter()
-                .filter(|task| task["state"] == "RUNNING")
-                .count();
+            let running = c.tasks.iter().filter(|task| task.is_running()).count();
             format!("{running}/{}", c.tasks.len())
         }),
     ];
@@ -391,12 +388,12 @@ impl Row for ConnectorRow {
 #[derive(Debug, Default, Serialize)]
 struct TaskRow {
     connector: String,
-    task: Option<i64>,
+    task: Option<usize>,
     state: String,
     worker: String,
     trace: Option<String>,
     /// When the task made its last step, in milliseconds since 1970. Only its own worker knows.
-    last_progress_ms: Option<i64>,
+    last_progress_ms: Option<u64>,
     /// What the task waits for. Only its own worker knows.
     waits_for: Option<String>,
     health: Option<String>,
@@ -406,26 +403,20 @@ struct TaskRow {
 
 impl TaskRow {
     fn all(connector: &ConnectorRow) -> Vec<Self> {
-        let text = |value: &Value| value.as_str().map(str::to_owned);
-        let task = |task: &Value| Self {
+        let task = |task: TaskStatus| Self {
             connector: connector.name.clone(),
-            task: task["id"].as_i64(),
-            state: text(&task["state"]).unwrap_or_default(),
-            worker: text(&task["worker_id"]).unwrap_or_default(),
-            trace: text(&task["trace"]),
-            last_progress_ms: task["last_progress_ms"].as_i64(),
-            waits_for: text(&task["waits_for"]),
-            health: text(&task["health"]),
-            progress: task["progress"].clone(),
-            warnings: task["warnings"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .filter_map(text)
-                .collect(),
+            task: task.id,
+            state: task.state,
+            worker: task.worker_id.unwrap_or_default(),
+            trace: task.trace,
+            last_progress_ms: task.last_progress_ms,
+            waits_for: task.waits_for,
+            health: task.health,
+            progress: task.progress,
+            warnings: task.warnings,
         };
 
-        let tasks = connector.tasks.iter().map(task);
+        let tasks = connector.tasks.iter().cloned().map(task);
         let name = connector.name.clone();
         let state = connector.state.clone();
         let trace = connector.trace.clone();
@@ -483,10 +474,9 @@ fn all(api: &Api) -> Result<Vec<ConnectorRow>, Failure> {
     let Value::Object(all) = listed else {
         return Ok(Vec::new());
     };
-    Ok(all
-        .into_iter()
+    all.into_iter()
         .map(|(_, mut parts)| ConnectorRow::new(parts["status"].take()))
-        .collect())
+        .collect()
 }
 
 /// Returns the connectors with these names that there are, and why another one cannot be shown.
@@ -494,12 +484,15 @@ fn named(api: &Api, names: &[String]) -> (Vec<ConnectorRow>, Option<Failure>) {
     let mut found = Vec::new();
     let mut failure = None::<Failure>;
     for name in names {
-        match api.send(
-            Method::GET,
-            &format!("{}/status", connector_path(name)),
-            None,
-        ) {
-            Ok(status) => found.push(ConnectorRow::new(status)),
+        match api
+            .send(
+                Method::GET,
+                &format!("{}/status", connector_path(name)),
+                None,
+            )
+            .and_then(ConnectorRow::new)
+        {
+            Ok(row) => found.push(row),
             Err(next) => {
                 // The last one is the result of the command.
                 if let Some(earlier) = failure.replace(next) {

@@ -2,9 +2,7 @@
 //!
 //! A secret can be in any setting of a connector, in a statement, or in the text of an error. So
 //! the bundle takes from the servers only fields that are known to be harmless. It has no records.
-use super::{
-    CheckError, Part, Platform, Problem, Report, Server, connectors::tasks, server::json_of,
-};
+use super::{CheckError, Part, Platform, Problem, Report, Server, server::json_of};
 use crate::{all_brokers, top::Sample};
 use base::NodeId;
 use client::{
@@ -289,10 +287,11 @@ pub(super) fn connector(expanded: &Value) -> Value {
             &["id", "state", "worker_id", "version", "health", "progress"],
         )
     };
+    let tasks = expanded["status"]["tasks"].as_array();
     json!({
         "settings": masked(&expanded["info"]["config"], &CONNECTOR_SETTINGS),
         "status": status(&expanded["status"]["connector"]),
-        "tasks": tasks(&expanded["status"]).iter().map(status).collect::<Value>(),
+        "tasks": tasks.into_iter().flatten().map(status).collect::<Value>(),
     })
 }
 

@@ -7,8 +7,7 @@ use crate::doctor::{
     Diagnosis,
     Severity::{Broken, Note, Warning},
 };
-use connect_api::status::{Trace, WaitKind, is_file_note};
-use serde_json::Value;
+use connect_api::status::{ConnectorStatus, TaskStatus, Trace, WaitKind, is_file_note};
 use std::iter;
 use terminal::{counted, word};
 
@@ -17,16 +16,16 @@ const START_WORKER: &str = "start the worker if it is down; either way, the task
 
 /// Returns one word for a connector and its tasks. Connect calls it `RUNNING` even if all its tasks
 /// have failed.
-pub fn connector_state<'a>(own: &'a str, tasks: &[Value]) -> &'a str {
-    let any_task_has = |field: &str, value: &str| tasks.iter().any(|task| task[field] == value);
-    let is_retrying = |task| wait_kind(task) == Some(WaitKind::Retry);
+pub fn connector_state<'a>(own: &'a str, tasks: &[TaskStatus]) -> &'a str {
+    let any_task_is = |state: &str| tasks.iter().any(|task| task.state == state);
+    let is_retrying = |task: &TaskStatus| task.wait() == Some(WaitKind::Retry);
 
     match own {
-        _ if any_task_has("state", "FAILED") => "FAILED",
-        "RUNNING" if any_task_has("health", "unhealthy") => "UNHEALTHY",
+        _ if any_task_is("FAILED") => "FAILED",
+        "RUNNING" if tasks.iter().any(TaskStatus::is_unhealthy) => "UNHEALTHY",
         "RUNNING" if tasks.iter().any(is_retrying) => "RETRYING",
-        "RUNNING" if any_task_has("state", "UNASSIGNED") => "UNASSIGNED",
-        "RUNNING" if any_task_has("state", "RESTARTING") => "RESTARTING",
+        "RUNNING" if any_task_is("UNASSIGNED") => "UNASSIGNED",
+        "RUNNING" if any_task_is("RESTARTING") => "RESTARTING",
         own => own,
     }
 }
@@ -47,36 +46,35 @@ pub fn trace_summary(trace: &str) -> String {
     }
 }
 
-/// Returns the statuses of a connector's tasks.
-pub(super) fn tasks(status: &Value) -> &[Value] {
-    elements(&status["tasks"])
-}
-
 /// Whether the task runs on another worker than the one that was asked. That worker publishes the
 /// task's failures, but it cannot publish its own death.
-pub(super) fn runs_elsewhere(task: &Value) -> bool {
-    task["state"] == "RUNNING"
-        && task["health"] == "unknown"
-        && task["progress"].is_null()
-        && task["runtime"] != "java"
+pub(super) fn runs_elsewhere(task: &TaskStatus) -> bool {
+    task.is_running()
+        && task.health.as_deref() == Some("unknown")
+        && task.progress.is_null()
+        && !task.is_java()
 }
 
 /// Returns the problems of one connector. `groups` tells which workers are still alive.
-pub(super) fn problems(status: &Value, groups: &[ServerGroup], now_ms: i64) -> Vec<Problem> {
-    let name = status["name"].as_str().unwrap_or_default();
+pub(super) fn problems(
+    status: &ConnectorStatus,
+    groups: &[ServerGroup],
+    now_ms: i64,
+) -> Vec<Problem> {
+    let name = &status.name;
     let quoted_name = word(name);
 
     // The connector's own status has the same fields as that of a task.
     let mut diagnoses = Vec::new();
-    for task in iter::once(&status["connector"]).chain(tasks(status)) {
+    for task in iter::once(&status.connector).chain(&status.tasks) {
         diagnoses.extend(fault(task, &quoted_name, groups));
         diagnoses.extend(warnings(task));
         diagnoses.extend(repairs(task));
         diagnoses.extend(table_warnings(task));
     }
-    diagnoses.extend(unread_topics(tasks(status)));
+    diagnoses.extend(unread_topics(&status.tasks));
     diagnoses.extend(inactivity(status, &quoted_name));
-    diagnoses.extend(skipped_records(tasks(status), now_ms));
+    diagnoses.extend(skipped_records(&status.tasks, now_ms));
 
     // The tasks of a connector often have the same problem, which is shown once.
     let mut problems: Vec<Problem> = Vec::new();
@@ -93,13 +91,13 @@ pub(super) fn problems(status: &Value, groups: &[ServerGroup], now_ms: i64) -> V
 }
 
 /// Returns what keeps a task from working. `name` is the connector's, quoted for a shell.
-fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<Diagnosis> {
-    let trace = Trace(task["trace"].as_str().unwrap_or_default());
-    let worker = task["worker_id"].as_str().unwrap_or_default();
-    let is_unhealthy = task["health"] == "unhealthy";
+fn fault(task: &TaskStatus, name: &str, groups: &[ServerGroup]) -> Option<Diagnosis> {
+    let trace = Trace(task.trace.as_deref().unwrap_or_default());
+    let worker = task.worker_id.as_deref().unwrap_or_default();
+    let is_unhealthy = task.is_unhealthy();
     let reason = reason(task);
 
-    Some(match task["state"].as_str()? {
+    Some(match task.state.as_str() {
         "FAILED" => match trace.loss() {
             Some(loss) => Diagnosis::new(
                 Broken,
@@ -120,18 +118,18 @@ fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<Diagnosis> 
             "if this lasts, see the worker's log",
         ),
         // A connector on the Java worker is paused when its owner loses a right.
-        "PAUSED" if task["runtime"] == "java" && is_unhealthy => Diagnosis::new(
+        "PAUSED" if task.is_java() && is_unhealthy => Diagnosis::new(
             Broken,
             format!("may not run: {reason}"),
             format!("grant the right or hand it over, then run `mainstem connect resume {name}`"),
         ),
-        _ if task["waits_for"].is_null() && repairs(task).next().is_some() => return None,
+        _ if task.waits_for.is_none() && repairs(task).next().is_some() => return None,
         _ if is_unhealthy => Diagnosis::new(
             Broken,
             format!("gets no work done: {reason}"),
             REPAIR_AWAITED,
         ),
-        _ => match wait_kind(task) {
+        _ => match task.wait() {
             Some(WaitKind::Retry) => {
                 Diagnosis::new(Warning, format!("is retrying: {reason}"), REPAIR_AWAITED)
             }
@@ -152,16 +150,16 @@ fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<Diagnosis> 
 }
 
 /// Returns what somebody must act on although the task works. Each text has its remedy.
-fn repairs(task: &Value) -> impl Iterator<Item = Diagnosis> {
-    let urgent = elements(&task["urgent"]).iter().filter_map(|text| {
-        let what = format!("needs a repair: {}", text.as_str()?);
-        Some(Diagnosis::new(Broken, what, "do what it says now"))
+fn repairs(task: &TaskStatus) -> impl Iterator<Item = Diagnosis> {
+    let urgent = task.urgent.iter().map(|text| {
+        let what = format!("needs a repair: {text}");
+        Diagnosis::new(Broken, what, "do what it says now")
     });
-    let stopped = elements(&task["tables"]).iter().filter_map(|table| {
+    let stopped = task.tables.iter().filter_map(|table| {
         let what = format!(
             "has stopped the table `{}`: {}",
-            table["name"].as_str()?,
-            table["error"].as_str()?
+            table.name,
+            table.error.as_deref()?
         );
         Some(Diagnosis::new(
             Broken,
@@ -172,14 +170,11 @@ fn repairs(task: &Value) -> impl Iterator<Item = Diagnosis> {
     urgent.chain(stopped)
 }
 
-fn table_warnings(task: &Value) -> Vec<Diagnosis> {
+fn table_warnings(task: &TaskStatus) -> Vec<Diagnosis> {
     let mut diagnoses = Vec::new();
-    for table in elements(&task["tables"]) {
-        let name = table["name"].as_str().unwrap_or_default();
-        for text in elements(&table["warnings"])
-            .iter()
-            .filter_map(Value::as_str)
-        {
+    for table in &task.tables {
+        let name = &table.name;
+        for text in &table.warnings {
             diagnoses.push(Diagnosis::new(
                 Warning,
                 format!("warns of the table `{name}`: {text}"),
@@ -192,10 +187,10 @@ fn table_warnings(task: &Value) -> Vec<Diagnosis> {
 
 /// Names a sink whose tasks all wait for the first record of a new topic. One task alone may just
 /// have no partition. Tasks on other workers report no progress, and do not count.
-fn unread_topics(tasks: &[Value]) -> Option<Diagnosis> {
-    let mut known = tasks.iter().filter(|task| !task["progress"].is_null());
-    let waits = |task: &Value| {
-        task["progress"]["new_topics"].is_number() && wait_kind(task) == Some(WaitKind::Normal)
+fn unread_topics(tasks: &[TaskStatus]) -> Option<Diagnosis> {
+    let mut known = tasks.iter().filter(|task| !task.progress.is_null());
+    let waits = |task: &TaskStatus| {
+        task.progress["new_topics"].is_number() && task.wait() == Some(WaitKind::Normal)
     };
     let first = known.next()?;
     (waits(first) && known.all(waits)).then(|| {
@@ -208,20 +203,14 @@ fn unread_topics(tasks: &[Value]) -> Option<Diagnosis> {
 }
 
 /// Returns the best explanation that a task's status has for a fault.
-fn reason(task: &Value) -> String {
-    if let Some(trace) = task["trace"].as_str() {
+fn reason(task: &TaskStatus) -> String {
+    if let Some(trace) = task.trace.as_deref() {
         return trace_summary(trace);
     }
-    match task["waits_for"].as_str() {
+    match task.waits_for.as_deref() {
         Some(awaited) => format!("waits for {awaited}"),
         None => "its worker's log says why".to_owned(),
     }
-}
-
-fn wait_kind(task: &Value) -> Option<WaitKind> {
-    let awaited = task["waits_for"].as_str()?;
-    let stated = task["wait_kind"].as_str().and_then(WaitKind::parse);
-    Some(stated.unwrap_or_else(|| WaitKind::from_legacy_text(awaited)))
 }
 
 /// Whether a worker is certainly in no group of workers. That is not known while a group
@@ -246,12 +235,9 @@ fn lost_worker(worker: &str) -> Diagnosis {
 
 /// Returns the warnings of a task. Those about the past, and remarks on how files were read, need
 /// no attention.
-fn warnings(task: &Value) -> impl Iterator<Item = Diagnosis> {
-    let texts = elements(&task["warnings"]).iter().filter_map(Value::as_str);
-    let past_indexes = elements(&task["past_warnings"]);
-
-    texts.enumerate().map(move |(index, text)| {
-        let is_note = past_indexes.contains(&Value::from(index)) || is_file_note(text);
+fn warnings(task: &TaskStatus) -> impl Iterator<Item = Diagnosis> {
+    task.warnings.iter().enumerate().map(|(index, text)| {
+        let is_note = task.past_warnings.contains(&index) || is_file_note(text);
         let severity = if is_note { Note } else { Warning };
         Diagnosis::new(
             severity,
@@ -262,14 +248,14 @@ fn warnings(task: &Value) -> impl Iterator<Item = Diagnosis> {
 }
 
 /// Reports a connector that moves no records although nothing has failed.
-fn inactivity(status: &Value, name: &str) -> Option<Diagnosis> {
-    match status["connector"]["state"].as_str()? {
+fn inactivity(status: &ConnectorStatus, name: &str) -> Option<Diagnosis> {
+    match status.connector.state.as_str() {
         state @ ("PAUSED" | "STOPPED") => Some(Diagnosis::new(
             Note,
             format!("is {}", state.to_lowercase()),
             format!("to go on, run `mainstem connect resume {name}`"),
         )),
-        "RUNNING" if tasks(status).is_empty() => Some(Diagnosis::new(
+        "RUNNING" if status.tasks.is_empty() => Some(Diagnosis::new(
             Warning,
             "has no tasks",
             "check that its settings select a table, a topic or a file",
@@ -278,11 +264,11 @@ fn inactivity(status: &Value, name: &str) -> Option<Diagnosis> {
     }
 }
 
-fn skipped_records(tasks: &[Value], now_ms: i64) -> Option<Diagnosis> {
+fn skipped_records(tasks: &[TaskStatus], now_ms: i64) -> Option<Diagnosis> {
     let of_each_task = |key: &'static str| {
         tasks
             .iter()
-            .filter_map(move |task| task["progress"][key].as_i64())
+            .filter_map(move |task| task.progress[key].as_i64())
     };
 
     let skipped = of_each_task("dropped_records").fold(0, i64::saturating_add);
@@ -297,9 +283,4 @@ fn skipped_records(tasks: &[Value], now_ms: i64) -> Option<Diagnosis> {
         "see why in its dead letter queue or in the worker's log; `mainstem connect dlq replay \
          QUEUE` sends each dead letter once more",
     ))
-}
-
-/// Returns the elements of an array. A status leaves out an empty one.
-fn elements(array: &Value) -> &[Value] {
-    array.as_array().map_or(&[], Vec::as_slice)
 }

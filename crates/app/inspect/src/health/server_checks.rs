@@ -10,6 +10,7 @@ use super::{
     server_groups, views,
 };
 use crate::doctor::{ClusterState, Severity};
+use connect_api::status::ConnectorStatus;
 use jiff::Timestamp;
 use serde_json::Value;
 use std::time::Duration;
@@ -50,9 +51,9 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
     // Only the group of workers shows whether the other workers are alive.
     let other_workers: Vec<&str> = statuses
         .iter()
-        .flat_map(connectors::tasks)
+        .flat_map(|status| &status.tasks)
         .filter(|task| connectors::runs_elsewhere(task))
-        .filter_map(|task| task["worker_id"].as_str())
+        .filter_map(|task| task.worker_id.as_deref())
         .collect();
     let groups = if other_workers.is_empty() {
         Vec::new()
@@ -70,7 +71,7 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
 
     let workers = statuses
         .iter()
-        .filter_map(|status| status["connector"]["worker_id"].as_str());
+        .filter_map(|status| status.connector.worker_id.as_deref());
     Ok(Observation {
         cluster_ids: workers.map(str::to_owned).collect(),
         ..problems.into()
@@ -78,7 +79,7 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
 }
 
 struct ConnectorList {
-    statuses: Vec<Value>,
+    statuses: Vec<ConnectorStatus>,
     /// Set if the list lacks the connectors of the Java worker.
     java_outage: Option<Problem>,
 }
@@ -107,8 +108,10 @@ async fn list_connectors(server: &Server) -> Result<ConnectorList, CheckError> {
     };
     let statuses = by_name
         .values()
-        .map(|connector| connector["status"].clone())
-        .collect();
+        .filter_map(|connector| connector.get("status").cloned())
+        .map(serde_json::from_value)
+        .collect::<Result<_, _>>()
+        .map_err(|error| CheckError::Failed(format!("a status cannot be read: {error}")))?;
     Ok(ConnectorList {
         statuses,
         java_outage,

@@ -112,6 +112,7 @@ fn a_running_connector_has_the_problems_of_its_tasks() {
     let of = |task| {
         let status =
             json!({ "name": "c", "connector": { "state": "RUNNING" }, "tasks": [task, task] });
+        let status = serde_json::from_value(status).unwrap();
         connectors::problems(&status, &group("workers", Part::Connectors), NOW_MS)
     };
     let failed = |trace: &str| of(json!({ "state": "FAILED", "trace": trace }));
@@ -272,6 +273,7 @@ fn a_sink_has_read_nothing_only_if_none_of_its_tasks_has() {
     let busy = json!({ "state": "RUNNING", "progress": { "lag_records": 0 } });
     for (second, expected) in [(&idle, 1), (&busy, 0)] {
         let status = json!({ "connector": { "state": "RUNNING" }, "tasks": [idle, second] });
+        let status = serde_json::from_value(status).unwrap();
         assert_eq!(connectors::problems(&status, &[], NOW_MS).len(), expected);
     }
 }
@@ -280,6 +282,7 @@ fn a_sink_has_read_nothing_only_if_none_of_its_tasks_has() {
 fn a_connector_is_called_running_only_if_all_its_tasks_run() {
     for state in ["RUNNING", "FAILED", "UNASSIGNED", "RESTARTING"] {
         let tasks = [json!({ "state": "RUNNING" }), json!({ "state": state })];
+        let tasks = tasks.map(|task| serde_json::from_value(task).unwrap());
         assert_eq!(connector_state("RUNNING", &tasks), state);
     }
 }

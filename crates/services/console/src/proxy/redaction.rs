@@ -1,6 +1,7 @@
 //! Pure: removes what can quote a record from the responses of Connect and SQL, for a console with
 //! masks.
 use bytes::Bytes;
+use connect_api::status::may_quote_record;
 use serde_json::Value;
 
 const HIDDEN: &str = "[hidden, because it can quote a masked field; see the server's log]";
@@ -29,12 +30,11 @@ fn redact(json: &mut Value) {
             for (name, value) in members {
                 match name.as_str() {
                     "config" if value.get("connector.class").is_some() => {}
-                    "trace" | "warnings" | "accepted" | "reason" | "errorMessage" | "error"
-                    | "notices" | "latestFailure" => hide(value),
                     "waits_for" => match value.as_str().and_then(|text| text.split_once(": ")) {
                         Some((what, _)) => *value = what.to_owned().into(),
                         None => hide(value),
                     },
+                    _ if may_quote_record(name) => hide(value),
                     // The offset of a source may be the value of a column.
                     "offset"
                         if is_position
@@ -77,6 +77,14 @@ mod tests {
             (
                 "/connectors/a",
                 r#"{"config":{"connector.class":"a","trace":"kept"}}"#,
+            ),
+            (
+                "/connectors/a/status",
+                r#"{"tasks":[{"state":"kept","urgent":["secret"]}]}"#,
+            ),
+            (
+                "/connectors/a/tables",
+                r#"[{"table":"kept","examples":["secret"]}]"#,
             ),
             ("/ksql", r#"[{"id":"kept","notices":["secret"]}]"#),
             (

@@ -4,6 +4,7 @@ use crate::{catalog::connectors::ManagedConnector, topology::random_seed};
 use connect_api::{
     config_def::Settings,
     managed::{self, TableComparison, TableRequest, TableStatus},
+    status::ConnectorStatus,
     table_sink,
 };
 use postgres_wire::codes;
@@ -26,7 +27,7 @@ pub(crate) struct ConnectorClient<'a> {
     pub(super) manifest_topic: String,
 }
 
-pub(crate) struct ConnectorStatus {
+pub(crate) struct ManagedStatus {
     /// Connect's state in lower case, `waiting` for a task that is not healthy, or `missing`.
     pub state: String,
     pub error: Option<String>,
@@ -145,20 +146,27 @@ impl ConnectorClient<'_> {
         Ok(())
     }
 
-    pub(crate) async fn status(&self) -> Result<ConnectorStatus> {
+    pub(crate) async fn status(&self) -> Result<ManagedStatus> {
         // Only the worker of the task knows its tables, and there may be none.
         let response = match self.send(Method::GET, &self.path("/tables"), None).await? {
             (409 | 500, _) => self.send(Method::GET, &self.path("/status"), None).await?,
             response => response,
         };
         if response.0 == 404 {
-            return Ok(ConnectorStatus {
+            return Ok(ManagedStatus {
                 state: "missing".to_owned(),
                 error: Some(self.missing()),
                 tables: Vec::new(),
             });
         }
-        Ok(ConnectorStatus::read(&success(response)?))
+        serde_json::from_value(success(response)?)
+            .map(ManagedStatus::new)
+            .map_err(|error| {
+                Error::new(
+                    codes::SYSTEM_ERROR,
+                    format!("cannot read the status from Connect: {error}"),
+                )
+            })
     }
 
     /// Passes a request to the task, and waits for its answer however long that takes.
@@ -266,30 +274,31 @@ impl ConnectorClient<'_> {
     }
 }
 
-impl ConnectorStatus {
-    fn read(status: &Value) -> Self {
-        let task = &status["tasks"][0];
-        let part = if status["connector"]["state"] == "RUNNING" {
-            task
+impl ManagedStatus {
+    fn new(status: ConnectorStatus) -> Self {
+        let task = status.tasks.into_iter().next().unwrap_or_default();
+        let part = if status.connector.is_running() {
+            &task
         } else {
-            &status["connector"]
+            &status.connector
         };
 
-        let is_waiting = part["state"] == "RUNNING" && part["health"] == "unhealthy";
-        let awaited = part["waits_for"]
-            .as_str()
+        let is_waiting = part.is_running() && part.is_unhealthy();
+        let awaited = part
+            .waits_for
+            .as_ref()
             .filter(|_| is_waiting)
             .map(|what| format!("it waits for {what}"));
-        let reason = part["trace"].as_str().or(part["urgent"][0].as_str());
-        let state = match part["state"].as_str() {
+        let reason = part.trace.as_ref().or(part.urgent.first());
+        let state = match part.state.as_str() {
             _ if awaited.is_some() => "waiting",
-            None | Some("UNASSIGNED") => "starting",
-            Some(state) => state,
+            "" | "UNASSIGNED" => "starting",
+            state => state,
         };
         Self {
             state: state.to_lowercase(),
-            error: reason.map(str::to_owned).or(awaited),
-            tables: serde_json::from_value(task["tables"].clone()).unwrap_or_default(),
+            error: reason.cloned().or(awaited),
+            tables: task.tables,
         }
     }
 }

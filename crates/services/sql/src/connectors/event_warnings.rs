@@ -7,6 +7,8 @@ use crate::{
     relations::sources::service::{expires, expiry_message},
     rights::access::Access,
 };
+use connect_api::status::ConnectorStatus;
+use serde::Deserialize;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
@@ -71,13 +73,7 @@ fn about_topic(connector: &Value, topic: &str) -> Vec<String> {
     };
 
     let name = format!("`{table}`");
-    let warnings = connector["status"]["tasks"][0]["warnings"]
-        .as_array()
-        .into_iter()
-        .flatten();
-    warnings
-        .filter_map(Value::as_str)
-        .filter(|it| it.contains(&name))
-        .map(str::to_owned)
-        .collect()
+    let status = ConnectorStatus::deserialize(&connector["status"]).unwrap_or_default();
+    let warnings = status.tasks.into_iter().flat_map(|task| task.warnings);
+    warnings.filter(|it| it.contains(&name)).collect()
 }

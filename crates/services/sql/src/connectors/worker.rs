@@ -6,6 +6,8 @@ use crate::{
     rights::credentials::credentials_for_connect,
     text::{Description, Expression, Listing, Property, Statement},
 };
+use connect_api::status::{ConnectorStatus, replace_free_texts};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 use web::{Client, Credentials, Method, Url, percent_encode};
@@ -231,28 +233,19 @@ impl Worker {
             .into_iter()
             .flatten()
             .filter_map(|(name, parts)| {
-                let kind = parts["status"]["type"].as_str().unwrap_or_default();
+                let status = ConnectorStatus::deserialize(&parts["status"]).unwrap_or_default();
+                let kind = status.kind.as_deref().unwrap_or_default();
                 if wanted.is_some_and(|wanted| wanted != kind) {
                     return None;
                 }
 
-                let tasks = parts["status"]["tasks"]
-                    .as_array()
-                    .map_or(&[][..], Vec::as_slice);
-                let running = tasks
-                    .iter()
-                    .filter(|task| task["state"] == "RUNNING")
-                    .count();
-                let state = parts["status"]["connector"]["state"]
-                    .as_str()
-                    .unwrap_or_default();
                 Some(ConnectorSummary {
                     name: name.clone(),
                     kind: kind.to_owned(),
                     class: class_of(&parts["info"]),
-                    state: state.to_owned(),
-                    tasks: tasks.len(),
-                    running_tasks: running,
+                    state: status.connector.state.clone(),
+                    tasks: status.tasks.len(),
+                    running_tasks: status.running_tasks(),
                 })
             });
         Ok(Response::Connectors(connectors.collect()))
@@ -273,23 +266,9 @@ pub(crate) fn settings_of(properties: &[Property]) -> serde_json::Map<String, Va
 
 /// Hides the errors and warnings in the status of a connector, which can quote records.
 pub(crate) fn hide_traces(status: &mut Value) {
-    const HIDDEN: &str = "[hidden]; ask Connect for the reason";
-    match status {
-        Value::Array(tasks) => tasks.iter_mut().for_each(hide_traces),
-        Value::Object(fields) => {
-            for (name, value) in fields {
-                match name.as_str() {
-                    "trace" | "waits_for" if value.is_string() => *value = HIDDEN.into(),
-                    "warnings" => value
-                        .as_array_mut()
-                        .into_iter()
-                        .for_each(|all| all.fill(HIDDEN.into())),
-                    _ => hide_traces(value),
-                }
-            }
-        }
-        _ => {}
-    }
+    replace_free_texts(status, |_| {
+        "[hidden]; ask Connect for the reason".to_owned()
+    });
 }
 
 fn class_of(info: &Value) -> Option<String> {
@@ -381,7 +360,7 @@ mod tests {
 
     #[test]
     fn a_status_loses_all_that_can_quote_a_record() {
-        let mut status = json!({ "tasks": [{ "state": "FAILED", "trace": "pay", "waits_for": "pay", "warnings": ["pay"] }] });
+        let mut status = json!({ "tasks": [{ "state": "FAILED", "trace": "pay", "waits_for": "pay", "warnings": ["pay"], "urgent": ["pay"], "tables": [{ "error": "pay" }] }] });
         hide_traces(&mut status);
         assert!(
             status["tasks"][0]["state"] == "FAILED" && !status.to_string().contains("pay"),

@@ -2,7 +2,7 @@
 use super::scope::{Client, Scope};
 use crate::{
     catalog::connectors::{ConnectorChange, ManagedConnector, Role},
-    connectors::connect::{ConnectorClient, ConnectorStatus},
+    connectors::connect::{ConnectorClient, ManagedStatus},
     rights::roles::role_of,
 };
 use connect_api::managed::{TableAction, TableComparison, TablePhase, TableRequest};
@@ -38,7 +38,7 @@ pub(crate) fn reach<'a>(
         .client(connector, Some(&client.access.caller))
 }
 
-pub(crate) fn status(client: &Client, connector: &ManagedConnector) -> Result<ConnectorStatus> {
+pub(crate) fn status(client: &Client, connector: &ManagedConnector) -> Result<ManagedStatus> {
     client.control.wait(reach(client, connector)?.status())?
 }
 
@@ -108,7 +108,7 @@ pub(super) fn sinks(scope: &Scope<'_>) -> Result<Rows> {
             Role::SchemaSink { input } => format!("SCHEMA {input}"),
         };
 
-        let ConnectorStatus {
+        let ManagedStatus {
             mut state,
             error,
             tables,
@@ -338,12 +338,12 @@ fn may_see(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<bool> {
 }
 
 /// A message can quote a row, so only the owner sees it.
-fn visible_status(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<ConnectorStatus> {
+fn visible_status(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<ManagedStatus> {
     let asked = scope
         .client
         .control
         .wait(reach(scope.client, connector)?.status())?;
-    let mut status = asked.unwrap_or_else(|error| ConnectorStatus {
+    let mut status = asked.unwrap_or_else(|error| ManagedStatus {
         state: "unknown".to_owned(),
         error: Some(error.message().to_owned()),
         tables: Vec::new(),
