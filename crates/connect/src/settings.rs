@@ -10,7 +10,6 @@ pub(crate) mod java;
 pub(crate) mod jvm;
 pub(crate) mod overrides;
 pub(crate) mod review;
-pub(crate) mod secrets;
 pub(crate) mod security;
 pub(crate) mod teams;
 pub(crate) mod validation;

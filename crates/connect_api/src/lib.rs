@@ -29,6 +29,8 @@ pub mod proxy;
 pub mod record;
 pub mod resets;
 pub mod resources;
+#[doc(hidden)]
+pub mod secrets;
 pub mod status;
 pub mod table_sink;
 pub mod tables;

@@ -14,14 +14,12 @@ use crate::{
         messages::Problem,
         preview::{self, PreviewResult},
     },
-    settings::{
-        exactly_once, java,
-        secrets::{self, Secrets},
-        teams::TEAM_MARK,
-        validation,
-    },
+    settings::{exactly_once, java, teams::TEAM_MARK, validation},
 };
-use connect_api::managed;
+use connect_api::{
+    managed,
+    secrets::{self, Secrets},
+};
 use std::time::Duration;
 use tokio::time::timeout;
 

@@ -26,9 +26,7 @@ use crate::{
         offsets::{FileOffsets, OffsetStore},
     },
     settings::{
-        java,
-        secrets::{self, Secrets},
-        security,
+        java, security,
         teams::OWNER_KEYS,
         validation,
         worker::{self, review_settings},
@@ -39,6 +37,7 @@ use crate::{
     },
 };
 use client::{ByteCount, admin::DescribeClusterOptions};
+use connect_api::secrets::{self, Secrets};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{mpsc, watch},

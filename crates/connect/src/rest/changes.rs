@@ -62,7 +62,7 @@ pub(super) fn describe(known: &Settings, new: &Settings) -> String {
 /// Returns the settings that were added, changed or removed, apart from those that the worker adds.
 pub(super) fn changed_keys<'a>(known: &'a Settings, new: &'a Settings) -> BTreeSet<&'a str> {
     let mut restored = new.clone();
-    crate::settings::secrets::restore(&mut restored, known);
+    connect_api::secrets::restore(&mut restored, known);
 
     let keys = known.keys().chain(new.keys()).map(String::as_str);
     keys.filter(|key| *key != "name" && !OWNER_KEYS.contains(key))

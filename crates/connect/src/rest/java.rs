@@ -24,13 +24,13 @@ use crate::{
     settings::{
         java::{class_of, is_chosen, is_needed, plugins},
         jvm::OVERRIDES,
-        secrets::{self, Secrets},
     },
 };
 use axum::{
     Json,
     response::{IntoResponse, Response},
 };
+use connect_api::secrets::{self, Secrets};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use web::{Method, Operation, StatusCode, percent_encode};

@@ -15,12 +15,10 @@ use crate::{
         guard::{DENIAL, owner_of},
         messages::Problem,
     },
-    settings::{
-        secrets,
-        teams::{OWNER, OWNER_KEYS, TEAM_MARK},
-    },
+    settings::teams::{OWNER, OWNER_KEYS, TEAM_MARK},
 };
 use axum::{Json, http::StatusCode};
+use connect_api::secrets;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use web::{Judgement, LoginError, Operation, Owner};

@@ -20,11 +20,13 @@ use crate::{
         clients::ClientType,
         connector::{REGISTRY_URL, inherits_registry, is_same_registry},
         java,
-        secrets::Secrets,
         teams::TEAM_MARK,
     },
 };
-use connect_api::resources::{self, Resource};
+use connect_api::{
+    resources::{self, Resource},
+    secrets::Secrets,
+};
 use std::sync::Arc;
 use web::{Operation, Right};
 

@@ -19,12 +19,11 @@ use crate::{
     settings::{
         connector::{self, Defaults},
         defaults,
-        secrets::Secrets,
         teams::OWNER,
         validation,
     },
 };
-use connect_api::plugin::Task;
+use connect_api::{plugin::Task, secrets::Secrets};
 use std::{any::Any, sync::Arc};
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 

@@ -2,8 +2,11 @@
 //!
 //! Such work can outlast any HTTP request. So the caller gives it an id, and asks again with that.
 
-use crate::{Error, Result, settings::secrets::Secrets};
-use connect_api::managed::{Answer, PendingRequest, Requests, TableComparison, TableRequest};
+use crate::{Error, Result};
+use connect_api::{
+    managed::{Answer, PendingRequest, Requests, TableComparison, TableRequest},
+    secrets::Secrets,
+};
 use std::{
     collections::BTreeMap,
     sync::{Mutex, MutexGuard, PoisonError},

@@ -15,8 +15,8 @@ use crate::{
     herder::{Report, TaskId, restarts::Cause},
     progress::Progress,
     record::{Record, SourceOffsets, WrittenRecord},
-    settings::secrets::Secrets,
 };
+use connect_api::secrets::Secrets;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{mpsc, watch},

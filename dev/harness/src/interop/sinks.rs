@@ -16,6 +16,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
     for tests in [
         "test_statements.py",
+        "test_secrets.py",
         "test_tables.py",
         "test_foreign_tables.py",
         "test_cluster.py",

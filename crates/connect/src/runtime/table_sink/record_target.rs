@@ -17,12 +17,12 @@ use crate::{
     loss::{AcceptedLosses, CommittedPosition},
     record::{SinkRecord, SourcePartition, document},
     runtime::{context::WorkerContext, health::Call, metrics::TaskMetrics, task::Context},
-    settings::secrets::Secrets,
 };
 use client::TopicPartition;
 use connect_api::{
     managed,
     plugin::Task,
+    secrets::Secrets,
     table_sink::{CopyMode, CopyReason, RowOperation, TableLayout, TableTarget, TextRow},
 };
 use serde::{Deserialize, Serialize};

@@ -10,8 +10,9 @@ use crate::{
         metrics::Startup,
         task::{Command, Event, Reports, stop_requested},
     },
-    settings::{review, secrets::Secrets, teams::OWNER},
+    settings::{review, teams::OWNER},
 };
+use connect_api::secrets::Secrets;
 use std::{sync::Arc, time::Instant};
 use tokio::{select, sync::watch, time::sleep_until};
 

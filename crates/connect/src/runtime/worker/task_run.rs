@@ -29,11 +29,12 @@ use crate::{
         defaults,
         exactly_once::{self, SourceSupport},
         review,
-        secrets::Secrets,
     },
 };
 use client::{Admin, Cluster, Consumer, admin::DescribeClusterOptions};
-use connect_api::{plugin::Task, table_sink::MANIFEST, transactions::ExactlyOnceSupport};
+use connect_api::{
+    plugin::Task, secrets::Secrets, table_sink::MANIFEST, transactions::ExactlyOnceSupport,
+};
 use std::{
     convert::Infallible,
     sync::Arc,

@@ -1,5 +1,5 @@
 //! Pure: writes the options of a source or a sink as SQL, without their secrets.
-use super::options::is_plain_secret;
+use connect_api::{config_def::Password, secrets::has_plain_secret};
 use query::{
     definition::{CreateDatabaseSource, OptionValue},
     quote_identifier,
@@ -7,40 +7,6 @@ use query::{
 
 /// Begins the names of the variables that stand for plain secrets.
 pub(crate) const PLACEHOLDER: &str = "env:EXPORTED_";
-
-/// An export also leaves out the values that only may be secret. The letters of their names end so.
-const DOUBTFUL_NAMES: [&str; 19] = [
-    "accesskey",
-    "apikey",
-    "authorization",
-    "connectionstring",
-    "credential",
-    "credentials",
-    "credentialsjson",
-    "headers",
-    "jaasconfig",
-    "keyfile",
-    "keystorekey",
-    "passphrase",
-    "password",
-    "privatekey",
-    "pwd",
-    "secret",
-    "secretkey",
-    "token",
-    "userinfo",
-];
-
-/// The same for the parameters of an address.
-const DOUBTFUL_PARAMETERS: [&str; 7] = [
-    "key=",
-    "password=",
-    "pwd=",
-    "secret=",
-    "sig=",
-    "signature=",
-    "token=",
-];
 
 pub(crate) fn source_clause(create: &CreateDatabaseSource) -> String {
     let options = options_clause(&create.name, &create.options);
@@ -75,23 +41,14 @@ pub(crate) fn options_clause(object: &str, options: &[(String, OptionValue)]) ->
 
 /// Returns the reference that stands for a value, if that may be a secret.
 pub(crate) fn placeholder(object: &str, name: &str, value: &str) -> Option<String> {
-    let letters = name.to_ascii_lowercase().replace(['.', '_', '-'], "");
-    let text = value.to_ascii_lowercase();
-    let has_parameters =
-        text.contains("://") && DOUBTFUL_PARAMETERS.iter().any(|it| text.contains(it));
-    let has_oracle_login = text.starts_with("jdbc:oracle:")
-        && text
-            .split_once('@')
-            .is_some_and(|(login, _)| login.contains('/'));
+    let is_secret = has_plain_secret(name, value) || value.contains(Password::HIDDEN);
+    is_secret.then(|| variable(object, name))
+}
 
-    let is_doubtful =
-        has_parameters || has_oracle_login || DOUBTFUL_NAMES.iter().any(|it| letters.ends_with(it));
-    let is_secret = is_plain_secret(name, value)
-        || value.contains("[hidden]")
-        || (is_doubtful && !value.contains("${"));
-
-    let variable = format!("{object}_{name}").replace(|it: char| !it.is_ascii_alphanumeric(), "_");
-    is_secret.then(|| format!("{PLACEHOLDER}{}", variable.to_ascii_uppercase()))
+/// Returns the reference to the variable that is named after these two.
+pub(crate) fn variable(object: &str, name: &str) -> String {
+    let words = format!("{object}_{name}").replace(|it: char| !it.is_ascii_alphanumeric(), "_");
+    format!("{PLACEHOLDER}{}", words.to_ascii_uppercase())
 }
 
 /// Returns a text as a string of either dialect.

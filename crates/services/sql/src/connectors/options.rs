@@ -1,5 +1,5 @@
 //! Pure: reads the options of a source or a sink.
-use connect_api::config_def::Settings;
+use connect_api::{config_def::Settings, secrets::has_plain_secret};
 use query::{Error, Result, SqlState, definition::OptionValue};
 
 /// The statement decides which rows a connector moves, and it moves all of them unchanged.
@@ -15,15 +15,6 @@ const RESERVED_PREFIXES: [&str; 11] = [
     "topics.regex",
     "transforms.",
     "value.converter",
-];
-
-/// The ends of the names of options whose values are secrets.
-const SECRET_NAMES: [&str; 5] = [
-    "password",
-    "private_key",
-    "credentials",
-    "secret.access.key",
-    "account.key",
 ];
 
 /// The options that nobody has taken yet.
@@ -84,22 +75,12 @@ impl Options {
 /// Returns a warning for each option that has a password as plain text.
 pub(crate) fn plain_secrets(given: &[(String, OptionValue)]) -> impl Iterator<Item = String> {
     given.iter().filter_map(move |(name, value)| match value {
-        OptionValue::Plain(text) if is_plain_secret(name, text) => Some(format!(
+        OptionValue::Plain(text) if has_plain_secret(name, text) => Some(format!(
             "the command topic keeps the secret in {name} as plain text; \
              to store only a reference, write SECRET 'env:NAME'"
         )),
         _ => None,
     })
-}
-
-pub(super) fn is_plain_secret(name: &str, text: &str) -> bool {
-    let login = text
-        .split_once("://")
-        .and_then(|(_, rest)| rest.rsplit_once('@'));
-    let is_secret = SECRET_NAMES.iter().any(|it| name.ends_with(it))
-        || login.is_some_and(|(login, _)| login.contains(':'))
-        || text.contains("password=");
-    is_secret && !text.contains("${")
 }
 
 fn is_reference(text: &str) -> bool {

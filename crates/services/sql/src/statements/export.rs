@@ -2,7 +2,9 @@
 pub(crate) mod ksql;
 pub(crate) mod names;
 pub(crate) mod postgres;
+mod secrets;
 
+use self::secrets::ExportedSecrets;
 use super::{
     scope::{Scope, missing},
     session::ViewSession,
@@ -61,7 +63,7 @@ impl ViewSession<'_> {
         if roles.is_administrator() {
             all.extend(ksql::insert_queries(scope.engine()));
             match client.wait(client.worker()?.get("/connectors?expand=info")) {
-                Ok(listed) => all.extend(ksql::connectors(&listed)),
+                Ok(listed) => all.extend(ksql::connectors(&listed, exported_secrets(&scope))),
                 Err(error) => {
                     client.warn(format!("the export lacks the plain connectors: {error}"));
                 }
@@ -99,6 +101,10 @@ pub(in crate::statements) fn statements_of(scope: &Scope<'_>, name: &Name) -> Re
         return Err(missing(name));
     }
     Ok(statements)
+}
+
+fn exported_secrets(scope: &Scope<'_>) -> ExportedSecrets {
+    ExportedSecrets::new(scope.objects().connectors.values().map(AsRef::as_ref))
 }
 
 /// A function in both dialects gets PostgreSQL's, unless a persistent query calls it.
@@ -173,11 +179,12 @@ fn relations(scope: &Scope<'_>, is_wanted: impl Fn(&Relation) -> bool) -> Result
             .filter(|it| roles.owns(&it.privileges)),
     );
     connectors.sort_by_key(|it| it.full_name());
+    let clauses = exported_secrets(scope).clauses;
     let of_role = |is_source: bool| {
         connectors
             .iter()
             .filter(move |it| it.is_source() == is_source)
-            .map(|it| postgres::connector(objects, it))
+            .map(|it| postgres::connector(objects, it, &clauses[&it.id]))
     };
     Ok(of_role(true)
         .chain(in_ksql)

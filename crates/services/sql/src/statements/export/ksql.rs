@@ -1,5 +1,6 @@
 //! Pure: prints the objects of ksqlDB's dialect.
 use super::Item;
+use super::secrets::ExportedSecrets;
 use crate::{
     connectors::clause::{literal, placeholder},
     engine::{Engine, PersistentQuery, Topics, to_text},
@@ -136,7 +137,9 @@ fn with_settings(query: &PersistentQuery) -> Vec<String> {
 }
 
 /// Takes Connect's list, and leaves out the connectors of sources and sinks.
-pub(super) fn connectors(listed: &Value) -> Vec<Item> {
+pub(super) fn connectors(listed: &Value, mut secrets: ExportedSecrets) -> Vec<Item> {
+    secrets.reserve(&listed.to_string());
+
     let mut items = Vec::new();
     for (name, parts) in listed.as_object().into_iter().flatten() {
         let info = &parts["info"];
@@ -151,8 +154,8 @@ pub(super) fn connectors(listed: &Value) -> Vec<Item> {
             .into_iter()
             .filter(|(key, _)| key != "name")
             .map(|(key, value)| {
-                let shown =
-                    placeholder(name, &key, &value).map_or(value, |it| format!("${{{it}}}"));
+                let shown = placeholder(name, &key, &value)
+                    .map_or(value, |it| format!("${{{}}}", secrets.claim(&it)));
                 format!("  {} = {}", literal(&key), literal(&shown))
             });
         let kind = if info["type"] == "sink" {

@@ -359,9 +359,9 @@ pub(super) fn default_privileges(
     items
 }
 
-pub(super) fn connector(objects: &Objects, connector: &ManagedConnector) -> Item {
+pub(super) fn connector(objects: &Objects, connector: &ManagedConnector, clause: &str) -> Item {
     let name = connector.full_name();
-    let mut system = connector.system.to_uppercase() + &connector.clause;
+    let mut system = connector.system.to_uppercase() + clause;
     let (kind, create) = match &connector.role {
         Role::Source => (Kind::Source, format!("CREATE SOURCE {name} FROM {system};")),
         Role::SchemaSink { input } => (

@@ -1,78 +1,47 @@
-//! Pure: keeps passwords out of responses, errors and logs.
+//! Pure: the rule for what is a secret. It keeps secrets out of Connect's responses, errors and logs,
+//! and out of SQL's exports.
 //!
 //! Responses show a password as `[hidden]`. Somebody who changes one setting sends back the whole
 //! configuration, so `[hidden]` in a new configuration means the password that is known already. A
 //! reference to a configuration provider, such as `${file:/run/secrets:password}`, is no secret and
 //! stays as it is.
 
+mod names;
+mod urls;
+
+use self::{
+    names::{is_secret_key, is_secret_name, resembles_secret_key},
+    urls::{in_url, replace_in_url},
+};
 use crate::config_def::{ConfigDef, Password, Settings, Type};
 use base::{ColdSort, CollectOrdered};
-use std::ops::Range;
 
-/// Endings of keys that hold secrets although no definition says so, for example those of clients.
-const SECRET_ENDINGS: &[&str] = &[
-    "password",
-    "passphrase",
-    "secret",
-    "token",
-    "credentials",
-    "sasl.jaas.config",
-    "ssl.keystore.key",
-    "private.key",
-    "access.key",
-    "account.key",
-    "api.key",
-    "api-key",
-    "api_key",
-    "apikey",
-    "ssl.key.pem",
-    "header.authorization",
-    "basic.auth.user.info",
-];
+/// Whether a value seems to have a secret in plain text. Unlike [`hide`], this passes what is only
+/// unknown, because a value that an export leaves out cannot be applied.
+pub fn has_plain_secret(key: &str, value: &str) -> bool {
+    // Any header can have a token.
+    let has_headers = key.to_ascii_lowercase().ends_with("headers") && value.contains([':', '=']);
+    let is_secret = is_secret_key(key) || has_headers || value.contains("password=");
 
-/// Parts of keys that hold secrets, and that end in a name which the user chooses.
-const SECRET_FAMILIES: &[&str] = &[
-    ".sas-token.",
-    ".connection-string.",
-    ".account.key.",
-    ".catalog.header.",
-];
-
-/// Words in keys that hold secrets. Misspelled ones count, too.
-const SECRET_WORDS: &[&str] = &["password", "passphrase", "secret", "credentials"];
-
-/// Whether a part of a key is nearly one of [`SECRET_WORDS`].
-fn resembles_secret(key: &str) -> bool {
-    let is_near = |part: &str| {
-        SECRET_WORDS
+    let plain = without_references(value);
+    is_secret && plain == value
+        || in_url(&plain)
             .iter()
-            .any(|word| strsim::normalized_damerau_levenshtein(word, part) >= 0.75)
-    };
-    key.split(['.', '-', '_']).any(is_near)
+            .any(|it| it.is_secret && !it.place.is_empty())
+}
+
+fn without_references(value: &str) -> String {
+    let mut pieces = value.split("${");
+    let mut plain = pieces.next().unwrap_or_default().to_owned();
+    plain.extend(pieces.map(|it| it.split_once('}').map_or(it, |(_, rest)| rest)));
+    plain
 }
 
 fn is_secret(definition: Option<&ConfigDef>, key: &str) -> bool {
     match definition.and_then(|definition| definition.get(key)) {
         Some(key) => key.kind == Type::Password,
-        None => {
-            let key = key.to_ascii_lowercase();
-            SECRET_ENDINGS.iter().any(|ending| key.ends_with(ending))
-                || SECRET_FAMILIES.iter().any(|part| key.contains(*part))
-                || resembles_secret(&key)
-        }
+        None => resembles_secret_key(key),
     }
-}
-
-/// Whether a parameter, a header or a member of a body holds a secret. Its name is in lower case.
-fn is_secret_name(name: &str) -> bool {
-    is_secret(None, name)
-        || matches!(
-            name,
-            "key" | "sig" | "signature" | "authorization" | "cookie"
-        )
-        || ["passw", "pasw", "pwd"]
-            .iter()
-            .any(|part| name.contains(*part))
 }
 
 /// Returns the secrets among parameters, headers or JSON, since an error can quote one of them.
@@ -93,7 +62,7 @@ fn is_reference(value: &str) -> bool {
 }
 
 /// Returns the settings as they can be shown.
-pub(crate) fn hide(definition: Option<&ConfigDef>, settings: &Settings) -> Settings {
+pub fn hide(definition: Option<&ConfigDef>, settings: &Settings) -> Settings {
     let shown = |(key, value): (&String, &String)| {
         let value = if is_secret(definition, key) && !is_reference(value) {
             Password::HIDDEN.to_owned()
@@ -106,7 +75,7 @@ pub(crate) fn hide(definition: Option<&ConfigDef>, settings: &Settings) -> Setti
 }
 
 /// Like [`hide`], but shows the settings that `exceptions` name. Those can end with `*`.
-pub(crate) fn hide_except(
+pub fn hide_except(
     definition: Option<&ConfigDef>,
     settings: &Settings,
     exceptions: &[String],
@@ -126,7 +95,7 @@ pub(crate) fn hide_except(
 }
 
 /// Puts the passwords of `known` where `settings` have `[hidden]`.
-pub(crate) fn restore(settings: &mut Settings, known: &Settings) {
+pub fn restore(settings: &mut Settings, known: &Settings) {
     for (key, value) in settings
         .iter_mut()
         .filter(|(_, value)| value.contains(Password::HIDDEN))
@@ -150,7 +119,7 @@ pub(crate) fn restore(settings: &mut Settings, known: &Settings) {
 }
 
 /// Returns the settings that have `[hidden]` where a password belongs.
-pub(crate) fn unknown<'a>(
+pub fn unknown<'a>(
     definition: Option<&'a ConfigDef>,
     settings: &'a Settings,
 ) -> impl Iterator<Item = &'a String> {
@@ -163,240 +132,10 @@ pub(crate) fn unknown<'a>(
     settings.iter().filter(is_unknown).map(|(key, _)| key)
 }
 
-/// Parameters of addresses that people may see, in lower case. Those with `true` or `false` need
-/// not be here.
-const HARMLESS: &[&str] = &[
-    "applicationname",
-    "autosave",
-    "characterencoding",
-    "charset",
-    "connectionattributes",
-    "connectioncollation",
-    "connecttimeout",
-    "currentschema",
-    "database",
-    "databasename",
-    "date_class",
-    "date_string_format",
-    "defaultfetchsize",
-    "defaultrowfetchsize",
-    "encrypt",
-    "failover",
-    "foreign_keys",
-    "hostnameincertificate",
-    "hostrecheckseconds",
-    "initialtimeout",
-    "journal_mode",
-    "logintimeout",
-    "maxrows",
-    "options",
-    "preferquerymode",
-    "preparedstatementcachequeries",
-    "preparethreshold",
-    "schema",
-    "servername",
-    "serversslcert",
-    "servertimezone",
-    "sessionvariables",
-    "sockettimeout",
-    "sslca",
-    "sslcert",
-    "sslfactory",
-    "sslkey",
-    "sslmode",
-    "sslrootcert",
-    "stringtype",
-    "synchronous",
-    "targetservertype",
-    "timezone",
-    "tlsversion",
-    "trustservercertificate",
-    "user",
-    "username",
-    "verify",
-    "zerodatetimebehavior",
-];
-
-/// A text inside a URL that others may not see.
-struct HiddenRange<'a> {
-    /// The index of its URL in a list.
-    url: usize,
-    /// The parameter. It is empty for the password of `user:password@host`.
-    name: &'a str,
-    place: Range<usize>,
-    /// Whether it is a password, and not only unknown.
-    is_secret: bool,
-}
-
-/// Returns what must be hidden of a URL, or of a list of URLs with commas between them.
-fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
-    // A password among the parameters can have such a comma, too. So after those, a further URL
-    // must have the scheme of the first, or a login of its own.
-    let scheme = |url: &str| {
-        let (name, _) = url.trim_start().split_once("://")?;
-        let is_scheme = name
-            .chars()
-            .all(|it| it.is_ascii_alphanumeric() || "+-.:".contains(it));
-        is_scheme.then(|| name.to_ascii_lowercase().trim_end_matches('s').to_owned())
-    };
-    let first_scheme = scheme(value);
-    let parameters = value.find(['?', ';', '&']).unwrap_or(value.len());
-    let is_before_url = |comma: &usize| {
-        let next = value[comma + 1..].split(',').next().unwrap_or_default();
-        let has_login = next
-            .split_once("://")
-            .and_then(|(_, rest)| rest.rsplit_once('@'))
-            .is_some_and(|(login, _)| login.contains(':'));
-        let next_scheme = scheme(next);
-        next_scheme.is_some() && (*comma < parameters || next_scheme == first_scheme || has_login)
-    };
-    let ends = value
-        .match_indices(',')
-        .map(|(comma, _)| comma)
-        .filter(is_before_url);
-
-    let mut all = Vec::new();
-    let mut start = 0;
-    for (url, end) in ends.chain([value.len()]).enumerate() {
-        for hidden in in_single_url(&value[start..end]) {
-            let place = start + hidden.place.start..start + hidden.place.end;
-            all.push(HiddenRange {
-                url,
-                place,
-                ..hidden
-            });
-        }
-        start = end + 1;
-    }
-    all
-}
-
-/// Returns what must be hidden of a URL, as in `postgresql://user:password@host` or
-/// `jdbc:...?user=u&password=p`. An address can have a password under any name, so only the values
-/// of known parameters are shown.
-fn in_single_url(value: &str) -> Vec<HiddenRange<'_>> {
-    // Oracle's login is `user/password@`, before any scheme.
-    let is_oracle = value.starts_with("jdbc:oracle:");
-    let start = value
-        .find("://")
-        .map(|place| place + 3)
-        .filter(|_| !is_oracle);
-    let Some(start) = start.or_else(|| value.starts_with("jdbc:").then_some(5)) else {
-        return Vec::new();
-    };
-
-    // Text that only contains an address, such as a query, has other things behind `?`.
-    let is_address = !value.trim().contains(char::is_whitespace);
-    let rest = &value[start..];
-    let mut hidden = Vec::new();
-
-    // These have a colon before their parameters. As with SQL Server, an `@` in a parameter ends no
-    // login.
-    let has_colon = ["jdbc:db2:", "jdbc:informix"]
-        .iter()
-        .any(|start| value.starts_with(start));
-    let authority = if has_colon || value.starts_with("jdbc:sqlserver:") {
-        authority(rest.split([';', '=']).next().unwrap_or(rest), false)
-    } else {
-        authority(rest, is_oracle || is_address && value.starts_with("jdbc:"))
-    };
-
-    if let Some((login, _)) = authority.rsplit_once('@')
-        && let Some((user, _)) = login.split_once(if is_oracle { '/' } else { ':' })
-    {
-        hidden.push(HiddenRange {
-            url: 0,
-            name: "",
-            place: start + user.len() + 1..start + login.len(),
-            is_secret: true,
-        });
-    }
-
-    let host = authority.rfind('@').unwrap_or(0);
-    // Some forget the `?` before the parameters.
-    let question = rest[host..].find(['?', ';', '&']).map(|found| host + found);
-    let colon = rest
-        .split_once('=')
-        .filter(|_| has_colon && host == 0)
-        .and_then(|(before, _)| before.rfind(':'));
-    let Some(question) = colon.or(question) else {
-        return hidden;
-    };
-
-    let separator = if rest[question..].starts_with([';', ':']) {
-        ';'
-    } else {
-        '&'
-    };
-    let mut place = start + question + 1;
-
-    for pair in value[place..].split(separator) {
-        if let Some((name, text)) = pair.split_once('=') {
-            let known = name.to_ascii_lowercase();
-            let is_secret = is_secret_name(&known);
-            let is_harmless =
-                HARMLESS.contains(&known.as_str()) || matches!(text, "true" | "false");
-            if is_secret || is_address && !is_harmless {
-                hidden.push(HiddenRange {
-                    url: 0,
-                    name,
-                    place: place + name.len() + 1..place + pair.len(),
-                    is_secret,
-                });
-            }
-        } else if let Some(last) = hidden
-            .last_mut()
-            .filter(|last| last.is_secret && last.place.end + 1 == place)
-        {
-            // The rest of a password that has the separator.
-            last.place.end = place + pair.len();
-        }
-        place += pair.len() + 1;
-    }
-
-    hidden.retain(|hidden| !hidden.place.is_empty());
-    hidden
-}
-
-/// Returns the login and the host at the beginning of a text. In JDBC URLs, people write passwords
-/// with `/` or `?` as they are.
-fn authority(text: &str, is_jdbc: bool) -> &str {
-    let regular = text.split(['/', '?']).next().unwrap_or(text);
-    if !is_jdbc || regular.contains('@') || !regular.contains(':') {
-        return regular;
-    }
-
-    let has_port = regular.rsplit(':').next().is_some_and(|port| {
-        port.split([';', '&'])
-            .next()
-            .is_some_and(|port| port.parse::<u16>().is_ok())
-    });
-
-    // Behind a port, an `@` can belong to a parameter.
-    let searched = if has_port {
-        text.split(['?', ';', '&']).next().unwrap_or(text)
-    } else {
-        text
-    };
-    searched.rfind('@').map_or(regular, |at| &text[..=at])
-}
-
-/// Replaces what must be hidden of a URL. `None` leaves a text as it is.
-fn replace_in_url<'a>(value: &str, by: impl Fn(&HiddenRange<'_>) -> Option<&'a str>) -> String {
-    let mut replaced = value.to_owned();
-    // From the end, so that the other places stay right.
-    for hidden in in_url(value).iter().rev() {
-        if let Some(text) = by(hidden) {
-            replaced.replace_range(hidden.place.clone(), text);
-        }
-    }
-    replaced
-}
-
 /// The passwords of a connector, to be taken out of the texts of others, such as a database's
 /// errors.
 #[derive(Clone, Default)]
-pub(crate) struct Secrets(Vec<String>);
+pub struct Secrets(Vec<String>);
 
 impl std::fmt::Debug for Secrets {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -407,11 +146,7 @@ impl std::fmt::Debug for Secrets {
 impl Secrets {
     /// Collects the secrets of a configuration after its references were resolved. `written` is the
     /// configuration as people wrote it: what a reference brought counts as a secret.
-    pub(crate) fn new(
-        definition: Option<&ConfigDef>,
-        written: &Settings,
-        resolved: &Settings,
-    ) -> Self {
+    pub fn new(definition: Option<&ConfigDef>, written: &Settings, resolved: &Settings) -> Self {
         let secret = |(key, value): (&String, &String)| {
             let was_brought = written.get(key).is_some_and(|before| before != value);
             if was_brought || is_secret(definition, key) {
@@ -441,7 +176,7 @@ impl Secrets {
     }
 
     /// Returns the text without the secrets.
-    pub(crate) fn hide(&self, text: &str) -> String {
+    pub fn hide(&self, text: &str) -> String {
         self.0.iter().fold(text.to_owned(), |text, secret| {
             text.replace(secret, Password::HIDDEN)
         })
@@ -458,6 +193,51 @@ mod tests {
             .iter()
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
             .collect()
+    }
+
+    #[test]
+    fn a_token_in_an_address_is_hidden_and_comes_back() {
+        for (url, token) in [
+            ("https://h/services/T0/B0/*", "short"),
+            (
+                "https://h/api/webhooks/12/*?wait=true",
+                "aB-xQzL_mNoPqrsTUv",
+            ),
+            (
+                "https://h/*/${topic}",
+                "123e4567-e89b-12d3-a456-426614174000",
+            ),
+            ("https://h/hooks/*", "k3j9x0qpw7zmd1ab"),
+            ("https://h/run?code=*", "sesame"),
+            ("https://h/run?subscription-key=*", "a"),
+            ("postgres://ada:*@h/shop", "a/b"),
+        ] {
+            let known = settings(&[("url", &url.replace('*', token))]);
+            assert!(has_plain_secret("url", &known["url"]), "{url}");
+
+            let mut shown = hide(None, &known);
+            assert_eq!(shown["url"], url.replace('*', "[hidden]"));
+            restore(&mut shown, &known);
+            assert_eq!(shown, known);
+        }
+    }
+
+    #[test]
+    fn plain_values_and_references_are_no_secrets() {
+        for (key, value) in [
+            ("url", "https://h/v2/order-events-2024-01-15?code=US&a=b"),
+            (
+                "url",
+                "https://h/123e4567-e89b-12d3-a456-426614174000/oauth2/v2.0/token",
+            ),
+            ("url", "https://h/services/CustomerOrderServiceV2"),
+            ("url", "https://h/services/T0/B0/${env:TOKEN}"),
+            ("url", "postgres://a:${file:/b:c}@h/shop?sslkey=/key"),
+            ("headers", "Authorization: ${env:TOKEN}"),
+            ("s3.credentials.provider.class", "Default"),
+        ] {
+            assert!(!has_plain_secret(key, value), "{value}");
+        }
     }
 
     #[test]
