@@ -8,6 +8,8 @@ use std::fmt;
 pub(super) struct Moment {
     /// A hash of the topic's id and of the columns.
     pub identity: String,
+    /// A hash of the definition of a source. The moments of version 0.3.0 lack it.
+    pub definition: Option<String>,
     /// Everything that was committed before this time is a part of it.
     pub time_ms: i64,
     /// The highest of the topic. It tells a restored cluster, which gives out offsets again.
@@ -21,7 +23,13 @@ pub(super) struct Moment {
 impl Moment {
     pub(super) fn parse(text: &str) -> Result<Self> {
         let mut parts = text.split('-');
-        let identity = parts.next().unwrap_or_default().to_owned();
+        let mut hashes = parts
+            .next()
+            .unwrap_or_default()
+            .splitn(2, '.')
+            .map(str::to_owned);
+        let identity = hashes.next().unwrap_or_default();
+        let definition = hashes.next();
         let numbers: Option<Vec<i64>> = parts.map(|it| it.parse().ok()).collect();
 
         match numbers.as_deref() {
@@ -31,6 +39,7 @@ impl Moment {
             {
                 Ok(Self {
                     identity,
+                    definition,
                     time_ms: *time_ms,
                     leader_epoch,
                     records: *records,
@@ -55,6 +64,9 @@ impl Moment {
                 "the moment is of another topic, or of other columns",
             ));
         }
+        if self.definition.is_some() && self.definition != later.definition {
+            return Err(cannot_continue("the source has been replaced"));
+        }
         if self.ends.len() > later.ends.len()
             || self
                 .ends
@@ -70,10 +82,14 @@ impl Moment {
 
 impl fmt::Display for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.identity)?;
+        if let Some(definition) = &self.definition {
+            write!(f, ".{definition}")?;
+        }
         write!(
             f,
-            "{}-{}-{}-{}",
-            self.identity, self.time_ms, self.leader_epoch, self.records
+            "-{}-{}-{}",
+            self.time_ms, self.leader_epoch, self.records
         )?;
         self.ends.iter().try_for_each(|end| write!(f, "-{end}"))
     }

@@ -11,7 +11,7 @@ use crate::{
     },
     cluster::brokers::system_error,
     relations::sources::{
-        copy::KeyedRows,
+        copy::{KeyedRows, row_definition},
         decoder::{BadRecords, SourceDecoder},
         service::SourceSnapshot,
     },
@@ -150,8 +150,11 @@ impl Snapshot {
         let warning = keyed_rows
             .as_ref()
             .and_then(|it| subscriber.warning_of(&it.bad_records));
+
+        let mut moment = moment(&format!("{} {}", extent.topic_id, view.id), extent.ends);
+        moment.definition = Some(short_hash(&row_definition(decoder.source())));
         Ok(Self {
-            moment: moment(&format!("{} {}", extent.topic_id, view.id), extent.ends),
+            moment,
             topic: extent.topic,
             starts: extent.starts,
             rows: match keyed_rows {
@@ -272,12 +275,17 @@ impl Rows {
 
 fn moment(identity: &str, ends: Vec<i64>) -> Moment {
     Moment {
-        identity: to_hex(&digest(&SHA256, identity.as_bytes()).as_ref()[..IDENTITY_BYTES]),
+        identity: short_hash(identity),
+        definition: None,
         time_ms: 0,
         leader_epoch: 0,
         records: ends.iter().sum(),
         ends,
     }
+}
+
+fn short_hash(text: &str) -> String {
+    to_hex(&digest(&SHA256, text.as_bytes()).as_ref()[..IDENTITY_BYTES])
 }
 
 /// Known metadata is recent enough, because no fetch succeeds with an epoch from before a restore.

@@ -7,7 +7,7 @@ use crate::{
     },
     catalog::relation::Relation,
     cluster::brokers::system_error,
-    relations::sources::decoder::BadRecords,
+    relations::sources::{copy::row_definition, decoder::BadRecords},
     request::reply::Warnings,
     rights::access::Access,
     runtime::results::LARGE_ROW_BYTES,
@@ -40,16 +40,18 @@ pub(super) struct Subscriber {
 }
 
 impl Subscriber {
-    /// Returns the relation as it is now, unless its columns or its query have changed.
+    /// Returns the relation as it is now, unless its definition has changed.
     pub(super) fn current_view(&self) -> Result<Arc<Relation>> {
         let engine = self.adhoc.engine.current();
         let known = &self.view;
+        let decoding = |view: &Relation| view.source().map(|it| row_definition(&it.rows));
         match engine.objects().relations.get(&known.id) {
             None => Err(dropped(known)),
             Some(view)
                 if Arc::ptr_eq(view, known)
                     || (visible_columns(view) == visible_columns(known)
-                        && view.query.text == known.query.text) =>
+                        && view.query.text == known.query.text
+                        && decoding(view) == decoding(known)) =>
             {
                 Ok(Arc::clone(view))
             }

@@ -4,7 +4,7 @@
 //! order among each other, so the timestamps decide for a key that is in several, as in a view.
 use super::decoder::{BadRecords, SourceDecoder};
 use crate::{
-    catalog::definition::Extent,
+    catalog::{definition::Extent, source::TopicSource},
     cluster::{brokers::system_error, range::RangeReader},
     runtime::storage::{Storage, Temporary},
 };
@@ -26,6 +26,8 @@ const HEADER_BYTES: usize = size_of::<i32>() + size_of::<i64>();
 const PAGE_BYTES: usize = 256 << 10;
 
 pub(super) struct SourceCopy {
+    /// The [`row_definition`] with which its rows were decoded.
+    pub definition: String,
     state: State,
     namespace: Arc<Temporary>,
     /// Its ends are how far the copy has read.
@@ -44,9 +46,15 @@ pub(crate) struct KeyedRows {
 }
 
 impl SourceCopy {
-    pub(super) fn new(storage: &Arc<Storage>, present: &Extent, now_ms: i64) -> Result<Self> {
+    pub(super) fn new(
+        storage: &Arc<Storage>,
+        definition: String,
+        present: &Extent,
+        now_ms: i64,
+    ) -> Result<Self> {
         let (state, namespace) = storage.temporary().map_err(system_error)?;
         Ok(Self {
+            definition,
             state,
             namespace: Arc::new(namespace),
             extent: Extent {
@@ -181,6 +189,15 @@ impl KeyedRows {
         }
         Ok(page)
     }
+}
+
+/// Returns all that decides which row a record becomes. A source keeps its id when it is replaced.
+pub(crate) fn row_definition(source: &TopicSource) -> String {
+    let decisive = TopicSource {
+        watermark: None,
+        ..source.clone()
+    };
+    serde_json::json!(decisive).to_string()
 }
 
 fn entry(partition: i32, timestamp: i64, row: Option<&[Value]>) -> Bytes {

@@ -1,6 +1,6 @@
 //! What a server keeps for its sources: their copies, and the producer of webhooks.
 use super::{
-    copy::{KeyedRows, SourceCopy},
+    copy::{KeyedRows, SourceCopy, row_definition},
     decoder::SourceDecoder,
 };
 use crate::{
@@ -98,7 +98,10 @@ impl Sources {
         let now_ms = self.environment.now();
         let present = extent(cluster, &source.topic).await?;
 
-        let is_usable = match slot.as_ref().filter(|copy| copy.can_continue(&present)) {
+        let definition = row_definition(source);
+        let fits =
+            |copy: &&SourceCopy| copy.definition == definition && copy.can_continue(&present);
+        let is_usable = match slot.as_ref().filter(fits) {
             Some(copy) => {
                 copy.has_read(&present)
                     || has_tombstones(cluster, &source.topic, now_ms - copy.complete_ms).await?
@@ -107,7 +110,12 @@ impl Sources {
         };
         let copy = match slot.take().filter(|_| is_usable) {
             Some(copy) => slot.insert(copy),
-            None => slot.insert(SourceCopy::new(&self.storage, &present, now_ms)?),
+            None => slot.insert(SourceCopy::new(
+                &self.storage,
+                definition,
+                &present,
+                now_ms,
+            )?),
         };
 
         if !copy.has_read(&present) {
