@@ -173,6 +173,25 @@ test("what was typed and what ran survive a reload", async () => {
   assert.equal(await editor().inputValue(), "-- a draft\n\nLIST TOPICS;");
 });
 
+test("a result without its end is read again", async () => {
+  const cutShort = async (route) => {
+    const whole = await (await route.fetch()).text();
+    await route.fulfill({ body: whole.slice(0, whole.indexOf("[703]")) });
+  };
+  await page.route(/query-stream/, cutShort, { times: 1 });
+  await run("SELECT generate_series(701, 703);");
+  await seen("703");
+  await seen("Complete.");
+});
+
+test("the download of a failed query is named incomplete", async () => {
+  await run("SELECT 6 / (3 - n) FROM generate_series(1, 5) n;");
+  await answers().getByText("division by zero").waitFor();
+  const button = answers().getByRole("button", { name: "CSV" });
+  const [download] = await Promise.all([page.waitForEvent("download"), button.click()]);
+  assert.equal(download.suggestedFilename(), "result-incomplete.csv");
+});
+
 for (const signal of ["SIGKILL", "SIGTERM"]) {
   test(`a query continues when its server returns after ${signal}`, async () => {
     await run("SELECT * FROM orders EMIT CHANGES;");

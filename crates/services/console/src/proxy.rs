@@ -243,11 +243,9 @@ async fn forward(
         url: upstream.url.clone(),
         stream_id,
     });
-    let lines = query_stream::lines(response).take_until(Box::pin(TokenRenewal::run(renewal)));
-    Ok(as_data(
-        status,
-        Body::from_stream(lines.take_until(console.stopped())),
-    ))
+    let lines = query_stream::lines(response, console.stopped())
+        .take_until(Box::pin(TokenRenewal::run(renewal)));
+    Ok(as_data(status, Body::from_stream(lines)))
 }
 
 /// Whatever another server sends, a browser must not run it as a page or a script of the console.

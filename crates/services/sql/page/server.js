@@ -85,7 +85,8 @@ async function lookForServer() {
 async function readiness() {
   try {
     const response = await fetch(`${ROOT}/chc/ready`, { signal: AbortSignal.timeout(5000) });
-    return response.ok ? "there" : "starting";
+    // The console refuses the request when the login has ended, which no waiting mends.
+    return response.ok || [401, 403].includes(response.status) ? "there" : "starting";
   } catch {
     return "away";
   }

@@ -43,6 +43,16 @@ pub mod codes {
     pub const ADMIN_SHUTDOWN: SqlState = SqlState("57P01");
     pub const CANNOT_CONNECT_NOW: SqlState = SqlState("57P03");
     pub const SYSTEM_ERROR: SqlState = SqlState("58000");
+    pub const INTERNAL_ERROR: SqlState = SqlState("XX000");
+}
+
+/// Returns the error of a statement that has panicked. The panic's own text can quote a record.
+pub fn internal_error() -> Error {
+    Error::new(
+        codes::INTERNAL_ERROR,
+        "the statement has failed because of a bug in the server",
+    )
+    .with_hint("The server's log has the details. Please report them.")
 }
 
 /// Drivers know this message, and prepare their statement again.

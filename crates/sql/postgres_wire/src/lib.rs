@@ -37,4 +37,4 @@ pub use command::{
     WriteTarget, WriteVerb, explained_query, is_query, only_reads_views, parse_definition,
 };
 pub use connection::{Connection, Next};
-pub use error::{codes, shifted, without_offset};
+pub use error::{codes, internal_error, shifted, without_offset};

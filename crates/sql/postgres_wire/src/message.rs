@@ -123,6 +123,17 @@ impl Output {
         self.0[start..start + 4].copy_from_slice(&length.to_be_bytes());
     }
 
+    /// Removes the last message if it was started and not finished, so that its length is still 0.
+    pub(crate) fn discard_unfinished(&mut self) {
+        let mut end = 0;
+        while let Some(length) = self.0.get(end + 1..).and_then(<[u8]>::first_chunk)
+            && let length @ 1.. = u32::from_be_bytes(*length)
+        {
+            end += 1 + length as usize;
+        }
+        self.0.truncate(end);
+    }
+
     /// Removes the unfinished message of a row that is too large.
     pub(crate) fn check_row_size(&mut self, start: usize) -> Result<()> {
         if self.0.len() - start <= MAX_ROW_BYTES {

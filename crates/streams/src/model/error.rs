@@ -150,6 +150,17 @@ pub struct FailedRecord<'a> {
     pub error: &'a BoxError,
 }
 
+impl FailedRecord<'_> {
+    /// Whether a function has panicked, which can be a bug and not the fault of the record.
+    pub fn is_panic(&self) -> bool {
+        self.error.is::<Panic>()
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("panic: {0}")]
+struct Panic(String);
+
 /// What is done about a failed record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
@@ -405,7 +416,7 @@ fn panicked(kind: ErrorKind, payload: Box<dyn Any + Send>) -> Failure {
             .unwrap_or_default()
             .to_owned(),
     };
-    Failure::Record(kind, format!("panic: {text}").into())
+    Failure::Record(kind, Box::new(Panic(text)))
 }
 
 /// Calls a user's function that takes and gives values of a topology.

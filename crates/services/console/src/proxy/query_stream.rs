@@ -52,19 +52,27 @@ impl TokenRenewal {
 
 /// Returns the lines of a response. If it is cut off, the last line says so in the form of the
 /// server's errors.
-pub(super) fn lines(response: StreamingResponse) -> impl Stream<Item = Result<String, Infallible>> {
-    stream::unfold(Some(response), |response| async move {
-        let mut response = response?;
-        match response.line().await {
-            Ok(line) => Some((Ok(line? + "\n"), Some(response))),
-            Err(error) => {
-                let message = format!(
-                    "the SQL server has stopped, or your login or a right has ended: {error}"
-                );
-                let line =
-                    json!({ "@type": "generic_error", "error_code": 50000, "message": message });
-                Some((Ok(format!("{line}\n")), None))
+pub(super) fn lines(
+    response: StreamingResponse,
+    console_stopped: impl Future<Output = ()>,
+) -> impl Stream<Item = Result<String, Infallible>> {
+    let open = Some((response, Box::pin(console_stopped)));
+    stream::unfold(open, |open| async move {
+        let (mut response, mut console_stopped) = open?;
+        let read = tokio::select! {
+            biased;
+            () = &mut console_stopped => None,
+            read = response.line() => Some(read),
+        };
+
+        let message = match read {
+            Some(Ok(line)) => return Some((Ok(line? + "\n"), Some((response, console_stopped)))),
+            Some(Err(error)) => {
+                format!("the SQL server has stopped, or your login or a right has ended: {error}")
             }
-        }
+            None => "the console is stopping, so the result is incomplete".to_owned(),
+        };
+        let line = json!({ "@type": "generic_error", "error_code": 50000, "message": message });
+        Some((Ok(format!("{line}\n")), None))
     })
 }

@@ -11,6 +11,10 @@ import { Rows } from "./rows.js";
 import { askSql, offsetReset, session } from "./session.js";
 import { firstWord } from "./tokens.js";
 
+const QUERY_PATH = "/query-stream?adhoc=true&text=true&markers=true";
+/** The lines around a whole response. */
+const BEGIN = '{"@type":"begin"}';
+const END = '{"@type":"end"}';
 /** Reading makes way for drawing after this many milliseconds. */
 const TURN = 12;
 /** A push query repeats its warnings with new counts. */
@@ -47,6 +51,12 @@ class Table {
   /** Whether it gets further rows until somebody stops it. */
   get isEndless() {
     return this.statement.isEndless && !this.isLive;
+  }
+
+  /** Whether it lacks rows that its statement should have returned by now. */
+  get isIncomplete() {
+    const { state } = this.status.value;
+    return this.statement.isEndless ? ["failed", "waiting"].includes(state) : state !== "done";
   }
 
   end(state, note = this.status.value.note) {
@@ -98,11 +108,9 @@ export class Query {
   async #read() {
     const { statement } = this.#table;
     try {
-      const error = await this.#take(
-        await askSql("/query-stream?adhoc=true&text=true", statement.text, this.#signal),
-      );
-      // A server that stops ends its queries in good order.
-      if (error || !statement.isEndless || (await isThere())) return error;
+      const error = await this.#take(await askSql(QUERY_PATH, statement.text, this.#signal));
+      // A server that stops fails its queries. The endless ones go on when it is back.
+      if (!statement.isEndless || (await isThere())) return error;
       lose();
       return new Unreachable();
     } catch (error) {
@@ -146,16 +154,17 @@ export class Query {
 
     for await (const line of lines(response)) {
       const table = this.#table;
-      if (isText) {
+      if (line.startsWith('{"@type":')) {
+        // An error or a warning comes in the place of a row.
+        const notice = JSON.parse(line);
+        if (isHeader) throw new Refusal(500, notice);
+        if (notice["@type"] !== "warning") return notice;
+        table.warn(notice.message);
+      } else if (isText) {
         table.rows.add(JSON.stringify([line]));
       } else if (isHeader) {
         this.#takeHeader(JSON.parse(line));
         isHeader = false;
-      } else if (line.startsWith("{")) {
-        // An error or a warning comes in the place of a row.
-        const notice = JSON.parse(line);
-        if (notice["@type"] !== "warning") return notice;
-        table.warn(notice.message);
       } else {
         table.rows.add(line);
         if (table.status.value.state !== "running")
@@ -189,10 +198,11 @@ export class Query {
   }
 }
 
-/** The lines of an answer as they come. */
+/** The lines of an answer as they come. It throws if the answer is cut short. */
 async function* lines(response) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
+  let awaitsEnd = false;
   let turn = performance.now();
   try {
     for (;;) {
@@ -200,7 +210,10 @@ async function* lines(response) {
       if (done) break;
       const pieces = (rest + value).split("\n");
       rest = pieces.pop();
-      yield* pieces;
+      for (const line of pieces) {
+        if (line === BEGIN || line === END) awaitsEnd = line === BEGIN;
+        else yield line;
+      }
       if (performance.now() - turn > TURN) {
         await new Promise((resolve) => setTimeout(resolve));
         turn = performance.now();
@@ -210,6 +223,7 @@ async function* lines(response) {
     // Whoever stops reading early must free the connection. That fails only if it is closed already.
     reader.cancel().catch(() => {});
   }
+  if (awaitsEnd) broken(new Error("The end of the answer is missing."));
   if (rest) yield rest;
 }
 

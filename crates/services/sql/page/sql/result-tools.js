@@ -8,7 +8,7 @@ import { csvLine, download } from "./files.js";
 import { keepDialog } from "./keep-dialog.js";
 import { cells, isNumber } from "./rows.js";
 
-/** @typedef {{ columns: Column[], rows: Rows & { revision?: number }, isLive: boolean, isEndless: boolean, statement: { text: string }, settings: Record<string, string>, choice?: Partial<Choice> }} Result */
+/** @typedef {{ columns: Column[], rows: Rows & { revision?: number }, isLive: boolean, isEndless: boolean, isIncomplete: boolean, statement: { text: string }, settings: Record<string, string>, choice?: Partial<Choice> }} Result */
 
 const KINDS = { table: "Table", line: "Lines", bars: "Bars", figure: "Figures" };
 
@@ -46,18 +46,16 @@ export function resultTools(result, grid, link) {
     if (rows.revision !== drawnRevision) restart();
     else if (points?.take(rows)) chart.draw(points);
   };
-  const save = (/** @type {string} */ name, /** @type {typeof asCsv} */ write) => {
+  const save = (/** @type {string} */ extension, /** @type {typeof asCsv} */ write) => {
+    const omission = omissionOf(result);
     download(
-      name,
+      `${omission ? "result-incomplete" : "result"}.${extension}`,
       write(
         columns,
         Array.from({ length: rows.length }, (_, place) => cells(rows.at(place))),
       ),
     );
-    notice.textContent =
-      rows.length < rows.total
-        ? `The file has only the latest ${rows.length} of ${rows.total} rows. COPY in psql gives all.`
-        : "";
+    notice.textContent = omission;
   };
   const share = async () => {
     history.replaceState(null, "", link());
@@ -73,8 +71,8 @@ export function resultTools(result, grid, link) {
   const button = (/** @type {string} */ name, /** @type {() => unknown} */ onclick) =>
     element("button", { type: "button", onclick }, name);
   const actions = [
-    button("CSV", () => save("result.csv", asCsv)),
-    button("JSON", () => save("result.json", asJson)),
+    button("CSV", () => save("csv", asCsv)),
+    button("JSON", () => save("json", asJson)),
     button("Copy link", share),
   ];
   const keep = () => keepDialog(result.statement.text, grid.closest("main"), choice().kind);
@@ -89,6 +87,14 @@ export function resultTools(result, grid, link) {
   );
   restart();
   return { parts: [bar, notice, chart.main], restart, update };
+}
+
+/** Says what a download lacks, if anything. @param {Result} result */
+function omissionOf({ rows, isIncomplete }) {
+  if (isIncomplete) return "The query has not finished, so the file may lack rows.";
+  return rows.length < rows.total
+    ? `The file has only the latest ${rows.length} of ${rows.total} rows. COPY in psql gives all.`
+    : "";
 }
 
 /** A link can name columns that the result lacks. @param {Column[]} columns @param {Partial<Choice>} wanted */

@@ -16,7 +16,7 @@ use crate::{
     text::ColumnRole,
     topology::{ResultRow, random_seed},
 };
-use postgres_wire::{Context, DATABASE, SessionState, codes};
+use postgres_wire::{Context, DATABASE, SessionState, codes, internal_error};
 use query::{Column, Cursor, Error, Result, SqlState, Value, Zone};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
@@ -59,7 +59,7 @@ pub(crate) async fn start_adhoc(
     };
     spawn_limited(adhoc, &control, move || query.run(&text, purpose, started))?;
 
-    let columns = start.await.map_err(|_| thread_failed())??;
+    let columns = start.await.map_err(|_| internal_error())??;
     Ok(Reply::new((columns, items), control.warnings.clone()))
 }
 
@@ -88,14 +88,6 @@ pub(crate) fn spawn_limited(
             format!("cannot start a thread: {error}"),
         )
     })
-}
-
-/// Returns the error for a thread that has panicked before it could respond.
-pub(crate) fn thread_failed() -> Error {
-    Error::new(
-        codes::SYSTEM_ERROR,
-        "the query has failed; the server's log says why",
-    )
 }
 
 struct HttpQuery {

@@ -29,6 +29,7 @@ use crate::{
         dialect::Dialect,
         entities::render,
         failure::{Failure, FailureKind},
+        reply::{catch_panic, with_hint},
     },
     rights::credentials::PeerCredentials,
     server::Server,
@@ -36,8 +37,9 @@ use crate::{
 use axum::{
     Json,
     body::{Body, Bytes},
-    extract::{FromRequestParts, Path},
+    extract::{FromRequestParts, Path, Request},
     http::{HeaderMap, StatusCode, Uri, Version, header, request::Parts},
+    middleware::{self, Next},
     response::{IntoResponse, Response},
 };
 use rows::Form;
@@ -177,7 +179,17 @@ fn routes() -> Routes<Server> {
 
 fn router(server: Server) -> Routes {
     let unknown = || async { Failure::new(FailureKind::NotFound, "HTTP 404 Not Found") };
-    routes().map(|router| router.fallback(unknown).with_state(server))
+    routes().map(|router| {
+        router
+            .fallback(unknown)
+            .layer(middleware::from_fn(respond_despite_panic))
+            .with_state(server)
+    })
+}
+
+async fn respond_despite_panic(request: Request, next: Next) -> RestResult<Response> {
+    let response = catch_panic(next.run(request)).await;
+    response.map_err(|error| Failure::internal(with_hint(&error)))
 }
 
 /// Reads a JSON body. ksqlDB's own type and the usual one are the same.
@@ -344,11 +356,14 @@ async fn query_stream(
         Some(_) if version == Version::HTTP_2 => (Form::Frames, DELIMITED),
         Some(_) => (Form::Lines, DELIMITED),
     };
-    Ok((
-        [(header::CONTENT_TYPE, kind)],
-        rows::body(reply, form, is_adhoc || has_flag(&uri, "warnings")),
-    )
-        .into_response())
+
+    let has_markers = has_flag(&uri, "markers") && form != Form::Array;
+    let wants_warnings = is_adhoc || has_markers || has_flag(&uri, "warnings");
+    let mut body = rows::body(reply, form, wants_warnings);
+    if has_markers {
+        body = rows::with_markers(body);
+    }
+    Ok(([(header::CONTENT_TYPE, kind)], body).into_response())
 }
 
 fn has_flag(uri: &Uri, name: &str) -> bool {
@@ -417,9 +432,9 @@ async fn insert_rows(
             Ok(None) => return,
             Ok(Some(line)) if line.trim_ascii().is_empty() => continue,
             Ok(Some(line)) => {
-                server
-                    .insert(&target, &String::from_utf8_lossy(&line))
-                    .await
+                let row = String::from_utf8_lossy(&line);
+                let inserted = catch_panic(server.insert(&target, &row)).await;
+                inserted.unwrap_or_else(|error| Err(Failure::internal(with_hint(&error))))
             }
             Err(failure) => {
                 let _ = sender.send(ack(number, Some(&failure))).await;

@@ -385,7 +385,8 @@ impl Inference {
         let mut last = Sample::default();
         let mut reader = cluster.read(vec![topic.to_owned()], StartAt::Beginning);
         while !first.is_full() {
-            let Some(Read::Record(next)) = reader.recv().await.transpose()? else {
+            let ended = || ClusterError("the reader of the topic has ended".to_owned());
+            let Read::Record(next) = reader.recv().await.ok_or_else(ended)?? else {
                 return Ok((first.records, Coverage::Whole));
             };
             first.add(next.record);

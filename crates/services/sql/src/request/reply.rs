@@ -1,10 +1,12 @@
 //! What a port gets back for a request: rows or responses, and warnings about them.
 use crate::{catalogue::Schema, engine::Response, topology::ResultRow};
 use config::policy::Notice;
+use futures_util::FutureExt as _;
 use parking_lot::Mutex;
 use query::{Column, Direction, Error, Type};
 use std::{
     collections::VecDeque,
+    panic::AssertUnwindSafe,
     sync::{Arc, OnceLock},
 };
 use tokio::sync::{Notify, mpsc};
@@ -156,6 +158,34 @@ pub enum Item {
     Final(&'static str),
     /// The query has ended with this error message.
     Failed(String),
+}
+
+/// Returns an error in place of a panic.
+pub(crate) async fn catch_panic<T>(work: impl Future<Output = T>) -> Result<T, Error> {
+    let outcome = AssertUnwindSafe(work).catch_unwind().await;
+    outcome.map_err(|_| postgres_wire::internal_error())
+}
+
+/// Runs the work that sends the items of some [`Rows`], until it ends or the client leaves. Then
+/// sends the last item that it returns, or a failure if it has panicked.
+///
+/// Every task that sends items must run in here. As in ksqlDB, some complete results have no last
+/// item, so a channel that merely closed would pass for one of those.
+pub(crate) async fn send_items(
+    target: &mpsc::Sender<Item>,
+    work: impl Future<Output = Option<Item>>,
+) {
+    let last = tokio::select! {
+        outcome = catch_panic(work) => {
+            outcome.unwrap_or_else(|error| Some(Item::Failed(with_hint(&error))))
+        }
+        () = target.closed() => None,
+    };
+
+    if let Some(item) = last {
+        // It fails only if the client has left.
+        let _ = target.send(item).await;
+    }
 }
 
 /// The response to one statement of a request.

@@ -15,6 +15,8 @@ pub(crate) struct FailurePolicy {
     fails_on_unreadable: bool,
     fails_on_timestamp: bool,
     fails_on_unwritable: bool,
+    /// Set if a client waits for the rows. A persistent query has its processing log.
+    pub fails_on_panic: bool,
     protects_dead_letters: bool,
     pub dead_letter_topic: Option<Arc<str>>,
     pub source_topics: Vec<String>,
@@ -43,6 +45,7 @@ impl FailurePolicy {
             fails_on_timestamp: is_on("ksql.timestamp.throw.on.invalid") == Some(true),
             fails_on_unwritable: is_on("ksql.fail.on.production.error")
                 .unwrap_or(writing.is_none()),
+            fails_on_panic: false,
             protects_dead_letters: is_on("mainstem.sql.protect.dead.letters") == Some(true),
             dead_letter_topic: setting(DEAD_LETTER_TOPIC).filter(may_write).map(Arc::from),
             source_topics: plan.topics().into_iter().map(str::to_owned).collect(),

@@ -141,6 +141,7 @@ impl Observer {
         let wait = Arc::clone(wait);
         let decide = move |problem: Option<Problem>, failed: &FailedRecord<'_>| {
             let decision = match problem {
+                _ if rules.fails_on_panic && failed.is_panic() => Decision::Fail,
                 Some(problem) if wait.failure().is_none() => {
                     observer.decide(problem, failed, &rules, &wait)
                 }

@@ -6,7 +6,7 @@ use crate::{
     context::environment::Environment,
     request::{
         failure::Failure,
-        reply::{Item, PULL_QUERY, Rows},
+        reply::{Item, PULL_QUERY, Rows, send_items, with_hint},
     },
     rights::access::Access,
 };
@@ -20,7 +20,10 @@ use std::{
         atomic::{AtomicU64, Ordering},
     },
 };
-use tokio::{runtime::Handle, sync::mpsc, task::AbortHandle};
+use tokio::{
+    runtime::Handle,
+    sync::{mpsc, oneshot},
+};
 use web::Operation;
 
 /// Rows that wait for a client. One that reads more slowly holds up its own query only.
@@ -28,7 +31,8 @@ pub(crate) const MAX_BUFFERED_ROWS: usize = 100;
 
 #[derive(Debug)]
 struct RunningSelect {
-    task: AbortHandle,
+    /// Ends it, with this last item.
+    stop: oneshot::Sender<Option<Item>>,
     /// The principal who has started it.
     owner: Option<String>,
 }
@@ -73,24 +77,25 @@ impl Selects {
         query: BoxFuture<'static, ()>,
     ) {
         let running = Arc::clone(&self.running);
-        let own = id.clone();
+        let (stop, stopped) = oneshot::channel();
 
         // Registered before it runs, so that it cannot end before it is known.
-        let mut known = self.running.lock();
-        let task = runtime.spawn(async move {
+        let owner = owner.principal();
+        running
+            .lock()
+            .insert(id.clone(), RunningSelect { stop, owner });
+
+        let until_stopped = async move {
             tokio::select! {
-                () = query => {}
-                () = sender.closed() => {}
+                biased;
+                Ok(last) = stopped => last,
+                () = query => None,
             }
-            running.lock().remove(&own);
+        };
+        runtime.spawn(async move {
+            send_items(&sender, until_stopped).await;
+            running.lock().remove(&id);
         });
-        known.insert(
-            id,
-            RunningSelect {
-                task: task.abort_handle(),
-                owner: owner.principal(),
-            },
-        );
     }
 
     /// The same for a query that may be complete at once. Then it needs no task, and its response
@@ -101,8 +106,10 @@ impl Selects {
         id: String,
         owner: &web::Caller,
         sender: mpsc::Sender<Item>,
-        mut query: BoxFuture<'static, ()>,
+        query: BoxFuture<'static, ()>,
     ) {
+        let target = sender.clone();
+        let mut query = Box::pin(async move { send_items(&target, query.map(|()| None)).await });
         if (&mut query).now_or_never().is_none() {
             self.spawn(runtime, id, owner, sender, query);
         }
@@ -119,7 +126,12 @@ impl Selects {
         let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
         let target = sender.clone();
         let forward = async move {
-            while let Some(item) = source.recv().await {
+            // The thread of the query sends a last item unless it panics.
+            let cut_short = || Item::Failed(with_hint(&postgres_wire::internal_error()));
+            let mut has_more = true;
+            while has_more {
+                let item = source.recv().await.unwrap_or_else(cut_short);
+                has_more = matches!(item, Item::Row(_));
                 if matches!(&item, Item::Row(row) if memory_of_row(row) > LARGE_ROW_BYTES) {
                     drop(target.reserve_many(MAX_BUFFERED_ROWS).await);
                 }
@@ -164,14 +176,25 @@ impl Selects {
 
     /// Ends a SELECT. Returns false if there is none with this id.
     pub(crate) fn close(&self, id: &str) -> bool {
-        let found = self.running.lock().remove(id);
-        found.inspect(|select| select.task.abort()).is_some()
+        let Some(select) = self.running.lock().remove(id) else {
+            return false;
+        };
+
+        // This is the regular end of a push query, but a pull query now lacks rows.
+        let last = id
+            .starts_with(PULL_QUERY)
+            .then(|| Item::Failed("the query was closed before its last row".to_owned()));
+        let _ = select.stop.send(last);
+        true
     }
 
-    /// Ends all SELECTs. Persistent queries go on.
+    /// Fails all SELECTs. Persistent queries go on.
     pub(crate) fn close_all(&self) {
+        let reason = "the SQL server is stopping, so the result is incomplete";
         let selects = std::mem::take(&mut *self.running.lock());
-        selects.into_values().for_each(|select| select.task.abort());
+        for select in selects.into_values() {
+            let _ = select.stop.send(Some(Item::Failed(reason.to_owned())));
+        }
     }
 
     pub(crate) fn is_running(&self, id: &str) -> bool {

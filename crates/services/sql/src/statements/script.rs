@@ -1,11 +1,7 @@
 //! Runs a statement of PostgreSQL's dialect for an HTTP client, as a transaction of its own.
 use super::{routing::PostgresStatement, scope::Client, session::ViewSession};
 use crate::{
-    adhoc::{
-        control::Control,
-        http_query::{spawn_limited, thread_failed},
-        queries::AdHocQueries,
-    },
+    adhoc::{control::Control, http_query::spawn_limited, queries::AdHocQueries},
     engine::{Response, Session},
     request::{
         failure::{Failure, FailureKind},
@@ -13,7 +9,7 @@ use crate::{
     },
     rights::access::Access,
 };
-use postgres_wire::{DATABASE, SessionState, WriteRequest, WriteVerb, codes};
+use postgres_wire::{DATABASE, SessionState, WriteRequest, WriteVerb, codes, internal_error};
 use query::{Error, Result, SqlState, Zone};
 use std::{cell::RefCell, sync::Arc};
 use tokio::sync::mpsc;
@@ -82,7 +78,7 @@ pub(crate) async fn in_session<T: Send + 'static>(
         let _ = sender.try_send(work(&mut views));
     })?;
 
-    let outcome = outcomes.recv().await.ok_or_else(thread_failed)??;
+    let outcome = outcomes.recv().await.ok_or_else(internal_error)??;
     Ok((outcome, control))
 }
 
@@ -126,7 +122,9 @@ fn write(session: &ViewSession<'_>, verb: WriteVerb, text: &str) -> Result<Respo
 
 pub(crate) fn failure(statement: &str, error: &Error) -> Failure {
     let kind = match error.code() {
-        codes::SYSTEM_ERROR | codes::CANNOT_CONNECT_NOW => FailureKind::ServerError,
+        codes::SYSTEM_ERROR | codes::INTERNAL_ERROR | codes::CANNOT_CONNECT_NOW => {
+            FailureKind::ServerError
+        }
         _ => FailureKind::BadStatement,
     };
     Failure::new(kind, with_hint(error)).in_statement(statement)

@@ -9,7 +9,7 @@ use crate::{
     engine::{Engine, Session},
     request::{
         failure::Failure,
-        reply::{Item, Rows},
+        reply::{Item, Rows, send_items},
     },
     rights::{access::Access, roles::Roles},
     runtime::selects::MAX_BUFFERED_ROWS,
@@ -97,12 +97,13 @@ impl ViewSubscription {
         let sources = Vec::from_iter(present.map(|it| it.items).into_iter().chain([later]));
 
         tokio::spawn(async move {
-            let reason = tokio::select! {
-                () = forward(sources, &sender) => return,
-                () = sender.closed() => return,
-                reason = self.until_revoked(&adhoc, &access) => reason,
+            let work = async {
+                tokio::select! {
+                    () = forward(sources, &sender) => None,
+                    reason = self.until_revoked(&adhoc, &access) => Some(Item::Failed(reason)),
+                }
             };
-            let _ = sender.send(Item::Failed(reason)).await;
+            send_items(&sender, work).await;
         });
         changes
     }

@@ -7,7 +7,6 @@ use super::{
 use crate::{
     adhoc::{
         control::{Control, error_of},
-        http_query::thread_failed,
         queries::AdHocQueries,
     },
     catalog::relation::Relation,
@@ -24,7 +23,7 @@ use crate::{
     runtime::selects::MAX_BUFFERED_ROWS,
 };
 use futures_util::TryFutureExt;
-use postgres_wire::{Context, DATABASE, SessionState, codes};
+use postgres_wire::{Context, DATABASE, SessionState, codes, internal_error};
 use query::{Column, Direction, Error, Result, Type, Value, definition::SubscriptionStart};
 use std::{
     cell::Cell,
@@ -100,7 +99,7 @@ pub(crate) async fn subscribe(
 
     Ok(Subscription {
         columns,
-        order: order.await.map_err(|_| thread_failed())??,
+        order: order.await.map_err(|_| internal_error())??,
         rows,
     })
 }

@@ -11,7 +11,7 @@ use crate::{
     cluster::brokers::{NOT_READY, until_stable},
     request::{
         dialect::words_of,
-        reply::{Item, Reply, Rows, Warnings},
+        reply::{Item, Reply, Rows, Warnings, send_items},
     },
     runtime::{
         results::{LARGE_ROW_BYTES, memory_of_row},
@@ -109,13 +109,11 @@ pub(crate) fn guarded(
     let source = std::mem::replace(&mut reply.content.items, items);
     let failure = reply.failure.clone();
     tokio::spawn(async move {
-        let outcome = tokio::select! {
-            outcome = Box::pin(guard.forward(source, &target)) => outcome,
-            () = target.closed() => Ok(()),
+        let forward = async {
+            let outcome = Box::pin(guard.forward(source, &target)).await;
+            outcome.err().map(|error| failure.item(error))
         };
-        if let Err(error) = outcome {
-            let _ = target.send(failure.item(error)).await;
-        }
+        send_items(&target, forward).await;
     });
     reply
 }

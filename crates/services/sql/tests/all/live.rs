@@ -42,7 +42,7 @@ pub(crate) fn broker() -> TestBroker {
 
 /// A server on a runtime of its own. Dropping it is like `kill -9`.
 pub(crate) struct LiveServer {
-    server: Server,
+    pub server: Server,
     runtime: Option<Runtime>,
 }
 

@@ -10,13 +10,18 @@ use crate::{
     Context,
     catalog::SessionState,
     command::{self, Assignment, Command, Tokens},
-    error::{codes, unsupported, violation, without_offset},
+    error::{codes, internal_error, unsupported, violation, without_offset},
     literals::Literals,
     message::Reader,
     settings::Settings,
 };
 use query::{Error, Result, SqlState};
-use std::{collections::BTreeMap, rc::Rc, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    panic::{AssertUnwindSafe, catch_unwind},
+    rc::Rc,
+    sync::Arc,
+};
 
 pub(super) struct Session {
     pub state: Arc<SessionState>,
@@ -77,37 +82,28 @@ impl Session {
             None => b"SQF".contains(&tag),
         };
 
-        let handled = match tag {
-            _ if let Some(copy) = self.copy_in.take() => {
-                self.continue_copy(copy, tag, &mut body, link)
-            }
-            b'S' => Ok(()),
-            b'H' => link.flush(),
-            // A client may send the data of a COPY before it sees the error.
-            b'd' | b'c' | b'f' => Ok(()),
-            _ if !b"QPBDECF".contains(&tag) => {
+        if self.copy_in.is_none() && !b"SHdcf".contains(&tag) {
+            if !b"QPBDECF".contains(&tag) {
                 return Err(violation(&format!("invalid frontend message type {tag}")));
             }
-            _ if self.awaits_sync => return Ok(()),
-            b'Q' => body.string().and_then(|query| {
-                text = query;
-                body.end().and_then(|()| self.simple_query(query, link))
-            }),
-            b'P' => body.string().and_then(|name| {
-                text = body.string()?;
-                self.parse(name, text, &mut body, link)
-            }),
-            b'B' => self.bind(&mut body, link),
-            b'D' => self.describe(&mut body, link),
-            b'E' => self.execute_portal(&mut body, link),
-            b'C' => self.close(&mut body, link),
-            _ => Err(unsupported("the message FunctionCall")),
-        };
+            if self.awaits_sync {
+                return Ok(());
+            }
+        }
 
-        let handled = match handled {
-            Ok(()) if needs_sync && self.copy_in.is_none() => self.commit_implicit(link),
-            other => other,
-        };
+        let work = AssertUnwindSafe(|| {
+            self.dispatch(tag, &mut body, &mut text, link)?;
+            if needs_sync && self.copy_in.is_none() {
+                self.commit_implicit(link)?;
+            }
+            Ok(())
+        });
+        let handled = catch_unwind(work).unwrap_or_else(|_| {
+            // A cursor that has panicked could skip rows if it went on.
+            self.portals.clear();
+            link.output.discard_unfinished();
+            Err(internal_error())
+        });
 
         if let Err(error) = handled {
             if [
@@ -133,6 +129,36 @@ impl Session {
             link.flush()?;
         }
         Ok(())
+    }
+
+    /// Does what a message asks for. `text` gets its statement, to which an error's offset refers.
+    fn dispatch<'a>(
+        &mut self,
+        tag: u8,
+        body: &mut Reader<'a>,
+        text: &mut &'a str,
+        link: &mut Link<'_>,
+    ) -> Result<()> {
+        match tag {
+            _ if let Some(copy) = self.copy_in.take() => self.continue_copy(copy, tag, body, link),
+            b'S' => Ok(()),
+            b'H' => link.flush(),
+            // A client may send the data of a COPY before it sees the error.
+            b'd' | b'c' | b'f' => Ok(()),
+            b'Q' => body.string().and_then(|query| {
+                *text = query;
+                body.end().and_then(|()| self.simple_query(query, link))
+            }),
+            b'P' => body.string().and_then(|name| {
+                *text = body.string()?;
+                self.parse(name, text, body, link)
+            }),
+            b'B' => self.bind(body, link),
+            b'D' => self.describe(body, link),
+            b'E' => self.execute_portal(body, link),
+            b'C' => self.close(body, link),
+            _ => Err(unsupported("the message FunctionCall")),
+        }
     }
 
     /// Ends an implicit transaction, and writes ReadyForQuery.

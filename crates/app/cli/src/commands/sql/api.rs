@@ -13,7 +13,11 @@ pub(super) struct Api(rest::Server);
 
 /// A response whose body is read while the server sends it.
 #[derive(Debug)]
-pub(super) struct Response(StreamingResponse);
+pub(super) struct Response {
+    body: StreamingResponse,
+    /// Whether the server has promised a line that marks the end, and has not sent it yet.
+    awaits_end: bool,
+}
 
 impl Api {
     pub(super) fn new(
@@ -42,7 +46,10 @@ impl Api {
             .json(body.to_string());
         Box::pin(request.stream())
             .await
-            .map(Response)
+            .map(|body| Response {
+                body,
+                awaits_end: false,
+            })
             .map_err(|error| {
                 rest::failure(
                     &error,
@@ -55,13 +62,16 @@ impl Api {
 
 impl Response {
     pub(super) fn is_success(&self) -> bool {
-        self.0.status().is_success()
+        self.body.status().is_success()
     }
 
     /// Returns the next line of the body, and prints the warnings before it. It is cancel safe.
     pub(super) async fn line(&mut self) -> Result<Option<String>, Failure> {
         loop {
-            match self.0.line().await.map_err(|error| broken(&error))? {
+            match self.body.line().await.map_err(|error| broken(&error))? {
+                Some(line) if line == r#"{"@type":"begin"}"# => self.awaits_end = true,
+                Some(line) if line == r#"{"@type":"end"}"# => self.awaits_end = false,
+                None if self.awaits_end => return Err(broken(&"the result is incomplete")),
                 Some(line) if line.starts_with(r#"{"@type":"warning""#) => {
                     let warning: Value = serde_json::from_str(&line).unwrap_or_default();
                     note!(
@@ -76,7 +86,7 @@ impl Response {
 
     /// Returns the whole body as JSON.
     pub(super) async fn json(self) -> Result<Value, Failure> {
-        let text = self.0.text().await.map_err(|error| broken(&error))?;
+        let text = self.body.text().await.map_err(|error| broken(&error))?;
         serde_json::from_str(&text).map_err(|_| {
             Failure::new(
                 Exit::Other,
@@ -86,7 +96,7 @@ impl Response {
     }
 }
 
-fn broken(error: &web::Error) -> Failure {
+fn broken(error: &dyn std::fmt::Display) -> Failure {
     Failure::new(
         Exit::Connection,
         format!("the connection to the SQL server broke: {error}"),

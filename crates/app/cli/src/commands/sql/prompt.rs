@@ -229,7 +229,10 @@ impl Session {
         let body = json!({
             "sql": statement, "properties": self.properties, "sessionVariables": self.variables,
         });
-        let mut response = self.api.post("/query-stream?adhoc=true", &body).await?;
+        let mut response = self
+            .api
+            .post("/query-stream?adhoc=true&markers=true", &body)
+            .await?;
         if !response.is_success() {
             return Err(server_error(&response.json().await?));
         }
@@ -250,13 +253,13 @@ impl Session {
         }
         let (Some(names), Format::Table) = (names, self.format) else {
             // Lines of PRINT, or JSON for a program.
-            output::print_line(&terminal::visible_lines(&first))?;
-            while let Some(line) = response.line().await? {
+            let mut next = Some(first);
+            while let Some(line) = next {
                 output::print_line(&terminal::visible_lines(&line))?;
-                if names.is_some() && line.starts_with('{') {
-                    // An object in the place of a row is an error.
-                    row(&line)?;
+                if line.starts_with(r#"{"@type":"generic_error""#) {
+                    return Err(row_error(&line));
                 }
+                next = response.line().await?;
             }
             return Ok(());
         };

@@ -50,7 +50,11 @@ pub(crate) async fn run(
                 let _ = sender.send(Item::Failed(problem.0)).await;
                 return;
             }
-            None => return,
+            None => {
+                let reason = "the reader of the topic has ended".to_owned();
+                let _ = sender.send(Item::Failed(reason)).await;
+                return;
+            }
         };
 
         if sender.send(Item::Line(line)).await.is_err() {

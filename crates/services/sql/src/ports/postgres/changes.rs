@@ -1,6 +1,6 @@
 //! Hands the rows of a subscription with moments to the thread of a connection.
-use crate::adhoc::{control::Control, http_query::thread_failed};
-use postgres_wire::{Event, Subscription};
+use crate::adhoc::control::Control;
+use postgres_wire::{Event, Subscription, internal_error};
 use query::{Result, Value};
 use std::{fmt, sync::Arc, time::Duration};
 use tokio::{sync::mpsc, time::timeout};
@@ -20,7 +20,7 @@ impl Subscription for Changes {
     fn next(&mut self, limit: Duration) -> Result<Event> {
         self.control.check()?;
         match self.control.wait(timeout(limit, self.rows.recv()))? {
-            Ok(row) => row.ok_or_else(thread_failed)?.map(Event::Row),
+            Ok(row) => row.ok_or_else(internal_error)?.map(Event::Row),
             Err(_) => Ok(Event::Timeout),
         }
     }

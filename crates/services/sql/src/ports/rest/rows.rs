@@ -7,6 +7,7 @@ use crate::{
     topology::ResultRow,
 };
 use axum::body::{Body, Bytes};
+use futures_util::{StreamExt as _, stream};
 use serde_json::json;
 use std::convert::Infallible;
 use tokio::sync::mpsc::error::TryRecvError;
@@ -49,6 +50,11 @@ struct Writer {
 
 /// The body ends with the query, and the query with the body.
 pub(super) fn body(reply: Reply<Rows>, form: Form, wants_warnings: bool) -> Body {
+    // Whoever tells a warning from the text of PRINT gets its error as an object too.
+    let form = match form {
+        Form::Text if wants_warnings => Form::Lines,
+        other => other,
+    };
     let writer = Writer {
         notes: notes(&reply, wants_warnings),
         rows: reply.content,
@@ -59,7 +65,7 @@ pub(super) fn body(reply: Reply<Rows>, form: Form, wants_warnings: bool) -> Body
         is_separated: false,
         has_last_word: false,
     };
-    Body::from_stream(futures_util::stream::unfold(Some(writer), async |writer| {
+    Body::from_stream(stream::unfold(Some(writer), async |writer| {
         let mut writer = writer?;
         let (text, has_ended) = writer.piece().await;
         Some((
@@ -67,6 +73,21 @@ pub(super) fn body(reply: Reply<Rows>, form: Form, wants_warnings: bool) -> Body
             (!has_ended).then_some(writer),
         ))
     }))
+}
+
+/// Puts a line before and after a body. By the last one, a client can tell a whole response from a
+/// connection that has closed, also behind a proxy that speaks HTTP/1.0. The first one promises
+/// that line, which older servers do not send.
+pub(super) fn with_markers(body: Body) -> Body {
+    let marker = |kind: &str| {
+        let line = format!("{}\n", json!({ "@type": kind }));
+        stream::iter([Ok(Bytes::from(line))])
+    };
+    Body::from_stream(
+        marker("begin")
+            .chain(body.into_data_stream())
+            .chain(marker("end")),
+    )
 }
 
 impl Writer {
@@ -220,6 +241,11 @@ fn add_message(
 
 fn add(text: &mut String, item: &Item, schema: Option<&Schema>, form: Form, failure: &LateFailure) {
     match (item, form) {
+        (Item::Line(line), Form::Lines) => {
+            // The text of a record must not pass for a marker, a warning or an error.
+            text.push_str(&line.replace("\n{\"@type\"", "\n {\"@type\""));
+            text.push('\n');
+        }
         (Item::Line(line), _) => {
             text.push_str(line);
             text.push('\n');

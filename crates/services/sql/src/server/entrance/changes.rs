@@ -1,6 +1,6 @@
 //! Gives a subscription with moments the form of a push query, for HTTP clients.
 use crate::{
-    adhoc::http_query::{cell, schema_of, thread_failed},
+    adhoc::http_query::{cell, schema_of},
     ksql::reading::transient::SelectOptions,
     request::reply::{Item, Reply, Rows},
     rights::access::Access,
@@ -11,6 +11,7 @@ use crate::{
     subscriptions::feed::Subscription,
     topology::ResultRow,
 };
+use postgres_wire::internal_error;
 use query::{Column, Result, Value, Zone};
 use schema::data::Value as Datum;
 use tokio::{runtime::Handle, sync::mpsc};
@@ -65,7 +66,11 @@ async fn forward(
 ) -> Result<()> {
     let zone = Zone::utc();
     loop {
-        let values = subscription.rows.recv().await.ok_or_else(thread_failed)??;
+        let values = subscription
+            .rows
+            .recv()
+            .await
+            .ok_or_else(internal_error)??;
         let columns = values
             .iter()
             .zip(&subscription.columns)

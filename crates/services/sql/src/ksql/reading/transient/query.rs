@@ -380,7 +380,8 @@ impl TransientQueries {
             return Ok(Run::new(steps, host, Produced::default(), results));
         }
 
-        let policy = FailurePolicy::new(&planned.settings, planned.steps());
+        let mut policy = FailurePolicy::new(&planned.settings, planned.steps());
+        policy.fails_on_panic = true;
         let options = TaskOptions {
             errors: observer.policy(&wait, policy),
             ..TaskOptions::new(id)
