@@ -3,3 +3,17 @@
 pub(crate) mod inference;
 pub(crate) mod sources;
 pub(crate) mod tables;
+
+use crate::catalog::objects::Objects;
+use std::collections::BTreeSet;
+
+/// Returns the namespaces that the local copies of these tables and sources may have.
+pub(crate) fn copy_namespaces(objects: &Objects) -> BTreeSet<String> {
+    let of_tables = objects
+        .stored_tables()
+        .map(|(_, it)| tables::journals::namespace(&it.id));
+    let of_sources = objects
+        .sources()
+        .map(|(it, source)| sources::copy::namespace(it.id, &source.rows));
+    of_tables.chain(of_sources).collect()
+}

@@ -2,7 +2,6 @@
 
 pub(crate) mod applications;
 pub(crate) mod failure_policy;
-pub(crate) mod indexed_rows;
 pub(crate) mod inline;
 pub(crate) mod member;
 pub(crate) mod observer;

@@ -33,7 +33,7 @@ mod widening;
 
 pub use crate::{
     data::{
-        encoding::{decode_row, encode_row},
+        encoding::{decode_columns, decode_row, encode_row},
         ordered_key::{canonical_number, encode_key, invert_key},
         row_bytes,
     },

@@ -1,15 +1,11 @@
 //! A table as one transaction sees it: a snapshot, and the changes that are not committed yet.
-use crate::{
-    Result, RowCodec, RowRecord, Snapshot, TableState, rows::sort_key, snapshot::AFTER_ALL_KEYS,
-};
+use crate::{RowCodec, RowRecord, Snapshot, TableState, copy::RowSnapshot, rows::sort_key};
 use bytes::Bytes;
-use query::{Condition, Scan, ScanRequest, Value, write::TargetRows};
+use query::{Value, write::TargetRows};
 use std::{collections::BTreeMap, mem::replace, sync::Arc};
 
 /// About what a change takes besides its JSON: entries in three maps, and their allocations.
 pub(crate) const CHANGE_OVERHEAD_BYTES: usize = 256;
-
-const PAGE_ROWS: usize = 64;
 
 /// The key of [`TableState::counters`] for the numbers of rows.
 pub(crate) const ROW_COUNTER: u32 = 0;
@@ -80,24 +76,12 @@ impl Draft {
         &self.base
     }
 
-    /// Reads its rows in the order of their keys.
-    pub fn scan(&self, codec: Arc<RowCodec>, request: &ScanRequest) -> Box<dyn Scan> {
-        let mut ranges = vec![(Bytes::new(), AFTER_ALL_KEYS)];
-        for constraint in &request.constraints {
-            if let Condition::In(values) = &constraint.condition
-                && Some(constraint.column) == codec.lookup_column()
-            {
-                ranges = values.chunks(1).rev().map(range_of_prefix).collect();
-            }
-        }
-
-        Box::new(DraftScan {
-            draft: self.clone(),
-            codec,
-            columns: request.columns.clone(),
-            ranges,
-            page: BTreeMap::new(),
-        })
+    /// Returns its rows with the changes, as a codec reads them.
+    pub fn rows(&self, codec: Arc<RowCodec>) -> RowSnapshot {
+        let mut rows = self.base.rows(codec);
+        rows.changes = Arc::clone(&self.records);
+        rows.row_count = self.totals.rows;
+        rows
     }
 
     /// Starts a statement. `reserve` is told of the memory that each further change takes.
@@ -144,13 +128,6 @@ impl Draft {
     }
 }
 
-/// Returns the keys that begin with these values.
-fn range_of_prefix(values: &[Value]) -> (Bytes, Bytes) {
-    let start = sort_key(values);
-    let end = [start.clone(), AFTER_ALL_KEYS].concat();
-    (start, end.into())
-}
-
 /// Collects the changes of one statement.
 #[expect(missing_debug_implementations, reason = "functions cannot be printed")]
 pub struct DraftWriter<'a> {
@@ -184,20 +161,16 @@ impl DraftWriter<'_> {
 impl TargetRows for DraftWriter<'_> {
     fn get(&self, key: &[Value]) -> query::Result<Option<Vec<Value>>> {
         let key = sort_key(key);
-        let record = match self
-            .changes
-            .records
-            .get(&key)
-            .or_else(|| self.draft.records.get(&key))
-        {
-            Some(changed) => Some(changed.clone()),
-            None => self.draft.base.get(&key)?,
-        };
+        let columns = self.codec.all_columns();
+        let own = self.changes.records.get(&key);
+        if let Some(changed) = own.or_else(|| self.draft.records.get(&key)) {
+            return Ok(self.codec.decode(changed, &columns)?);
+        }
 
-        let Some(record) = record else {
-            return Ok(None);
-        };
-        Ok(self.codec.decode(&record, &self.codec.all_columns())?)
+        let stored = self.draft.base.rows.get(&key)?;
+        Ok(stored
+            .map(|it| self.codec.unpack(&it, &columns))
+            .transpose()?)
     }
 
     fn insert(&mut self, row: &[Value]) -> query::Result<()> {
@@ -221,56 +194,5 @@ impl TargetRows for DraftWriter<'_> {
             .totals
             .counters
             .retain(|id, _| *id == ROW_COUNTER);
-    }
-}
-
-struct DraftScan {
-    draft: Draft,
-    codec: Arc<RowCodec>,
-    columns: Vec<usize>,
-    /// The last one is read next.
-    ranges: Vec<(Bytes, Bytes)>,
-    page: BTreeMap<Bytes, RowRecord>,
-}
-
-impl DraftScan {
-    /// Reads the first keys of a range, and keeps the rest of it for later.
-    fn read_page(&mut self, from: Bytes, to: Bytes) -> Result<()> {
-        // The first keys of both together are among the first of each.
-        let committed = self.draft.base.range(from.clone(), to.clone());
-        self.page = committed.take(PAGE_ROWS + 1).collect::<Result<_>>()?;
-        let changed = self
-            .draft
-            .records
-            .range(from..to.clone())
-            .take(PAGE_ROWS + 1);
-        self.page
-            .extend(changed.map(|(key, record)| (key.clone(), record.clone())));
-
-        if let Some(next) = self.page.keys().nth(PAGE_ROWS).cloned() {
-            self.page.split_off(&next);
-            self.ranges.push((next, to));
-        }
-        Ok(())
-    }
-}
-
-impl Scan for DraftScan {
-    fn next(&mut self, row: &mut [Value]) -> query::Result<bool> {
-        loop {
-            while let Some((_, record)) = self.page.pop_first() {
-                if let Some(values) = self.codec.decode(&record, &self.columns)? {
-                    for (column, value) in self.columns.iter().zip(values) {
-                        row[*column] = value;
-                    }
-                    return Ok(true);
-                }
-            }
-
-            let Some((from, to)) = self.ranges.pop() else {
-                return Ok(false);
-            };
-            self.read_page(from, to)?;
-        }
     }
 }

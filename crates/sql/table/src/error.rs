@@ -12,8 +12,11 @@ pub enum Error {
     #[error("a request to Kafka has failed")]
     Cluster(#[from] client::Error),
     /// The local disk has failed.
-    #[error("cannot use the local copy of a table")]
+    #[error("cannot use the local copy")]
     Disk(#[source] BoxError),
+    /// An entry of a local copy does not have its format.
+    #[error("a row of the local copy cannot be read")]
+    DamagedCopy,
     /// The topics no longer have the table.
     #[error(transparent)]
     Loss(#[from] Loss),
@@ -92,6 +95,7 @@ impl From<Error> for query::Error {
             Error::Cluster(_) | Error::Disk(_) => {
                 ("58000", "Nothing was changed. Try again later.")
             }
+            Error::DamagedCopy => ("58000", "Stop the server, and delete its state folder."),
             Error::Loss(Loss::Deleted(_)) | Error::DamagedTable(Loss::Deleted(_)) => (
                 "55000",
                 "If the brokers keep the topic, `mainstem undo topic` brings it back. Otherwise \

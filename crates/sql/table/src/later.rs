@@ -3,12 +3,9 @@
 //! A statement needs that to read a table at the moment of a materialized view. The server's copy is
 //! no help there, because other statements may have moved it further.
 use crate::{
-    Draft, Loss, Moment, Result, RowCodec, RowRecord, Snapshot, TableState, TopicIdentity,
-    VERSION_HEADER,
+    Draft, Moment, Result, RowCodec, RowRecord, Snapshot, TableState, TopicIdentity,
     draft::{CHANGE_OVERHEAD_BYTES, Totals},
-    header_version,
     log::{JournalTail, Log},
-    rows::sort_key,
 };
 use client::{Cluster, consumer::ConsumedRecord};
 use std::{collections::BTreeMap, sync::Arc};
@@ -62,10 +59,10 @@ impl Snapshot {
         let mut bytes = 0;
         let collect = |records: &[ConsumedRecord]| {
             for record in records {
-                let row = row_record(record)?;
+                let row = RowRecord::read(record)?;
                 bytes += row.size() + CHANGE_OVERHEAD_BYTES;
                 if bytes <= MAX_BYTES {
-                    changes.insert(sort_key(&codec.decode_key(&row.key)?), row);
+                    changes.insert(codec.copy_key(&row.key)?, row);
                     counted += 1;
                 }
             }
@@ -81,17 +78,4 @@ impl Snapshot {
         draft.totals = Totals::of(later);
         Ok((counted == to.records).then_some(draft))
     }
-}
-
-fn row_record(record: &ConsumedRecord) -> Result<RowRecord> {
-    let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
-    let version = header.and_then(|it| header_version(it.value.as_deref()?));
-    let (Some(version), Some(key)) = (version, record.key.clone()) else {
-        return Err(Loss::ForeignRecords(record.at.topic.to_string()).into());
-    };
-    Ok(RowRecord {
-        version,
-        key,
-        value: record.value.clone(),
-    })
 }

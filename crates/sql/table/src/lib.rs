@@ -6,7 +6,7 @@
 //! rows, and then a [`Moment`] in the journal, which says where every table of the group ends.
 //!
 //! A [`Follower`] decides what a reader reads next, and when it may show what it has. [`Reader`]
-//! keeps local copies with it, and hands out [`Snapshot`]s. A [`Draft`] puts uncommitted changes
+//! keeps a local [copy] with it, and hands out [`Snapshot`]s. A [`Draft`] puts uncommitted changes
 //! over a snapshot, and [`Writer`] commits them unless what they were computed from has changed.
 //! A [`Replacement`] finds the changes that turn a snapshot into any number of given rows.
 //!
@@ -25,13 +25,13 @@
 #![warn(missing_docs)]
 
 mod commit;
+pub mod copy;
 mod description;
 mod directory;
 mod draft;
 mod error;
 pub mod feed;
 mod follower;
-mod indexes;
 pub mod journal;
 mod later;
 mod log;
@@ -47,14 +47,14 @@ mod spool;
 mod writer;
 
 pub use commit::Commit;
+pub use copy::CopySpace;
 pub use description::{Description, TableColumn, Versions};
 pub use directory::Directory;
 pub use draft::{Changes, Draft, DraftWriter, Undo};
 pub use error::{Error, Loss, Result};
 pub use follower::{Follower, Step};
-pub use indexes::TableIndex;
 pub use journal::{Moment, TableId, TableState, TopicIdentity};
-pub use reader::{CopySpace, OpenSpace, Reader};
+pub use reader::{Reader, ReaderHost};
 pub use replace::{Difference, Part, Replacement, RowCounts, Workspace};
 pub use rows::{
     Cell, EncodedRow, MAX_RECORD_BYTES, PinnedCodec, RowCodec, RowRecord, VERSION_HEADER,

@@ -1,4 +1,4 @@
-//! Reads the only partition of a journal or a table.
+//! Reads one partition. A journal and a table have only the first.
 use crate::{
     Error, Loss, Moment, Result, TableId, TopicIdentity, Versions,
     journal::{MOMENT_KEY, description_key, from_json},
@@ -31,6 +31,7 @@ const IDENTITY_BACKOFF: Duration = Duration::from_millis(100);
 pub(crate) struct Log {
     pub cluster: Cluster,
     pub topic: TopicIdentity,
+    pub partition: i32,
 }
 
 impl Log {
@@ -38,6 +39,7 @@ impl Log {
         Self {
             cluster: cluster.clone(),
             topic: topic.clone(),
+            partition: 0,
         }
     }
 
@@ -144,7 +146,7 @@ impl Log {
     }
 
     fn partition(&self) -> TopicPartition {
-        TopicPartition::new(self.topic.name.as_str(), 0)
+        TopicPartition::new(self.topic.name.as_str(), self.partition)
     }
 }
 

@@ -131,7 +131,7 @@ impl<'a> Replacement<'a> {
         let mut counts = RowCounts::default();
         if !old.is_matched_by_key {
             counts.previous =
-                old.for_each(|record| matching.insert(&old.content(record)?).map(drop))?;
+                old.for_each(|stored| matching.insert(&old.content(stored)?).map(drop))?;
         }
 
         let difference = Difference {
@@ -162,8 +162,8 @@ impl<'a> Replacement<'a> {
         if !self.old.is_matched_by_key || self.old.generated.is_empty() {
             return Ok(None);
         }
-        match self.old.snapshot.get(&sort_key(key))? {
-            Some(record) => self.old.codec.decode(&record, self.old.generated),
+        match self.old.snapshot.rows.get(&sort_key(key))? {
+            Some(stored) => self.old.codec.unpack(&stored, self.old.generated).map(Some),
             None => Ok(None),
         }
     }
@@ -177,15 +177,15 @@ impl<'a> Replacement<'a> {
         } = self;
 
         if old.is_matched_by_key || !matching.is_empty() {
-            difference.counts.previous = old.for_each(|record| {
+            difference.counts.previous = old.for_each(|stored| {
                 let is_gone = if old.is_matched_by_key {
-                    !matching.contains(&record.key)?
+                    !matching.contains(&old.codec.unpack_key(stored)?)?
                 } else {
-                    matching.remove(&old.content(record)?)?
+                    matching.remove(&old.content(stored)?)?
                 };
                 if is_gone {
                     difference.counts.deleted += 1;
-                    difference.push(&record.key, &[])?;
+                    difference.push(&old.codec.unpack_key(stored)?, &[])?;
                 }
                 Ok(())
             })?;
@@ -211,7 +211,9 @@ impl<'a> Replacement<'a> {
 
         // A generated key says nothing about the row, so it must not take the place of another.
         let key = self.old.codec.tombstone(&row.key)?.key;
-        if self.old.snapshot.get(&sort_key(&row.key))?.is_some() || !self.matching.insert(&key)? {
+        if self.old.snapshot.rows.get(&sort_key(&row.key))?.is_some()
+            || !self.matching.insert(&key)?
+        {
             return Err(duplicate(&key));
         }
         self.difference.push(&key, &row.json)
@@ -224,8 +226,8 @@ impl<'a> Replacement<'a> {
         }
 
         let counts = &mut self.difference.counts;
-        match self.old.snapshot.get(&sort_key(&row.key))? {
-            Some(record) if self.old.content(&record)? == row.json => {
+        match self.old.snapshot.rows.get(&sort_key(&row.key))? {
+            Some(stored) if self.old.content(&stored)? == row.json => {
                 counts.unchanged += 1;
                 return Ok(());
             }
@@ -285,39 +287,37 @@ impl OldRows<'_> {
     }
 
     /// Visits the rows of the part, and returns their number.
-    fn for_each(&self, mut visit: impl FnMut(&RowRecord) -> Result<()>) -> Result<u64> {
+    fn for_each(&self, mut visit: impl FnMut(&[u8]) -> Result<()>) -> Result<u64> {
         let mut count = 0;
-        for (index, entry) in self.snapshot.records().enumerate() {
+        for (index, entry) in self.snapshot.rows.rows().enumerate() {
             if index % ROWS_PER_CHECK == 0 {
                 (self.check_interrupt)().map_err(Error::Host)?;
             }
 
-            let record = entry?;
-            if self.is_in_part(&record)? {
-                visit(&record)?;
+            let (_, stored) = entry?;
+            if self.is_in_part(&stored)? {
+                visit(&stored)?;
                 count += 1;
             }
         }
         Ok(count)
     }
 
-    fn is_in_part(&self, record: &RowRecord) -> Result<bool> {
+    fn is_in_part(&self, stored: &[u8]) -> Result<bool> {
         let Part::Equal(column, value) = &self.part else {
             return Ok(true);
         };
-        Ok(self
-            .codec
-            .decode(record, &[*column])?
-            .is_some_and(|row| row[0] == *value))
+        Ok(self.codec.unpack(stored, &[*column])?[0] == *value)
     }
 
     /// Returns the JSON that the latest version gives a row, so that equal rows have equal bytes.
-    fn content(&self, record: &RowRecord) -> Result<Bytes> {
-        if record.version == self.codec.versions().number() && self.ignored().is_empty() {
-            return Ok(record.value.clone().unwrap_or_default());
+    fn content(&self, stored: &[u8]) -> Result<Bytes> {
+        if self.ignored().is_empty()
+            && let Some(json) = self.codec.unpack_latest(stored)?
+        {
+            return Ok(json);
         }
-        let row = self.codec.decode(record, &self.codec.all_columns())?;
-        Ok(row.map_or_else(Bytes::new, |row| self.content_of(row)))
+        Ok(self.content_of(self.codec.unpack(stored, &self.codec.all_columns())?))
     }
 
     fn content_of(&self, mut row: Vec<Value>) -> Bytes {

@@ -1,13 +1,14 @@
 //! Pure: the records of a table's topic. This is a stored format.
 //!
-//! Key and value are JSON objects, and the value has all columns. Booleans and finite numbers are
-//! JSON's, with all their digits. Any other value is a string with PostgreSQL's text, in UTC. A
-//! deletion is a tombstone. Each record has the number of its version in a header.
+//! Key and value are JSON objects, and the value has all columns in their order. Booleans and
+//! finite numbers are JSON's, with all their digits. Any other value is a string with PostgreSQL's
+//! text, in UTC. A deletion is a tombstone. Each record has the number of its version in a header.
 //!
 //! Without a primary key, the key is `{"_row":NUMBER}`. A row keeps that when it is updated.
 //! A key has the names that its columns had in the first version.
 mod cells;
 mod members;
+mod packed;
 mod pinned;
 mod texts;
 
@@ -15,8 +16,9 @@ pub use cells::EncodedRow;
 pub use pinned::PinnedCodec;
 pub use texts::{Cell, canonical_text};
 
-use crate::{Error, Loss, Result, Versions};
+use crate::{Description, Error, Loss, Result, Versions, results::ROW};
 use bytes::Bytes;
+use client::consumer::ConsumedRecord;
 use members::Members;
 use query::{
     Type, Value, Zone,
@@ -45,6 +47,20 @@ pub struct RowRecord {
 }
 
 impl RowRecord {
+    /// Fails for a record that no writer of a table has produced.
+    pub(crate) fn read(record: &ConsumedRecord) -> Result<Self> {
+        let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
+        let version = header.and_then(|it| header_version(it.value.as_deref()?));
+        let (Some(version), Some(key)) = (version, record.key.clone()) else {
+            return Err(Loss::ForeignRecords(record.at.topic.to_string()).into());
+        };
+        Ok(Self {
+            version,
+            key,
+            value: record.value.clone(),
+        })
+    }
+
     pub(crate) fn size(&self) -> usize {
         self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
     }
@@ -67,11 +83,30 @@ pub struct RowCodec {
     labels: Vec<Vec<u8>>,
     key: Vec<usize>,
     key_names: Vec<String>,
-    /// For each version, the name that each of the present columns had in it.
-    names: Vec<Vec<Option<String>>>,
+    /// For each version, what each of the present columns was in it.
+    names: Vec<Vec<Option<Member>>>,
     /// The indexes of the later versions and the columns that a [`PinnedCodec`] cannot read.
     changed: Vec<(u32, usize)>,
     utc: Zone,
+}
+
+/// A column in the rows of one version.
+#[derive(Debug)]
+struct Member {
+    name: String,
+    position: usize,
+}
+
+impl Member {
+    /// Returns those of a version, by the ids of their columns.
+    fn all_of(version: &Description) -> BTreeMap<u32, Self> {
+        let mut members = BTreeMap::new();
+        for (position, column) in version.columns.iter().enumerate() {
+            let name = column.name.clone();
+            members.insert(column.id, Self { name, position });
+        }
+        members
+    }
 }
 
 impl RowCodec {
@@ -94,13 +129,8 @@ impl RowCodec {
 
         let mut names = Vec::new();
         for version in versions.iter() {
-            let by_id = BTreeMap::from_iter(version.columns.iter().map(|it| (it.id, &it.name)));
-            names.push(
-                columns
-                    .iter()
-                    .map(|it| by_id.get(&it.id).copied().cloned())
-                    .collect(),
-            );
+            let mut members = Member::all_of(version);
+            names.push(columns.iter().map(|it| members.remove(&it.id)).collect());
         }
 
         Self {
@@ -157,26 +187,31 @@ impl RowCodec {
         let Some(value) = &record.value else {
             return Ok(None);
         };
-        let index = record.version.checked_sub(1).ok_or(Loss::Unreadable)?;
-        let names = self.names.get(index as usize).ok_or(Error::NewerVersion)?;
+        let index = self.version_index(record.version)?;
         let members = Members::read(value)?;
 
         let mut row = Vec::with_capacity(columns.len());
         for &column in columns {
-            if self.changed.contains(&(index, column)) {
-                return Err(Error::ChangedColumn(self.fields[column].0.clone()));
-            }
-            row.push(match names.get(column) {
-                Some(Some(name)) => match self.member(&members, name, column) {
-                    // The column has got another type since, so a later record replaces this one.
-                    Err(_) if self.had_other_type(column, index) => Value::Null,
-                    value => value?,
-                },
-                Some(None) => self.missing_value(column)?,
-                None => self.decode_key(&record.key)?.swap_remove(0),
+            row.push(if column < self.versions.current().columns.len() {
+                self.value(index, column, |it| {
+                    Ok(members.get(&it.name, it.position)?.get())
+                })?
+            } else {
+                self.decode_key(&record.key)?.swap_remove(0)
             });
         }
         Ok(Some(row))
+    }
+
+    /// Returns the key in a local copy for a key in the topic.
+    pub fn copy_key(&self, key: &[u8]) -> Result<Bytes> {
+        Ok(sort_key(&self.decode_key(key)?))
+    }
+
+    /// Returns all that [`copy_key`](Self::copy_key) depends on.
+    pub(crate) fn key_definition(&self) -> String {
+        let types = self.key.iter().map(|it| self.fields[*it].1.name());
+        Vec::from_iter(types).join(",")
     }
 
     pub(crate) fn decode_key(&self, key: &[u8]) -> Result<Vec<Value>> {
@@ -188,17 +223,13 @@ impl RowCodec {
             .collect()
     }
 
-    pub(crate) fn key_of(&self, row: &[Value]) -> Vec<Value> {
+    /// Returns the values of a row's key.
+    pub fn key_of(&self, row: &[Value]) -> Vec<Value> {
         self.key.iter().map(|it| row[*it].clone()).collect()
     }
 
     pub(crate) fn all_columns(&self) -> Vec<usize> {
         (0..self.fields.len()).collect()
-    }
-
-    /// Returns the first column of the key, if its values can be looked up by their bytes.
-    pub(crate) fn lookup_column(&self) -> Option<usize> {
-        Some(self.key[0]).filter(|it| self.fields[*it].1 != Type::Bpchar)
     }
 
     fn begin_key_member(&self, index: usize, json: &mut Vec<u8>) {
@@ -233,14 +264,39 @@ impl RowCodec {
         json.extend_from_slice(bare.as_bytes());
     }
 
-    fn member(&self, members: &Members<'_>, name: &str, column: usize) -> Result<Value> {
+    /// Fails unless it can read the rows of this version.
+    fn version_index(&self, version: u32) -> Result<u32> {
+        if version as usize > self.names.len() {
+            return Err(Error::NewerVersion);
+        }
+        Ok(version.checked_sub(1).ok_or(Loss::Unreadable)?)
+    }
+
+    /// Returns a column of a row of some version. `json_of` finds a cell of that row.
+    fn value<'a>(
+        &self,
+        version_index: u32,
+        column: usize,
+        json_of: impl FnOnce(&Member) -> Result<&'a str>,
+    ) -> Result<Value> {
+        if self.changed.contains(&(version_index, column)) {
+            return Err(Error::ChangedColumn(self.fields[column].0.clone()));
+        }
+        let Some(member @ Member { name, .. }) = &self.names[version_index as usize][column] else {
+            return self.missing_value(column);
+        };
+
         // A database has values that SQL lacks, such as the numeric NaN.
-        self.parse_cell(members.get(name, column)?, column)
-            .map_err(|error| {
-                let message =
-                    format!("the column \"{name}\" has a value that SQL cannot read: {error}");
-                Error::Host(query::Error::new(error.code(), message))
-            })
+        let unreadable = |error: query::Error| {
+            let message =
+                format!("the column \"{name}\" has a value that SQL cannot read: {error}");
+            Error::Host(query::Error::new(error.code(), message))
+        };
+        match json_of(member).and_then(|it| self.parse_json(it, column).map_err(unreadable)) {
+            // The column has got another type since, so a later record replaces this one.
+            Err(_) if self.had_other_type(column, version_index) => Ok(Value::Null),
+            value => value,
+        }
     }
 
     /// Reads an integer of any size, because a later version can have widened the key.
@@ -279,9 +335,9 @@ impl RowCodec {
     }
 }
 
-/// Returns bytes that sort as a key does. The key's first columns give a prefix of them.
-pub(crate) fn sort_key(key: &[Value]) -> Bytes {
-    let mut bytes = Vec::new();
+/// Returns the key of a row in a local copy. The key's first columns give a prefix of it.
+pub fn sort_key(key: &[Value]) -> Bytes {
+    let mut bytes = vec![ROW];
     encode_key(key, &mut bytes);
     bytes.into_boxed_slice().into()
 }

@@ -83,6 +83,21 @@ fn a_row_keeps_its_format() {
 }
 
 #[test]
+fn an_index_does_not_serve_a_reader_of_further_versions() {
+    use crate::copy::RowFormat;
+
+    let known = versions();
+    let mut renamed = known.current().clone();
+    renamed.columns[0].name = "number".to_owned();
+    let mut all = known.clone();
+    all.push(renamed);
+
+    let stored = RowCodec::new(&known).fingerprint();
+    assert_eq!(stored, RowCodec::pinned(&known, &known).fingerprint());
+    assert_ne!(stored, RowCodec::pinned(&known, &all).fingerprint());
+}
+
+#[test]
 fn the_journal_keeps_its_format() {
     let topic = TopicIdentity {
         name: "t".to_owned(),

@@ -1,6 +1,6 @@
 //! One execution of an ad-hoc query: the tables that its caller may see, and its limits.
 
-mod indexes;
+mod copies;
 mod one_moment;
 mod origins;
 pub(crate) mod planning;
@@ -34,7 +34,7 @@ use crate::{
     text::{SourceKind, quoted},
     topology::random_seed,
 };
-use indexes::ViewIndex;
+use copies::RelationIndex;
 use parking_lot::Mutex;
 use postgres_wire::{
     Database, PUBLIC, QueryProgress, SessionState, Signal, TOPICS, TableReader, ViewDetails, codes,
@@ -635,19 +635,11 @@ impl Database for Execution {
     }
 
     fn scan(self: Arc<Self>, request: &ScanRequest) -> Result<Box<dyn Scan>> {
-        if let Some((_, table)) = self.stored_table(&request.table) {
-            return self.scan_stored(table, request);
-        }
-        if let Some(view) = self.view_of(&request.table)
-            && let Some(source) = view.source()
-        {
-            return self.scan_source(view.id, &source.rows);
-        }
-        if let Some(view) = self.view_of(&request.table)
-            && let Some(definition) = view.definition()
-        {
-            self.access.caller.audit_read(&definition.topic);
-            return self.snapshot(view.id)?.rows.scan();
+        if let Some(relation) = self.view_of(&request.table).filter(|it| !it.is_inlined()) {
+            return match relation.source().filter(|_| !relation.has_copy()) {
+                Some(source) => self.scan_records(relation.id, &source.rows),
+                None => Ok(self.rows_of(relation)?.scan_for(request)),
+            };
         }
 
         let table = self.source_of(&request.table);
@@ -672,7 +664,7 @@ impl Database for Execution {
     }
 
     fn open_index(self: Arc<Self>, table: &Table, index: &Index) -> Result<Arc<dyn IndexReader>> {
-        Ok(Arc::new(ViewIndex::open(self, table, index)?))
+        Ok(Arc::new(RelationIndex::open(self, table, index)?))
     }
 
     fn check_interrupt(&self) -> Result<()> {

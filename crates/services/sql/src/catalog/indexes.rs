@@ -36,10 +36,24 @@ impl Index {
 }
 
 impl Relation {
+    /// Whether servers keep its rows in a local copy.
+    pub(crate) fn has_copy(&self) -> bool {
+        self.has_row_log() || self.source().is_some_and(|it| it.rows.is_keyed())
+    }
+
+    /// Returns the orders that its copy has besides that of the key.
+    pub(crate) fn secondary_indexes(&self) -> Vec<Vec<IndexColumn>> {
+        let secondary = self
+            .row_orders()
+            .into_iter()
+            .filter(query::Index::is_secondary);
+        secondary.map(|it| it.columns).collect()
+    }
+
     /// Returns the orders in which its rows are stored. An index that repeats the first columns of
     /// the key adds none.
     pub(crate) fn row_orders(&self) -> Vec<query::Index> {
-        if !self.has_row_log() {
+        if !self.has_copy() {
             return Vec::new();
         }
 

@@ -4,14 +4,14 @@
 //! The folder is opened when the first query needs it. Everything in it can be rebuilt from Kafka.
 mod replaceable;
 
-pub(crate) use replaceable::{Lease, Replaceable};
+pub(crate) use replaceable::Replaceable;
 
 use crate::{cluster::interface::explain, context::blocking::blocking};
 use base::CollectOrdered;
 use host::files::{FileSystem, OsFileSystem};
 use parking_lot::Mutex;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     env, fs, io,
     path::{Path, PathBuf},
     sync::{
@@ -48,6 +48,8 @@ pub(crate) struct Storage {
     /// Set once the state is on a disk.
     folder: std::sync::OnceLock<PathBuf>,
     next_temporary: AtomicU64,
+    /// The present contents of the local copies of tables and sources, by their namespaces.
+    copies: Mutex<BTreeMap<String, replaceable::Current>>,
 }
 
 #[derive(Debug, Default)]

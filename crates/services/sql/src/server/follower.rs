@@ -10,6 +10,7 @@ use crate::{
         rebuilds::Rebuilder,
         tables::cache::{self, Views},
     },
+    relations::copy_namespaces,
     relations::{sources::service::Sources, tables::journals::StoredTables},
     runtime::{applications::ApplicationHost, services::Services},
     views::{self, service::MaterializedViews},
@@ -152,6 +153,7 @@ impl CommandFollower {
                 .plans()
                 .map(|plan| applications::namespace(&plan.query_id))
                 .chain(tables)
+                .chain(copy_namespaces(engine.objects()))
                 .chain(generations),
         );
 
@@ -169,7 +171,9 @@ impl CommandFollower {
     fn follow_changes(&self, before: &Engine) {
         self.materialized.reconcile();
         self.stored.forget_dropped();
-        self.sources.forget_dropped(self.engine.current().objects());
+        let copies = copy_namespaces(self.engine.current().objects());
+        self.sources.retain_copies(&copies);
+        self.services.storage.retain_copies(copies);
         view_swaps::attend(before, &self.engine, &self.commands, &self.materialized);
 
         let Some(applications) = self.queries.applications() else {

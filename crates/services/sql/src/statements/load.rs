@@ -26,7 +26,7 @@ use postgres_wire::{Database, codes};
 use query::{Error, Result, SqlState, definition::Name};
 use serde::Serialize;
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 use table::{Commit, Part, Replacement, RowCodec, RowCounts, Snapshot, Spool, Workspace, Writer};
 use tokio::sync::OwnedMutexGuard;
 use upload::Upload;
@@ -237,11 +237,12 @@ fn untyped_columns(scope: &Scope<'_>, view: &Relation) -> Result<BTreeSet<u32>> 
         return Ok(BTreeSet::new());
     }
 
-    let codec = RowCodec::new(versions);
-    let snapshot = open(scope, view)?;
-    for record in snapshot.records() {
+    let codec = Arc::new(RowCodec::new(versions));
+    let snapshot = open(scope, view)?.rows(Arc::clone(&codec));
+    for found in snapshot.rows() {
         scope.execution.check_interrupt()?;
-        let mut values = codec.decode(&record?, &empty)?.into_iter().flatten();
+        let (_, stored) = found?;
+        let mut values = codec.unpack(&stored, &empty)?.into_iter();
         empty.retain(|_| values.next().is_none_or(|it| it.is_null()));
     }
     Ok(empty.into_iter().map(|it| columns[it].id).collect())

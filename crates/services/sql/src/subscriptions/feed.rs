@@ -1,7 +1,7 @@
 //! Runs one subscription, on a thread of its own. A client that does not read holds up only that.
 use super::{
     moment::{Moment, cannot_continue},
-    relation::{Change, Rows, Snapshot},
+    relation::{Change, Keys, Rows, Snapshot},
     subscriber::{Subscriber, visible_columns},
 };
 use crate::{
@@ -224,14 +224,21 @@ impl<'a> Feed<'a> {
     }
 
     fn send_all(&mut self, snapshot: &Snapshot) -> Result<()> {
-        if let Rows::Appended(_) = snapshot.rows {
+        let Rows::Keyed(rows, keys) = &snapshot.rows else {
             return self.send_records(&snapshot.starts, snapshot).map(drop);
-        }
+        };
 
         let moment = snapshot.moment.to_string().into();
-        snapshot
-            .rows
-            .for_each(|change| self.send_change(&moment, change))
+        for found in rows.rows() {
+            let (copy_key, stored) = found?;
+            let row = rows.decode(&stored, self.width)?;
+            let change = Change {
+                key: keys.of_row(&copy_key, &stored, &row)?,
+                row: Some(row),
+            };
+            self.send_change(&moment, change)?;
+        }
+        Ok(())
     }
 
     /// Returns whether it has sent every key that has changed.
@@ -253,7 +260,7 @@ impl<'a> Feed<'a> {
         }
 
         // A view also ends an epoch that has changed no row.
-        if !matches!(snapshot.rows, Rows::View(_)) {
+        if !matches!(snapshot.rows, Rows::Keyed(_, Keys::View)) {
             self.last_commit = None;
         }
         let count = self.send_records(&earlier.ends, snapshot)?;
@@ -300,9 +307,12 @@ impl<'a> Feed<'a> {
             subscriber.check()?;
             count += records.len() as i64;
             for record in &records {
-                let change = snapshot
-                    .rows
-                    .change_for(partition, record, &mut self.bad_records)?;
+                let change = snapshot.rows.change_for(
+                    partition,
+                    record,
+                    self.width,
+                    &mut self.bad_records,
+                )?;
                 if let Some(change) = change.filter(|it| sent.insert(&it.key)) {
                     self.last_commit = None;
                     self.send_change(&moment, change)?;

@@ -11,11 +11,10 @@ use crate::{
     },
     cluster::brokers::system_error,
     relations::sources::{
-        copy::{KeyedRows, row_definition},
+        copy::row_definition,
         decoder::{BadRecords, SourceDecoder},
         service::SourceSnapshot,
     },
-    runtime::indexed_rows::RowSnapshot,
     views::creation::COMPACTION_LAG_MS,
 };
 use base::hex::to_hex;
@@ -23,10 +22,13 @@ use bytes::Bytes;
 use client::{Admin, Cluster, restores::highest_epoch};
 use query::{Result, Value};
 use ring::digest::{SHA256, digest};
-use sql_topology::view::results::{LoggedRow, ROW};
+use sql_topology::view::results::ROW;
 use std::{collections::BTreeMap, sync::Arc};
-use streams::{InputRecord, backend::Order};
-use table::RowCodec;
+use streams::InputRecord;
+use table::{
+    RowCodec,
+    copy::{RowSnapshot, sort_key},
+};
 
 const IDENTITY_BYTES: usize = 6;
 
@@ -43,15 +45,17 @@ pub(super) struct Snapshot {
 }
 
 pub(super) enum Rows {
-    Table {
-        rows: Box<table::Snapshot>,
-        codec: Arc<RowCodec>,
-        columns: Vec<usize>,
-    },
-    View(RowSnapshot),
-    Keyed(KeyedRows, Arc<SourceDecoder>),
+    /// A local copy has them.
+    Keyed(RowSnapshot, Keys),
     /// Each record is a row.
     Appended(Arc<SourceDecoder>),
+}
+
+/// How the keys of a topic, of its copy and of a subscriber relate.
+pub(super) enum Keys {
+    Table(Arc<RowCodec>),
+    View,
+    Source(Arc<SourceDecoder>),
 }
 
 /// The visible columns of a key's row, or `None` if it has none.
@@ -108,6 +112,7 @@ impl Snapshot {
             identity += &format!(" {} {} {}", column.id, column.type_name, column.modifier);
         }
 
+        let codec = table.codec_for(&rows);
         let partition = rows.state().partition();
         Ok(Self {
             moment: Moment {
@@ -117,11 +122,7 @@ impl Snapshot {
             topic: topics.rows.name.clone(),
             starts: Vec::new(),
             warnings: rows.warnings(),
-            rows: Rows::Table {
-                codec: table.codec_for(&rows),
-                rows: Box::new(rows),
-                columns,
-            },
+            rows: Rows::Keyed(rows.rows(Arc::clone(&codec)), Keys::Table(codec)),
         })
     }
 
@@ -135,7 +136,7 @@ impl Snapshot {
             ),
             topic: views.result_log(view),
             starts: Vec::new(),
-            rows: Rows::View(found.rows),
+            rows: Rows::Keyed(found.rows, Keys::View),
             warnings: found.warnings,
         })
     }
@@ -145,11 +146,18 @@ impl Snapshot {
         view: &Relation,
         decoder: &Arc<SourceDecoder>,
     ) -> Result<Self> {
-        let SourceSnapshot { extent, keyed_rows } =
-            subscriber.wait(subscriber.adhoc.sources.snapshot(view.id, decoder))?;
-        let warning = keyed_rows
-            .as_ref()
-            .and_then(|it| subscriber.warning_of(&it.bad_records));
+        let indexes = view.secondary_indexes();
+        let SourceSnapshot {
+            extent,
+            keyed_rows,
+            bad_records,
+        } = subscriber.wait(
+            subscriber
+                .adhoc
+                .sources
+                .snapshot(view.id, decoder, &indexes),
+        )?;
+        let warning = subscriber.warning_of(&bad_records);
 
         let mut moment = moment(&format!("{} {}", extent.topic_id, view.id), extent.ends);
         moment.definition = Some(short_hash(&row_definition(decoder.source())));
@@ -158,7 +166,7 @@ impl Snapshot {
             topic: extent.topic,
             starts: extent.starts,
             rows: match keyed_rows {
-                Some(rows) => Rows::Keyed(rows, Arc::clone(decoder)),
+                Some(rows) => Rows::Keyed(rows, Keys::Source(Arc::clone(decoder))),
                 None => Rows::Appended(Arc::clone(decoder)),
             },
             warnings: Vec::from_iter(warning),
@@ -166,88 +174,64 @@ impl Snapshot {
     }
 }
 
-impl Rows {
-    /// Hands on every row of a relation with keys.
-    pub(super) fn for_each(&self, mut take: impl FnMut(Change) -> Result<()>) -> Result<()> {
-        match self {
-            Self::Table {
-                rows,
-                codec,
-                columns,
-            } => rows.records().try_for_each(|record| {
-                let record = record?;
-                take(self.change(&record.key, codec.decode(&record, columns)?))
-            }),
-            Self::View(rows) => {
-                let mut entries =
-                    rows.entries()
-                        .scan(vec![ROW].into(), vec![ROW + 1].into(), Order::Ascending);
-                entries.try_for_each(|entry| {
-                    let (key, value) = entry.map_err(system_error)?;
-                    take(self.change(&key, Some(view_row(&value)?)))
-                })
-            }
-            Self::Keyed(rows, _) => {
-                let mut last_key = Bytes::new();
-                loop {
-                    let page = rows.page_after(&last_key)?;
-                    if page.is_empty() {
-                        return Ok(());
-                    }
-                    for (key, row) in page {
-                        take(self.change(&key, Some(row)))?;
-                        last_key = key;
-                    }
-                }
-            }
-            Self::Appended(_) => Ok(()),
-        }
+impl Keys {
+    /// Returns the key that a subscriber gets for a row of the copy.
+    pub(super) fn of_row(&self, copy_key: &[u8], stored: &[u8], row: &[Value]) -> Result<String> {
+        Ok(match self {
+            Self::Table(codec) => text(&codec.unpack_key(stored)?),
+            Self::View => to_hex(copy_key),
+            Self::Source(decoder) => text(&decoder.key_of(row)?),
+        })
     }
 
-    /// Returns what this moment has for the key of an earlier record.
+    /// Returns the same for a record, together with the key in the copy.
+    fn of_record(&self, partition: i32, record: &InputRecord) -> Result<Option<(String, Bytes)>> {
+        Ok(match (self, &record.key) {
+            (Self::Table(codec), Some(key)) => Some((text(key), codec.copy_key(key)?)),
+            (Self::View, Some(key)) if key.starts_with(&[ROW]) => Some((to_hex(key), key.clone())),
+            (Self::Table(_) | Self::View, _) => None,
+            (Self::Source(decoder), _) => {
+                let change = decoder.decode(partition, record)?;
+                change
+                    .key
+                    .map(|key| (text(&key), sort_key(&change.key_values)))
+            }
+        })
+    }
+}
+
+impl Rows {
+    /// Returns what this moment has for the key of an earlier record, with its first columns.
     pub(super) fn change_for(
         &self,
         partition: i32,
         record: &InputRecord,
+        width: usize,
         bad: &mut BadRecords,
     ) -> Result<Option<Change>> {
-        Ok(match (self, record.key.as_deref()) {
-            (
-                Self::Table {
-                    rows,
-                    codec,
-                    columns,
-                },
-                Some(key),
-            ) => {
-                let row = rows
-                    .record(codec, key)?
-                    .map(|it| codec.decode(&it, columns));
-                Some(self.change(key, row.transpose()?.flatten()))
+        match self {
+            Self::Keyed(rows, keys) => {
+                let Some((key, copy_key)) = keys.of_record(partition, record)? else {
+                    return Ok(None);
+                };
+                let stored = rows.get(&copy_key)?;
+                let row = stored.map(|it| rows.decode(&it, width)).transpose()?;
+                Ok(Some(Change { key, row }))
             }
-            (Self::View(rows), Some(key @ [ROW, ..])) => {
-                let value = rows.entries().get(key).map_err(system_error)?;
-                Some(self.change(key, value.as_deref().map(view_row).transpose()?))
-            }
-            (Self::Keyed(rows, decoder), _) => match decoder.decode(partition, record)?.key {
-                Some(key) => Some(self.change(&key, rows.get(&key)?)),
-                None => None,
-            },
-            (Self::Appended(decoder), _) => {
+            Self::Appended(decoder) => {
                 let row = decoder
                     .decode(partition, record)?
                     .row
                     .inspect_err(|error| bad.add(error));
-                row.unwrap_or_default().map(|mut row| {
-                    row.truncate(decoder.source().description.columns.len());
+                Ok(row.unwrap_or_default().map(|mut row| {
+                    row.truncate(width);
                     Change {
                         key: format!("{partition}-{}", record.offset),
                         row: Some(row),
                     }
-                })
+                }))
             }
-            (Self::Table { .. } | Self::View(_), _) => None,
-        })
+        }
     }
 
     /// Whether compaction can be the reason that a topic has fewer records after a moment of this
@@ -257,20 +241,16 @@ impl Rows {
         const RECENT_MS: i64 = 5_000;
 
         match self {
-            Self::Table { .. } => true,
-            Self::View(_) => age_ms >= COMPACTION_LAG_MS / 2,
-            Self::Keyed(..) => age_ms >= RECENT_MS,
+            Self::Keyed(_, Keys::Table(_)) => true,
+            Self::Keyed(_, Keys::View) => age_ms >= COMPACTION_LAG_MS / 2,
+            Self::Keyed(_, Keys::Source(_)) => age_ms >= RECENT_MS,
             Self::Appended(_) => false,
         }
     }
+}
 
-    fn change(&self, key: &[u8], row: Option<Vec<Value>>) -> Change {
-        let key = match self {
-            Self::View(_) => to_hex(key),
-            _ => String::from_utf8_lossy(key).into_owned(),
-        };
-        Change { key, row }
-    }
+fn text(key: &[u8]) -> String {
+    String::from_utf8_lossy(key).into_owned()
 }
 
 fn moment(identity: &str, ends: Vec<i64>) -> Moment {
@@ -304,9 +284,4 @@ async fn leader_epoch(cluster: &Cluster, name: &str) -> Result<i32> {
         .await
         .map_err(system_error)?;
     Ok(highest_epoch(&topic).max(0))
-}
-
-fn view_row(value: &[u8]) -> Result<Vec<Value>> {
-    let row = LoggedRow::read(value).and_then(|it| query::algebra::decode_row(it.columns));
-    row.ok_or_else(|| system_error("a row of the materialized view is damaged"))
 }

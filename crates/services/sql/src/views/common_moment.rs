@@ -82,7 +82,7 @@ impl MaterializedViews {
             let Ok(current) = &snapshots[index] else {
                 return false;
             };
-            if let Some(next) = watches[index].next_after(current, view.definition, &view.indexes) {
+            if let Some(next) = watches[index].next_after(current, view.definition) {
                 snapshots[index] = next.and_then(|next| self.with_warnings(view.definition, next));
                 continue;
             }

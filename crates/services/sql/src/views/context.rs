@@ -140,9 +140,7 @@ impl ViewContext {
 fn declared_indexes(engine: &Engine, id: &str) -> IndexList {
     (engine.objects().relations.values())
         .filter(|view| view.definition().is_some_and(|it| it.id == id))
-        .flat_map(|view| view.row_orders())
-        .filter(query::Index::is_secondary)
-        .map(|index| index.columns)
+        .flat_map(|view| view.secondary_indexes())
         .collect()
 }
 

@@ -8,25 +8,25 @@ mod snapshot;
 mod watch;
 
 pub(crate) use snapshot::{ViewSnapshot, error_of};
+pub(crate) use table::copy::IndexList;
 pub(crate) use watch::LaterEpochs;
 
 use crate::{
-    catalog::definition::Definition,
-    cluster::brokers::system_error,
-    context::blocking::blocking,
-    runtime::storage::{Lease, Replaceable},
+    catalog::definition::Definition, cluster::brokers::system_error, context::blocking::blocking,
+    runtime::storage::Replaceable,
 };
 use client::{Cluster, TopicPartition};
 use parking_lot::Mutex;
-use query::{IndexColumn, Result};
+use query::Result;
 use replica::{Replica, ResultLog};
 use sql_topology::view::results::Marker;
 use std::{
     sync::{Arc, Weak},
     time::{Duration, Instant},
 };
+use table::{CopySpace, copy::Namespace};
 use tokio::{
-    sync::{MappedMutexGuard, MutexGuard, RwLock},
+    sync::{MappedMutexGuard, MutexGuard},
     task::{JoinHandle, yield_now},
     time::sleep,
 };
@@ -38,18 +38,12 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(2);
 /// The log is followed for so long after the last statement.
 const FOLLOW_TIME: Duration = Duration::from_secs(300);
 
-/// The columns of some indexes.
-pub(crate) type IndexList = Vec<Vec<IndexColumn>>;
-
 pub(crate) struct ResultCopy {
     log: ResultLog,
     namespace: Replaceable,
     replica: tokio::sync::Mutex<Option<Replica>>,
     /// Returns the indexes that the catalog has for the view.
     declared_indexes: Box<dyn Fn() -> IndexList + Send + Sync>,
-    /// Shared by those who build an index, so that none is deleted meanwhile. A statement can need
-    /// one that is not committed yet, or was dropped after its planning.
-    builds: RwLock<()>,
     watchers: Watchers,
     last_use: Mutex<Instant>,
     follower: Mutex<Option<JoinHandle<()>>>,
@@ -57,7 +51,7 @@ pub(crate) struct ResultCopy {
 
 /// The rows and failures of the log, under their keys there.
 pub(super) struct Content {
-    pub namespace: Lease,
+    pub namespace: CopySpace,
     /// The latest one that was read.
     pub marker: Option<Marker>,
 }
@@ -77,7 +71,6 @@ impl ResultCopy {
             namespace,
             replica: tokio::sync::Mutex::default(),
             declared_indexes: Box::new(declared_indexes),
-            builds: RwLock::default(),
             watchers: Watchers::default(),
             last_use: Mutex::new(Instant::now()),
             follower: Mutex::default(),
@@ -88,8 +81,8 @@ impl ResultCopy {
     pub(super) async fn latest(&self) -> Result<Content> {
         let replica = Box::pin(self.catch_up()).await?;
         Ok(Content {
-            namespace: replica.namespace.clone(),
-            marker: replica.position.marker,
+            namespace: replica.rows.space().clone(),
+            marker: replica.position().marker,
         })
     }
 
@@ -99,9 +92,9 @@ impl ResultCopy {
         view: &Definition,
         indexes: &IndexList,
     ) -> Result<Option<ViewSnapshot>> {
-        let replica = Box::pin(self.with_indexes(indexes)).await?;
-        let position = replica.position.clone();
-        let rows = replica.rows.snapshot();
+        let mut replica = Box::pin(self.with_indexes(indexes)).await?;
+        let position = replica.position().clone();
+        let rows = replica.rows.snapshot()?;
         drop(replica);
 
         ViewSnapshot::at(rows, position, view)
@@ -129,40 +122,32 @@ impl ResultCopy {
     /// Deletes the copy, as soon as nobody uses it any more.
     pub(super) fn discard(&self) {
         self.stop_following();
-        if let Err(error) = self.namespace.abandon() {
-            tracing::warn!(
-                "the copy of {} stays on the disk: {error}",
-                self.log.partition
-            );
-        }
+        self.namespace.abandon();
     }
 
     async fn maintain(&self) -> Result<()> {
         let declared = (self.declared_indexes)();
         let mut replica = self.with_indexes(&declared).await?;
 
-        if self.builds.try_write().is_ok() {
-            // The build may have taken long.
-            let declared = (self.declared_indexes)();
-            let is_declared = |columns: &[IndexColumn]| declared.iter().any(|it| it == columns);
-            blocking(|| replica.rows.retain_indexes(is_declared))?;
-        }
-        Ok(())
+        // The build may have taken long.
+        let declared = (self.declared_indexes)();
+        Ok(blocking(|| replica.rows.retain_indexes(&declared))?)
     }
 
     /// Catches up, and builds the indexes that are missing. Other statements can read between the
     /// steps of that, and each step is kept if this one is canceled.
     async fn with_indexes(&self, indexes: &IndexList) -> Result<MappedMutexGuard<'_, Replica>> {
-        let mut build = None;
+        // A statement builds its own index if that is not committed, or was dropped meanwhile.
+        let is_declared = |columns: &Vec<_>| (self.declared_indexes)().contains(columns);
         loop {
             let mut replica = self.catch_up().await?;
-            let Some(missing) = indexes.iter().find(|it| !replica.rows.has_index(it)) else {
+            let Some(missing) = indexes
+                .iter()
+                .find(|it| !replica.rows.has_index(it) && is_declared(it))
+            else {
                 return Ok(replica);
             };
 
-            if build.is_none() {
-                build = Some(self.builds.read().await);
-            }
             blocking(|| replica.rows.build_index(missing))?;
             drop(replica);
             yield_now().await;
@@ -176,23 +161,21 @@ impl ResultCopy {
         let mut slot = self.replica.lock().await;
         if slot
             .as_ref()
-            .is_some_and(|it| it.position.next_offset > end)
+            .is_some_and(|it| it.position().next_offset > end)
         {
             // Either another statement has read on meanwhile, or the log has become shorter.
             end = self.log.end().await?;
         }
 
-        if slot.is_none() {
-            let stored = self.namespace.open().map_err(system_error)?;
-            *slot = Replica::reopen(stored, &self.log, end).await?;
-        }
-        let replica = match slot.take().filter(|it| it.can_continue(end)) {
+        let open = || Box::pin(Replica::open(&self.namespace, &self.log));
+        let mut replica = match slot.take() {
             Some(replica) => replica,
-            None => {
-                tracing::info!("reading {} from its start", self.log.partition);
-                Replica::new(self.namespace.replace().map_err(system_error)?)
-            }
+            None => open().await?,
         };
+        if !replica.can_continue(end) {
+            self.namespace.replace().map_err(system_error)?;
+            replica = open().await?;
+        }
 
         let mut replica = MutexGuard::map(slot, |slot| slot.insert(replica));
         replica.read(&self.log, end, &self.watchers).await?;

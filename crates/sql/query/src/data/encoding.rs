@@ -42,6 +42,25 @@ pub fn decode_row(bytes: &[u8]) -> Option<Vec<Value>> {
     reader.list(Reader::value).filter(|_| reader.is_at_end())
 }
 
+/// Reads the values at some ascending positions into the same positions of `row`, and passes over
+/// the others. A position that the row lacks gets NULL.
+pub fn decode_columns(bytes: &[u8], columns: &[usize], row: &mut [Value]) -> Option<()> {
+    let mut reader = Reader::new(bytes);
+    let width = reader.length()?;
+
+    let mut next = 0;
+    for &column in columns {
+        (next..column.min(width)).try_for_each(|_| reader.skip_value())?;
+        row[column] = if column < width {
+            reader.value()?
+        } else {
+            Value::Null
+        };
+        next = column + 1;
+    }
+    Some(())
+}
+
 fn write_value(value: &Value, out: &mut Vec<u8>) {
     match value {
         Value::Null => out.push(NULL),
@@ -209,6 +228,20 @@ impl<'a> Reader<'a> {
             OBJECT => Value::object(self.integer()?, self.text()?),
             _ => return None,
         })
+    }
+
+    /// Allocates nothing for the common types.
+    fn skip_value(&mut self) -> Option<()> {
+        let (&tag, rest) = self.rest.split_first()?;
+        if !matches!(tag, TEXT | BYTES | NUMERIC) {
+            return self.value().map(drop);
+        }
+
+        self.rest = rest;
+        match tag {
+            NUMERIC => self.decimal().map(drop),
+            _ => self.bytes().map(drop),
+        }
     }
 
     fn field(&mut self) -> Option<Field> {

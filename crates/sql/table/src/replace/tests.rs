@@ -3,7 +3,8 @@ use super::*;
 use crate::{Description, TableColumn, Versions};
 use query::{SpillFile, Type, Zone};
 use serde_json::value::RawValue;
-use streams::{State, backend::WriteBatch};
+use std::sync::Arc;
+use streams::State;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// An id, an amount and a part.
@@ -36,7 +37,6 @@ fn codec(kinds: &[Type], key: &[u32]) -> RowCodec {
 
 struct Table {
     codec: RowCodec,
-    copy: State,
     snapshot: Snapshot,
 }
 
@@ -44,7 +44,6 @@ impl Table {
     fn new(key: &[u32]) -> Self {
         Self {
             codec: codec(&[Type::Int8; 3], key),
-            copy: State::default(),
             snapshot: Snapshot::default(),
         }
     }
@@ -53,7 +52,7 @@ impl Table {
         let workspace = Workspace {
             hashes: CopySpace {
                 state: State::default(),
-                guard: Box::new(()),
+                guard: Arc::new(()),
             },
             records: Spool::new(Box::new(MemoryFile(Vec::new()))),
             check_interrupt: &|| Ok(()),
@@ -65,22 +64,10 @@ impl Table {
         let difference = replacement.finish()?;
 
         for record in difference.records() {
-            let RowRecord {
-                version,
-                key,
-                value,
-            } = record?;
-            let entry = value.map(|row| self.snapshot.entry_codec.encode(version, &key, &row));
-            let entries = vec![(sort_key(&self.codec.decode_key(&key)?), entry)];
-            self.copy
-                .backend()
-                .write(WriteBatch {
-                    cleared: Vec::new(),
-                    entries,
-                })
-                .unwrap();
+            let record = record?;
+            let rows = Arc::make_mut(&mut self.snapshot.rows.changes);
+            rows.insert(self.codec.copy_key(&record.key)?, record);
         }
-        self.snapshot.entries = Some(self.copy.backend().snapshot().into());
         self.snapshot.state.partitions[0].rows = difference.totals.rows;
         self.snapshot.state.counters = difference.totals.counters;
         Ok(difference.counts)
@@ -88,9 +75,9 @@ impl Table {
 
     fn rows(&self) -> Vec<Row> {
         let mut rows = Vec::new();
-        for entry in self.snapshot.records() {
-            let json: serde_json::Value =
-                serde_json::from_slice(&entry.unwrap().value.unwrap()).unwrap();
+        for entry in self.snapshot.rows.rows() {
+            let json = self.codec.unpack_latest(&entry.unwrap().1).unwrap();
+            let json: serde_json::Value = serde_json::from_slice(&json.unwrap()).unwrap();
             rows.push(["c1", "c2", "c3"].map(|name| json[name].as_i64().unwrap()));
         }
         rows.sort_unstable();
@@ -145,6 +132,18 @@ fn a_repeated_key_is_an_error() {
     let rows = Vec::from_iter((0..=50).map(|id| [id % 50, id, 0]));
     let outcome = Table::new(&[1]).replace(Part::All, &rows);
     assert!(matches!(outcome, Err(Error::DuplicateKey(key)) if key == r#"{"c1":0}"#));
+}
+
+#[test]
+fn a_packed_text_stays_the_same() {
+    let codec = codec(&[Type::Text; 6], &[1]);
+    let row = ["a", "", "null", "\"a\"", "1", "ä\n"].map(Value::text);
+    let record = codec.encode(&row).unwrap();
+    let packed = record.packed().unwrap().unwrap();
+
+    assert_eq!(codec.unpack(&packed, &codec.all_columns()).unwrap(), row);
+    assert_eq!(codec.unpack_key(&packed).unwrap(), record.key);
+    assert_eq!(codec.unpack_latest(&packed).unwrap(), record.value);
 }
 
 #[test]

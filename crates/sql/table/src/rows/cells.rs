@@ -67,8 +67,12 @@ impl RowCodec {
     /// Reads a column's value from `null`, from a string with PostgreSQL's text, or from any other
     /// JSON that is such a text.
     pub fn parse_cell(&self, cell: &RawValue, column: usize) -> Result<Value> {
+        self.parse_json(cell.get(), column)
+    }
+
+    pub(super) fn parse_json(&self, json: &str, column: usize) -> Result<Value> {
         let parse = |text: &str| Value::parse(text, self.fields[column].1, &self.utc);
-        match cell.get() {
+        match json {
             "null" => Ok(Value::Null),
             bare if !bare.starts_with('"') => parse(bare),
             quoted if !quoted.contains('\\') => parse(&quoted[1..quoted.len() - 1]),

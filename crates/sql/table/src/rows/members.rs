@@ -21,6 +21,11 @@ impl<'a> Members<'a> {
         serde_json::from_str(text).map_err(|_| Loss::Unreadable)
     }
 
+    /// Returns the JSON of each value, in their order.
+    pub(super) fn values(self) -> impl Iterator<Item = &'a str> {
+        self.0.into_iter().map(|(_, value)| value.get())
+    }
+
     /// Searches from the position at which the member is expected.
     pub(super) fn get(&self, name: &str, position: usize) -> Result<&'a RawValue, Loss> {
         let (before, after) = self.0.split_at(position.min(self.0.len()));

@@ -1,6 +1,6 @@
 //! Pure: reads the rows of later versions with the columns that a reader was planned for.
 
-use super::{RowCodec, RowRecord};
+use super::{Member, RowCodec, RowRecord};
 use crate::{Error, Result, Versions};
 use query::Value;
 use std::sync::{PoisonError, RwLock};
@@ -11,22 +11,18 @@ impl RowCodec {
     pub fn pinned(known: &Versions, all: &Versions) -> Self {
         let mut codec = Self::new(known);
         for (index, later) in (0..).zip(all.iter()).skip(known.number() as usize) {
+            let mut members = Member::all_of(later);
             let mut names = Vec::new();
             for (position, column) in known.current().columns.iter().enumerate() {
                 let found = later.column(column.id).filter(|it| column.reads_like(it));
                 if found.is_none() {
                     codec.changed.push((index, position));
                 }
-                names.push(found.map(|it| it.name.clone()));
+                names.push(found.and_then(|it| members.remove(&it.id)));
             }
             codec.names.push(names);
         }
         codec
-    }
-
-    /// Returns the number of the versions whose rows it reads.
-    pub(crate) fn readable_versions(&self) -> usize {
-        self.names.len()
     }
 }
 

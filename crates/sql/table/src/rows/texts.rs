@@ -1,7 +1,7 @@
 //! Pure: writes and reads rows as PostgreSQL's texts. No value outside the key is parsed, so those
 //! that SQL lacks get from a source to a sink too.
 
-use super::{MAX_KEY_BYTES, Members, RowCodec, RowRecord, check_size, write_string};
+use super::{MAX_KEY_BYTES, Member, Members, RowCodec, RowRecord, check_size, write_string};
 use crate::{Error, Loss, Result};
 use bytes::Bytes;
 use query::{Type, Value, algebra::canonical_number};
@@ -25,14 +25,13 @@ impl RowCodec {
         let Some(value) = &record.value else {
             return Ok(Vec::new());
         };
-        let index = record.version.checked_sub(1).ok_or(Loss::Unreadable)?;
-        let names = self.names.get(index as usize).ok_or(Error::NewerVersion)?;
+        let names = &self.names[self.version_index(record.version)? as usize];
         let members = Members::read(value)?;
 
         let mut texts = Vec::with_capacity(names.len());
         for (position, name) in names.iter().enumerate() {
             texts.push(match name {
-                Some(name) => text_of(members.get(name, position)?)?,
+                Some(Member { name, .. }) => text_of(members.get(name, position)?)?,
                 None => self.versions.current().columns[position]
                     .missing_value
                     .clone(),
@@ -112,7 +111,7 @@ impl RowCodec {
         let names = &self.names[record.version as usize - 1];
         for (column, name) in names.iter().enumerate() {
             // A reader takes the stored `true` for that word once the column is text.
-            if let Some(name) = name
+            if let Some(Member { name, .. }) = name
                 && self.had_other_type(column, record.version - 1)
                 && let word @ ("true" | "false") = Members::read(&value)?.get(name, column)?.get()
             {

@@ -1,10 +1,10 @@
-//! The writer's copy of one table. Unlike a reader's, it has the rows after the last moment too.
+//! The writer's copy of one table.
+//!
+//! It is no [`LocalCopy`](crate::copy::LocalCopy), because it has rows that are not committed yet,
+//! and a comparison with the database removes its rows one by one. So it must not outlive its task.
 
 use super::scratch::Scratch;
-use crate::{
-    Loss, Result, RowCodec, RowRecord, VERSION_HEADER, header_version, journal::PartitionState,
-    log::Log,
-};
+use crate::{Loss, Result, RowCodec, RowRecord, journal::PartitionState, log::Log};
 use bytes::{Buf, Bytes};
 use client::consumer::ConsumedRecord;
 use xxhash_rust::xxh3::xxh3_128;
@@ -39,12 +39,8 @@ impl TableCopy {
         let apply = |records: &[ConsumedRecord]| {
             count += records.len() as u64;
             for record in records {
-                let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
-                let version = header.and_then(|it| header_version(it.value.as_deref()?));
-                let (Some(version), Some(key)) = (version, &record.key) else {
-                    return Err(Loss::ForeignRecords(log.topic.name.clone()).into());
-                };
-                by_key.set(key, version, record.value.as_deref())?;
+                let row = RowRecord::read(record)?;
+                by_key.set(&row.key, row.version, row.value.as_deref())?;
             }
             Ok(())
         };

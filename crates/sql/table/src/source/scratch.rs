@@ -1,6 +1,6 @@
 //! An ordered map that moves to a temporary folder when it outgrows its memory.
 
-use crate::{Error, Result, snapshot::AFTER_ALL_KEYS};
+use crate::{Error, Result};
 use bytes::Bytes;
 use std::{
     collections::BTreeMap,
@@ -12,6 +12,7 @@ use streams::{
 };
 use tempfile::TempDir;
 
+const AFTER_ALL_KEYS: Bytes = Bytes::from_static(&[u8::MAX]);
 const MAX_RECENT_BYTES: usize = if cfg!(test) { 1024 } else { 16 << 20 };
 /// About what an entry takes in memory besides its bytes.
 const ENTRY_OVERHEAD_BYTES: usize = 128;

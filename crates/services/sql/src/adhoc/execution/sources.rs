@@ -7,10 +7,9 @@ use crate::{
         brokers::system_error,
         range::{BUFFER_BYTES, RangeReader},
     },
-    relations::sources::{copy::KeyedRows, decoder::SourceDecoder, service::SourceSnapshot},
+    relations::sources::{decoder::SourceDecoder, service::SourceSnapshot},
     runtime::row_memory::Reservation,
 };
-use bytes::Bytes;
 use parking_lot::Mutex;
 use postgres_wire::Database;
 use query::{Result, Scan, Value};
@@ -25,27 +24,17 @@ use streams::InputRecord;
 pub(super) type SourceSnapshots = Mutex<BTreeMap<RelationId, SourceSnapshot>>;
 
 impl Execution {
-    pub(super) fn scan_source(
+    /// Reads a source without a key, whose rows are the records of its topic.
+    pub(super) fn scan_records(
         self: &Arc<Self>,
         id: RelationId,
         source: &TopicSource,
     ) -> Result<Box<dyn Scan>> {
         self.access.caller.audit_read(&source.topic);
-        self.require_setting(if source.is_keyed() {
-            "ksql.query.pull.table.scan.enabled"
-        } else {
-            "ksql.query.pull.stream.enabled"
-        })?;
+        self.require_setting("ksql.query.pull.stream.enabled")?;
 
         let decoder = self.adhoc.sources.decoder(source)?;
-        let SourceSnapshot { extent, keyed_rows } = self.source_snapshot(id, &decoder)?;
-        if let Some(rows) = keyed_rows {
-            return Ok(Box::new(KeyedScan {
-                rows,
-                last_key: Bytes::new(),
-                page: Vec::new().into_iter(),
-            }));
-        }
+        let extent = self.source_snapshot(id, source)?.extent;
 
         let mut buffer = Reservation::default();
         self.reserve(&mut buffer, BUFFER_BYTES)?;
@@ -72,16 +61,25 @@ impl Execution {
         Ok(())
     }
 
-    fn source_snapshot(&self, id: RelationId, decoder: &SourceDecoder) -> Result<SourceSnapshot> {
+    pub(super) fn source_snapshot(
+        &self,
+        id: RelationId,
+        source: &TopicSource,
+    ) -> Result<SourceSnapshot> {
         if let Some(known) = self.source_snapshots.lock().get(&id) {
             return Ok(known.clone());
         }
 
-        let snapshot = self.wait_for(self.adhoc.sources.snapshot(id, decoder))??;
-        self.warn_of_expiry(decoder.source())?;
-        if let Some(KeyedRows { bad_records, .. }) = &snapshot.keyed_rows
-            && bad_records.count > 0
-        {
+        // Only committed indexes count, so that sessions do not undo each other's builds.
+        let engine = self.adhoc.engine.current();
+        let committed = engine.objects().relations.get(&id);
+        let indexes = committed.map_or(Vec::new(), |it| it.secondary_indexes());
+        let decoder = self.adhoc.sources.decoder(source)?;
+        let snapshot = self.wait_for(self.adhoc.sources.snapshot(id, &decoder, &indexes))??;
+
+        self.warn_of_expiry(source)?;
+        let bad_records = &snapshot.bad_records;
+        if bad_records.count > 0 {
             self.control
                 .count_skipped(bad_records.count, &|| bad_records.first.clone());
         }
@@ -92,27 +90,6 @@ impl Execution {
 
     fn wait_for<T>(&self, future: impl Future<Output = T>) -> Result<T> {
         self.control.wait_checking(future, &|| self.check())
-    }
-}
-
-struct KeyedScan {
-    rows: KeyedRows,
-    last_key: Bytes,
-    page: vec::IntoIter<(Bytes, Vec<Value>)>,
-}
-
-impl Scan for KeyedScan {
-    fn next(&mut self, row: &mut [Value]) -> Result<bool> {
-        if self.page.as_slice().is_empty() {
-            self.page = self.rows.page_after(&self.last_key)?.into_iter();
-        }
-        let Some((key, mut values)) = self.page.next() else {
-            return Ok(false);
-        };
-
-        self.last_key = key;
-        row.swap_with_slice(&mut values);
-        Ok(true)
     }
 }
 

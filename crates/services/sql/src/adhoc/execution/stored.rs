@@ -6,7 +6,7 @@ use crate::{
 };
 use parking_lot::Mutex;
 use postgres_wire::{Database, system_table};
-use query::{Error, Result, Scan, ScanRequest, SqlState, Table};
+use query::{Error, Result, SqlState, Table};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -92,18 +92,6 @@ impl Execution {
     /// Returns the rows of a table that the statement has opened.
     pub(crate) fn stored_rows(&self, table: &StoredTable) -> Draft {
         self.stored_rows.lock()[&table.id].clone()
-    }
-
-    pub(super) fn scan_stored(
-        &self,
-        table: &StoredTable,
-        request: &ScanRequest,
-    ) -> Result<Box<dyn Scan>> {
-        if let Some(topics) = &table.topics {
-            self.access.caller.audit_read(&topics.rows.name);
-        }
-        let rows = self.rows_to_scan(table)?;
-        Ok(rows.scan(table.codec_for(rows.snapshot()), request))
     }
 
     /// Takes memory for changed rows, which stays taken until the transaction ends.

@@ -8,6 +8,9 @@
 //!
 //! A view can also stand in for a store that is out of reach. It then goes when nobody has needed
 //! it for a while.
+//!
+//! This is no `table::copy::LocalCopy`, because ksqlDB's pull queries take the records themselves,
+//! with their windows and partitions, and not rows of PostgreSQL's types.
 mod follower;
 mod layout;
 

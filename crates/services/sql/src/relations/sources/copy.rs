@@ -1,112 +1,124 @@
-//! A server's copy of a source with a key. Each statement reads what the topic has beyond it.
+//! Fills the local copy of a source with a key. Each statement reads what the topic has beyond it.
 //!
 //! An entry has the partition and the timestamp of its record, and then the row. Partitions have no
 //! order among each other, so the timestamps decide for a key that is in several, as in a view.
-use super::decoder::{BadRecords, SourceDecoder};
+use super::{
+    decoder::{BadRecords, SourceDecoder},
+    service::has_tombstones,
+};
 use crate::{
-    catalog::{definition::Extent, source::TopicSource},
+    catalog::{definition::Extent, relation::RelationId, source::TopicSource},
     cluster::{brokers::system_error, range::RangeReader},
-    runtime::storage::{Storage, Temporary},
 };
 use bytes::{Buf, BufMut, Bytes};
 use client::Cluster;
-use query::{
-    Result, Value,
-    algebra::{decode_row, encode_row},
-};
-use std::{collections::BTreeMap, sync::Arc};
-use streams::{
-    InputRecord, State,
-    backend::{Order, Snapshot, WriteBatch},
-};
+use query::{Result, Value, algebra::encode_row};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use streams::InputRecord;
+use table::copy::{LocalCopy, Namespace, Origin, RecordMark, RowFormat, Upserts, sort_key};
 
-/// Keys are JSON, which has no such byte.
-const AFTER_ALL_KEYS: Bytes = Bytes::from_static(&[u8::MAX]);
 const HEADER_BYTES: usize = size_of::<i32>() + size_of::<i64>();
-const PAGE_BYTES: usize = 256 << 10;
+/// Precedes the key of a deleted row, whose timestamp another partition may have to beat.
+const DELETED: &[u8] = b"d";
 
 pub(super) struct SourceCopy {
-    /// The [`row_definition`] with which its rows were decoded.
-    pub definition: String,
-    state: State,
-    namespace: Arc<Temporary>,
-    /// Its ends are how far the copy has read.
-    extent: Extent,
-    /// When it was begun, or last had all of the topic.
-    pub complete_ms: i64,
-    bad_records: BadRecords,
+    pub rows: LocalCopy<Checkpoint>,
+    /// How far it has read each partition.
+    positions: Vec<i64>,
 }
 
-/// The rows of a source with a key, up to some offsets.
-#[derive(Clone)]
-pub(crate) struct KeyedRows {
-    entries: Arc<dyn Snapshot>,
-    _namespace: Arc<Temporary>,
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Checkpoint {
+    /// When the copy was begun, or last had all of the topic.
+    complete_ms: i64,
     pub bad_records: BadRecords,
 }
 
+#[derive(Debug)]
+struct SourceRows;
+
+impl RowFormat for SourceRows {
+    fn row_of<'a>(&self, value: &'a [u8]) -> Option<&'a [u8]> {
+        value.get(HEADER_BYTES..)
+    }
+}
+
 impl SourceCopy {
-    pub(super) fn new(
-        storage: &Arc<Storage>,
-        definition: String,
-        present: &Extent,
+    /// Goes on with what the namespace has of this topic, or else begins anew.
+    pub(super) async fn open(
+        cluster: &Cluster,
+        namespace: &dyn Namespace,
+        topic: &str,
         now_ms: i64,
     ) -> Result<Self> {
-        let (state, namespace) = storage.temporary().map_err(system_error)?;
-        Ok(Self {
-            definition,
-            state,
-            namespace: Arc::new(namespace),
-            extent: Extent {
-                ends: present.starts.clone(),
-                ..present.clone()
-            },
+        // The namespace has the rest of the definition. Another release may decode differently.
+        let release = env!("CARGO_PKG_VERSION").to_owned();
+        let origin = Origin::look_up(cluster, topic, release).await?;
+        let start = Checkpoint {
             complete_ms: now_ms,
             bad_records: BadRecords::default(),
-        })
+        };
+        let rows = LocalCopy::open(cluster, namespace, origin, Arc::new(SourceRows), start).await?;
+
+        let origin = rows.origin();
+        let positions = (0..)
+            .zip(&origin.starts)
+            .map(|(partition, start)| origin.next_offset(partition).max(*start))
+            .collect();
+        Ok(Self { rows, positions })
     }
 
-    /// Whether the topic has only grown. Otherwise a new copy would have other rows.
-    pub(super) fn can_continue(&self, present: &Extent) -> bool {
-        self.extent.topic_id == present.topic_id
-            && self.extent.starts == present.starts
-            && self
-                .extent
-                .ends
-                .iter()
-                .zip(&present.ends)
-                .all(|(read, end)| read <= end)
+    /// Whether the topic has only grown, and still has all tombstones that are unread. Otherwise a
+    /// new copy would have other rows.
+    pub(super) async fn can_continue(
+        &self,
+        cluster: &Cluster,
+        present: &Extent,
+        now_ms: i64,
+    ) -> Result<bool> {
+        let origin = self.rows.origin();
+        let is_ahead = self
+            .positions
+            .iter()
+            .zip(&present.ends)
+            .any(|(read, end)| read > end);
+        if is_ahead || origin.topic.id != present.topic_id || origin.starts != present.starts {
+            return Ok(false);
+        }
+
+        let age_ms = now_ms - self.rows.checkpoint().complete_ms;
+        Ok(self.positions == present.ends
+            || has_tombstones(cluster, &present.topic, age_ms).await?)
     }
 
-    pub(super) fn has_read(&self, present: &Extent) -> bool {
-        self.extent.ends == present.ends
-    }
-
-    /// Keeps each batch, also if the call is dropped. It blocks on the disk.
+    /// Reads to the ends that were listed at `now_ms`. Keeps each batch, also if the call is dropped.
+    /// It blocks on the disk.
     pub(super) async fn read(
         &mut self,
         cluster: &Cluster,
         decoder: &SourceDecoder,
         ends: &[i64],
+        now_ms: i64,
     ) -> Result<()> {
-        let opened = RangeReader::open(cluster, &self.extent.topic, &self.extent.ends, ends).await;
-        let mut reader = opened.map_err(system_error)?;
-        while let Some((partition, records)) = reader.next().await.map_err(system_error)? {
-            self.apply(decoder, partition, &records)?;
-            // The statement notices a cancel request only while it waits.
-            tokio::task::yield_now().await;
+        if self.positions != ends {
+            let opened =
+                RangeReader::open(cluster, &decoder.source().topic, &self.positions, ends).await;
+            let mut reader = opened.map_err(system_error)?;
+            while let Some((partition, records)) = reader.next().await.map_err(system_error)? {
+                self.apply(decoder, partition, &records)?;
+                // The statement notices a cancel request only while it waits.
+                tokio::task::yield_now().await;
+            }
         }
 
-        self.extent.ends = ends.to_vec();
+        // A new copy has looked at the topic after the ends were listed.
+        for (position, end) in self.positions.iter_mut().zip(ends) {
+            *position = (*position).max(*end);
+        }
+        self.rows.checkpoint_mut().complete_ms = now_ms;
         Ok(())
-    }
-
-    pub(super) fn rows(&self) -> KeyedRows {
-        KeyedRows {
-            entries: self.state.backend().snapshot().into(),
-            _namespace: Arc::clone(&self.namespace),
-            bad_records: self.bad_records.clone(),
-        }
     }
 
     /// An error changes nothing.
@@ -116,79 +128,66 @@ impl SourceCopy {
         partition: i32,
         records: &[InputRecord],
     ) -> Result<()> {
-        let has_one_partition = self.extent.ends.len() == 1;
-        let mut bad_records = self.bad_records.clone();
-        let mut entries = BTreeMap::new();
+        let Some(last) = records.last() else {
+            return Ok(());
+        };
+        let mut checkpoint = self.rows.checkpoint().clone();
+        let mut upserts = Upserts::new();
 
         for record in records {
             let change = decoder.decode(partition, record)?;
             let row = change
                 .row
-                .inspect_err(|error| bad_records.add(error))
+                .inspect_err(|error| checkpoint.bad_records.add(error))
                 .unwrap_or_default();
-            let Some(key) = change.key else { continue };
-
-            if has_one_partition && row.is_none() {
-                entries.insert(key, None);
-            } else if has_one_partition
-                || entries.contains_key(&key)
-                || !self.has_later_elsewhere(&key, partition, record.timestamp)?
-            {
-                entries.insert(
-                    key,
-                    Some(entry(partition, record.timestamp, row.as_deref())),
-                );
+            if change.key.is_none() {
+                continue;
             }
+
+            let key = sort_key(&change.key_values);
+            let value = entry(partition, record.timestamp, row.as_deref());
+            if self.positions.len() > 1 {
+                if !upserts.contains_key(&key)
+                    && self.has_later_elsewhere(&key, partition, record.timestamp)?
+                {
+                    continue;
+                }
+                if row.is_none() {
+                    upserts.insert([DELETED, &key].concat().into(), Some(value.clone()));
+                }
+            }
+            upserts.insert(key, row.and(Some(value)));
         }
 
-        let batch = WriteBatch {
-            cleared: Vec::new(),
-            entries: entries.into_iter().collect(),
-        };
-        self.state.backend().write(batch).map_err(system_error)?;
-        self.bad_records = bad_records;
-        if let Some(last) = records.last() {
-            self.extent.ends[partition as usize] = last.offset + 1;
-        }
+        let mark = RecordMark::new(
+            partition,
+            last.offset,
+            last.timestamp,
+            last.value.as_deref(),
+        );
+        self.rows.apply(upserts, mark, checkpoint)?;
+        self.positions[partition as usize] = last.offset + 1;
         Ok(())
     }
 
     fn has_later_elsewhere(&self, key: &[u8], partition: i32, timestamp: i64) -> Result<bool> {
-        let Some(mut known) = self.state.backend().get(key).map_err(system_error)? else {
+        let known = match self.rows.get(key)? {
+            None => self.rows.get(&[DELETED, key].concat())?,
+            row => row,
+        };
+        let Some(mut known) = known else {
             return Ok(false);
         };
+
         let known_partition = known.try_get_i32().map_err(system_error)?;
         let known_timestamp = known.try_get_i64().map_err(system_error)?;
         Ok(known_partition != partition && known_timestamp > timestamp)
     }
 }
 
-impl KeyedRows {
-    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Vec<Value>>> {
-        let found = self.entries.get(key).map_err(system_error)?;
-        found.map_or(Ok(None), |entry| row_of(&entry))
-    }
-
-    /// Returns some rows with their keys, from the one after a key. There are none at the end.
-    pub(crate) fn page_after(&self, key: &[u8]) -> Result<Vec<(Bytes, Vec<Value>)>> {
-        let mut page = Vec::new();
-        let mut bytes = 0;
-        for found in self.entries.scan(
-            [key, &[0]].concat().into(),
-            AFTER_ALL_KEYS,
-            Order::Ascending,
-        ) {
-            let (key, entry) = found.map_err(system_error)?;
-            if let Some(row) = row_of(&entry)? {
-                bytes += key.len() + entry.len();
-                page.push((key, row));
-            }
-            if bytes >= PAGE_BYTES {
-                break;
-            }
-        }
-        Ok(page)
-    }
+/// Returns the namespace of a source's copy. Each definition has its own.
+pub(crate) fn namespace(id: RelationId, source: &TopicSource) -> String {
+    format!("source/{id}/{}", row_definition(source))
 }
 
 /// Returns all that decides which row a record becomes. A source keeps its id when it is replaced.
@@ -208,13 +207,4 @@ fn entry(partition: i32, timestamp: i64, row: Option<&[Value]>) -> Bytes {
         encode_row(row, &mut entry);
     }
     entry.into()
-}
-
-fn row_of(entry: &[u8]) -> Result<Option<Vec<Value>>> {
-    if entry.len() == HEADER_BYTES {
-        return Ok(None);
-    }
-    let row = entry.get(HEADER_BYTES..).and_then(decode_row);
-    row.map(Some)
-        .ok_or_else(|| system_error("the copy of a source is damaged"))
 }

@@ -25,6 +25,8 @@ use table::{RowCodec, Versions};
 pub(crate) struct SourceChange {
     /// The key as a table's topic would have it, if the source has one and it can be read.
     pub key: Option<Bytes>,
+    /// The values of that key.
+    pub key_values: Vec<Value>,
     /// All columns, or `None` for a deletion. A bad record also deletes the row of its key, because
     /// that is out of date, and compaction will remove it.
     pub row: Result<Option<Vec<Value>>>,
@@ -88,6 +90,11 @@ impl SourceDecoder {
         &self.source
     }
 
+    /// Returns the [`SourceChange::key`] of a row.
+    pub(crate) fn key_of(&self, row: &[Value]) -> Result<Bytes> {
+        Ok(self.keys.tombstone(&self.keys.key_of(row))?.key)
+    }
+
     /// Fails only for an outage of the schema registry, on which it blocks.
     pub(crate) fn decode(&self, partition: i32, record: &InputRecord) -> Result<SourceChange> {
         let record = record.clone().with_schema_ids_in_front(
@@ -99,11 +106,13 @@ impl SourceDecoder {
             self.keyed_change(&record)
                 .unwrap_or_else(|error| SourceChange {
                     key: None,
+                    key_values: Vec::new(),
                     row: Err(misfit(format!("its key does not fit: {error}"))),
                 })
         } else {
             SourceChange {
                 key: None,
+                key_values: Vec::new(),
                 row: self.appended_row(partition, &record),
             }
         };
@@ -157,6 +166,7 @@ impl SourceDecoder {
         Ok(SourceChange {
             key: Some(self.keys.tombstone(&key)?.key),
             row: self.row(record.value.as_ref(), &key),
+            key_values: key,
         })
     }
 
@@ -355,7 +365,7 @@ fn row_after<'j>(event: &'j Json<'j>) -> Result<&'j Json<'j>> {
 }
 
 /// The records of a source that have no row because they are bad.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
 pub(crate) struct BadRecords {
     pub count: u64,
     /// Where the first one is, and what is wrong with it.

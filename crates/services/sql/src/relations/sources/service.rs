@@ -1,10 +1,10 @@
 //! What a server keeps for its sources: their copies, and the producer of webhooks.
 use super::{
-    copy::{KeyedRows, SourceCopy, row_definition},
-    decoder::SourceDecoder,
+    copy::{SourceCopy, namespace},
+    decoder::{BadRecords, SourceDecoder},
 };
 use crate::{
-    catalog::{definition::Extent, objects::Objects, relation::RelationId, source::TopicSource},
+    catalog::{definition::Extent, relation::RelationId, source::TopicSource},
     cluster::{
         brokers::{NOT_READY, extent, system_error, topic_id, until_known},
         topic_settings::visible_settings,
@@ -21,10 +21,11 @@ use client::{
 use parking_lot::Mutex;
 use query::{Error, Result, SqlState};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, OnceLock},
     time::Duration,
 };
+use table::copy::{IndexList, Namespace, RowSnapshot};
 use tokio::sync::Mutex as AsyncMutex;
 
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,7 +34,8 @@ const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Sources {
     environment: Arc<Environment>,
     storage: Arc<Storage>,
-    copies: Mutex<BTreeMap<RelationId, Arc<AsyncMutex<Option<SourceCopy>>>>>,
+    /// By their namespaces.
+    copies: Mutex<BTreeMap<String, Arc<AsyncMutex<Option<SourceCopy>>>>>,
     producer: OnceLock<Producer>,
 }
 
@@ -42,7 +44,9 @@ pub(crate) struct Sources {
 pub(crate) struct SourceSnapshot {
     pub extent: Extent,
     /// Set if it has a key. Otherwise its rows are the records of the extent.
-    pub keyed_rows: Option<KeyedRows>,
+    pub keyed_rows: Option<RowSnapshot>,
+    /// Those that the keyed rows lack.
+    pub bad_records: BadRecords,
 }
 
 /// A record that a webhook has checked.
@@ -82,6 +86,7 @@ impl Sources {
         &self,
         id: RelationId,
         decoder: &SourceDecoder,
+        indexes: &IndexList,
     ) -> Result<SourceSnapshot> {
         let cluster = self.cluster()?;
         let source = decoder.source();
@@ -89,42 +94,40 @@ impl Sources {
             return Ok(SourceSnapshot {
                 extent: extent(cluster, &source.topic).await?,
                 keyed_rows: None,
+                bad_records: BadRecords::default(),
             });
         }
 
         // The ends are listed under the lock, so that no other statement has read beyond them.
-        let slot = Arc::clone(self.copies.lock().entry(id).or_default());
+        let name = namespace(id, source);
+        let slot = Arc::clone(self.copies.lock().entry(name.clone()).or_default());
         let mut slot = slot.lock().await;
         let now_ms = self.environment.now();
         let present = extent(cluster, &source.topic).await?;
 
-        let definition = row_definition(source);
-        let fits =
-            |copy: &&SourceCopy| copy.definition == definition && copy.can_continue(&present);
-        let is_usable = match slot.as_ref().filter(fits) {
-            Some(copy) => {
-                copy.has_read(&present)
-                    || has_tombstones(cluster, &source.topic, now_ms - copy.complete_ms).await?
-            }
-            None => false,
-        };
-        let copy = match slot.take().filter(|_| is_usable) {
-            Some(copy) => slot.insert(copy),
-            None => slot.insert(SourceCopy::new(
-                &self.storage,
-                definition,
-                &present,
-                now_ms,
-            )?),
-        };
+        let namespace = self.storage.copy(name);
+        let open = || Box::pin(SourceCopy::open(cluster, &namespace, &source.topic, now_ms));
 
-        if !copy.has_read(&present) {
-            Box::pin(copy.read(cluster, decoder, &present.ends)).await?;
+        // Since an earlier run, the registry may have got the schemas of the bad records.
+        let retries =
+            slot.is_none() && (source.format.is_registered() || source.key_format.is_registered());
+        let copy = match slot.take() {
+            Some(copy) => slot.insert(copy),
+            None => slot.insert(open().await?),
+        };
+        if (retries && copy.rows.checkpoint().bad_records.count > 0)
+            || !copy.can_continue(cluster, &present, now_ms).await?
+        {
+            namespace.replace().map_err(system_error)?;
+            *copy = open().await?;
         }
-        copy.complete_ms = now_ms;
+
+        Box::pin(copy.read(cluster, decoder, &present.ends, now_ms)).await?;
+        copy.rows.update_indexes(indexes).await?;
         Ok(SourceSnapshot {
             extent: present,
-            keyed_rows: Some(copy.rows()),
+            keyed_rows: Some(copy.rows.snapshot()?),
+            bad_records: copy.rows.checkpoint().bad_records.clone(),
         })
     }
 
@@ -209,11 +212,11 @@ impl Sources {
         Ok(())
     }
 
-    /// Deletes the copies of dropped sources.
-    pub(crate) fn forget_dropped(&self, objects: &Objects) {
+    /// Closes the copies in all other namespaces.
+    pub(crate) fn retain_copies(&self, namespaces: &BTreeSet<String>) {
         self.copies
             .lock()
-            .retain(|id, _| objects.relations.contains_key(id));
+            .retain(|name, _| namespaces.contains(name));
     }
 }
 

@@ -9,7 +9,10 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use table::{CopySpace, Reader, RowCodec, Snapshot, TableId, TableIndex, TopicIdentity, Writer};
+use table::{
+    CopySpace, Reader, ReaderHost, RowCodec, Snapshot, TableId, TopicIdentity, Writer,
+    copy::{IndexList, Namespace},
+};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 /// No method checks rights.
@@ -50,46 +53,7 @@ impl StoredTables {
         tables: &BTreeMap<TableId, Arc<RowCodec>>,
     ) -> Result<BTreeMap<TableId, Snapshot>> {
         let mut reader = self.journal(journal)?.reader.lock_owned().await;
-        loop {
-            let snapshots = Box::pin(reader.snapshots(tables)).await?;
-
-            let mut has_other_indexes = false;
-            for id in tables.keys() {
-                let declared = self.declared_indexes(id);
-                while reader.update_indexes(id, &declared)? {
-                    has_other_indexes = true;
-                    // The statement can be canceled here, and the next one goes on.
-                    tokio::task::yield_now().await;
-                }
-            }
-            if !has_other_indexes {
-                return Ok(snapshots);
-            }
-        }
-    }
-
-    /// Only committed indexes count, so that sessions do not undo each other's builds.
-    fn declared_indexes(&self, id: &TableId) -> Vec<TableIndex> {
-        let engine = self.engine.current();
-        let found = engine
-            .objects()
-            .stored_tables()
-            .find(|(_, table)| table.id == *id);
-        let Some((view, table)) = found.filter(|(view, _)| !view.notes.indexes.is_empty()) else {
-            return Vec::new();
-        };
-
-        let codec = Arc::new(RowCodec::new(&table.versions));
-        let secondary = view
-            .row_orders()
-            .into_iter()
-            .filter(query::Index::is_secondary);
-        secondary
-            .map(|index| TableIndex {
-                columns: index.columns,
-                codec: Arc::clone(&codec),
-            })
-            .collect()
+        Ok(Box::pin(reader.snapshots(tables, self)).await?)
     }
 
     /// Waits until no other session of this server writes a journal.
@@ -99,10 +63,10 @@ impl StoredTables {
 
     /// Returns an empty map on the disk, which is deleted when it is dropped.
     pub(crate) fn temporary_space(&self) -> Result<CopySpace> {
-        Ok(temporary_space(&self.storage).map_err(table::Error::Disk)?)
+        Ok(self.storage.temporary_space().map_err(table::Error::Disk)?)
     }
 
-    /// Deletes the copies of dropped tables. Those of a busy reader go after the next command.
+    /// Closes the copies of dropped tables. Those of a busy reader go after the next command.
     pub(crate) fn forget_dropped(&self) {
         let engine = self.engine.current();
         let tables = || engine.objects().stored_tables().map(|(_, table)| table);
@@ -129,22 +93,36 @@ impl StoredTables {
 
     fn journal(&self, topic: &TopicIdentity) -> Result<Journal> {
         let cluster = self.applications()?.cluster();
-        let storage = Arc::clone(&self.storage);
-        let open_space = move || temporary_space(&storage);
-
         let mut journals = self.journals.lock();
         let journal = journals.entry(topic.clone()).or_insert_with(|| Journal {
-            reader: Arc::new(Reader::new(cluster, topic, Box::new(open_space)).into()),
+            reader: Arc::new(Reader::new(cluster, topic).into()),
             writer: Arc::new(Writer::new(cluster, topic).into()),
         });
         Ok(journal.clone())
     }
 }
 
-fn temporary_space(storage: &Arc<Storage>) -> Result<CopySpace, streams::BoxError> {
-    let (state, namespace) = storage.temporary()?;
-    Ok(CopySpace {
-        state,
-        guard: Box::new(namespace),
-    })
+impl ReaderHost for StoredTables {
+    fn namespace(&self, table: &TableId) -> Arc<dyn Namespace> {
+        Arc::new(self.storage.copy(namespace(table)))
+    }
+
+    /// Only committed indexes count, so that sessions do not undo each other's builds.
+    fn indexes(&self, id: &TableId) -> Option<(Arc<RowCodec>, IndexList)> {
+        let engine = self.engine.current();
+        let found = engine
+            .objects()
+            .stored_tables()
+            .find(|(_, it)| it.id == *id);
+        let (relation, table) = found.filter(|(it, _)| !it.notes.indexes.is_empty())?;
+        Some((
+            Arc::new(RowCodec::new(&table.versions)),
+            relation.secondary_indexes(),
+        ))
+    }
+}
+
+/// Returns the namespace of a table's copy.
+pub(crate) fn namespace(table: &TableId) -> String {
+    format!("stored/{table}")
 }

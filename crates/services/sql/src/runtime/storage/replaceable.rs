@@ -2,24 +2,81 @@
 use super::{Storage, Temporary};
 use crate::context::blocking::blocking;
 use parking_lot::Mutex;
-use std::sync::{Arc, OnceLock};
-use streams::{BoxError, State};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, OnceLock},
+};
+use streams::BoxError;
+use table::copy::{CopySpace, Namespace};
 
 /// Gets the guard of a content that has lost its name.
 type Deletion = Arc<OnceLock<Temporary>>;
 
+/// That of the content which has the name. `None` once the name may be somebody else's.
+#[derive(Clone, Debug)]
+pub(super) struct Current(Arc<Mutex<Option<Deletion>>>);
+
+impl Default for Current {
+    fn default() -> Self {
+        Self(Arc::new(Mutex::new(Some(Deletion::default()))))
+    }
+}
+
 pub(crate) struct Replaceable {
     storage: Arc<Storage>,
     name: String,
-    /// That of the content which has the name. `None` once the name may be somebody else's.
-    current: Mutex<Option<Deletion>>,
+    current: Current,
 }
 
-/// The content of a namespace. It is not deleted while this exists.
-#[derive(Clone)]
-pub(crate) struct Lease {
-    pub state: State,
-    _deletion: Deletion,
+impl Storage {
+    /// Returns an empty map on the disk, which is deleted when it is dropped.
+    pub(crate) fn temporary_space(self: &Arc<Self>) -> Result<CopySpace, BoxError> {
+        let (state, guard) = self.temporary()?;
+        Ok(CopySpace {
+            state,
+            guard: Arc::new(guard),
+        })
+    }
+
+    /// Returns the namespace of a table's or a source's copy.
+    pub(crate) fn copy(self: &Arc<Self>, name: String) -> Replaceable {
+        let current = self.copies.lock().entry(name.clone()).or_default().clone();
+        Replaceable {
+            storage: Arc::clone(self),
+            name,
+            current,
+        }
+    }
+
+    /// Deletes the copies of all other tables and sources, as soon as nobody uses them.
+    pub(crate) fn retain_copies(self: &Arc<Self>, wanted: BTreeSet<String>) {
+        let mut copies = self.copies.lock();
+        for (name, current) in copies.extract_if(.., |name, _| !wanted.contains(name)) {
+            let storage = Arc::clone(self);
+            Replaceable {
+                storage,
+                name,
+                current,
+            }
+            .abandon();
+        }
+
+        // So a later call also finds those that only an earlier run has read.
+        for name in wanted {
+            copies.entry(name).or_default();
+        }
+    }
+}
+
+impl Namespace for Replaceable {
+    fn open(&self) -> Result<CopySpace, BoxError> {
+        // Whoever has the content may still write it.
+        self.content(|deletion| Arc::strong_count(deletion) == 1)
+    }
+
+    fn replace(&self) -> Result<CopySpace, BoxError> {
+        self.content(|_| false)
+    }
 }
 
 impl Replaceable {
@@ -27,39 +84,32 @@ impl Replaceable {
         Self {
             storage: Arc::clone(storage),
             name,
-            current: Mutex::new(Some(Deletion::default())),
+            current: Current::default(),
         }
-    }
-
-    /// Returns the present content, which may be that of an earlier run.
-    pub(crate) fn open(&self) -> Result<Lease, BoxError> {
-        if let Some(deletion) = &*self.current.lock() {
-            return Ok(Lease {
-                state: self.storage.namespace(&self.name)?,
-                _deletion: Arc::clone(deletion),
-            });
-        }
-
-        let (state, guard) = self.storage.temporary()?;
-        Ok(Lease {
-            state,
-            _deletion: Arc::new(guard.into()),
-        })
-    }
-
-    /// Returns an empty content, which takes the place of the present one.
-    pub(crate) fn replace(&self) -> Result<Lease, BoxError> {
-        if let Some(deletion) = &mut *self.current.lock() {
-            self.free_name(deletion)?;
-            *deletion = Deletion::default();
-        }
-        self.open()
     }
 
     /// Gives up the name and the content. Whatever is opened afterwards is temporary.
-    pub(crate) fn abandon(&self) -> Result<(), BoxError> {
-        let deletion = self.current.lock().take();
-        deletion.map_or(Ok(()), |deletion| self.free_name(&deletion))
+    pub(crate) fn abandon(&self) {
+        let deletion = self.current.0.lock().take();
+        if let Some(Err(error)) = deletion.map(|it| self.free_name(&it)) {
+            tracing::warn!("an unused copy stays on the disk: {error}");
+        }
+    }
+
+    fn content(&self, may_stay: fn(&Deletion) -> bool) -> Result<CopySpace, BoxError> {
+        let mut current = self.current.0.lock();
+        let Some(deletion) = &mut *current else {
+            return self.storage.temporary_space();
+        };
+
+        if !may_stay(deletion) {
+            self.free_name(deletion)?;
+            *deletion = Deletion::default();
+        }
+        Ok(CopySpace {
+            state: self.storage.namespace(&self.name)?,
+            guard: deletion.clone(),
+        })
     }
 
     fn free_name(&self, deletion: &Deletion) -> Result<(), BoxError> {

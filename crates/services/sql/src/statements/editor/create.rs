@@ -238,9 +238,9 @@ impl Editor<'_> {
     pub(super) fn create_index(&mut self, create: &CreateIndex) -> Result<String> {
         let mut view = self.scope.visible(&create.relation)?;
         self.require_manager(&view)?;
-        if view.is_source() {
+        if view.is_source() && !view.has_copy() {
             return Err(unsupported(
-                "a source has no indexes; create a materialized view of it",
+                "a source without a key has no indexes; create a materialized view of it",
             ));
         }
         if view.is_plain() {
@@ -272,7 +272,7 @@ impl Editor<'_> {
         }
 
         if create.is_unique {
-            let warning = "an index on a materialized view enforces no uniqueness";
+            let warning = format!("an index on a {} enforces no uniqueness", view.noun());
             self.scope.client.warn(warning);
         }
         view.notes.indexes.insert(name.name.clone(), index);

@@ -6,10 +6,6 @@ use crate::{
         kafka::{offsets, reader_with},
     },
     context::blocking::blocking,
-    runtime::{
-        indexed_rows::{IndexedRows, RowFormat, Upserts},
-        storage::Lease,
-    },
 };
 use bytes::Bytes;
 use client::{
@@ -22,17 +18,31 @@ use query::Result;
 use serde::{Deserialize, Serialize};
 use sql_topology::view::CoveringMarker;
 use sql_topology::view::results::{FAILURE, LoggedRow, MARKER, Marker, ROW};
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use table::copy::{LocalCopy, Namespace, Origin, RecordMark, RowFormat, Upserts};
 
 const FETCH_BYTES: usize = 4 << 20;
 /// A position that only passes a transaction marker ends no poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(2);
 /// A generation may have stopped within an epoch, and its successor needs the copy, too.
 const MARKER_TIMEOUT: Duration = Duration::from_secs(2);
-const FORMAT: RowFormat = RowFormat {
-    prefix: ROW,
-    columns: |value| Some(LoggedRow::read(value)?.columns),
-};
+
+#[derive(Debug)]
+struct LoggedRows;
+
+impl RowFormat for LoggedRows {
+    fn row_of<'a>(&self, value: &'a [u8]) -> Option<&'a [u8]> {
+        Some(LoggedRow::read(value)?.columns)
+    }
+
+    /// A view writes the same keys again and again.
+    fn counts_exactly(&self) -> bool {
+        true
+    }
+}
 
 pub(super) struct ResultLog {
     pub cluster: Cluster,
@@ -41,33 +51,22 @@ pub(super) struct ResultLog {
 
 /// The rows and failures of the log up to an offset.
 pub(super) struct Replica {
-    pub namespace: Lease,
-    pub rows: IndexedRows<Position>,
-    /// It is stored with each batch, and moves on past transaction markers in between.
-    pub position: Position,
+    pub rows: LocalCopy<Position>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Position {
     pub next_offset: i64,
-    /// The offset and the timestamp of the last record, by which a later run recognizes the log.
-    last_record: Option<(i64, i64)>,
+    /// The offset after the last record, which is the same on all servers.
+    pub end: i64,
     /// The latest one that was read.
     pub marker: Option<Marker>,
-    #[serde(default)]
     pub coverage: Coverage,
     /// Whether no record has followed it.
     pub is_at_marker: bool,
     /// When the replica was begun, or last had all of the log.
     complete_ms: i64,
-}
-
-impl Position {
-    /// Returns the offset after the last record, which is the same on all servers.
-    pub(super) fn end(&self) -> i64 {
-        self.last_record.map_or(0, |(offset, _)| offset + 1)
-    }
 }
 
 impl ResultLog {
@@ -90,70 +89,32 @@ impl ResultLog {
             .map_err(system_error)?;
         Ok(consumer)
     }
-
-    /// Returns the timestamp of the committed record at an offset before the end, if there is one.
-    async fn timestamp_at(&self, offset: i64) -> Result<Option<i64>> {
-        let mut consumer = self.read_from(offset).await?;
-        while (consumer.position(&self.partition)).is_none_or(|next| next.offset <= offset) {
-            let batch = consumer.poll(POLL_TIMEOUT).await.map_err(system_error)?;
-            if let Some(record) = batch.and_then(|batch| batch.into_records().next()) {
-                let record = record.map_err(system_error)?;
-                return Ok((record.offset == offset).then_some(record.timestamp));
-            }
-        }
-        Ok(None)
-    }
 }
 
 impl Replica {
-    /// Begins in a namespace that is empty.
-    pub(super) fn new(namespace: Lease) -> Self {
-        let position = Position {
+    /// Goes on with what the namespace has of this log, or else begins anew.
+    pub(super) async fn open(namespace: &dyn Namespace, log: &ResultLog) -> Result<Self> {
+        // The copy has the records as they are, so it depends on no definition.
+        let origin = Origin::look_up(&log.cluster, &log.partition.topic, String::new()).await?;
+        let start = Position {
             complete_ms: host::clock::now_ms(),
             ..Position::default()
         };
-        let rows = IndexedRows::new(namespace.state.clone(), FORMAT, position.clone());
-        Self {
-            namespace,
-            rows,
-            position,
-        }
+
+        let format = Arc::new(LoggedRows);
+        let mut rows = LocalCopy::open(&log.cluster, namespace, origin, format, start).await?;
+        rows.checkpoint_mut().next_offset = rows.origin().next_offset(0);
+        Ok(Self { rows })
     }
 
-    /// Returns what an earlier run has stored, if the log still has the last record of that.
-    ///
-    /// A cluster that was restored from a backup has the same topic with other records.
-    pub(super) async fn reopen(
-        namespace: Lease,
-        log: &ResultLog,
-        end: i64,
-    ) -> Result<Option<Self>> {
-        let Some(rows) = IndexedRows::<Position>::reopen(namespace.state.clone(), FORMAT)? else {
-            return Ok(None);
-        };
-        let position = rows.checkpoint().clone();
-        let Some((offset, timestamp)) = position.last_record.filter(|(offset, _)| *offset < end)
-        else {
-            return Ok(None);
-        };
-
-        // What followed that record has not been compared, so it is read again.
-        let position = Position {
-            next_offset: offset + 1,
-            ..position
-        };
-        let is_same_log = log.timestamp_at(offset).await? == Some(timestamp);
-        Ok(is_same_log.then_some(Self {
-            namespace,
-            rows,
-            position,
-        }))
+    pub(super) fn position(&self) -> &Position {
+        self.rows.checkpoint()
     }
 
     /// Whether the log has not become shorter, and still has all tombstones that are unread.
     pub(super) fn can_continue(&self, end: i64) -> bool {
-        let age_ms = host::clock::now_ms() - self.position.complete_ms;
-        self.position.next_offset <= end && age_ms < TOMBSTONE_RETENTION_MS / 2
+        let age_ms = host::clock::now_ms() - self.position().complete_ms;
+        self.position().next_offset <= end && age_ms < TOMBSTONE_RETENTION_MS / 2
     }
 
     /// Reads to a recent end of the log, and on to the next marker if that comes soon.
@@ -164,28 +125,34 @@ impl Replica {
         watchers: &Watchers,
     ) -> Result<()> {
         let began_ms = host::clock::now_ms();
-        if self.position.next_offset < end {
-            let mut consumer = log.read_from(self.position.next_offset).await?;
+        if self.position().next_offset < end {
+            let mut consumer = log.read_from(self.position().next_offset).await?;
             let mut last_batch = Instant::now();
-            while self.position.next_offset < end
-                || (!self.position.is_at_marker && last_batch.elapsed() < MARKER_TIMEOUT)
+            while self.position().next_offset < end
+                || (!self.position().is_at_marker && last_batch.elapsed() < MARKER_TIMEOUT)
             {
                 if let Some(batch) = consumer.poll(POLL_TIMEOUT).await.map_err(system_error)? {
                     blocking(|| self.apply(batch, end, watchers))?;
                     last_batch = Instant::now();
                 } else if let Some(next) = consumer.position(&log.partition) {
-                    self.position.next_offset = next.offset;
+                    self.rows.checkpoint_mut().next_offset = next.offset;
                 }
             }
         }
-        self.position.complete_ms = began_ms;
+        self.rows.checkpoint_mut().complete_ms = began_ms;
+
+        // The workers of the view read the entries on the disk.
+        if self.rows.has_pending() {
+            blocking(|| self.rows.flush())?;
+        }
         Ok(())
     }
 
     /// Applies a batch, but nothing that follows both `end` and a marker.
     fn apply(&mut self, batch: FetchedBatch, end: i64, watchers: &Watchers) -> Result<()> {
-        let mut position = self.position.clone();
+        let mut position = self.position().clone();
         let mut upserts = Upserts::new();
+        let mut last = None;
         for record in batch.into_records() {
             let record = record.map_err(system_error)?;
             if position.is_at_marker && record.offset >= end {
@@ -193,9 +160,11 @@ impl Replica {
                 break;
             }
 
+            let mark = RecordMark::of(&record);
             let key = record.key.as_deref().unwrap_or_default();
             position.next_offset = record.offset + 1;
-            position.last_record = Some((record.offset, record.timestamp));
+            position.end = record.offset + 1;
+            last = Some(mark);
             position.is_at_marker = key == MARKER;
             match key {
                 MARKER => {
@@ -206,8 +175,9 @@ impl Replica {
                     position.coverage = coverage;
 
                     if !watchers.is_empty() {
-                        self.write(std::mem::take(&mut upserts), position.clone())?;
-                        watchers.offer(&self.rows.snapshot(), &position);
+                        self.rows
+                            .apply(std::mem::take(&mut upserts), mark, position.clone())?;
+                        watchers.offer(&self.rows.snapshot()?, &position);
                     }
                 }
                 [ROW | FAILURE, ..] => {
@@ -225,12 +195,10 @@ impl Replica {
             }
         }
 
-        self.write(upserts, position)
-    }
-
-    fn write(&mut self, upserts: Upserts, position: Position) -> Result<()> {
-        self.rows.write(upserts, position.clone())?;
-        self.position = position;
+        match last {
+            Some(mark) => self.rows.apply(upserts, mark, position)?,
+            None => *self.rows.checkpoint_mut() = position,
+        }
         Ok(())
     }
 }

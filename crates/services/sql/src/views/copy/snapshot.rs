@@ -3,13 +3,13 @@ use super::replica::Position;
 use crate::{
     catalog::definition::Definition,
     cluster::brokers::{NOT_READY, system_error},
-    runtime::indexed_rows::RowSnapshot,
 };
 use incremental::{Coverage, Cut};
 use query::{Error, Result, SqlState};
 use sql_topology::view::results::{FAILURE, Failure, failed_record};
 use std::collections::BTreeMap;
 use streams::backend::{Order, Snapshot};
+use table::copy::RowSnapshot;
 
 const MAX_WARNINGS: usize = 5;
 
@@ -44,7 +44,7 @@ impl ViewSnapshot {
             return Err(Error::new(NOT_READY, message).with_hint("Run the statement again."));
         }
 
-        let end = position.end();
+        let end = position.end;
         let mut coverage = position.coverage;
         coverage.set(&view.result_log_id, 0, Cut::at(end));
         let warnings = check_failures(rows.entries(), view)?;

@@ -1,12 +1,13 @@
 //! Keeps the epochs that a copy passes, for the statements that wait for a certain one.
-use super::{IndexList, ViewSnapshot, replica::Position};
-use crate::{catalog::definition::Definition, runtime::indexed_rows::RowSnapshot};
+use super::{ViewSnapshot, replica::Position};
+use crate::catalog::definition::Definition;
 use parking_lot::Mutex;
 use query::Result;
 use std::{
     collections::VecDeque,
     sync::{Arc, Weak},
 };
+use table::copy::RowSnapshot;
 
 /// Each keeps replaced rows on the disk. A statement that misses one waits for a later moment.
 const MAX_EPOCHS: usize = 256;
@@ -16,16 +17,15 @@ const MAX_EPOCHS: usize = 256;
 pub(crate) struct LaterEpochs(Mutex<VecDeque<(RowSnapshot, Position)>>);
 
 impl LaterEpochs {
-    /// Takes the first one after a snapshot that can serve the statement.
+    /// Takes the first one after a snapshot.
     pub(crate) fn next_after(
         &self,
         current: &ViewSnapshot,
         view: &Definition,
-        indexes: &IndexList,
     ) -> Option<Result<ViewSnapshot>> {
         loop {
             let (rows, position) = self.0.lock().pop_front()?;
-            if position.end() > current.end && indexes.iter().all(|it| rows.has_index(it)) {
+            if position.end > current.end {
                 return ViewSnapshot::at(rows, position, view).transpose();
             }
         }

@@ -1,20 +1,17 @@
 //! Runs queries over indexed rows, and counts the rows that they read. The same query without
 //! indexes is the judge of their results.
-use super::*;
+use super::{snapshot::PlainRows, *};
 use query::{
-    Catalog, Column, Direction, Environment, IndexKind, IndexReader, KeyRange, Options, Scan,
-    ScanDirection, ScanRequest, Table, Type, Zone,
+    Catalog, Column, Direction, Environment, Index, IndexKind, IndexReader, KeyRange, Options,
+    Scan, ScanDirection, ScanRequest, Table, Type, Zone,
     algebra::{encode_key, encode_row},
 };
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
+use streams::backend::Order;
 
-const FORMAT: RowFormat = RowFormat {
-    prefix: b'r',
-    columns: |value| Some(value),
-};
 const ROWS: i64 = 1000;
 
 fn table() -> Table {
@@ -50,7 +47,7 @@ fn indexes() -> [Index; 2] {
 fn sales(ids: impl Iterator<Item = i64>, factor: i64) -> Upserts {
     let upsert = |id: i64| {
         let buyer = Value::from((id >= 10).then_some(id / 10));
-        let mut key = vec![FORMAT.prefix];
+        let mut key = vec![ROW];
         let mut value = Vec::new();
         encode_key(&[id.into()], &mut key);
         encode_row(&[id.into(), buyer, (id * factor % 500).into()], &mut value);
@@ -59,9 +56,27 @@ fn sales(ids: impl Iterator<Item = i64>, factor: i64) -> Upserts {
     ids.map(upsert).collect()
 }
 
-fn indexed_sales() -> IndexedRows<i64> {
-    let mut rows = IndexedRows::new(State::default(), FORMAT, 0);
-    rows.write(sales(0..ROWS, 7), 1).unwrap();
+fn space(state: &State) -> CopySpace {
+    CopySpace {
+        state: state.clone(),
+        guard: Arc::new(()),
+    }
+}
+
+fn write(rows: &mut LocalCopy<i64>, upserts: Upserts, checkpoint: i64) {
+    rows.apply(upserts, RecordMark::default(), checkpoint)
+        .unwrap();
+    rows.flush().unwrap();
+}
+
+fn all_sales(state: &State) -> LocalCopy<i64> {
+    let mut rows = LocalCopy::new(space(state), Header::default(), Arc::new(PlainRows)).unwrap();
+    write(&mut rows, sales(0..ROWS, 7), 0);
+    rows
+}
+
+fn indexed_sales() -> LocalCopy<i64> {
+    let mut rows = all_sales(&State::default());
     for index in indexes() {
         while !rows.has_index(&index.columns) {
             rows.build_index(&index.columns).unwrap();
@@ -81,7 +96,7 @@ impl Scan for Counter<Box<dyn Scan>> {
     }
 }
 
-impl IndexReader for Counter<Arc<dyn IndexReader>> {
+impl IndexReader for Counter<RowSnapshot> {
     fn scan(&self, range: &KeyRange, direction: ScanDirection) -> query::Result<Box<dyn Scan>> {
         Ok(Box::new(Counter(
             self.0.scan(range, direction)?,
@@ -95,12 +110,15 @@ impl IndexReader for Counter<Arc<dyn IndexReader>> {
 }
 
 impl Environment for Counter<RowSnapshot> {
-    fn scan(&self, _: &ScanRequest) -> query::Result<Box<dyn Scan>> {
-        Ok(Box::new(Counter(self.0.scan()?, self.1.clone())))
+    fn scan(&self, request: &ScanRequest) -> query::Result<Box<dyn Scan>> {
+        Ok(Box::new(Counter(self.0.scan_for(request), self.1.clone())))
     }
 
     fn open_index(&self, _: &Table, index: &Index) -> query::Result<Arc<dyn IndexReader>> {
-        Ok(Arc::new(Counter(self.0.reader(index)?, self.1.clone())))
+        let rows = self
+            .0
+            .by_index(index, &|| panic!("the copy lacks {index:?}"), &|| Ok(()))?;
+        Ok(Arc::new(Counter(rows, self.1.clone())))
     }
 
     fn call(&self, name: &str, _: &[Value]) -> query::Result<Value> {
@@ -196,7 +214,7 @@ fn a_condition_reads_only_its_rows() {
             2,
         ),
     ];
-    check(&indexed_sales().snapshot(), &cases);
+    check(&indexed_sales().snapshot().unwrap(), &cases);
 }
 
 #[test]
@@ -217,7 +235,7 @@ fn an_order_stops_at_its_limit() {
         ("SELECT max(buyer) FROM sales", 1),
         ("SELECT min(amount) FROM sales WHERE buyer = 5", 1),
     ];
-    check(&indexed_sales().snapshot(), &cases);
+    check(&indexed_sales().snapshot().unwrap(), &cases);
 }
 
 #[test]
@@ -257,7 +275,7 @@ fn a_join_looks_up_the_partners_of_few_rows() {
         ("JOIN sales b ON b.id = a.amount", 1000 + 126 + 1000),
     ];
 
-    let snapshot = indexed_sales().snapshot();
+    let snapshot = indexed_sales().snapshot().unwrap();
     for (rest, count) in cases {
         check(
             &snapshot,
@@ -270,26 +288,30 @@ fn a_join_looks_up_the_partners_of_few_rows() {
 fn a_build_goes_on_through_writes_and_restarts() {
     let [_, index] = indexes();
     let state = State::default();
-    let mut rows = IndexedRows::new(state.clone(), FORMAT, 0);
-    rows.write(sales(0..ROWS, 7), 0).unwrap();
+    let mut rows = all_sales(&state);
 
     let mut step = 0;
     while !rows.has_index(&index.columns) {
-        assert!(rows.snapshot().reader(&index).is_err());
+        // A statement cannot use it yet, and asks for a space to build its own.
+        let no_space = || Err(Error::DamagedCopy.into());
+        let snapshot = rows.snapshot().unwrap();
+        assert!(snapshot.by_index(&index, &no_space, &|| Ok(())).is_err());
         rows.build_index(&index.columns).unwrap();
 
         step += 1;
         let mut upserts = sales((step..ROWS).step_by(9), step);
         upserts.values_mut().step_by(3).for_each(|row| *row = None);
-        rows.write(upserts, step).unwrap();
-        rows = IndexedRows::reopen(state.clone(), FORMAT).unwrap().unwrap();
+        write(&mut rows, upserts, step);
+        rows = LocalCopy::load(space(&state), Arc::new(PlainRows))
+            .unwrap()
+            .unwrap();
         assert_eq!(*rows.checkpoint(), step);
     }
 
     assert!(step > 3);
     let count = rows.header.row_count as usize;
     check(
-        &rows.snapshot(),
+        &rows.snapshot().unwrap(),
         &[("TABLE sales ORDER BY amount, id", count)],
     );
 }
@@ -297,12 +319,13 @@ fn a_build_goes_on_through_writes_and_restarts() {
 #[test]
 fn a_dropped_index_stays_only_in_earlier_snapshots() {
     let mut rows = indexed_sales();
-    let snapshot = rows.snapshot();
-    rows.retain_indexes(|_| false).unwrap();
-    rows.write(sales(0..ROWS, 3), 2).unwrap();
+    let snapshot = rows.snapshot().unwrap();
+    rows.retain_indexes(&Vec::new()).unwrap();
+    write(&mut rows, sales(0..ROWS, 3), 2);
 
     let end = vec![u8::MAX; 2].into();
     let entries = rows
+        .space
         .state
         .backend()
         .scan(Bytes::new(), end, Order::Ascending);

@@ -1,22 +1,47 @@
-//! The indexes of materialized views and stored tables, as one query reads them.
+//! The local copies of tables, sources and materialized views, as one query reads them.
 use super::Execution;
-use crate::catalog::{relation::Relation, stored_table::StoredTable};
+use crate::catalog::relation::{Relation, RelationKind};
 use query::{Error, Index, IndexReader, KeyRange, Result, Scan, ScanDirection, SqlState, Table};
 use std::sync::{Arc, OnceLock};
-use table::TableIndex;
+use table::copy::RowSnapshot;
+
+impl Execution {
+    /// Returns the rows of a relation that has a copy. They are the same for the whole statement.
+    pub(super) fn rows_of(&self, relation: &Relation) -> Result<RowSnapshot> {
+        if let Some(topic) = relation.read_topic() {
+            self.access.caller.audit_read(topic);
+        }
+
+        match &relation.kind {
+            RelationKind::Table(table) => {
+                let draft = self.rows_to_scan(table)?;
+                Ok(draft.rows(table.codec_for(draft.snapshot())))
+            }
+            RelationKind::Source(source) => {
+                self.require_setting("ksql.query.pull.table.scan.enabled")?;
+                let snapshot = self.source_snapshot(relation.id, &source.rows)?;
+                Ok(snapshot.keyed_rows.expect("a source with a copy has a key"))
+            }
+            RelationKind::MaterializedView(_) | RelationKind::FrozenTable(_) => {
+                Ok(self.snapshot(relation.id)?.rows)
+            }
+            RelationKind::View => unreachable!("the planner inlines a plain view"),
+        }
+    }
+}
 
 /// It takes the view's snapshot only for its first row. By then the query has opened all its
 /// indexes, and a view that it never reads cannot fail it.
-pub(super) struct ViewIndex {
+pub(super) struct RelationIndex {
     execution: Arc<Execution>,
     view: Arc<Relation>,
     index: Index,
-    reader: OnceLock<Arc<dyn IndexReader>>,
+    reader: OnceLock<RowSnapshot>,
 }
 
-impl ViewIndex {
+impl RelationIndex {
     pub(super) fn open(execution: Arc<Execution>, table: &Table, index: &Index) -> Result<Self> {
-        let Some(view) = execution.view_of(table).filter(|it| it.has_row_log()) else {
+        let Some(view) = execution.view_of(table).filter(|it| it.has_copy()) else {
             let message = format!("{} has just changed; try again", table.name);
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         };
@@ -36,44 +61,20 @@ impl ViewIndex {
         })
     }
 
-    fn reader(&self) -> Result<&Arc<dyn IndexReader>> {
+    fn reader(&self) -> Result<&RowSnapshot> {
         if let Some(reader) = self.reader.get() {
             return Ok(reader);
         }
 
-        if let Some(table) = self.view.stored() {
-            let reader = self.table_reader(table)?;
-            return Ok(self.reader.get_or_init(|| reader));
-        }
-
-        let definition = self.view.definition().expect("`open` has checked it");
-        self.execution.access.caller.audit_read(&definition.topic);
-        let snapshot = self.execution.snapshot(self.view.id)?;
-        let reader = snapshot.rows.reader(&self.index)?;
-        Ok(self.reader.get_or_init(|| reader))
-    }
-
-    fn table_reader(&self, table: &StoredTable) -> Result<Arc<dyn IndexReader>> {
         let execution = &self.execution;
-        if let Some(topics) = &table.topics {
-            execution.access.caller.audit_read(&topics.rows.name);
-        }
-
-        let rows = execution.rows_to_scan(table)?;
-        let codec = table.codec_for(rows.snapshot());
-        if !self.index.is_secondary() {
-            return Ok(rows.by_key(codec));
-        }
-
-        let columns = self.index.columns.clone();
         let open_space = || execution.adhoc.stored.temporary_space();
-        rows.by_index(&TableIndex { columns, codec }, &open_space, &|| {
-            execution.check().map(drop)
-        })
+        let rows = execution.rows_of(&self.view)?;
+        let reader = rows.by_index(&self.index, &open_space, &|| execution.check().map(drop))?;
+        Ok(self.reader.get_or_init(|| reader))
     }
 }
 
-impl IndexReader for ViewIndex {
+impl IndexReader for RelationIndex {
     fn scan(&self, range: &KeyRange, direction: ScanDirection) -> Result<Box<dyn Scan>> {
         self.reader()?.scan(range, direction)
     }
