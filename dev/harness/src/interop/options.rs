@@ -5,7 +5,7 @@ use super::{
     suites::{self, Set, Suite},
 };
 use crate::workspace;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use std::time::Duration;
 
 /// What the command does with the chosen suites.
@@ -78,6 +78,12 @@ impl Options {
                 name => options.named.push(suites::find(name)?),
             }
         }
+
+        ensure!(
+            options.changed.is_none() || options.set == Set::Gate,
+            "`--changed` chooses the suites itself; leave out `{}`",
+            options.set.name()
+        );
         Ok(options)
     }
 

@@ -157,6 +157,11 @@ fn report(session: &mut Session<'_>, file: &str, said: &Outcome) -> Result<()> {
             .next()
             .is_some_and(|line| line.contains(" # SKIP"))
         {
+            // Node takes a title as a regular expression, and skips what that does not match.
+            ensure!(
+                !(session.is_short() && session.selected(&name)),
+                "the short form selects `{name}`, but Node has skipped it"
+            );
             session.skip(&name, "Node's test runner skipped it");
             continue;
         }

@@ -42,7 +42,7 @@ use verdicts::{Store, Verdict};
 /// Runs the chosen suites that have not passed yet, and prints the table of all chosen ones.
 pub(super) fn run(options: &Options) -> Result<()> {
     if options.suites().is_empty() {
-        println!("--- no suite depends on the changed files");
+        println!("--- the changed files ask for no suite of --all");
         return Ok(());
     }
 

@@ -180,6 +180,7 @@ const AREAS: &[Area] = &[
         suites: &["access"],
         covers: &[
             "crates/connect",
+            "crates/connect_api",
             "crates/services",
             "crates/support/security",
             "crates/support/web",
@@ -199,8 +200,13 @@ const AREAS: &[Area] = &[
         ],
         covers: &[
             "crates/app/inspect",
+            "crates/connect",
+            "crates/connect_api",
             "crates/kafka/copies",
+            "crates/plugins/connector_support",
             "crates/plugins/mirror_connectors",
+            "crates/server/broker",
+            "crates/server/replication",
         ],
         reads: &["interop/mirror", "interop/moving"],
     },
@@ -208,6 +214,7 @@ const AREAS: &[Area] = &[
         suites: &["released", "upgrade"],
         covers: &[
             "crates/connect",
+            "crates/connect_api",
             "crates/kafka",
             "crates/server",
             "crates/services",
@@ -218,7 +225,7 @@ const AREAS: &[Area] = &[
     },
     Area {
         suites: &["profiles", "shells", "tools"],
-        covers: &["crates/app", "crates/support/terminal"],
+        covers: &["crates/app", "crates/client", "crates/support/terminal"],
         reads: &["interop/profiles", "interop/tools"],
     },
     Area {
@@ -250,6 +257,7 @@ const AREAS: &[Area] = &[
             "plugins-java",
         ],
         covers: &[
+            "crates/client",
             "crates/connect",
             "crates/connect_api",
             "crates/connectors",
@@ -257,6 +265,7 @@ const AREAS: &[Area] = &[
             "crates/plugins/connector_support",
         ],
         reads: &[
+            "crates/connect/tests/vectors",
             "docs/connect",
             "interop/connect",
             "interop/mongodb",
@@ -293,7 +302,10 @@ const AREAS: &[Area] = &[
     Area {
         suites: &["buckets", "files", "files-long", "iceberg", "iceberg-long"],
         covers: &[
+            "crates/connect",
+            "crates/connect_api",
             "crates/files",
+            "crates/plugins/connector_support",
             "crates/plugins/file_io",
             "crates/plugins/iceberg_sink",
             "crates/support/bucket",
@@ -302,16 +314,23 @@ const AREAS: &[Area] = &[
     },
     Area {
         suites: &["mongodb", "mongodb-faults", "mongodb-originals"],
-        covers: &["crates/plugins/mongodb_connectors"],
+        covers: &[
+            "crates/connect",
+            "crates/connect_api",
+            "crates/plugins/connector_support",
+            "crates/plugins/mongodb_connectors",
+        ],
         reads: &["docs/connect/mongodb.md", "interop/mongodb"],
     },
     Area {
         suites: &["sources", "sources-long", "sources-transfers"],
         covers: &[
             "crates/connect",
+            "crates/connect_api",
+            "crates/plugins/connector_support",
             "crates/plugins/database_connectors",
             "crates/services/sql",
-            "crates/sql/table",
+            "crates/sql",
         ],
         reads: &["interop/sources", "interop/undo"],
     },
@@ -319,10 +338,11 @@ const AREAS: &[Area] = &[
         suites: &["sinks", "sinks-documents", "sinks-long"],
         covers: &[
             "crates/connect",
+            "crates/connect_api",
             "crates/files",
             "crates/plugins",
             "crates/services/sql",
-            "crates/sql/table",
+            "crates/sql",
         ],
         reads: &[
             "README.md",
@@ -347,6 +367,7 @@ const AREAS: &[Area] = &[
             "sql-nexmark",
         ],
         covers: &[
+            "crates/client",
             "crates/services/sql",
             "crates/sql/sql_plan",
             "crates/sql/sql_topology",
@@ -419,7 +440,14 @@ const AREAS: &[Area] = &[
     Area {
         suites: &["deployment", "dist", "dist-arm", "dist-static"],
         covers: &["crates/app/node", "packaging"],
-        reads: &["README.md", "docs/operations", "interop/dist"],
+        reads: &[
+            "ARCHITECTURE.md",
+            "CHANGELOG.md",
+            "README.md",
+            "SECURITY.md",
+            "docs",
+            "interop/dist",
+        ],
     },
     Area {
         suites: &["libraries", "public-api", "systems"],
@@ -478,7 +506,7 @@ mod tests {
             ("tables-quick", "crates/sql/table/src/lib.rs", false),
             ("chaos", "crates/sql/table/src/lib.rs", false),
             ("stalls", "crates/server/broker/src/lib.rs", false),
-            ("sources", "crates/connect_api/src/lib.rs", false),
+            ("access", "crates/connectors/src/lib.rs", false),
             ("tables-quick", "Cargo.lock", true),
             ("tables", "Cargo.lock", false),
             ("kcat", "CHANGELOG.md", false),
