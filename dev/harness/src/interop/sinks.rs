@@ -10,13 +10,13 @@ use std::process::Command;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     pytest::check(session, &mut python(session.tools), "test_example.py");
+    pytest::check(session, &mut python(session.tools), "test_secrets.py");
     Ok(())
 }
 
 pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
     for tests in [
         "test_statements.py",
-        "test_secrets.py",
         "test_tables.py",
         "test_foreign_tables.py",
         "test_cluster.py",

@@ -8,10 +8,14 @@ use crate::workspace;
 use anyhow::Result;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    check(
-        session,
+    for tests in [
         "test_postgres.py::test_cheap_migrations_need_no_snapshot",
-    );
+        "test_slots.py::test_an_abandoned_slot_goes[pause]",
+        "test_mysql_locks.py::test_no_lock_is_requested_beside_a_long_query[process]",
+        "test_flushes.py::test_webhooks_and_manifests_survive_a_power_cut",
+    ] {
+        check(session, tests);
+    }
     Ok(())
 }
 
@@ -26,19 +30,11 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
         "test_cluster.py",
         "test_flushes.py",
         "test_slots.py",
+        "test_mysql_locks.py",
         "test_sizes.py",
     ] {
         check(session, tests);
     }
-
-    let mut python = python(session.tools);
-    python.envs(
-        session
-            .tools
-            .mysqld()
-            .map(|it| ("MAINSTEM_TEST_MYSQLD", it)),
-    );
-    pytest::check(session, &mut python, "test_mysql_locks.py");
     Ok(())
 }
 
@@ -58,6 +54,9 @@ pub(super) fn run_transfers(session: &mut Session<'_>) -> Result<()> {
 
 fn check(session: &mut Session<'_>, tests: &str) {
     let mut python = python(session.tools);
+    if let Some(mysqld) = session.tools.mysqld() {
+        python.env("MAINSTEM_TEST_MYSQLD", mysqld);
+    }
     pytest::check(session, &mut python, tests);
 }
 

@@ -550,7 +550,7 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "functions",
         about: "functions in SQL and WebAssembly, in queries and Connect, beside DuckDB and Node",
-        set: Set::All,
+        set: Set::Gate,
         needs: &[Need::FileJudges, Need::WasmCompilers],
         minutes: 6,
         placement: Placement::Shared,
@@ -594,9 +594,16 @@ const SUITES: &[Suite] = &[
     },
     Suite {
         name: "sources",
-        about: "a source follows PostgreSQL's migrations",
+        about: "sources follow migrations, hold no database up, and survive a power cut",
         set: Set::Gate,
-        needs: &[Need::PostgresClients, Need::Pytest],
+        needs: &[
+            Need::Databases,
+            Need::Hosts,
+            Need::Mysql,
+            Need::PythonClient,
+            Need::PostgresClients,
+            Need::Pytest,
+        ],
         minutes: 2,
         placement: Placement::Shared,
         run: sources::run,
@@ -606,6 +613,8 @@ const SUITES: &[Suite] = &[
         about: "sources on PostgreSQL and MariaDB: types, migrations, restores and sizes",
         set: Set::All,
         needs: &[
+            Need::Hosts,
+            Need::Mysql,
             Need::Databases,
             Need::PostgresClients,
             Need::Pytest,
@@ -1202,7 +1211,7 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "share",
         about: "Java's VerifiableShareConsumer while nodes are killed",
-        set: Set::All,
+        set: Set::Gate,
         needs: &[Need::Kafka, Need::Kcat],
         minutes: 2,
         placement: Placement::Shared,

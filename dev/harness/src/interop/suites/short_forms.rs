@@ -25,6 +25,7 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "test_a_materialized_view_follows_its_grants",
             "test_new_relations_get_the_default_grants",
             "test_a_sink_follows_its_grant",
+            "test_own_servers.py::",
         ],
     },
     ShortForm {
@@ -46,6 +47,7 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "capture::postgres::",
             "columns::",
             "flow::",
+            "sink::",
         ],
     },
     ShortForm {
@@ -75,6 +77,8 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
         checks: &[
             "page/modules.test.mjs::",
             "page/page.test.mjs::rows appear as they arrive",
+            "page/page.test.mjs::a result without its end",
+            "page/page.test.mjs::the download of a failed query",
             "page/page.test.mjs::text of records stays text",
         ],
     },
