@@ -11,9 +11,12 @@ mod urls;
 
 use self::{
     names::{is_secret_key, is_secret_name, resembles_secret_key},
-    urls::{in_url, replace_in_url},
+    urls::{PATH, in_url, replace_in_url},
 };
-use crate::config_def::{ConfigDef, Password, Settings, Type};
+use crate::{
+    config_def::{ConfigDef, Password, Settings, Type},
+    managed,
+};
 use base::{ColdSort, CollectOrdered};
 
 /// Whether a value seems to have a secret in plain text. Unlike [`hide`], this passes what is only
@@ -63,11 +66,15 @@ fn is_reference(value: &str) -> bool {
 
 /// Returns the settings as they can be shown.
 pub fn hide(definition: Option<&ConfigDef>, settings: &Settings) -> Settings {
+    // A token in a path is only a guess, and scripts copy the settings of plain connectors.
+    let hides_paths = settings.contains_key(managed::NAME);
     let shown = |(key, value): (&String, &String)| {
         let value = if is_secret(definition, key) && !is_reference(value) {
             Password::HIDDEN.to_owned()
         } else {
-            replace_in_url(value, |_| Some(Password::HIDDEN))
+            replace_in_url(value, |part| {
+                (hides_paths || part.name != PATH).then_some(Password::HIDDEN)
+            })
         };
         (key.clone(), value)
     };
@@ -208,11 +215,11 @@ mod tests {
                 "123e4567-e89b-12d3-a456-426614174000",
             ),
             ("https://h/hooks/*", "k3j9x0qpw7zmd1ab"),
-            ("https://h/run?code=*", "sesame"),
+            ("https://h/run?code=*", "open-sesame"),
             ("https://h/run?subscription-key=*", "a"),
             ("postgres://ada:*@h/shop", "a/b"),
         ] {
-            let known = settings(&[("url", &url.replace('*', token))]);
+            let known = settings(&[("url", &url.replace('*', token)), (managed::NAME, "alert")]);
             assert!(has_plain_secret("url", &known["url"]), "{url}");
 
             let mut shown = hide(None, &known);
@@ -223,6 +230,12 @@ mod tests {
     }
 
     #[test]
+    fn a_plain_connector_shows_its_path() {
+        let known = settings(&[("url", "https://h/projects/k3j9x0qpw7zmd1ab/events")]);
+        assert_eq!(hide(None, &known), known);
+    }
+
+    #[test]
     fn plain_values_and_references_are_no_secrets() {
         for (key, value) in [
             ("url", "https://h/v2/order-events-2024-01-15?code=US&a=b"),
@@ -230,6 +243,9 @@ mod tests {
                 "url",
                 "https://h/123e4567-e89b-12d3-a456-426614174000/oauth2/v2.0/token",
             ),
+            ("url", "https://h/api/ProcessCustomerOrderEventsV2"),
+            ("url", "https://h/batch/2026-01-01-000001?code=SUMMER"),
+            ("url", "https://h/logs-k8s-b2b-e2e-orders/_doc"),
             ("url", "https://h/services/CustomerOrderServiceV2"),
             ("url", "https://h/services/T0/B0/${env:TOKEN}"),
             ("url", "postgres://a:${file:/b:c}@h/shop?sslkey=/key"),

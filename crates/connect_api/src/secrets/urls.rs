@@ -58,11 +58,14 @@ const HARMLESS: &[&str] = &[
     "zerodatetimebehavior",
 ];
 
+/// The name of a range in the path.
+pub(super) const PATH: &str = "/";
+
 /// A text inside a URL that others may not see.
 pub(super) struct HiddenRange<'a> {
     /// The index of its URL in a list.
     pub(super) url: usize,
-    /// The parameter. It is empty for the password of `user:password@host`, and `/` for a path.
+    /// The parameter. It is empty for the password of `user:password@host`, or else [`PATH`].
     pub(super) name: &'a str,
     pub(super) place: Range<usize>,
     /// Whether it is a password, and not only unknown.
@@ -183,8 +186,8 @@ fn in_single_url(value: &str) -> Vec<HiddenRange<'_>> {
         if let Some((name, text)) = pair.split_once('=') {
             let known = name.to_ascii_lowercase();
             let is_known = HARMLESS.contains(&known.as_str());
-            // A short `code` is that of a country or a product.
-            let is_token = is_web && (seems_token(text) || known == "code" && text.len() > 4);
+            // A short `code` is that of a country, a product or a coupon.
+            let is_token = is_web && (seems_token(text) || known == "code" && text.len() > 10);
             let is_secret = !is_known && (is_secret_name(&known) || is_token);
             let is_harmless = is_known || matches!(text, "true" | "false");
             if is_secret || is_address && !is_harmless {
@@ -245,7 +248,7 @@ fn token_in_path(url: &str, path_start: usize) -> Option<HiddenRange<'_>> {
 
     found.map(|place| HiddenRange {
         url: 0,
-        name: "/",
+        name: PATH,
         place,
         is_secret: true,
     })
@@ -254,26 +257,31 @@ fn token_in_path(url: &str, path_start: usize) -> Option<HiddenRange<'_>> {
 /// Whether a text has a part that looks random, unlike words, dates and versions.
 fn seems_token(text: &str) -> bool {
     const MIN_LENGTH: usize = 16;
-    const UNLIKELY_WORD_LENGTH: usize = 24;
-
-    let is_random = |part: &[u8]| {
-        let count = |class: fn(&u8) -> bool| part.iter().filter(|it| class(it)).count();
-        let digits_before_letters = part
-            .windows(2)
-            .filter(|it| it[0].is_ascii_digit() && it[1].is_ascii_alphabetic());
-
-        let is_hex = part.iter().all(|it| it.is_ascii_hexdigit() || *it == b'-');
-        let is_unbroken = part.iter().all(u8::is_ascii_alphanumeric);
-        let has_mixed_case =
-            count(u8::is_ascii_uppercase).min(count(u8::is_ascii_lowercase)) * 4 >= part.len();
-        let is_long_code =
-            part.len() >= UNLIKELY_WORD_LENGTH && is_unbroken && count(u8::is_ascii_digit) > 0;
-        is_hex || has_mixed_case || is_long_code || digits_before_letters.count() > 2
-    };
 
     text.as_bytes()
         .split(|it| !it.is_ascii_alphanumeric() && !b"-_".contains(it))
-        .any(|part| part.len() >= MIN_LENGTH && is_random(part))
+        .any(|part| part.len() >= MIN_LENGTH && seems_random(part))
+}
+
+fn seems_random(part: &[u8]) -> bool {
+    const UNLIKELY_WORD_LENGTH: usize = 24;
+
+    let count = |class: fn(&u8) -> bool| part.iter().filter(|it| class(it)).count();
+    let is_hex = count(u8::is_ascii_alphabetic) > 0
+        && part.iter().all(|it| it.is_ascii_hexdigit() || *it == b'-');
+    let has_mixed_case =
+        count(u8::is_ascii_uppercase).min(count(u8::is_ascii_lowercase)) * 4 >= part.len();
+
+    // Names have digits at their end, as in `EventsV2`, or in a short word, as in `k8s`.
+    let has_scattered_digits = part.split(|it| !it.is_ascii_alphanumeric()).any(|word| {
+        let digits_before_letters = word
+            .windows(2)
+            .filter(|it| it[0].is_ascii_digit() && it[1].is_ascii_alphabetic())
+            .count();
+        digits_before_letters > 2 || digits_before_letters > 0 && word.len() >= UNLIKELY_WORD_LENGTH
+    });
+
+    is_hex || has_mixed_case || has_scattered_digits
 }
 
 /// Returns the login and the host at the beginning of a text. In JDBC URLs, people write passwords
