@@ -114,6 +114,14 @@ def test_table_locks_get_past_a_query_that_never_ends(mysql):
         assert_nobody_waits(mysql)
 
 
+def test_a_table_that_is_always_in_use_does_not_stop_a_source_without_process(mysql):
+    follow(mysql, "SELECT ON reports.*")
+    before = lock_requests(mysql)
+    with snapshot_beside_a_long_query(mysql):
+        until("a request", lambda: lock_requests(mysql) != before, 240)
+        mysql.run(IMPATIENT + "UPDATE items SET n = n + 1")
+
+
 def test_a_chosen_lock_timeout_counts(mysql):
     follow(mysql, "PROCESS ON *.*", options=""", "snapshot.lock.timeout.ms" = '100000'""")
     with snapshot_beside_a_long_query(mysql):

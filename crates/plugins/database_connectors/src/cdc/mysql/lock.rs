@@ -28,6 +28,8 @@ const FIRST_BACKOFF: Duration = Duration::from_secs(5);
 
 /// A young query may turn out long, so a source first waits for a moment without any.
 const IGNORE_YOUNG_QUERIES_AFTER: Duration = Duration::from_secs(2);
+/// Many short queries can keep a table in use for ever, and look just like one long query.
+const IGNORE_BUSY_TABLES_AFTER: Duration = Duration::from_secs(60);
 /// The attempt then fails with its reason, before the task takes the wait for a silent connection.
 const MAX_WAIT: Duration = Duration::from_secs(70);
 
@@ -160,6 +162,7 @@ impl Mysql {
         match watch {
             QueryWatch::Off => Ok(None),
             QueryWatch::ProcessList(list) => self.find_long_query(list, waited).await,
+            QueryWatch::OpenTables(_) if waited >= IGNORE_BUSY_TABLES_AFTER => Ok(None),
             QueryWatch::OpenTables(busy) => {
                 let in_use = records(self, "SHOW OPEN TABLES WHERE In_use > 0").await?;
                 let busy = busy.get_or_insert_with(|| in_use.clone());
