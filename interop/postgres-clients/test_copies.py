@@ -204,6 +204,8 @@ def test_stored_copies_miss_no_deletion_that_has_expired(shop):
 
     other.query("DROP MATERIALIZED VIEW kept")
     until(have_expired)
+    # The settings no longer show that a tombstone could expire.
+    shop.command("config", "set", "topic", "posted", "delete.retention.ms=86400000")
     other.stop()
     shop.server.start()
     shop.check([(2, 20), (3, 30)], topics)

@@ -33,6 +33,9 @@ pub(super) struct SourceCopy {
 pub(super) struct Checkpoint {
     /// When the copy was begun, or last had all of the topic.
     complete_ms: i64,
+    /// Whether offsets were missing when it went on. They may have been tombstones of its rows,
+    /// because the topic's present settings do not tell what they were meanwhile.
+    pub has_gaps: bool,
     pub bad_records: BadRecords,
 }
 
@@ -58,6 +61,7 @@ impl SourceCopy {
         let origin = Origin::look_up(cluster, topic, release).await?;
         let start = Checkpoint {
             complete_ms: now_ms,
+            has_gaps: false,
             bad_records: BadRecords::default(),
         };
         let rows = LocalCopy::open(cluster, namespace, origin, Arc::new(SourceRows), start).await?;
@@ -102,11 +106,16 @@ impl SourceCopy {
         ends: &[i64],
         now_ms: i64,
     ) -> Result<()> {
+        let is_continued = self.positions != self.rows.origin().starts;
         if self.positions != ends {
             let opened =
                 RangeReader::open(cluster, &decoder.source().topic, &self.positions, ends).await;
             let mut reader = opened.map_err(system_error)?;
             while let Some((partition, records)) = reader.next().await.map_err(system_error)? {
+                let gapless_end = self.positions[partition as usize] + records.len() as i64;
+                let has_gap = records.last().is_some_and(|it| it.offset >= gapless_end);
+                self.rows.checkpoint_mut().has_gaps |= is_continued && has_gap;
+
                 self.apply(decoder, partition, &records)?;
                 // The statement notices a cancel request only while it waits.
                 tokio::task::yield_now().await;
@@ -115,6 +124,7 @@ impl SourceCopy {
 
         // A new copy has looked at the topic after the ends were listed.
         for (position, end) in self.positions.iter_mut().zip(ends) {
+            self.rows.checkpoint_mut().has_gaps |= is_continued && *position < *end;
             *position = (*position).max(*end);
         }
         self.rows.checkpoint_mut().complete_ms = now_ms;

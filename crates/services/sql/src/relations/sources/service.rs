@@ -110,9 +110,10 @@ impl Sources {
         let namespace = self.storage.copy(name);
         let open = || Box::pin(SourceCopy::open(cluster, &namespace, &source.topic, now_ms));
 
+        let is_first_use = slot.is_none();
         // Since an earlier run, the registry may have got the schemas of the bad records.
         let retries =
-            slot.is_none() && (source.format.is_registered() || source.key_format.is_registered());
+            is_first_use && (source.format.is_registered() || source.key_format.is_registered());
         let copy = match slot.take() {
             Some(copy) => slot.insert(copy),
             None => slot.insert(open().await?),
@@ -125,6 +126,14 @@ impl Sources {
         }
 
         Box::pin(copy.read(cluster, decoder, &present.ends, now_ms)).await?;
+
+        // The markers of transactions leave gaps too, so this is done only once in a run.
+        if is_first_use && copy.rows.checkpoint().has_gaps {
+            namespace.replace().map_err(system_error)?;
+            *copy = open().await?;
+            Box::pin(copy.read(cluster, decoder, &present.ends, now_ms)).await?;
+        }
+
         copy.rows.update_indexes(indexes).await?;
         Ok(SourceSnapshot {
             extent: present,
