@@ -160,6 +160,9 @@ def test_copies_outlast_a_kill(shop):
     assert shop.server.query("SELECT * FROM posted WHERE n = 20") == [(20, 2)]
     assert "posted_n_idx" in run(MAINSTEM, "sql", "export", "--url", shop.server.http)
 
+    shop.server.query("CREATE OR REPLACE SOURCE posted (id int PRIMARY KEY) FROM WEBHOOK")
+    assert "posted_n_idx" not in run(MAINSTEM, "sql", "export", "--url", shop.server.http)
+
 
 def test_stored_copies_are_not_continued_on_an_older_disk_of_the_broker(shop, tmp_path):
     def copy_disk(source, target):

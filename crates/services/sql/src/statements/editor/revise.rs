@@ -68,9 +68,17 @@ impl Editor<'_> {
             .expect("it was just created");
         self.objects.relations.remove(&created.id);
 
+        let columns = created.table().columns;
+        let has_column = |name: &String| columns.iter().any(|it| it.name == *name);
+        let mut notes = old.notes.clone();
+        notes
+            .indexes
+            .retain(|_, index| created.has_copy() && index.columns.iter().all(has_column));
+
         let new = Relation {
             query: created.query,
             kind: created.kind,
+            notes,
             ..Relation::clone(&old)
         };
         if new.read_topic() != old.read_topic() {
