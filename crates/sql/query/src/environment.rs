@@ -1,7 +1,9 @@
 //! What the caller provides: tables, their rows, further functions, and the settings of the
 //! session.
-use crate::{Index, IndexReader, Result, Type, Value, Zone, definition::SqlFunction, error::fail};
-use serde::{Deserialize, Serialize};
+use crate::{
+    Index, IndexReader, Result, Scan, ScanRequest, SpillFile, Table, Type, Value, Zone,
+    definition::SqlFunction, error::fail,
+};
 use sql_plan::functions::Functions;
 use std::sync::Arc;
 
@@ -112,38 +114,6 @@ pub trait SpillSpace: Send + Sync {
     fn threshold_bytes(&self) -> usize;
 }
 
-/// A temporary file.
-pub trait SpillFile: Send + Sync {
-    /// Adds bytes at the end, and returns their offset.
-    fn append(&mut self, bytes: &[u8]) -> Result<u64>;
-
-    /// Fills the buffer with the bytes at an offset.
-    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<()>;
-}
-
-/// The rows of a table.
-pub trait Scan: Send {
-    /// Writes the requested columns of the next row, or returns `false` at the end.
-    ///
-    /// `row` has a value for each column of the table, and still holds an earlier row.
-    fn next(&mut self, row: &mut [Value]) -> Result<bool>;
-}
-
-/// A relation that can be scanned.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Table {
-    /// Its OID in `pg_class`.
-    pub oid: u32,
-    /// The schema that it is in.
-    pub schema: String,
-    /// Its name within the schema.
-    pub name: String,
-    /// Its columns, in order.
-    pub columns: Vec<Column>,
-    /// The indexes of the columns of its primary key, if it has one.
-    pub key: Vec<usize>,
-}
-
 /// A stored query. Its names keep the meaning that they had when it was created.
 #[derive(Clone, Debug)]
 pub struct View {
@@ -171,91 +141,6 @@ pub struct ViewInput {
     pub columns: Vec<String>,
     /// The present names of those that were renamed since.
     pub renamed: std::collections::BTreeMap<String, String>,
-}
-
-/// A column of a table or of a result.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Column {
-    /// Its name.
-    pub name: String,
-    /// Its type.
-    pub kind: Type,
-    /// PostgreSQL's type modifier, or -1.
-    pub modifier: i32,
-    /// Whether `*` leaves it out.
-    pub is_hidden: bool,
-    /// In a result: the OID of the table that it comes from, and its number there, counted from 1.
-    pub origin: Option<(u32, i16)>,
-}
-
-impl Column {
-    /// Returns a visible column without a modifier.
-    pub fn new(name: &str, kind: Type) -> Self {
-        Self {
-            name: name.to_owned(),
-            kind,
-            modifier: -1,
-            is_hidden: false,
-            origin: None,
-        }
-    }
-}
-
-/// What a query needs of a table.
-#[derive(Clone, Debug)]
-pub struct ScanRequest {
-    /// The table, as the catalog returned it.
-    pub table: Arc<Table>,
-    /// The indexes of the columns that are read, in ascending order.
-    pub columns: Vec<usize>,
-    /// What all wanted rows satisfy. A scan may ignore any of them, because the query checks each
-    /// row again.
-    pub constraints: Vec<Constraint>,
-    /// How many rows are probably read. It is a hint for the size of fetches, and must not end the
-    /// scan.
-    pub limit: Option<u64>,
-}
-
-/// A condition on one column.
-#[derive(Clone, Debug)]
-pub struct Constraint {
-    /// The index of the column, which is one of those that are read.
-    pub column: usize,
-    /// What its value satisfies.
-    pub condition: Condition,
-}
-
-/// A comparison with values that are not NULL.
-///
-/// They are of the same variant as the column's values, but may exceed its range, scale or
-/// precision.
-#[derive(Clone, Debug)]
-pub enum Condition {
-    /// Equal to one of these distinct values, which are in ascending order. There is at least one.
-    In(Vec<Value>),
-    /// Greater than this.
-    Greater(Value),
-    /// Greater than or equal to this.
-    AtLeast(Value),
-    /// Less than this.
-    Less(Value),
-    /// Less than or equal to this.
-    AtMost(Value),
-}
-
-impl Condition {
-    /// Returns whether a value of the column satisfies it.
-    #[inline]
-    pub fn accepts(&self, value: &Value) -> bool {
-        !value.is_null()
-            && match self {
-                Self::In(values) => values.binary_search(value).is_ok(),
-                Self::Greater(bound) => value > bound,
-                Self::AtLeast(bound) => value >= bound,
-                Self::Less(bound) => value < bound,
-                Self::AtMost(bound) => value <= bound,
-            }
-    }
 }
 
 /// The settings of one statement.

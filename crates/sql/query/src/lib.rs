@@ -20,12 +20,9 @@
 
 pub mod algebra;
 mod bind;
-mod data;
 mod environment;
-mod error;
 mod execute;
 mod functions;
-mod index;
 mod plan;
 mod statement;
 mod syntax;
@@ -33,19 +30,19 @@ pub mod write;
 
 pub use bind::view_order;
 pub use data::{Field, Interval, Json, Type, Value, Zone};
-pub use environment::{
-    Catalog, Column, Condition, Constraint, Environment, Options, Scan, ScanRequest, SpillFile,
-    SpillSpace, Table, View, ViewInput,
-};
+pub use environment::{Catalog, Environment, Options, SpillSpace, View, ViewInput};
 pub use error::{Error, Result, SqlState};
 pub use functions::{is_built_in_function, reference};
 pub use index::{Index, IndexColumn, IndexKind, IndexReader, KeyRange, ScanDirection};
+pub use sql_values::{
+    Column, Condition, Constraint, Direction, Scan, ScanRequest, SpillFile, Table,
+};
 pub use statement::{Cursor, STACK_BYTES, Statement, prepare};
 pub use syntax::{
     Token, TokenKind, definition, parse_type, quote_identifier, reserved_words, tokenize,
 };
 
-pub use syntax::tree::Direction;
+use sql_values::{data, error, index};
 
 #[cfg(test)]
 mod tests;

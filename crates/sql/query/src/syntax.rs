@@ -9,7 +9,6 @@ mod event_time;
 mod expression;
 mod from;
 mod group_by;
-mod keywords;
 mod lexer;
 mod parser;
 mod primary;
@@ -24,6 +23,7 @@ pub use lexer::{Token, TokenKind, tokenize};
 
 use crate::{Catalog, Result, Type};
 use parser::Parser;
+use sql_values::keywords;
 
 pub(crate) fn parse_query(text: &str, catalog: &dyn Catalog) -> Result<tree::Query> {
     let mut parser = Parser::for_query(text, catalog)?;

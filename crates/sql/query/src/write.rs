@@ -13,7 +13,8 @@ mod rules;
 mod run;
 
 pub(crate) use row_function::input_table;
-pub use rules::{Check, ColumnRules, Identity, Rules, StoredExpression, constant_default};
+pub use rules::{constant_default, validate_rules};
+pub use sql_values::{Check, ColumnRules, Identity, Rules, StoredExpression, TargetRows};
 
 use crate::{
     Catalog, Column, Environment, Options, Result, Statement, Table, Type, Value, bind,
@@ -21,24 +22,6 @@ use crate::{
 };
 use rules::CompiledRules;
 use std::sync::Arc;
-
-/// The rows of the table that a statement writes.
-pub trait TargetRows {
-    /// Returns the row with this key.
-    fn get(&self, key: &[Value]) -> Result<Option<Vec<Value>>>;
-
-    /// Adds a row whose key no other has.
-    fn insert(&mut self, row: &[Value]) -> Result<()>;
-
-    /// Removes the row with this key, which exists.
-    fn delete(&mut self, key: &[Value]) -> Result<()>;
-
-    /// Returns the next value of an identity column, or of the number after the last column.
-    fn next_number(&mut self, column: usize) -> i64;
-
-    /// Lets all identity columns start at 1 again.
-    fn restart_numbers(&mut self);
-}
 
 /// A planned statement that writes one table.
 #[derive(Debug)]

@@ -30,8 +30,8 @@ use crate::{Error, Result, journal::to_json};
 use bytes::{Buf, Bytes};
 use client::Cluster;
 use index::StoredIndex;
-use query::{IndexColumn, Value, algebra::decode_columns};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use sql_values::{IndexColumn, Value, decode_columns};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 use streams::{BoxError, State, backend::WriteBatch};
 

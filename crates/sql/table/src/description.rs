@@ -1,9 +1,6 @@
 //! Pure: the columns, the key and the constraints of a table. This is a stored format.
-use query::{
-    Column, Type,
-    write::{Check, ColumnRules, Rules},
-};
 use serde::{Deserialize, Serialize};
+use sql_values::{Check, Column, ColumnRules, Rules, Type};
 
 /// One version of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

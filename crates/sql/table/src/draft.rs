@@ -1,7 +1,7 @@
 //! A table as one transaction sees it: a snapshot, and the changes that are not committed yet.
 use crate::{RowCodec, RowRecord, Snapshot, TableState, copy::RowSnapshot, rows::sort_key};
 use bytes::Bytes;
-use query::{Value, write::TargetRows};
+use sql_values::{TargetRows, Value};
 use std::{collections::BTreeMap, mem::replace, sync::Arc};
 
 /// About what a change takes besides its JSON: entries in three maps, and their allocations.
@@ -88,7 +88,7 @@ impl Draft {
     pub fn writer<'a>(
         &'a self,
         codec: &'a RowCodec,
-        reserve: &'a mut dyn FnMut(usize) -> query::Result<()>,
+        reserve: &'a mut dyn FnMut(usize) -> sql_values::Result<()>,
     ) -> DraftWriter<'a> {
         let changes = Changes {
             records: BTreeMap::new(),
@@ -134,7 +134,7 @@ pub struct DraftWriter<'a> {
     draft: &'a Draft,
     codec: &'a RowCodec,
     changes: Changes,
-    reserve: &'a mut dyn FnMut(usize) -> query::Result<()>,
+    reserve: &'a mut dyn FnMut(usize) -> sql_values::Result<()>,
 }
 
 impl DraftWriter<'_> {
@@ -145,7 +145,7 @@ impl DraftWriter<'_> {
         (!is_unchanged).then_some(self.changes)
     }
 
-    fn put(&mut self, key: &[Value], record: RowRecord) -> query::Result<()> {
+    fn put(&mut self, key: &[Value], record: RowRecord) -> sql_values::Result<()> {
         let key = sort_key(key);
         let mut bytes = record.size();
         if !self.changes.records.contains_key(&key) {
@@ -159,7 +159,7 @@ impl DraftWriter<'_> {
 }
 
 impl TargetRows for DraftWriter<'_> {
-    fn get(&self, key: &[Value]) -> query::Result<Option<Vec<Value>>> {
+    fn get(&self, key: &[Value]) -> sql_values::Result<Option<Vec<Value>>> {
         let key = sort_key(key);
         let columns = self.codec.all_columns();
         let own = self.changes.records.get(&key);
@@ -173,12 +173,12 @@ impl TargetRows for DraftWriter<'_> {
             .transpose()?)
     }
 
-    fn insert(&mut self, row: &[Value]) -> query::Result<()> {
+    fn insert(&mut self, row: &[Value]) -> sql_values::Result<()> {
         self.changes.totals.rows += 1;
         self.put(&self.codec.key_of(row), self.codec.encode(row)?)
     }
 
-    fn delete(&mut self, key: &[Value]) -> query::Result<()> {
+    fn delete(&mut self, key: &[Value]) -> sql_values::Result<()> {
         self.changes.totals.rows = self.changes.totals.rows.saturating_sub(1);
         self.put(key, self.codec.tombstone(key)?)
     }

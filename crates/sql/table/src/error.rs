@@ -1,5 +1,5 @@
 //! Why a table cannot be read or written.
-use query::SqlState;
+use sql_values::SqlState;
 use streams::BoxError;
 
 /// The result of anything in this crate.
@@ -49,7 +49,7 @@ pub enum Error {
     DuplicateKey(String),
     /// The caller has ended the work, or its temporary file has failed.
     #[error("{0}")]
-    Host(query::Error),
+    Host(sql_values::Error),
     /// A key or a row exceeds its limit.
     #[error("a {part} has {bytes} bytes as JSON, and the maximum is {limit}")]
     TooLarge {
@@ -89,7 +89,7 @@ pub enum Loss {
     Unreadable,
 }
 
-impl From<Error> for query::Error {
+impl From<Error> for sql_values::Error {
     fn from(error: Error) -> Self {
         let (code, hint) = match error {
             Error::Cluster(_) | Error::Disk(_) => {

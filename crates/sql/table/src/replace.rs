@@ -17,8 +17,8 @@ use crate::{
 };
 use bytes::{Buf, Bytes};
 use multiset::Multiset;
-use query::{Value, write::TargetRows};
 use serde::Serialize;
+use sql_values::{TargetRows, Value};
 
 /// A scan of the old rows asks after so many whether it must end.
 const ROWS_PER_CHECK: usize = 256;
@@ -40,7 +40,7 @@ pub struct Workspace<'a> {
     /// Takes the records to write.
     pub records: Spool,
     /// Fails if the work must end.
-    pub check_interrupt: &'a dyn Fn() -> query::Result<()>,
+    pub check_interrupt: &'a dyn Fn() -> sql_values::Result<()>,
 }
 
 /// How many rows a replacement affects.
@@ -240,11 +240,11 @@ impl<'a> Replacement<'a> {
 
 /// Lets a plain `INSERT` give the new rows, after defaults and constraints. It sees no old row.
 impl TargetRows for Replacement<'_> {
-    fn get(&self, _: &[Value]) -> query::Result<Option<Vec<Value>>> {
+    fn get(&self, _: &[Value]) -> sql_values::Result<Option<Vec<Value>>> {
         Ok(None)
     }
 
-    fn insert(&mut self, row: &[Value]) -> query::Result<()> {
+    fn insert(&mut self, row: &[Value]) -> sql_values::Result<()> {
         let encoded = self.old.codec.encode_values(row);
         if self.old.ignored().is_empty() {
             return Ok(self.put(&encoded)?);
@@ -252,7 +252,7 @@ impl TargetRows for Replacement<'_> {
         Ok(self.put_by_content(&encoded, &self.old.content_of(row.to_vec()))?)
     }
 
-    fn delete(&mut self, _: &[Value]) -> query::Result<()> {
+    fn delete(&mut self, _: &[Value]) -> sql_values::Result<()> {
         unreachable!("only a row that exists is deleted")
     }
 
@@ -273,7 +273,7 @@ struct OldRows<'a> {
     part: Part,
     generated: &'a [usize],
     is_matched_by_key: bool,
-    check_interrupt: &'a dyn Fn() -> query::Result<()>,
+    check_interrupt: &'a dyn Fn() -> sql_values::Result<()>,
 }
 
 impl OldRows<'_> {

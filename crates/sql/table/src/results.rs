@@ -3,8 +3,8 @@
 //! The log is a compacted topic with one partition, and all generations of a view share it. It has
 //! a key for each row, one for each error, and one for the marker that ends an epoch.
 use base::varint::{split_varint, write_varint};
-use query::{Value, algebra::encode_row};
 use serde::{Deserialize, Serialize};
+use sql_values::{Value, encode_row};
 
 /// The first byte of the key of a [`Failure`].
 pub const FAILURE: u8 = b'e';
@@ -43,7 +43,7 @@ pub struct LoggedRow<'a> {
     pub layout: u64,
     /// Its key in the view's topic, so that a generation with other columns can delete it there.
     pub public_key: &'a [u8],
-    /// What [`query::algebra::decode_row`] reads.
+    /// What [`sql_values::decode_row`] reads.
     pub columns: &'a [u8],
 }
 

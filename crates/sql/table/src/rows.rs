@@ -20,10 +20,7 @@ use crate::{Description, Error, Loss, Result, Versions, results::ROW};
 use bytes::Bytes;
 use client::consumer::ConsumedRecord;
 use members::Members;
-use query::{
-    Type, Value, Zone,
-    algebra::{canonical_number, encode_key},
-};
+use sql_values::{Type, Value, Zone, canonical_number, encode_key};
 use std::collections::BTreeMap;
 
 /// The header that has the number of a record's version, in decimal digits.
@@ -287,10 +284,10 @@ impl RowCodec {
         };
 
         // A database has values that SQL lacks, such as the numeric NaN.
-        let unreadable = |error: query::Error| {
+        let unreadable = |error: sql_values::Error| {
             let message =
                 format!("the column \"{name}\" has a value that SQL cannot read: {error}");
-            Error::Host(query::Error::new(error.code(), message))
+            Error::Host(sql_values::Error::new(error.code(), message))
         };
         match json_of(member).and_then(|it| self.parse_json(it, column).map_err(unreadable)) {
             // The column has got another type since, so a later record replaces this one.

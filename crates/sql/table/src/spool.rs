@@ -1,7 +1,7 @@
 //! A list of byte strings in a temporary file, for rows that need not fit into memory.
 use crate::{Error, Result};
 use bytes::{Buf, BufMut, Bytes};
-use query::SpillFile;
+use sql_values::SpillFile;
 use std::fmt;
 
 const BLOCK_BYTES: usize = 256 << 10;

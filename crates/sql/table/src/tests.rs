@@ -1,6 +1,6 @@
 //! The stored formats, which must never change, and the decisions of a commit.
 use crate::{journal::to_json, *};
-use query::{Value, Zone, write::TargetRows};
+use sql_values::{TargetRows, Value, Zone};
 
 const DESCRIPTION: &str = concat!(
     r#"{"columns":["#,

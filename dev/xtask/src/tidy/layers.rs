@@ -69,7 +69,8 @@ const PLACES: &[Place] = &[
     place("connect", 11, Kind::Part),
     place("connect_sql", 11, Kind::Part),
     place("sql_plan", 8, Kind::Part),
-    place("query", 9, Kind::Part),
+    place("sql_values", 9, Kind::Part),
+    place("query", 10, Kind::Part),
     place("incremental", 11, Kind::Part),
     place("table", 10, Kind::Part),
     place("sql_topology", 12, Kind::Part),
@@ -117,6 +118,9 @@ const CLUSTER_INTERNALS: &[&str] = &[
     "replication",
 ];
 
+/// Connect with all its connectors. An edit of the query engine must not rebuild them.
+const CONNECT: &[&str] = &["connect", "connectors", "database_connectors", "files"];
+
 /// Packages that bring a runtime, sockets or randomness into whoever depends on them.
 const RUNTIMES: &[&str] = &["tokio", "mio", "async-std", "smol", "openraft"];
 
@@ -155,6 +159,16 @@ pub(super) fn problems(workspace: &Workspace) -> Vec<String> {
             problems.push(format!(
                 "crate `{}`: only `transport` depends on `reqwest`",
                 member.name
+            ));
+        }
+
+        if CONNECT.contains(&place.name)
+            && let Some(path) = workspace.path(&member.package, "mainstem-query")
+        {
+            problems.push(format!(
+                "crate `{}`: reaches the query engine; use `sql_values`: {}",
+                member.name,
+                path.join(" -> ")
             ));
         }
 

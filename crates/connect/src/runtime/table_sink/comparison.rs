@@ -10,7 +10,7 @@ use connect_api::{
     managed::{Mismatch, TableComparison},
     table_sink::{TableLayout, TextRow},
 };
-use query::{Type, Value, Zone, algebra::canonical_number};
+use sql_values::{Type, Value, Zone, canonical_number};
 use table::{
     feed::{Feed, Selection},
     source::Scratch,

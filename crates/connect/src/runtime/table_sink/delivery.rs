@@ -244,7 +244,7 @@ impl Delivery {
                     "{}; to send all rows again, run REFRESH SINK {} TABLE {}",
                     one_line(error),
                     session.name,
-                    query::quote_identifier(name)
+                    sql_values::quote_identifier(name)
                 ),
                 _ => one_line(error),
             });

@@ -2,8 +2,8 @@
 
 use crate::{Error, Result, config_def::Settings, record::Record};
 use connect_api::table_sink::{self, RowOperation, TableLayout, TargetColumn, TextRow};
-use query::{Type, Zone};
 use schema::data::{Data, Logical, Schema, Value};
+use sql_values::{Type, Zone};
 use std::sync::Arc;
 
 /// What a column with a fixed scale gets for a `numeric` that declares none. It holds a quotient.
@@ -169,7 +169,7 @@ impl RecordFormat {
     fn value(&mut self, position: usize, text: &str) -> Result<Value> {
         let (kind, schema) = &self.columns[position];
         let name = &self.layout.columns[position].name;
-        let parsed = query::Value::parse(text, *kind, &self.utc).ok();
+        let parsed = sql_values::Value::parse(text, *kind, &self.utc).ok();
 
         if self.types == Types::Bson
             && parsed
@@ -191,8 +191,8 @@ impl RecordFormat {
         }
     }
 
-    fn convert(&self, value: &query::Value, kind: Type, schema: &Schema) -> Option<Value> {
-        use query::Value as Sql;
+    fn convert(&self, value: &sql_values::Value, kind: Type, schema: &Schema) -> Option<Value> {
+        use sql_values::Value as Sql;
         Some(match (value, kind, self.types) {
             (Sql::Null, ..) => Value::Null,
             (Sql::Bool(truth), ..) => Value::Boolean(*truth),
@@ -237,8 +237,8 @@ impl RecordFormat {
     }
 }
 
-fn has_micros(value: &query::Value) -> bool {
-    matches!(value, query::Value::Timestamp(micros) if micros % 1000 != 0)
+fn has_micros(value: &sql_values::Value) -> bool {
+    matches!(value, sql_values::Value::Timestamp(micros) if micros % 1000 != 0)
 }
 
 impl Types {

@@ -6,8 +6,8 @@ use crate::{
     spec::column::{Column, MAX_PRECISION, Type},
 };
 use connect_api::table_sink::{TableLayout, TargetColumn};
-use query::{Type as SqlType, Value as SqlValue, Zone};
 use schema::data::Value;
+use sql_values::{Type as SqlType, Value as SqlValue, Zone};
 
 /// The scale for a `numeric` that declares none. It holds a quotient.
 const DEFAULT_SCALE: i32 = 20;

@@ -22,8 +22,8 @@ use connect_api::{
     Error, Result,
     table_sink::{RowOperation, TableLayout, TextRow},
 };
-use query::Zone;
 use schema::data::Value;
+use sql_values::Zone;
 use std::time::Instant;
 
 const PAGE_ROWS: usize = 100;
@@ -32,7 +32,7 @@ pub(super) struct TableCopy {
     pub upkeep: Upkeep,
     table: Table,
     layout: TableLayout,
-    types: Vec<query::Type>,
+    types: Vec<sql_values::Type>,
     fields: Fields,
     /// What the table's property says.
     stored: State,

@@ -1,31 +1,12 @@
 //! Compares the expressions of one query before and after a column has got a wider type.
 use super::Expression;
 use crate::{
-    Column, Type,
-    data::NO_MODIFIER,
+    data::cast::is_narrower_integer,
     plan::{Expr, Op},
 };
 
 /// The operators whose results do not depend on the width of their integers, unless they overflow.
 const ARITHMETIC: [&str; 6] = ["+", "-", "*", "/", "%", "abs"];
-
-impl Column {
-    /// Whether each of its values is one of the other column too, with the same bytes.
-    pub fn widens_to(&self, wider: &Self) -> bool {
-        if self.kind != wider.kind {
-            return is_narrower_integer(self.kind, wider.kind);
-        }
-
-        // The modifier of a `numeric` has the scale in its low half, below the precision.
-        let keeps_scale = self.modifier as u16 == wider.modifier as u16;
-        let has_more_digits =
-            self.kind == Type::Numeric && keeps_scale && self.modifier < wider.modifier;
-        let is_longer = self.kind == Type::Varchar
-            && self.modifier != NO_MODIFIER
-            && self.modifier < wider.modifier;
-        self.modifier == wider.modifier || has_more_digits || is_longer
-    }
-}
 
 impl Expression {
     /// Whether the other one gives the same value for each row for which this one does not fail.
@@ -64,11 +45,4 @@ fn without_widening_cast(expr: &Expr) -> &Expr {
         (Op::Cast, [inner]) if is_narrower_integer(inner.kind, expr.kind) => inner,
         _ => expr,
     }
-}
-
-fn is_narrower_integer(narrow: Type, wide: Type) -> bool {
-    matches!(
-        (narrow, wide),
-        (Type::Int2, Type::Int4) | (Type::Int2 | Type::Int4, Type::Int8)
-    )
 }

@@ -1,4 +1,5 @@
 //! The syntax tree. A field `at` is an offset in the query's text.
+pub(crate) use crate::Direction;
 use crate::{Type, Value};
 
 /// An expression.
@@ -94,15 +95,6 @@ impl Call {
 pub(crate) struct SortKey {
     pub node: Node,
     pub direction: Direction,
-}
-
-/// How one key is sorted. The default is ascending, with NULL last.
-#[derive(Clone, Copy, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
-pub struct Direction {
-    /// Whether larger values come first.
-    pub is_descending: bool,
-    /// Whether NULL comes before all values.
-    pub nulls_first: bool,
 }
 
 #[derive(Default)]

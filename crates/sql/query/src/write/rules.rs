@@ -1,7 +1,5 @@
-//! The defaults and constraints of a table.
-//!
-//! The types with `Serialize` are stored with each table, so their names must not change.
-use super::row_function::RowFunctions;
+//! Compiles the defaults and constraints of a table.
+use super::{ColumnRules, Rules, StoredExpression, row_function::RowFunctions};
 use crate::{
     Catalog, Column, Environment, Error, Options, Result, Statement, Table, Value, Zone,
     bind::write::{Rule, bind_rule},
@@ -9,65 +7,16 @@ use crate::{
     error::fail,
     syntax::write::parse_expression,
 };
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// What a table demands of its rows, beyond their types and its key.
-#[derive(Clone, Debug)]
-pub struct Rules {
-    /// One for each column.
-    pub columns: Vec<ColumnRules>,
-    /// Its `CHECK` constraints.
-    pub checks: Vec<Check>,
-}
-
-/// The constraint and the default of one column.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ColumnRules {
-    /// Whether it is `NOT NULL`.
-    pub is_required: bool,
-    /// Its `DEFAULT`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub default: Option<StoredExpression>,
-    /// Set if its default is a counter.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub identity: Option<Identity>,
-}
-
-/// When an identity column takes the next number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Identity {
-    /// Unless the statement has `OVERRIDING SYSTEM VALUE`.
-    Always,
-    /// Unless the statement gives a value.
-    ByDefault,
-}
-
-/// A `CHECK` constraint.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Check {
-    /// Its name.
-    pub name: String,
-    /// What must not be false for any row.
-    pub condition: StoredExpression,
-}
-
-/// An expression in PostgreSQL's dialect.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoredExpression {
-    /// Its text.
-    pub text: String,
-    /// The time zone in which its literals are read.
-    pub zone: String,
-}
-
-impl Rules {
-    /// Fails if a default or a check is not valid for this table.
-    pub fn validate(&self, table: &Table, catalog: &dyn Catalog, options: &Options) -> Result<()> {
-        CompiledRules::new(self, table, catalog, options).map(drop)
-    }
+/// Fails if a default or a check is not valid for this table.
+pub fn validate_rules(
+    rules: &Rules,
+    table: &Table,
+    catalog: &dyn Catalog,
+    options: &Options,
+) -> Result<()> {
+    CompiledRules::new(rules, table, catalog, options).map(drop)
 }
 
 /// Returns the value that existing rows get for a new column. It refuses a volatile default.

@@ -2,8 +2,8 @@
 use super::{ROW, RowFormat, RowSnapshot, Upserts};
 use crate::Result;
 use bytes::Bytes;
-use query::{Index, IndexColumn, Value};
 use serde::{Deserialize, Serialize};
+use sql_values::{Index, IndexColumn, Value};
 
 /// Takes the place of indexed columns that SQL cannot read. Such a row fails the readers of the
 /// index, as it would fail a scan of these columns, and nobody else.
@@ -59,7 +59,7 @@ impl StoredIndex {
 
     /// Returns a row in which only the indexed columns are filled.
     pub(super) fn read_columns(&self, row: &[u8], format: &dyn RowFormat) -> Result<Vec<Value>> {
-        let positions = ascending(self.columns.iter().map(IndexColumn::position).collect());
+        let positions = ascending(self.columns.iter().map(|column| column.position).collect());
         let mut values = vec![Value::Null; positions.last().map_or(0, |last| last + 1)];
         format.read(row, &positions, &mut values)?;
         Ok(values)

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{Error, Result, RowRecord, rows::sort_key};
 use bytes::Bytes;
-use query::{
+use sql_values::{
     Condition, Index, IndexColumn, IndexReader, KeyRange, Scan, ScanDirection, ScanRequest, Value,
 };
 use std::{
@@ -118,9 +118,9 @@ impl RowSnapshot {
     pub fn by_index(
         &self,
         index: &Index,
-        open_space: &dyn Fn() -> query::Result<CopySpace>,
-        check: &dyn Fn() -> query::Result<()>,
-    ) -> query::Result<Self> {
+        open_space: &dyn Fn() -> sql_values::Result<CopySpace>,
+        check: &dyn Fn() -> sql_values::Result<()>,
+    ) -> sql_values::Result<Self> {
         let mut rows = self.clone();
         if !index.is_secondary() {
             return Ok(rows);
@@ -221,7 +221,11 @@ impl RowSnapshot {
 }
 
 impl IndexReader for RowSnapshot {
-    fn scan(&self, range: &KeyRange, direction: ScanDirection) -> query::Result<Box<dyn Scan>> {
+    fn scan(
+        &self,
+        range: &KeyRange,
+        direction: ScanDirection,
+    ) -> sql_values::Result<Box<dyn Scan>> {
         Ok(self.pages_of(range, direction)?.into_scan(None))
     }
 
@@ -230,11 +234,11 @@ impl IndexReader for RowSnapshot {
         range: &KeyRange,
         direction: ScanDirection,
         columns: &[usize],
-    ) -> query::Result<Box<dyn Scan>> {
+    ) -> sql_values::Result<Box<dyn Scan>> {
         Ok(self.pages_of(range, direction)?.into_scan(Some(columns)))
     }
 
-    fn row_count(&self) -> query::Result<u64> {
+    fn row_count(&self) -> sql_values::Result<u64> {
         Ok(self.row_count)
     }
 }
@@ -333,7 +337,7 @@ struct RowScan {
 }
 
 impl Scan for RowScan {
-    fn next(&mut self, row: &mut [Value]) -> query::Result<bool> {
+    fn next(&mut self, row: &mut [Value]) -> sql_values::Result<bool> {
         let Some((_, stored)) = self.pages.next().transpose()? else {
             return Ok(false);
         };

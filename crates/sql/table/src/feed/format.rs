@@ -6,7 +6,7 @@ use crate::{
 use base::hex::to_hex;
 use bytes::{Buf, BufMut, Bytes};
 use client::consumer::ConsumedRecord;
-use query::{Type, Zone, algebra::decode_row};
+use sql_values::{Type, Zone, decode_row};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// A longer key of a view is replaced by its hash, because targets limit the length of keys.

@@ -1,8 +1,8 @@
 //! Histories of replacements, beside a plain list of rows.
 use super::*;
 use crate::{Description, TableColumn, Versions};
-use query::{SpillFile, Type, Zone};
 use serde_json::value::RawValue;
+use sql_values::{SpillFile, Type, Zone};
 use std::sync::Arc;
 use streams::State;
 use xxhash_rust::xxh3::xxh3_64;
@@ -13,12 +13,12 @@ type Row = [i64; 3];
 struct MemoryFile(Vec<u8>);
 
 impl SpillFile for MemoryFile {
-    fn append(&mut self, bytes: &[u8]) -> query::Result<u64> {
+    fn append(&mut self, bytes: &[u8]) -> sql_values::Result<u64> {
         self.0.extend_from_slice(bytes);
         Ok((self.0.len() - bytes.len()) as u64)
     }
 
-    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> query::Result<()> {
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> sql_values::Result<()> {
         buffer.copy_from_slice(&self.0[offset as usize..][..buffer.len()]);
         Ok(())
     }

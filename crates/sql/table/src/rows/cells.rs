@@ -1,7 +1,7 @@
 //! Pure: makes the record of a row from the JSON of its cells, mostly by copying them.
 use super::RowCodec;
-use query::{Error, Result, SqlState, Type, Value};
 use serde_json::value::RawValue;
+use sql_values::{Error, Result, SqlState, Type, Value};
 
 /// Any integer of this length has at most 64 bits.
 const MAX_PLAIN_NUMBER_LENGTH: usize = 18;

@@ -8,7 +8,7 @@ use super::{Members, ROW_NUMBER, RowCodec, RowRecord};
 use crate::{Error, Result, copy::RowFormat, journal::to_json};
 use base::varint::{split_varint, write_varint};
 use bytes::Bytes;
-use query::{Type, Value};
+use sql_values::{Type, Value};
 use xxhash_rust::xxh3::xxh3_64;
 
 const NULL: &str = "null";

@@ -2,7 +2,7 @@
 
 use super::{Member, RowCodec, RowRecord};
 use crate::{Error, Result, Versions};
-use query::Value;
+use sql_values::Value;
 use std::sync::{PoisonError, RwLock};
 
 impl RowCodec {

@@ -4,8 +4,8 @@
 use super::{MAX_KEY_BYTES, Member, Members, RowCodec, RowRecord, check_size, write_string};
 use crate::{Error, Loss, Result};
 use bytes::Bytes;
-use query::{Type, Value, algebra::canonical_number};
 use serde_json::value::RawValue;
+use sql_values::{Type, Value, canonical_number};
 use std::borrow::Cow;
 
 /// One value of a row that comes from a database.
@@ -125,7 +125,7 @@ impl RowCodec {
 /// Returns the text that PostgreSQL prints for a value, or the given one if SQL cannot read that.
 pub fn canonical_text(text: &str, type_name: &str) -> String {
     let kind = Type::from_name(type_name).unwrap_or(Type::Text);
-    let utc = query::Zone::utc();
+    let utc = sql_values::Zone::utc();
     Value::parse(text, kind, &utc).map_or_else(|_| text.to_owned(), |it| it.to_text(kind, &utc))
 }
 

@@ -244,7 +244,7 @@ impl SourceTable {
 mod tests {
     use super::*;
     use crate::TableColumn;
-    use query::Type;
+    use sql_values::Type;
     use std::collections::BTreeMap;
 
     fn cells(id: u32, text: &str) -> [Cell<'_>; 2] {

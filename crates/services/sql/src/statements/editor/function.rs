@@ -233,7 +233,8 @@ impl Editor<'_> {
 
         for view in self.objects.relations.values() {
             let attempt = |scope: &Scope<'_>| match view.stored() {
-                Some(table) => table.versions.current().rules().validate(
+                Some(table) => query::write::validate_rules(
+                    &table.versions.current().rules(),
                     &view.table(),
                     &*scope.context,
                     &scope.context.options(),

@@ -285,10 +285,8 @@ impl Editor<'_> {
     pub(super) fn validate_rules(&self, view: &Relation) -> Result<()> {
         let context = &*self.scope.context;
         view.stored().iter().try_for_each(|it| {
-            it.versions
-                .current()
-                .rules()
-                .validate(&view.table(), context, &context.options())
+            let rules = it.versions.current().rules();
+            query::write::validate_rules(&rules, &view.table(), context, &context.options())
         })
     }
 

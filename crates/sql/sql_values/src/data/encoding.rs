@@ -145,7 +145,7 @@ fn write_json(json: &Json, out: &mut Vec<u8>) {
 }
 
 /// Writes twice the scale and the digits. One is added if the digits need more than 64 bits.
-pub(crate) fn write_decimal(number: &Decimal, out: &mut Vec<u8>) {
+pub fn write_decimal(number: &Decimal, out: &mut Vec<u8>) {
     let small = number
         .unscaled_i128()
         .and_then(|digits| i64::try_from(digits).ok());
@@ -159,7 +159,9 @@ pub(crate) fn write_decimal(number: &Decimal, out: &mut Vec<u8>) {
     }
 }
 
-pub(crate) fn write_integer(number: i64, out: &mut Vec<u8>) {
+/// Appends an integer without a tag.
+#[inline]
+pub fn write_integer(number: i64, out: &mut Vec<u8>) {
     write_varint(to_zigzag(number), out);
 }
 
@@ -174,25 +176,30 @@ fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Reads values from the front of some bytes.
-pub(crate) struct Reader<'a> {
+#[derive(Debug)]
+pub struct Reader<'a> {
     rest: &'a [u8],
     depth: usize,
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) fn new(rest: &'a [u8]) -> Self {
+    /// Starts at the first byte.
+    pub fn new(rest: &'a [u8]) -> Self {
         Self { rest, depth: 0 }
     }
 
-    pub(crate) fn is_at_end(&self) -> bool {
+    /// Whether all bytes have been read.
+    pub fn is_at_end(&self) -> bool {
         self.rest.is_empty()
     }
 
-    pub(crate) fn integer<T: TryFrom<i64>>(&mut self) -> Option<T> {
+    /// Reads what [`write_integer`] has written.
+    pub fn integer<T: TryFrom<i64>>(&mut self) -> Option<T> {
         T::try_from(from_zigzag(split_varint(&mut self.rest)?)).ok()
     }
 
-    pub(crate) fn decimal(&mut self) -> Option<Decimal> {
+    /// Reads what [`write_decimal`] has written.
+    pub fn decimal(&mut self) -> Option<Decimal> {
         let header: i64 = self.integer()?;
         let scale = i32::try_from(header >> 1).ok()?;
         Some(if header & 1 == 0 {

@@ -36,7 +36,7 @@ const UNITS: &[(&str, [i64; 3])] = &[
 ];
 
 /// Returns the name of a unit, and its months, days and microseconds.
-pub(crate) fn unit(word: &str) -> Option<(&'static str, [i64; 3])> {
+pub fn unit(word: &str) -> Option<(&'static str, [i64; 3])> {
     let (names, length) = UNITS
         .iter()
         .find(|(names, _)| names.split(' ').any(|name| name.eq_ignore_ascii_case(word)))?;
@@ -44,7 +44,8 @@ pub(crate) fn unit(word: &str) -> Option<(&'static str, [i64; 3])> {
 }
 
 impl Interval {
-    pub(crate) fn from_micros(micros: i64) -> Self {
+    /// Returns one without months or days.
+    pub fn from_micros(micros: i64) -> Self {
         Self {
             months: 0,
             days: 0,
@@ -52,7 +53,8 @@ impl Interval {
         }
     }
 
-    pub(crate) fn from_parts([months, days, micros]: [i128; 3]) -> Result<Self> {
+    /// Fails if a part is out of range.
+    pub fn from_parts([months, days, micros]: [i128; 3]) -> Result<Self> {
         match (months.try_into(), days.try_into(), micros.try_into()) {
             (Ok(months), Ok(days), Ok(micros)) => Ok(Self {
                 months,
@@ -63,12 +65,13 @@ impl Interval {
         }
     }
 
-    pub(crate) fn parts(self) -> [i128; 3] {
+    /// Returns its months, days and microseconds.
+    pub fn parts(self) -> [i128; 3] {
         [self.months.into(), self.days.into(), self.micros.into()]
     }
 
     /// The microseconds by which intervals are compared. A month counts as 30 days.
-    pub(crate) fn span(self) -> i128 {
+    pub fn span(self) -> i128 {
         let [months, days, micros] = self.parts();
         (months * 30 + days) * i128::from(DAY) + micros
     }
@@ -78,16 +81,18 @@ impl Interval {
         i64::try_from(self.span()).ok().filter(|_| self.months == 0)
     }
 
-    pub(crate) fn plus(self, other: Self) -> Result<Self> {
+    /// Adds part by part.
+    pub fn plus(self, other: Self) -> Result<Self> {
         Self::from_parts([0, 1, 2].map(|part| self.parts()[part] + other.parts()[part]))
     }
 
-    pub(crate) fn negated(self) -> Result<Self> {
+    /// Changes the sign of each part.
+    pub fn negated(self) -> Result<Self> {
         Self::from_parts(self.parts().map(|part| -part))
     }
 
     /// Multiplies or divides each part. Fractions of months and days move to the next smaller part.
-    pub(crate) fn scaled(self, scale: &dyn Fn(f64) -> f64) -> Result<Self> {
+    pub fn scaled(self, scale: &dyn Fn(f64) -> f64) -> Result<Self> {
         let round = |number: f64| (number * 1e6).round_ties_even() / 1e6;
         let months = scale(self.months.into());
         let days = scale(self.days.into());
@@ -109,7 +114,7 @@ impl Interval {
     }
 
     /// Adds it to a timestamp. Months and days keep the local time of day.
-    pub(crate) fn add_to(self, mut instant: i64, zone: &Zone) -> Result<i64> {
+    pub fn add_to(self, mut instant: i64, zone: &Zone) -> Result<i64> {
         if matches!(instant, i64::MIN | i64::MAX) {
             return Ok(instant);
         }
@@ -136,7 +141,7 @@ impl Interval {
     }
 
     /// Drops what is smaller than a unit of this length.
-    pub(crate) fn truncated(self, length: [i64; 3]) -> Self {
+    pub fn truncated(self, length: [i64; 3]) -> Self {
         match length {
             [0, 0, micros] => Self {
                 micros: self.micros - self.micros % micros,

@@ -23,7 +23,8 @@ fn number_rank(kind: Type) -> Option<usize> {
     .position(|known| *known == kind)
 }
 
-pub(crate) fn is_implicit(from: Type, to: Type) -> bool {
+/// Whether an expression gets this cast without asking for it.
+pub fn is_implicit(from: Type, to: Type) -> bool {
     match (from, to) {
         _ if from == to => true,
         (Type::Unknown, _)
@@ -42,7 +43,7 @@ pub(crate) fn is_implicit(from: Type, to: Type) -> bool {
 }
 
 /// Whether a value can be stored in a column without an explicit cast.
-pub(crate) fn is_assignable(from: Type, to: Type) -> bool {
+pub fn is_assignable(from: Type, to: Type) -> bool {
     match (from, to) {
         _ if is_implicit(from, to) || to.is_string() => true,
         (Type::Timestamp | Type::TimestampTz, Type::Date | Type::Time | Type::Timestamp)
@@ -54,7 +55,8 @@ pub(crate) fn is_assignable(from: Type, to: Type) -> bool {
     }
 }
 
-pub(crate) fn exists(from: Type, to: Type) -> bool {
+/// Whether an explicit cast is allowed.
+pub fn exists(from: Type, to: Type) -> bool {
     match (from, to) {
         _ if is_implicit(from, to) || from.is_string() || to.is_string() => true,
         (Type::Bool | Type::Char, Type::Int4)
@@ -69,7 +71,7 @@ pub(crate) fn exists(from: Type, to: Type) -> bool {
 }
 
 /// Whether a cast leaves every value as it is.
-pub(crate) fn keeps_value(from: Type, to: Type) -> bool {
+pub fn keeps_value(from: Type, to: Type) -> bool {
     from == to
         || matches!(
             (from, to),
@@ -84,7 +86,7 @@ pub(crate) fn keeps_value(from: Type, to: Type) -> bool {
 }
 
 /// Casts a value that is not NULL. The caller casts arrays by element, and resolves objects.
-pub(crate) fn convert(value: &Value, from: Type, to: Type, zone: &Zone) -> Result<Value> {
+pub fn convert(value: &Value, from: Type, to: Type, zone: &Zone) -> Result<Value> {
     let local = |micros: i64| {
         if from == Type::TimestampTz {
             zone.to_local(micros)
@@ -163,7 +165,7 @@ pub(crate) fn convert(value: &Value, from: Type, to: Type, zone: &Zone) -> Resul
 }
 
 /// Rounds, cuts or pads a value as a type modifier says.
-pub(crate) fn apply_modifier(value: Value, kind: Type, modifier: i32) -> Result<Value> {
+pub fn apply_modifier(value: Value, kind: Type, modifier: i32) -> Result<Value> {
     let round = |micros: i64| {
         let step = 10_i64.pow(6 - modifier.min(6) as u32);
         micros.saturating_add(micros.signum() * (step / 2)) / step * step
@@ -204,7 +206,8 @@ pub(crate) fn apply_modifier(value: Value, kind: Type, modifier: i32) -> Result<
 }
 
 /// Checks the range of an integer type. `None` is a result that has overflowed.
-pub(crate) fn integer(number: Option<i64>, kind: Type) -> Result<Value> {
+#[inline]
+pub fn integer(number: Option<i64>, kind: Type) -> Result<Value> {
     let checked = number.and_then(|number| match kind {
         Type::Int2 => i16::try_from(number).ok().map(i64::from),
         Type::Int4 => i32::try_from(number).ok().map(i64::from),
@@ -220,12 +223,8 @@ pub(crate) fn integer(number: Option<i64>, kind: Type) -> Result<Value> {
 
 /// Rounds to a floating-point type. An infinity or a zero that the operands do not explain is an
 /// error.
-pub(crate) fn float(
-    number: f64,
-    kind: Type,
-    may_be_infinite: bool,
-    may_be_zero: bool,
-) -> Result<Value> {
+#[inline]
+pub fn float(number: f64, kind: Type, may_be_infinite: bool, may_be_zero: bool) -> Result<Value> {
     let number = if matches!(kind, Type::Float4) {
         f64::from(number as f32)
     } else {
@@ -238,4 +237,12 @@ pub(crate) fn float(
         fail!(NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: underflow");
     }
     Ok(Value::Float(number))
+}
+
+/// Whether both are integer types, and the first has fewer bits.
+pub fn is_narrower_integer(narrow: Type, wide: Type) -> bool {
+    matches!(
+        (narrow, wide),
+        (Type::Int2, Type::Int4) | (Type::Int2 | Type::Int4, Type::Int8)
+    )
 }

@@ -1,7 +1,7 @@
 //! The documents of `jsonb`. Numbers are exact, and keys are unique and sorted by length.
 mod reader;
 
-pub(crate) use reader::members;
+pub use reader::members;
 
 use super::{Type, Value, Zone, calendar, numeric};
 use base::ColdSort;
@@ -40,8 +40,9 @@ pub enum Json {
 }
 
 /// The type of a JSON value, in the order in which PostgreSQL sorts different types.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum JsonKind {
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[expect(missing_docs, reason = "the names are those of JSON")]
+pub enum JsonKind {
     Null,
     String,
     Number,
@@ -52,7 +53,7 @@ pub(crate) enum JsonKind {
 
 impl JsonKind {
     /// Returns the name that `json_typeof` gives it.
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Null => "null",
             Self::String => "string",
@@ -66,7 +67,7 @@ impl JsonKind {
 
 impl Json {
     /// Returns an object. Of equal keys, the last counts.
-    pub(crate) fn object(mut entries: Vec<(Arc<str>, Self)>) -> Self {
+    pub fn object(mut entries: Vec<(Arc<str>, Self)>) -> Self {
         entries.reverse();
         entries.cold_sort_by(|left, right| key_order(&left.0, &right.0));
         entries.dedup_by(|left, right| left.0 == right.0);
@@ -87,7 +88,8 @@ impl Json {
         }
     }
 
-    pub(crate) fn is_struct(&self) -> bool {
+    /// Whether it is an object that was made from a struct.
+    pub fn is_struct(&self) -> bool {
         matches!(
             self,
             Self::Object {
@@ -98,7 +100,7 @@ impl Json {
     }
 
     /// Returns an object whose keys match as those of this one do.
-    pub(crate) fn with_entries(&self, entries: Vec<(Arc<str>, Self)>) -> Self {
+    pub fn with_entries(&self, entries: Vec<(Arc<str>, Self)>) -> Self {
         let object = Self::object(entries);
         if self.is_struct() {
             object.into_struct()
@@ -131,7 +133,7 @@ impl Json {
     }
 
     /// Returns the elements of an array, and none for other values.
-    pub(crate) fn items(&self) -> &[Self] {
+    pub fn items(&self) -> &[Self] {
         if let Self::Array(items) = self {
             items
         } else {
@@ -140,7 +142,7 @@ impl Json {
     }
 
     /// Returns the entries of an object, and none for other values.
-    pub(crate) fn entries(&self) -> &[(Arc<str>, Self)] {
+    pub fn entries(&self) -> &[(Arc<str>, Self)] {
         if let Self::Object { entries, .. } = self {
             entries
         } else {
@@ -148,13 +150,14 @@ impl Json {
         }
     }
 
-    pub(crate) fn get(&self, key: &str) -> Option<&Self> {
+    /// Returns the value of an [`entry`](Self::entry).
+    pub fn get(&self, key: &str) -> Option<&Self> {
         self.entry(key).map(|entry| &entry.1)
     }
 
     /// Returns the entry for a key. In a struct, a key in another case matches if no exact one
     /// does.
-    pub(crate) fn entry(&self, key: &str) -> Option<&(Arc<str>, Self)> {
+    pub fn entry(&self, key: &str) -> Option<&(Arc<str>, Self)> {
         let entries = self.entries();
         match entries.binary_search_by(|(name, _)| key_order(name, key)) {
             Ok(index) => Some(&entries[index]),
@@ -165,11 +168,13 @@ impl Json {
         }
     }
 
-    pub(crate) fn is_scalar(&self) -> bool {
+    /// Whether it is neither an array nor an object.
+    pub fn is_scalar(&self) -> bool {
         !matches!(self, Self::Array(_) | Self::Object { .. })
     }
 
-    pub(crate) fn kind(&self) -> JsonKind {
+    /// Returns its type.
+    pub fn kind(&self) -> JsonKind {
         match self {
             Self::Null => JsonKind::Null,
             Self::String(_) => JsonKind::String,
@@ -185,7 +190,7 @@ impl Json {
     }
 
     /// Compares whole documents, among which PostgreSQL puts the empty array first.
-    pub(crate) fn compare_documents(&self, other: &Self) -> Ordering {
+    pub fn compare_documents(&self, other: &Self) -> Ordering {
         let is_empty = |json: &Self| matches!(json, Self::Array(items) if items.is_empty());
         is_empty(other)
             .cmp(&is_empty(self))
@@ -233,7 +238,8 @@ impl Json {
         }
     }
 
-    pub(crate) fn heap_bytes(&self) -> usize {
+    /// Estimates the memory that it owns.
+    pub fn heap_bytes(&self) -> usize {
         2 * size_of::<Self>()
             + match self {
                 Self::Null | Self::Bool(_) => 0,
@@ -271,7 +277,7 @@ impl fmt::Display for Json {
 }
 
 /// Joins texts, and puts brackets around them.
-pub(crate) fn list(
+pub fn list(
     [open, separator, close]: [&str; 3],
     items: &mut dyn Iterator<Item = String>,
 ) -> String {
@@ -284,14 +290,14 @@ pub(crate) fn list(
 }
 
 /// Writes a text as a JSON string.
-pub(crate) fn quote(text: &str) -> String {
+pub fn quote(text: &str) -> String {
     let mut out = String::new();
     Writer::new(&mut out, &Dialect::STANDARD).string(text);
     out
 }
 
 /// Returns the text of `to_json`.
-pub(crate) fn encode(value: &Value, kind: Type, zone: &Zone) -> String {
+pub fn encode(value: &Value, kind: Type, zone: &Zone) -> String {
     let text = || value.to_text(kind, zone);
     match value {
         Value::Null => "null".to_owned(),

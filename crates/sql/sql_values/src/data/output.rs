@@ -95,7 +95,8 @@ fn needs_quotes(text: &str, brackets: [u8; 2]) -> bool {
         })
 }
 
-pub(crate) fn encode_hex(bytes: &[u8]) -> String {
+/// Returns two hexadecimal digits for each byte, in lower case.
+pub fn encode_hex(bytes: &[u8]) -> String {
     bytes
         .iter()
         .flat_map(|byte| [byte >> 4, byte & 15])

@@ -120,8 +120,9 @@ impl Error {
         Self::formatted(code, format_args!("{message}"))
     }
 
+    /// Returns an error for the macros, with little code where it is called.
     #[cold]
-    pub(crate) fn formatted(code: SqlState, message: fmt::Arguments<'_>) -> Self {
+    pub fn formatted(code: SqlState, message: fmt::Arguments<'_>) -> Self {
         let mut message = fmt::format(message);
         if message.len() > MAX_MESSAGE_BYTES {
             message = format!(
@@ -179,6 +180,7 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {}
 
 /// Makes an error from the name of its code and a format string.
+#[macro_export]
 macro_rules! error {
     ($code:ident, $($message:tt)+) => {
         $crate::Error::formatted($crate::SqlState::$code, format_args!($($message)+))
@@ -186,10 +188,11 @@ macro_rules! error {
 }
 
 /// Returns an error from the function. `CODE @ offset` gives it a position.
+#[macro_export]
 macro_rules! fail {
     ($code:ident $(@ $at:expr)?, $($message:tt)+) => {
-        return Err($crate::error::error!($code, $($message)+)$(.at($at))?)
+        return Err($crate::error!($code, $($message)+)$(.at($at))?)
     };
 }
 
-pub(crate) use {error, fail};
+pub use {error, fail};

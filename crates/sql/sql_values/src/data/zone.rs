@@ -79,7 +79,7 @@ impl Zone {
     }
 
     /// Reads the zone of a literal or of `AT TIME ZONE`, which may be an abbreviation.
-    pub(crate) fn in_query(name: &str) -> Result<Self> {
+    pub fn in_query(name: &str) -> Result<Self> {
         match ABBREVIATIONS
             .iter()
             .find(|(known, _)| known.eq_ignore_ascii_case(name))
@@ -104,7 +104,7 @@ impl Zone {
     }
 
     /// Returns the zone that is always this far east of UTC.
-    pub(crate) fn fixed(micros: i64) -> Result<Self> {
+    pub fn fixed(micros: i64) -> Result<Self> {
         let offset = i32::try_from(micros / SECOND)
             .ok()
             .and_then(|seconds| Offset::from_seconds(seconds).ok());
@@ -114,23 +114,25 @@ impl Zone {
     }
 
     /// The microseconds east of UTC at an instant.
-    pub(crate) fn offset(&self, instant: i64) -> i64 {
+    pub fn offset(&self, instant: i64) -> i64 {
         i64::from(self.0.to_offset(in_range(instant)).seconds()) * SECOND
     }
 
-    pub(crate) fn abbreviation(&self, instant: i64) -> String {
+    /// Returns its short name at an instant, such as `CEST`.
+    pub fn abbreviation(&self, instant: i64) -> String {
         self.0
             .to_offset_info(in_range(instant))
             .abbreviation()
             .to_owned()
     }
 
-    pub(crate) fn to_local(&self, instant: i64) -> i64 {
+    /// Returns the local time of an instant.
+    pub fn to_local(&self, instant: i64) -> i64 {
         shift(instant, self.offset(instant))
     }
 
     /// Returns the microseconds from an instant to the next change of the offset.
-    pub(crate) fn until_transition(&self, instant: i64) -> Option<i64> {
+    pub fn until_transition(&self, instant: i64) -> Option<i64> {
         let start = in_range(instant);
         let next = self.0.following(start).next()?.timestamp();
         Some((next.as_second() - start.as_second()) * SECOND - instant.rem_euclid(SECOND))
@@ -138,7 +140,7 @@ impl Zone {
 
     /// Returns the microseconds from a local time to the next one for which
     /// [`to_instant`](Self::to_instant) uses another offset.
-    pub(crate) fn until_local_transition(&self, local: i64) -> Option<i64> {
+    pub fn until_local_transition(&self, local: i64) -> Option<i64> {
         // No offset is as large as this.
         let mut instant = local.checked_sub(2 * DAY)?;
         while self.to_local(instant) <= local {
@@ -148,7 +150,7 @@ impl Zone {
     }
 
     /// A local time that is skipped or repeated gets the later of its two instants.
-    pub(crate) fn to_instant(&self, local: i64) -> i64 {
+    pub fn to_instant(&self, local: i64) -> i64 {
         let (AmbiguousOffset::Unambiguous { offset }
         | AmbiguousOffset::Gap { before: offset, .. }
         | AmbiguousOffset::Fold { after: offset, .. }) = self

@@ -5,10 +5,10 @@ use crate::{
 };
 use num_bigint::BigInt;
 use schema::data::Decimal;
-pub(crate) use schema::data::Rounding;
+pub use schema::data::Rounding;
 
 /// The maximum number of digits on each side of the point. It bounds the time of one operation.
-pub(crate) const MAX_DIGITS: i32 = 4000;
+pub const MAX_DIGITS: i32 = 4000;
 
 /// All that fit into 128 bits.
 static POWERS_OF_TEN: [i128; 39] = {
@@ -21,15 +21,18 @@ static POWERS_OF_TEN: [i128; 39] = {
     powers
 };
 
-pub(crate) fn overflow() -> Error {
+/// Returns the error for a number with too many digits.
+pub fn overflow() -> Error {
     error!(NUMERIC_VALUE_OUT_OF_RANGE, "value overflows numeric format")
 }
 
-pub(crate) fn division_by_zero() -> Error {
+/// Returns the error for a divisor of zero.
+pub fn division_by_zero() -> Error {
     error!(DIVISION_BY_ZERO, "division by zero")
 }
 
-pub(crate) fn parse(text: &str) -> Result<Decimal> {
+/// Reads the text form.
+pub fn parse(text: &str) -> Result<Decimal> {
     let trimmed = text.trim_ascii();
     if trimmed.len() > 2 * MAX_DIGITS as usize {
         return Err(overflow());
@@ -51,7 +54,7 @@ pub(crate) fn parse(text: &str) -> Result<Decimal> {
 }
 
 /// Rounds to a scale. A negative one rounds to tens, hundreds and so on.
-pub(crate) fn round(number: &Decimal, scale: i32, rounding: Rounding) -> Result<Decimal> {
+pub fn round(number: &Decimal, scale: i32, rounding: Rounding) -> Result<Decimal> {
     let rounded = number.round(scale, rounding).ok_or_else(overflow)?;
     if scale < 0 {
         round(&rounded, 0, rounding)
@@ -60,8 +63,9 @@ pub(crate) fn round(number: &Decimal, scale: i32, rounding: Rounding) -> Result<
     }
 }
 
+/// Adds without rounding.
 #[inline]
-pub(crate) fn add(left: &Decimal, right: &Decimal) -> Decimal {
+pub fn add(left: &Decimal, right: &Decimal) -> Decimal {
     if left.scale() == right.scale()
         && let Some((augend, addend)) = left.unscaled_i128().zip(right.unscaled_i128())
         && let Some(sum) = augend.checked_add(addend)
@@ -92,14 +96,16 @@ fn add_rescaled(left: &Decimal, right: &Decimal) -> Decimal {
     }
 }
 
-pub(crate) fn negate(number: &Decimal) -> Decimal {
+/// Changes the sign.
+pub fn negate(number: &Decimal) -> Decimal {
     match number.unscaled_i128().and_then(i128::checked_neg) {
         Some(digits) => Decimal::new(digits, number.scale()),
         None => Decimal::from_bigint(-number.unscaled().into_owned(), number.scale()),
     }
 }
 
-pub(crate) fn abs(number: &Decimal) -> Decimal {
+/// Removes the sign.
+pub fn abs(number: &Decimal) -> Decimal {
     if number.is_negative() {
         negate(number)
     } else {
@@ -107,16 +113,18 @@ pub(crate) fn abs(number: &Decimal) -> Decimal {
     }
 }
 
-pub(crate) fn subtract(left: &Decimal, right: &Decimal) -> Decimal {
+/// Subtracts without rounding.
+pub fn subtract(left: &Decimal, right: &Decimal) -> Decimal {
     add(left, &negate(right))
 }
 
-pub(crate) fn multiply(left: &Decimal, right: &Decimal) -> Result<Decimal> {
+/// Multiplies, and fails if the product has too many digits.
+pub fn multiply(left: &Decimal, right: &Decimal) -> Result<Decimal> {
     bounded(times(left, right))
 }
 
 /// Multiplies without a limit on the number of digits.
-pub(crate) fn times(left: &Decimal, right: &Decimal) -> Decimal {
+pub fn times(left: &Decimal, right: &Decimal) -> Decimal {
     let scale = left.scale() + right.scale();
     let small_product = left
         .unscaled_i128()
@@ -130,7 +138,7 @@ pub(crate) fn times(left: &Decimal, right: &Decimal) -> Decimal {
 }
 
 /// Divides with the scale that PostgreSQL chooses, from an estimate of the quotient's size.
-pub(crate) fn divide(left: &Decimal, right: &Decimal) -> Result<Decimal> {
+pub fn divide(left: &Decimal, right: &Decimal) -> Result<Decimal> {
     let (left_weight, left_digit) = leading_digit(left);
     let (right_weight, right_digit) = leading_digit(right);
     let weight = left_weight - right_weight - i32::from(left_digit <= right_digit);
@@ -142,7 +150,8 @@ pub(crate) fn divide(left: &Decimal, right: &Decimal) -> Result<Decimal> {
     )
 }
 
-pub(crate) fn divide_to(
+/// Divides, and rounds the quotient to a scale.
+pub fn divide_to(
     left: &Decimal,
     right: &Decimal,
     scale: i32,
@@ -154,13 +163,14 @@ pub(crate) fn divide_to(
     bounded(left.divide(right, scale, rounding).ok_or_else(overflow)?)
 }
 
-pub(crate) fn remainder(left: &Decimal, right: &Decimal) -> Result<Decimal> {
+/// Returns the remainder, which has the sign of the dividend.
+pub fn remainder(left: &Decimal, right: &Decimal) -> Result<Decimal> {
     let quotient = divide_to(left, right, 0, Rounding::Down)?;
     Ok(subtract(left, &multiply(&quotient, right)?))
 }
 
 /// Returns the square root of a number that is not negative.
-pub(crate) fn square_root(number: &Decimal, scale: i32) -> Result<Decimal> {
+pub fn square_root(number: &Decimal, scale: i32) -> Result<Decimal> {
     let root = round(number, 2 * (scale + 1), Rounding::Down)?
         .unscaled()
         .sqrt();
@@ -173,12 +183,12 @@ pub(crate) fn square_root(number: &Decimal, scale: i32) -> Result<Decimal> {
 
 /// The scale of an inexact result near `10^exponent`: 16 significant digits, and no fewer places
 /// than the input has.
-pub(crate) fn result_scale(exponent: i32, input_scale: i32) -> i32 {
+pub fn result_scale(exponent: i32, input_scale: i32) -> i32 {
     (16 - exponent).max(input_scale).clamp(0, 1000)
 }
 
 /// The power of ten of the first digit, or 0 for zero.
-pub(crate) fn exponent(number: &Decimal) -> i32 {
+pub fn exponent(number: &Decimal) -> i32 {
     if number.is_zero() {
         0
     } else {
@@ -199,7 +209,7 @@ fn leading_digit(number: &Decimal) -> (i32, i128) {
 }
 
 /// Removes the zeros at the end of the fraction.
-pub(crate) fn trim(number: &Decimal) -> Decimal {
+pub fn trim(number: &Decimal) -> Decimal {
     let Some(mut unscaled) = number.unscaled_i128() else {
         let zeros = number
             .unscaled()
@@ -222,7 +232,7 @@ pub(crate) fn trim(number: &Decimal) -> Decimal {
 }
 
 /// Estimates its memory, or the length of its text if that is more.
-pub(crate) fn heap_bytes(number: &Decimal) -> usize {
+pub fn heap_bytes(number: &Decimal) -> usize {
     let digits = if number.unscaled_i128().is_some() {
         16
     } else {

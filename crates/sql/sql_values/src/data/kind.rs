@@ -279,12 +279,12 @@ impl Type {
     }
 
     /// Its name, or that of its elements if it is an array.
-    pub(crate) fn base_name(self) -> &'static str {
+    pub fn base_name(self) -> &'static str {
         self.entry().name
     }
 
     /// A literal is text where nothing else decides its type.
-    pub(crate) fn or_text(self) -> Self {
+    pub fn or_text(self) -> Self {
         if self == Self::Unknown {
             Self::Text
         } else {
@@ -292,20 +292,23 @@ impl Type {
         }
     }
 
-    pub(crate) fn is_array(self) -> bool {
+    /// Whether it is an array.
+    pub fn is_array(self) -> bool {
         matches!(self, Self::Array(_))
     }
 
-    pub(crate) fn is_integer(self) -> bool {
+    /// Whether it is `smallint`, `integer` or `bigint`.
+    pub fn is_integer(self) -> bool {
         matches!(self, Self::Int2 | Self::Int4 | Self::Int8)
     }
 
-    pub(crate) fn is_string(self) -> bool {
+    /// Whether it is `text`, `varchar`, `character` or `name`.
+    pub fn is_string(self) -> bool {
         matches!(self, Self::Text | Self::Varchar | Self::Bpchar | Self::Name)
     }
 
     /// Whether it is an OID that is shown as a name.
-    pub(crate) fn is_object(self) -> bool {
+    pub fn is_object(self) -> bool {
         matches!(
             self,
             Self::RegClass | Self::RegType | Self::RegProc | Self::RegNamespace | Self::RegRole
@@ -313,19 +316,21 @@ impl Type {
     }
 
     /// Whether it wins among the types of its category when a call is ambiguous.
-    pub(crate) fn is_preferred(self) -> bool {
+    pub fn is_preferred(self) -> bool {
         matches!(
             self,
             Self::Bool | Self::Float8 | Self::Oid | Self::Text | Self::TimestampTz | Self::Interval
         )
     }
 
-    pub(crate) fn is_comparable(self) -> bool {
+    /// Whether its values have an equality and an order.
+    pub fn is_comparable(self) -> bool {
         !matches!(self, Self::Json | Self::Void | Self::Array(Self::Json))
     }
 
     /// The subscript of the first element.
-    pub(crate) fn lower_bound(self) -> i64 {
+    #[inline]
+    pub fn lower_bound(self) -> i64 {
         i64::from(self.is_array())
     }
 

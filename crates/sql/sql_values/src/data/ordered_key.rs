@@ -4,15 +4,23 @@
 //! key is a prefix of another. So keys can be concatenated, and inverting their bits reverses their
 //! order. This is a stored format, and it decides the partition of a row.
 use super::{Json, Value, numeric};
-use crate::syntax::tree::Direction;
 use schema::data::Decimal;
 
 /// Ends a list or a string. It sorts before any further element.
 const END: u8 = 0;
 const NULL_FIRST: u8 = 1;
 /// Begins the key of each value but NULL, in both directions.
-pub(crate) const NOT_NULL: u8 = 2;
+pub const NOT_NULL: u8 = 2;
 const NULL_LAST: u8 = 3;
+
+/// How one key is sorted. The default is ascending, with NULL last.
+#[derive(Clone, Copy, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
+pub struct Direction {
+    /// Whether larger values come first.
+    pub is_descending: bool,
+    /// Whether NULL comes before all values.
+    pub nulls_first: bool,
+}
 
 /// Appends the key of some values, in ascending order with NULL last.
 pub fn encode_key(values: &[Value], out: &mut Vec<u8>) {
@@ -38,7 +46,8 @@ pub fn invert_key(key: &mut [u8]) {
     }
 }
 
-pub(crate) fn write_key(value: &Value, direction: Direction, out: &mut Vec<u8>) {
+/// Appends the key of one value.
+pub fn write_key(value: &Value, direction: Direction, out: &mut Vec<u8>) {
     if value.is_null() {
         return out.push(if direction.nulls_first {
             NULL_FIRST

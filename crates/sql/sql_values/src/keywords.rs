@@ -21,7 +21,7 @@ const QUOTED: &str = "\
     values varchar";
 
 /// These need `AS` to name a column of the result.
-pub(super) const NEED_AS: &str = "\
+pub const NEED_AS: &str = "\
     array as create except fetch filter for from grant group having intersect into limit offset \
     on order over overlaps returning to union where window with within without";
 
@@ -30,7 +30,8 @@ pub fn reserved_words() -> impl Iterator<Item = &'static str> {
     RESERVED.split(' ')
 }
 
-pub(super) fn is_reserved(word: &str) -> bool {
+/// Whether a word is a name only in quotes.
+pub fn is_reserved(word: &str) -> bool {
     static WORDS: LazyLock<HashSet<&str>> = LazyLock::new(|| reserved_words().collect());
     WORDS.contains(word)
 }

@@ -97,6 +97,7 @@ impl Value {
     }
 
     /// Returns the text of a string, and an empty text for other values.
+    #[inline]
     pub fn as_str(&self) -> &str {
         if let Self::Text(text) = self {
             text.as_str()
@@ -106,6 +107,7 @@ impl Value {
     }
 
     /// Returns the integer that represents it, and 0 if there is none.
+    #[inline]
     pub fn as_int(&self) -> i64 {
         match self {
             Self::Int(number) | Self::Time(number) | Self::Timestamp(number) => *number,
@@ -117,6 +119,7 @@ impl Value {
     }
 
     /// Returns the elements of an array, and none for other values.
+    #[inline]
     pub fn items(&self) -> &[Self] {
         if let Self::Array(items) = self {
             items
@@ -125,7 +128,9 @@ impl Value {
         }
     }
 
-    pub(crate) fn fields(&self) -> &[Field] {
+    /// Returns the fields of a record, and none for other values.
+    #[inline]
+    pub fn fields(&self) -> &[Field] {
         if let Self::Record(fields) = self {
             fields
         } else {
@@ -133,16 +138,21 @@ impl Value {
         }
     }
 
-    pub(crate) fn is_true(&self) -> bool {
+    /// Whether it is true, and so neither false nor NULL.
+    #[inline]
+    pub fn is_true(&self) -> bool {
         matches!(self, Self::Bool(true))
     }
 
     /// Whether it is NULL, or a record with a NULL field.
-    pub(crate) fn has_null(&self) -> bool {
+    #[inline]
+    pub fn has_null(&self) -> bool {
         self.is_null() || self.fields().iter().any(|field| field.value.is_null())
     }
 
-    pub(crate) fn as_float(&self) -> f64 {
+    /// Returns any number as a float.
+    #[inline]
+    pub fn as_float(&self) -> f64 {
         match self {
             Self::Float(number) => *number,
             Self::Numeric(number) => number.to_f64(),
@@ -150,14 +160,18 @@ impl Value {
         }
     }
 
-    pub(crate) fn as_decimal(&self) -> Cow<'_, Decimal> {
+    /// Returns a `numeric` or an integer as a decimal.
+    #[inline]
+    pub fn as_decimal(&self) -> Cow<'_, Decimal> {
         match self {
             Self::Numeric(number) => Cow::Borrowed(number),
             _ => Cow::Owned(self.as_int().into()),
         }
     }
 
-    pub(crate) fn as_bytes(&self) -> &[u8] {
+    /// Returns the bytes of a `bytea` or a string, and none for other values.
+    #[inline]
+    pub fn as_bytes(&self) -> &[u8] {
         match self {
             Self::Bytes(bytes) => bytes.as_slice(),
             Self::Text(text) => text.as_utf8(),
@@ -165,7 +179,9 @@ impl Value {
         }
     }
 
-    pub(crate) fn as_interval(&self) -> Interval {
+    /// Returns an `interval`, or a time as the interval since midnight.
+    #[inline]
+    pub fn as_interval(&self) -> Interval {
         if let Self::Interval(interval) = self {
             *interval
         } else {
@@ -173,7 +189,9 @@ impl Value {
         }
     }
 
-    pub(crate) fn as_json(&self) -> &Json {
+    /// Returns the document of a `jsonb`, and JSON's null for other values.
+    #[inline]
+    pub fn as_json(&self) -> &Json {
         if let Self::Jsonb(json) = self {
             json
         } else {
@@ -182,7 +200,7 @@ impl Value {
     }
 
     /// Returns a copy that does not keep the buffer of a whole fetch alive.
-    pub(crate) fn detached(&self) -> Self {
+    pub fn detached(&self) -> Self {
         match self {
             Self::Text(text) => Self::Text(text.detached()),
             Self::Bytes(bytes) => Self::Bytes(bytes.detached()),
@@ -192,7 +210,7 @@ impl Value {
     }
 
     /// Returns true only if no function can tell the two apart, as one can with 1.0 and 1.00.
-    pub(crate) fn is_identical(&self, other: &Self) -> bool {
+    pub fn is_identical(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Float(left), Self::Float(right)) => left.to_bits() == right.to_bits(),
             (Self::Numeric(left), Self::Numeric(right)) => left == right,
@@ -205,7 +223,7 @@ impl Value {
     }
 
     /// Estimates the memory that it owns.
-    pub(crate) fn heap_bytes(&self) -> usize {
+    pub fn heap_bytes(&self) -> usize {
         ALLOCATION_BYTES
             + match self {
                 Self::Text(_) | Self::Bytes(_) if self.as_bytes().len() > INLINE_BYTES => {
@@ -234,6 +252,7 @@ pub fn row_bytes(row: &[Value]) -> usize {
 }
 
 impl Ord for Value {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
             (Self::Int(left), Self::Int(right)) => left.cmp(right),
@@ -258,12 +277,14 @@ impl Ord for Value {
 }
 
 impl PartialOrd for Value {
+    #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
 impl PartialEq for Value {
+    #[inline]
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Int(left), Self::Int(right)) => left == right,

@@ -124,7 +124,8 @@ fn boolean(word: &str) -> Option<bool> {
     (is_true != starts(["false", "no", "off", "0"])).then_some(is_true)
 }
 
-pub(crate) fn decode_hex(text: &str) -> Result<Vec<u8>> {
+/// Reads pairs of hexadecimal digits, and skips white space.
+pub fn decode_hex(text: &str) -> Result<Vec<u8>> {
     let mut digits = text
         .chars()
         .filter(|next| !next.is_ascii_whitespace())

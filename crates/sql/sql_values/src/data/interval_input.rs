@@ -5,7 +5,7 @@ use crate::{Result, error::error};
 impl Interval {
     /// Reads PostgreSQL's form, or that of ISO 8601. A last number without a unit has
     /// `default_unit`.
-    pub(crate) fn parse(text: &str, default_unit: &str) -> Result<Self> {
+    pub fn parse(text: &str, default_unit: &str) -> Result<Self> {
         let parts = match text.strip_prefix('P') {
             Some(rest) => iso_parts(rest),
             None => verbose_parts(&text.to_ascii_lowercase(), default_unit),

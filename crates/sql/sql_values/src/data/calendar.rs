@@ -4,18 +4,23 @@ use crate::{
     error::{error, fail},
 };
 
-pub(crate) use sql_plan::shared::calendar::{
+pub use sql_plan::shared::calendar::{
     CYCLE_DAYS, Date, iso_week, month_length, month_start, weekday,
 };
 
-pub(crate) const SECOND: i64 = 1_000_000;
-pub(crate) const MINUTE: i64 = 60 * SECOND;
-pub(crate) const HOUR: i64 = 60 * MINUTE;
-pub(crate) const DAY: i64 = 24 * HOUR;
+/// A second in microseconds.
+pub const SECOND: i64 = 1_000_000;
+/// A minute in microseconds.
+pub const MINUTE: i64 = 60 * SECOND;
+/// An hour in microseconds.
+pub const HOUR: i64 = 60 * MINUTE;
+/// A day in microseconds.
+pub const DAY: i64 = 24 * HOUR;
 /// The Julian day of 1970-01-01. Day 0 is the earliest date.
-pub(crate) const JULIAN_EPOCH: i64 = 2_440_588;
+pub const JULIAN_EPOCH: i64 = 2_440_588;
 
-pub(crate) const MONTHS: [&str; 12] = [
+/// The English names of the months.
+pub const MONTHS: [&str; 12] = [
     "January",
     "February",
     "March",
@@ -29,7 +34,8 @@ pub(crate) const MONTHS: [&str; 12] = [
     "November",
     "December",
 ];
-pub(crate) const WEEKDAYS: [&str; 7] = [
+/// The English names of the days of the week.
+pub const WEEKDAYS: [&str; 7] = [
     "Monday",
     "Tuesday",
     "Wednesday",
@@ -40,7 +46,7 @@ pub(crate) const WEEKDAYS: [&str; 7] = [
 ];
 
 /// Returns the days since 1970, if the date exists.
-pub(crate) fn to_days(date: Date) -> Result<i64> {
+pub fn to_days(date: Date) -> Result<i64> {
     let Date { year, month, day } = date;
     if year.abs() > 6_000_000
         || !(1..=12).contains(&month)
@@ -55,12 +61,13 @@ pub(crate) fn to_days(date: Date) -> Result<i64> {
 }
 
 /// Splits a timestamp into days and the time of day.
-pub(crate) fn split(micros: i64) -> (i64, i64) {
+#[inline]
+pub fn split(micros: i64) -> (i64, i64) {
     (micros.div_euclid(DAY), micros.rem_euclid(DAY))
 }
 
 /// Returns the timestamp that is `micros` after the start of a day.
-pub(crate) fn timestamp(days: i64, micros: i64) -> Result<i64> {
+pub fn timestamp(days: i64, micros: i64) -> Result<i64> {
     let sum = days
         .checked_mul(DAY)
         .and_then(|start| start.checked_add(micros));
@@ -69,7 +76,7 @@ pub(crate) fn timestamp(days: i64, micros: i64) -> Result<i64> {
 }
 
 /// Returns the date that is `days` after 1970-01-01, if it is within PostgreSQL's range.
-pub(crate) fn date(days: i64) -> Result<Value> {
+pub fn date(days: i64) -> Result<Value> {
     if (-JULIAN_EPOCH..month_start(5_874_898, 1)).contains(&days) {
         Ok(Value::Date(days as i32))
     } else {
@@ -78,7 +85,7 @@ pub(crate) fn date(days: i64) -> Result<Value> {
 }
 
 /// Returns the timestamp at which a date starts.
-pub(crate) fn midnight(days: i64) -> Result<i64> {
+pub fn midnight(days: i64) -> Result<i64> {
     match days as i32 {
         i32::MIN => Ok(i64::MIN),
         i32::MAX => Ok(i64::MAX),
@@ -86,14 +93,16 @@ pub(crate) fn midnight(days: i64) -> Result<i64> {
     }
 }
 
-pub(crate) fn is_infinite(value: &Value) -> bool {
+/// Whether a date or a timestamp is one of the infinities.
+pub fn is_infinite(value: &Value) -> bool {
     matches!(
         value,
         Value::Date(i32::MIN | i32::MAX) | Value::Timestamp(i64::MIN | i64::MAX)
     )
 }
 
-pub(crate) fn out_of_range(kind: &str) -> Error {
+/// Returns the error for a value that a type of dates or times cannot hold.
+pub fn out_of_range(kind: &str) -> Error {
     error!(DATETIME_FIELD_OVERFLOW, "{kind} out of range")
 }
 
@@ -109,7 +118,7 @@ pub(crate) fn format_date(days: i64, time: &str) -> String {
 }
 
 /// Formats a time of day or a duration, without its sign.
-pub(crate) fn format_time(micros: i64) -> String {
+pub fn format_time(micros: i64) -> String {
     let hours = (micros / HOUR).abs();
     let minutes = (micros / MINUTE % 60).abs();
     let seconds = (micros / SECOND % 60).abs();
@@ -121,13 +130,13 @@ pub(crate) fn format_time(micros: i64) -> String {
 }
 
 /// Formats an offset from UTC, without minutes and seconds that are zero.
-pub(crate) fn format_offset(micros: i64) -> String {
+pub fn format_offset(micros: i64) -> String {
     let sign = if micros < 0 { "-" } else { "+" };
     [sign, format_time(micros).trim_end_matches(":00")].concat()
 }
 
 /// Places a year of two digits between 1970 and 2069.
-pub(crate) fn full_year(year: i64) -> i64 {
+pub fn full_year(year: i64) -> i64 {
     match year {
         ..70 => 2000 + year,
         70..100 => 1900 + year,

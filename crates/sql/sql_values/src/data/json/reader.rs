@@ -22,7 +22,7 @@ impl Json {
 
     /// Applies the limits of [`parse`](Self::parse) to a document that was put together from
     /// others.
-    pub(crate) fn check_limits(&self) -> Result<()> {
+    pub fn check_limits(&self) -> Result<()> {
         self.count_values(&mut 0, 0)
     }
 
@@ -49,7 +49,7 @@ fn count_value(count: &mut usize, depth: usize) -> Result<()> {
 
 /// Returns the key and the text of each member of an object or an array. The keys in an array are
 /// empty.
-pub(crate) fn members(text: &str) -> Result<Vec<(String, &str)>> {
+pub fn members(text: &str) -> Result<Vec<(String, &str)>> {
     let mut members = Vec::new();
     if text.trim_ascii_start().starts_with(['{', '[']) {
         let mut reader = Reader::new(text);

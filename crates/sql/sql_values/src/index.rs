@@ -31,18 +31,15 @@ pub enum IndexKind {
 /// One column of an index.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct IndexColumn {
-    pub(crate) position: usize,
-    pub(crate) direction: Direction,
+    /// Its position in the table.
+    pub position: usize,
+    /// How it is sorted.
+    pub direction: Direction,
     /// Whether it has the type `character`, whose trailing spaces do not count.
     is_padded: bool,
 }
 
 impl IndexColumn {
-    /// Returns its position in the table.
-    pub fn position(&self) -> usize {
-        self.position
-    }
-
     /// Returns the column at this position of a table.
     pub fn new(table: &Table, position: usize, direction: Direction) -> Self {
         Self {
@@ -55,7 +52,7 @@ impl IndexColumn {
 
 impl Index {
     /// Returns the order of a table whose rows are stored under the
-    /// [`encode_key`](crate::algebra::encode_key) of its key.
+    /// [`encode_key`](crate::encode_key) of its key.
     pub fn of_key(table: &Table) -> Option<Self> {
         // That encoding keeps the padding, so it is not the order of such a column.
         let columns: Vec<_> = (table.key.iter())
@@ -137,7 +134,7 @@ pub enum ScanDirection {
 }
 
 /// Returns the first key after all with this prefix. No key begins with `0xff`.
-pub(crate) fn after_prefix(prefix: &[u8]) -> Vec<u8> {
+pub fn after_prefix(prefix: &[u8]) -> Vec<u8> {
     match prefix.iter().rposition(|byte| *byte < u8::MAX) {
         Some(last) => [&prefix[..last], &[prefix[last] + 1]].concat(),
         None => vec![u8::MAX],
