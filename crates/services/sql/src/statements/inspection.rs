@@ -185,7 +185,7 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
             properties.extend([
                 ("query", view.query.text.clone()),
                 ("time zone", view.query.zone.clone()),
-            ])
+            ]);
         }
     }
     properties.extend(
