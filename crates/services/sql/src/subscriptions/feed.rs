@@ -12,8 +12,8 @@ use crate::{
     catalog::relation::Relation,
     cluster::{brokers::system_error, range::RangeReader},
     relations::sources::{
+        copy::has_tombstones,
         decoder::{BadRecords, SourceDecoder},
-        service::has_tombstones,
     },
     request::{
         dialect::words_of,

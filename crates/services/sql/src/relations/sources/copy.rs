@@ -2,13 +2,10 @@
 //!
 //! An entry has the partition and the timestamp of its record, and then the row. Partitions have no
 //! order among each other, so the timestamps decide for a key that is in several, as in a view.
-use super::{
-    decoder::{BadRecords, SourceDecoder},
-    service::has_tombstones,
-};
+use super::decoder::{BadRecords, SourceDecoder};
 use crate::{
     catalog::{definition::Extent, relation::RelationId, source::TopicSource},
-    cluster::{brokers::system_error, range::RangeReader},
+    cluster::{brokers::system_error, range::RangeReader, topic_settings::visible_settings},
 };
 use bytes::{Buf, BufMut, Bytes};
 use client::Cluster;
@@ -217,4 +214,20 @@ fn entry(partition: i32, timestamp: i64, row: Option<&[Value]>) -> Bytes {
         encode_row(row, &mut entry);
     }
     entry.into()
+}
+
+/// Whether compaction has left each tombstone of the last `age_ms`, as far as the brokers tell.
+pub(crate) async fn has_tombstones(cluster: &Cluster, topic: &str, age_ms: i64) -> Result<bool> {
+    let settings = visible_settings(cluster, topic)
+        .await
+        .map_err(system_error)?;
+    let is_compacted = settings
+        .get("cleanup.policy")
+        .is_some_and(|it| it.contains("compact"));
+    let retention_ms: Option<i64> = settings
+        .get("delete.retention.ms")
+        .and_then(|it| it.parse().ok());
+
+    // The other half allows for the difference between clocks.
+    Ok(!is_compacted || retention_ms.is_none_or(|it| age_ms < it / 2))
 }

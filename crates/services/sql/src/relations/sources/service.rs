@@ -241,22 +241,6 @@ impl Sources {
     }
 }
 
-/// Whether compaction has left each tombstone of the last `age_ms`, as far as the brokers tell.
-pub(crate) async fn has_tombstones(cluster: &Cluster, topic: &str, age_ms: i64) -> Result<bool> {
-    let settings = visible_settings(cluster, topic)
-        .await
-        .map_err(system_error)?;
-    let is_compacted = settings
-        .get("cleanup.policy")
-        .is_some_and(|it| it.contains("compact"));
-    let retention_ms: Option<i64> = settings
-        .get("delete.retention.ms")
-        .and_then(|it| it.parse().ok());
-
-    // The other half allows for the difference between clocks.
-    Ok(!is_compacted || retention_ms.is_none_or(|it| age_ms < it / 2))
-}
-
 /// Whether a topic with these settings deletes its old records.
 pub(crate) fn expires(settings: &BTreeMap<String, String>) -> bool {
     let is_limited = |name: &str| settings.get(name).is_some_and(|it| !it.starts_with('-'));
