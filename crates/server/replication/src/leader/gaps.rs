@@ -126,16 +126,10 @@ impl Leader {
         let may_lead = self.isr.counted().contains(&follower);
 
         for gap in &mut self.gaps.abandoned {
-            let Some(epoch) = position.last_epoch else {
-                // An empty log gets everything from this leader.
-                gap.followers.insert(follower, Truncation::Needless);
-                continue;
-            };
-
             let start = gap.offsets.start.max(log_start);
             let is_deleted = gap.offsets.end <= start.max(position.log_start);
             // A later leader has checked the follower before it sent a record of its epoch.
-            if is_deleted || epoch > gap.decided_in {
+            if is_deleted || position.last_epoch > Some(gap.decided_in) {
                 continue;
             }
 
@@ -144,12 +138,17 @@ impl Leader {
                 Some(Truncation::Requested) => position.offset <= start,
                 None => may_lead || position.offset == start,
             };
-            if agrees {
-                gap.followers.insert(follower, Truncation::Needless);
-            } else if position.offset > start {
+            // A lower offset proves nothing, even the log start: it may be that of a gap.
+            if !agrees && position.offset <= start {
+                continue;
+            }
+
+            // A log without an epoch has nothing to truncate.
+            if let Some(epoch) = position.last_epoch.filter(|_| !agrees) {
                 gap.followers.insert(follower, Truncation::Requested);
                 return Err(Mismatch::Diverging(EpochEnd { epoch, end: start }));
             }
+            gap.followers.insert(follower, Truncation::Needless);
         }
         Ok(())
     }

@@ -85,6 +85,7 @@ fn a_follower_that_may_have_abandoned_records_truncates_once() {
     check_truncations(&[], &[(2, 10, true), (0, 0, false), (2, 10, false)]);
     // The first fetch may have been for a gap of its own.
     check_truncations(&[], &[(0, 1, false), (0, 10, true)]);
+    check_truncations(&[], &[(0, 0, false), (0, 10, true)]);
 }
 
 #[test]
