@@ -25,6 +25,8 @@ use std::{
 use storage::{Gap, Log};
 use tokio::sync::oneshot;
 
+mod abandoned;
+
 /// Time between looks at a log that its disk does not take.
 const OFFLINE_BACKOFF: Duration = Duration::from_secs(1);
 
@@ -45,6 +47,7 @@ pub(crate) struct FollowerPartition {
 #[derive(Debug)]
 struct Role {
     follower: Follower,
+    probes: abandoned::Probes,
     /// Nothing is asked before.
     resting_until: Option<Instant>,
     copying: Copying,
@@ -114,6 +117,7 @@ impl FollowerPartition {
         log.follow_in_epoch(leader_epoch);
         let role = Role {
             follower: Follower::new(leader_epoch, longest_rest),
+            probes: abandoned::Probes::default(),
             resting_until: None,
             copying,
             caught_up_until: None,
@@ -223,6 +227,7 @@ impl FollowerPartition {
         let role = self.role.lock();
         let Some(Role {
             follower,
+            probes,
             resting_until,
             durable_start,
             ..
@@ -242,10 +247,11 @@ impl FollowerPartition {
             None if self.log.durable_end_offset() < self.log.log_end_offset() => {
                 Next::Rest(now + OFFLINE_BACKOFF)
             }
-            None => match missing(&self.log) {
-                Ok(None) => fetch(follower.next(&WholeLog(&self.log))),
-                Ok(Some(gap)) => fetch(follower.next(&before(&self.log, gap))),
-                Err(error) => {
+            None => match (missing(&self.log), probes.next()) {
+                (Ok(_), Some(probe)) => fetch(follower.next(&LogPrefix(&self.log, probe))),
+                (Ok(None), None) => fetch(follower.next(&WholeLog(&self.log))),
+                (Ok(Some(gap)), None) => fetch(follower.next(&before(&self.log, gap))),
+                (Err(error), _) => {
                     tracing::warn!(partition = %self.log.partition(), %error, "nobody can tell what the log lacks");
                     Next::Rest(now + OFFLINE_BACKOFF)
                 }
@@ -299,21 +305,8 @@ impl FollowerPartition {
         let mut present = self.role.lock();
         let Some(role) = &mut *present else { return };
         let high_watermark = self.log.high_watermark();
-        let follower = &mut role.follower;
-        let done = missing(&self.log).and_then(|missing| match missing {
-            None => carry_out(
-                &self.log,
-                follower.answered(asked, answer, &WholeLog(&self.log)),
-                records,
-                now_ms,
-            ),
-            Some(gap) => {
-                let step = follower.answered(asked, answer, &before(&self.log, gap));
-                repair(&self.log, gap, answer, step, records, now_ms)
-            }
-        });
 
-        match done {
+        match self.apply(role, asked, answer, records, now_ms) {
             Ok(rest) => {
                 role.resting_until = rest.map(|rest| now + rest);
                 if let Answer::Records {
@@ -352,6 +345,47 @@ impl FollowerPartition {
         drop(present);
         if self.log.high_watermark() != high_watermark {
             self.waiters.wake_all();
+        }
+    }
+
+    /// Changes the log as the answer demands. Returns how long to wait before the next fetch.
+    fn apply(
+        &self,
+        role: &mut Role,
+        asked: &FetchPosition,
+        answer: &Answer,
+        records: Bytes,
+        now_ms: i64,
+    ) -> Result<Option<Duration>, storage::Error> {
+        let log = &*self.log;
+        let Role {
+            follower, probes, ..
+        } = role;
+
+        let gap = missing(log)?;
+        let step = match (probes.next(), gap) {
+            (Some(probe), _) => {
+                let step = follower.answered(asked, answer, &LogPrefix(log, probe));
+                probes.answered(log, answer, step, &records)
+            }
+            (None, Some(gap)) => Some(follower.answered(asked, answer, &before(log, gap))),
+            (None, None) => Some(follower.answered(asked, answer, &WholeLog(log))),
+        };
+        let Some(step) = step else { return Ok(None) };
+
+        // A leader gives its followers no batches from the remote tier.
+        if self.tier.get().is_none() && probes.replace(log, step) {
+            return Ok(None);
+        }
+
+        match (gap, step) {
+            (Some(gap), Step::Append { .. })
+                if abandoned::exceeds_gap(&records, gap, self.leader_epoch) =>
+            {
+                carry_out(log, Step::Truncate(gap.from), records, now_ms)
+            }
+            (Some(gap), _) => repair(log, gap, answer, step, records, now_ms),
+            (None, _) => carry_out(log, step, records, now_ms),
         }
     }
 }

@@ -27,7 +27,7 @@ pub struct AbandonedOffsets {
 
 impl AbandonedOffsets {
     /// Returns what a batch says, if [`Log::cover_abandoned`] has made it.
-    pub(crate) fn of_batch(header: &BatchHeader) -> Option<Self> {
+    pub fn of_batch(header: &BatchHeader) -> Option<Self> {
         let is_marked = header.record_count == 0
             && !header.has_producer_id()
             && header.producer_epoch == MARK
@@ -76,6 +76,12 @@ impl Log {
         self.abandoned.lock().clone()
     }
 
+    /// Whether this replica knows of that decision.
+    pub fn has_abandoned(&self, offsets: AbandonedOffsets) -> bool {
+        let all = self.abandoned.lock();
+        all.iter().any(|known| known.includes(offsets))
+    }
+
     /// Remembers the offsets durably. Returns whether they are new.
     pub fn abandon(&self, offsets: AbandonedOffsets) -> Result<bool, Error> {
         // The folder is neither moved nor closed meanwhile.
@@ -86,10 +92,11 @@ impl Log {
 
     /// The caller holds the writer's lock.
     pub(super) fn abandon_locked(&self, offsets: AbandonedOffsets) -> Result<bool, Error> {
-        let mut all = self.abandoned_offsets();
-        if all.iter().any(|known| known.includes(offsets)) {
+        if self.has_abandoned(offsets) {
             return Ok(false);
         }
+
+        let mut all = self.abandoned_offsets();
         all.retain(|known| known.to > self.earliest_offset());
         all.push(offsets);
 

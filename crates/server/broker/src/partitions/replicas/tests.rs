@@ -10,7 +10,7 @@ use protocol::{
     delete_records::request::{DeleteRecordsPartition, DeleteRecordsTopic},
     metadata_records::{ConfigRecord, PartitionRecord, TopicRecord},
 };
-use std::{os::unix::fs::FileExt, sync::Arc};
+use std::{os::unix::fs::FileExt, path::PathBuf, sync::Arc};
 use storage::{Log, Read, RecordLocation, TopicPartition};
 use testkit::{Wire, batch, eventually, fetch_request, produce_request, values_in};
 use uuid::Uuid;
@@ -148,12 +148,16 @@ impl Nodes {
         records.into_iter().map(|(offset, _)| offset).collect()
     }
 
+    fn first_segment(&self, id: i32) -> PathBuf {
+        self.node(id).services().storage.describe()[0]
+            .path
+            .join("t-0/00000000000000000000.log")
+    }
+
     /// Damages the middle of a node's log, and has somebody meet it. Returns what the log was.
     fn damage(&self, id: i32) -> Vec<u8> {
         let whole = self.batches(id);
-        let path = self.node(id).services().storage.describe()[0]
-            .path
-            .join("t-0/00000000000000000000.log");
+        let path = self.first_segment(id);
         let file = std::fs::OpenOptions::new().write(true).open(path).unwrap();
         file.write_all_at(&[0xff; 8], whole.len() as u64 / 2)
             .unwrap();
@@ -467,7 +471,7 @@ async fn the_last_leader_gives_what_is_left_of_a_damaged_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_returns_with_abandoned_records_copies_the_log_again() {
+async fn a_replica_that_returns_with_abandoned_records_copies_the_log_again_once() {
     let settings = [
         ("mainstem.tail.cache.bytes", "0"),
         ("replica.lag.time.max.ms", "1000"),
@@ -498,6 +502,48 @@ async fn a_replica_that_returns_with_abandoned_records_copies_the_log_again() {
         nodes.isr(2).contains(&3).then_some(())
     });
     assert_eq!(nodes.offsets(3), [0, 1, 3, 4]);
+
+    // The next leader cannot tell that it has done so.
+    let changed_at = || nodes.first_segment(3).metadata().unwrap().modified();
+    let copied_at = changed_at().unwrap();
+    let elected = PartitionRecord {
+        partition_epoch: 2000,
+        ..nodes.elect(2, &[2], &[]).await
+    };
+    nodes.tell(&[2, 3], vec![elected.into()]).await;
+    eventually("node 3 is in sync again", || {
+        nodes.isr(2).contains(&3).then_some(())
+    });
+    assert_eq!(changed_at().unwrap(), copied_at);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_drops_abandoned_records_behind_a_gap_of_its_own() {
+    let nodes = Nodes::start(3, &[("mainstem.tail.cache.bytes", "0")]).await;
+    nodes.elect(1, &[1, 2, 3], &[1, 2, 3]).await;
+    let mut wire = nodes.connect(1);
+    for value in ["a", "b", "c", "d", "e"] {
+        wire.append("t", 0, &[value]);
+    }
+    nodes.wait_until_equal(&[1, 2, 3]);
+    nodes.elect(NOBODY, &[2], &[1, 2, 3]).await;
+
+    // Node 2 has skipped the last three records, and node 3 lacks only the first of them.
+    let mut cover = storage::empty_batch(Offset(2), 2, base::LeaderEpoch(0));
+    cover.producer_epoch = base::ProducerEpoch(i16::MAX);
+    cover.base_timestamp = 0;
+    cover.base_sequence = 0;
+    cover.set_crc(&[]);
+    let cover = Bytes::copy_from_slice(&cover.to_bytes());
+    nodes.log(2).truncate_to(Offset(2)).unwrap();
+    nodes.log(2).append_as_follower(cover, 0).unwrap();
+    nodes.damage(3);
+
+    nodes.elect(2, &[2], &[2, 3]).await;
+    eventually("node 3 is in sync", || {
+        nodes.isr(2).contains(&3).then_some(())
+    });
+    assert_eq!(nodes.offsets(3), [0, 1]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
