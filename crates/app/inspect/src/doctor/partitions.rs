@@ -188,6 +188,17 @@ impl<'a> ReplicaCheck<'a> {
             }
         }
 
+        // A decommission would not end that wait, because new replicas stop at the same offset.
+        let address = behind.first().and_then(|id| self.running.get(*id));
+        let give_up = address.filter(|_| !down.is_empty()).map(|address| {
+            format!(
+                "if a leader logs that followers wait for a broker which is gone for good, give up \
+                 what only that one had: mainstem kafka-cluster unregister --bootstrap-server {} \
+                 --id ID",
+                word(address)
+            )
+        });
+
         let start = (!down.is_empty()).then(|| format!("start these brokers again: {}", ids(down)));
         let wait = (!behind.is_empty()).then(|| {
             format!(
@@ -197,7 +208,8 @@ impl<'a> ReplicaCheck<'a> {
                 ids(leaders)
             )
         });
-        start.into_iter().chain(wait).collect::<Vec<_>>().join("; ")
+        let steps: Vec<_> = [start, wait, give_up].into_iter().flatten().collect();
+        steps.join("; ")
     }
 }
 

@@ -686,3 +686,10 @@ fn one_deleted_offset_can_be_a_marker() {
         assert_eq!(diagnose(&state, ToString::to_string)[0].severity, severity);
     }
 }
+
+#[test]
+fn followers_that_may_wait_for_a_lost_broker_get_a_way_out() {
+    let lagging = || topic(&[1, 2, 3], &[1], Some(1));
+    check_advice(lagging(), &[2], "unregister --bootstrap-server", "unclean");
+    check_advice(lagging(), &[], "are behind: 2,3", "unregister");
+}
