@@ -154,7 +154,7 @@ export class Query {
 
     for await (const line of lines(response)) {
       const table = this.#table;
-      if (line.startsWith('{"@type":')) {
+      if (line.startsWith(isText || isHeader ? '{"@type":' : "{")) {
         // An error or a warning comes in the place of a row.
         const notice = JSON.parse(line);
         if (isHeader) throw new Refusal(500, notice);

@@ -38,6 +38,8 @@ use std::{
 const SAMPLING_TIME: Duration = Duration::from_millis(200);
 /// Maximum number of rows that are measured.
 const MAX_SAMPLED_ROWS: usize = 500;
+/// How an error begins among the lines of PRINT.
+const PRINT_ERROR: &str = r#"{"@type":"generic_error""#;
 
 const HELP: &str = "\
 Statements end with a semicolon and may have several lines.
@@ -253,13 +255,18 @@ impl Session {
         }
         let (Some(names), Format::Table) = (names, self.format) else {
             // Lines of PRINT, or JSON for a program.
-            let mut next = Some(first);
-            while let Some(line) = next {
+            output::print_line(&terminal::visible_lines(&first))?;
+            if first.starts_with(PRINT_ERROR) {
+                return Err(row_error(&first));
+            }
+
+            // Any object in the place of a row is an error.
+            let error_start = if names.is_some() { "{" } else { PRINT_ERROR };
+            while let Some(line) = response.line().await? {
                 output::print_line(&terminal::visible_lines(&line))?;
-                if line.starts_with(r#"{"@type":"generic_error""#) {
+                if line.starts_with(error_start) {
                     return Err(row_error(&line));
                 }
-                next = response.line().await?;
             }
             return Ok(());
         };
