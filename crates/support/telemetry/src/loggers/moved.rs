@@ -37,6 +37,7 @@ const MOVED: &[(&str, &str)] = &[
     ("mainstem_sql::tables::views::follower", "mainstem_sql::server::views::follower"),
     ("mainstem_sql_topology", "mainstem_sql::topology"),
     ("mainstem_sql_topology::topology", "mainstem_sql::topology"),
+    ("mainstem_table", "mainstem_sql::table"),
 ];
 
 /// The present path of a module, and that in 0.3.0, which filters can name too.
