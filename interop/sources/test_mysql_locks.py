@@ -3,6 +3,7 @@
 import contextlib
 import os
 import subprocess
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -117,9 +118,24 @@ def test_table_locks_get_past_a_query_that_never_ends(mysql):
 def test_a_table_that_is_always_in_use_does_not_stop_a_source_without_process(mysql):
     follow(mysql, "SELECT ON reports.*")
     before = lock_requests(mysql)
-    with snapshot_beside_a_long_query(mysql):
-        until("a request", lambda: lock_requests(mysql) != before, 240)
-        mysql.run(IMPATIENT + "UPDATE items SET n = n + 1")
+    has_ended = threading.Event()
+
+    def run_short_queries():
+        while not has_ended.is_set():
+            mysql.run("SELECT SLEEP(0.05) FROM reports.items;" * 40)
+
+    with ThreadPoolExecutor(6) as pool:
+        readers = [pool.submit(run_short_queries) for _ in range(6)]
+        try:
+            until("all readers", lambda: len(connections(mysql, "state = 'User sleep'")) == 6)
+            mysql.run("CREATE TABLE fresh (id int PRIMARY KEY); INSERT INTO fresh VALUES (1)")
+            until("a request", lambda: lock_requests(mysql) != before, 240)
+            mysql.assert_equal("items", "fresh")
+            assert_nobody_waits(mysql)
+        finally:
+            has_ended.set()
+    for reader in readers:
+        reader.result()
 
 
 def test_a_chosen_lock_timeout_counts(mysql):
