@@ -37,7 +37,7 @@ const MOVED: &[(&str, &str)] = &[
     ("mainstem_sql::tables::views::follower", "mainstem_sql::server::views::follower"),
     ("mainstem_sql_topology", "mainstem_sql::topology"),
     ("mainstem_sql_topology::topology", "mainstem_sql::topology"),
-    ("mainstem_table", "mainstem_sql::table"),
+    ("mainstem_table", "mainstem_sql::copies"),
 ];
 
 /// The present path of a module, and that in 0.3.0, which filters can name too.
