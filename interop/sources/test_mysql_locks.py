@@ -120,12 +120,13 @@ def test_a_table_that_is_always_in_use_does_not_stop_a_source_without_process(my
     before = lock_requests(mysql)
     has_ended = threading.Event()
 
-    def run_short_queries():
+    def run_short_queries(number):
+        # Readers of equal speed would all leave the table at the same time.
         while not has_ended.is_set():
-            mysql.run("SELECT SLEEP(0.05) FROM reports.items;" * 40)
+            mysql.run(f"SELECT SLEEP({0.05 + 0.013 * number}) FROM reports.items;" * 40)
 
     with ThreadPoolExecutor(6) as pool:
-        readers = [pool.submit(run_short_queries) for _ in range(6)]
+        readers = [pool.submit(run_short_queries, number) for number in range(6)]
         try:
             until("all readers", lambda: len(connections(mysql, "state = 'User sleep'")) == 6)
             mysql.run("CREATE TABLE fresh (id int PRIMARY KEY); INSERT INTO fresh VALUES (1)")
