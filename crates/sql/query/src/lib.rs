@@ -29,7 +29,7 @@ mod syntax;
 pub mod write;
 
 pub use bind::view_order;
-pub use data::{Field, Interval, Json, Type, Value, Zone};
+pub use data::{Field, Interval, Json, Type, Value, Zone, json::encode as to_json_text};
 pub use environment::{Catalog, Environment, Options, SpillSpace, View, ViewInput};
 pub use error::{Error, Result, SqlState};
 pub use functions::{is_built_in_function, reference};

@@ -1,0 +1,106 @@
+//! Pure: writes a row as a JSON object, with its columns in their order and without white space.
+use query::{Column, Json, Type, Value, Zone, to_json_text};
+use schema::{
+    data::{Decimal, Value as Datum},
+    json::{Dialect, Writer},
+};
+
+/// How the values are written that are no booleans, numbers or strings.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum JsonStyle {
+    /// As by `to_jsonb`.
+    Document,
+    /// As strings with PostgreSQL's text, which tell JSON's null from NULL.
+    TableRow,
+}
+
+#[derive(Debug)]
+pub(super) struct JsonEncoder {
+    /// The JSON before the value of each column, and its type.
+    members: Vec<(String, Type)>,
+    style: JsonStyle,
+    utc: Zone,
+}
+
+type JsonWriter<'a> = Writer<'a, Vec<u8>>;
+
+impl JsonEncoder {
+    pub(super) fn new(columns: &[Column], style: JsonStyle) -> Self {
+        let mut members = Vec::new();
+        for (index, column) in columns.iter().enumerate() {
+            let mut label = separator(index).to_owned();
+            Writer::new(&mut label, &Dialect::STANDARD).key(&column.name);
+            members.push((label, column.kind));
+        }
+
+        Self {
+            members,
+            style,
+            utc: Zone::utc(),
+        }
+    }
+
+    pub(super) fn encode<'a>(&self, values: impl Iterator<Item = &'a Value>, out: &mut Vec<u8>) {
+        let mut out = Writer::new(out, &Dialect::STANDARD);
+        out.raw("{");
+        for ((label, kind), value) in self.members.iter().zip(values) {
+            out.raw(label);
+            self.write(value, *kind, &mut out);
+        }
+        out.raw("}");
+    }
+
+    fn write(&self, value: &Value, kind: Type, out: &mut JsonWriter<'_>) {
+        match (value, self.style) {
+            (Value::Null, _) => out.raw("null"),
+            (Value::Bool(truth), _) => out.scalar(&Datum::Boolean(*truth)),
+            (Value::Int(number), _) if kind.is_integer() => out.scalar(&Datum::Int64(*number)),
+            (Value::Numeric(number), _) => write_number(number, out),
+            (Value::Float(number), _) if number.is_finite() => {
+                out.raw(&value.to_text(kind, &self.utc));
+            }
+            (Value::Text(text), _) if kind != Type::Json => out.string(text),
+            (_, JsonStyle::TableRow) => out.string(&value.to_text(kind, &self.utc)),
+            (Value::Jsonb(document), JsonStyle::Document) => write_document(document, out),
+            (_, JsonStyle::Document) => out.raw(&to_json_text(value, kind, &self.utc)),
+        }
+    }
+}
+
+fn write_document(document: &Json, out: &mut JsonWriter<'_>) {
+    match document {
+        Json::Null => out.raw("null"),
+        Json::Bool(truth) => out.scalar(&Datum::Boolean(*truth)),
+        Json::Number(number) => write_number(number, out),
+        Json::String(text) => out.string(text),
+        Json::Array(items) => {
+            out.raw("[");
+            for (index, item) in items.iter().enumerate() {
+                out.raw(separator(index));
+                write_document(item, out);
+            }
+            out.raw("]");
+        }
+        Json::Object { entries, .. } => {
+            out.raw("{");
+            for (index, (name, member)) in entries.iter().enumerate() {
+                out.raw(separator(index));
+                out.key(name);
+                write_document(member, out);
+            }
+            out.raw("}");
+        }
+    }
+}
+
+/// Most numbers of events are small integers, which need no allocation.
+fn write_number(number: &Decimal, out: &mut JsonWriter<'_>) {
+    match number.unscaled_i128().map(i64::try_from) {
+        Some(Ok(whole)) if number.scale() == 0 => out.scalar(&Datum::Int64(whole)),
+        _ => out.raw(&number.to_plain_string()),
+    }
+}
+
+fn separator(index: usize) -> &'static str {
+    if index == 0 { "" } else { "," }
+}
