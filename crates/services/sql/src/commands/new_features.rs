@@ -20,6 +20,8 @@ const OPERATORS_VERSION: u64 = 2;
 const REBUILDS_VERSION: u64 = 3;
 /// The first one with schemas and views in PostgreSQL's dialect.
 const VIEWS_VERSION: u64 = 4;
+/// The first one with tables, sources and sinks in that dialect.
+const TABLES_VERSION: u64 = 5;
 
 /// Checks a command against the other servers and the settings of its topics.
 pub(crate) struct FeatureChecks {
@@ -99,8 +101,17 @@ impl FeatureChecks {
 
     /// The same for stored tables.
     pub(crate) async fn require_tables(&self, access: &Access) -> Result<(), Failure> {
-        self.require(access, "", "tables in PostgreSQL's dialect", PLAN_VERSION)
+        self.require(access, "", "tables in PostgreSQL's dialect", TABLES_VERSION)
             .await
+    }
+
+    /// The same for a feature of sources and sinks of events.
+    pub(crate) async fn require_events(
+        &self,
+        access: &Access,
+        feature: &str,
+    ) -> Result<(), Failure> {
+        self.require(access, "", feature, PLAN_VERSION).await
     }
 
     async fn require(

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 /// The field of a server's status that says which plans it can run. Earlier releases lack it.
 pub(crate) const PLAN_VERSION_FIELD: &str = "planVersion";
-pub(crate) const PLAN_VERSION: u64 = 5;
+pub(crate) const PLAN_VERSION: u64 = 6;
 
 /// Servers know each other once they share an application, in either dialect.
 pub(crate) trait ServiceMember: Send + Sync {
