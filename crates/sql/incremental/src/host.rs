@@ -85,6 +85,17 @@ pub enum Output {
         /// The row that it has now.
         new: Option<Vec<Value>>,
     },
+    /// A row for a sink, after its origin. Those of one source partition come in their order.
+    Event(Vec<Value>),
+    /// A row of a plan that emits has failed, and nothing can retract it.
+    Rejected {
+        /// Its origin, or NULL.
+        origin: Value,
+        /// What failed.
+        message: String,
+        /// Its values.
+        row: Option<String>,
+    },
     /// The number of rows with some error has changed. Each task of the last stage counts its own.
     Failure {
         /// The SQLSTATE.

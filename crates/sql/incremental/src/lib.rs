@@ -12,6 +12,9 @@
 //! whenever [`Task::save`] returns. Memory does not grow with the inputs, except that one window
 //! partition, or one group of an aggregate such as `string_agg`, must fit into the task's limit.
 //!
+//! The plan of a sink ([`compile_sink`]) can end with `Emit` instead, which passes each row on once,
+//! with its origin. If such a plan stores nothing, a [`Pipeline`] runs it without epochs.
+//!
 //! A [`ChunkStore`] holds the state. [`Coverage`] and [`Ticks`] bring several views to one moment.
 //! A [`SharedPart`] is the work that views over the same tables can do once.
 //!
@@ -28,7 +31,9 @@ mod front;
 mod host;
 mod index;
 mod operators;
+mod ordered_rows;
 mod pending;
+mod pipeline;
 mod plan;
 mod probe;
 mod row_names;
@@ -45,7 +50,12 @@ pub use change::decode_row;
 pub use chunks::{ChunkCache, ChunkState, ChunkStore, Fork};
 pub use coverage::{Coverage, Cut};
 pub use host::{Error, Job, Output, Progress, Sink, State};
-pub use plan::{PlanOptions, Plans, Refill, RefillOrigin, SharedPart, Stage, ViewPlan, compile};
+pub use ordered_rows::POSITION_BYTES;
+pub use pipeline::Pipeline;
+pub use plan::{
+    PlanOptions, Plans, Refill, RefillOrigin, SharedPart, SinkRequest, Stage, ViewPlan, compile,
+    compile_sink,
+};
 pub use query::algebra::{Source, encode_key, encode_row};
 pub use row_names::{ROW_ID_PREFIX, row_id};
 pub use screen::Screen;

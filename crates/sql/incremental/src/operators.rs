@@ -5,9 +5,11 @@
 mod aggregate;
 mod as_of;
 mod close;
+mod emit;
 mod exchange;
 mod expiring;
 mod failures;
+mod first_row;
 mod group;
 mod join;
 mod lookup;
@@ -15,7 +17,7 @@ mod percentile;
 mod publish;
 pub(crate) mod replay;
 mod share;
-mod stateless;
+pub(crate) mod stateless;
 mod threshold;
 mod top;
 mod window;
@@ -199,6 +201,7 @@ fn open_without_expiry(
             return Ok(Box::new(PartialAggregate::new(plan, number, key)?));
         }
         StepKind::Share(output) => return Ok(Box::new(share::Share(*output))),
+        StepKind::Emit => return Ok(Box::new(emit::Emit::open(number, state)?)),
         StepKind::Publish => return Ok(Box::new(publish::Publish::open(plan, number, state)?)),
     };
 
@@ -212,7 +215,7 @@ fn open_without_expiry(
         Operation::Join(join) => match join.timing {
             JoinTiming::Regular => Box::new(join::JoinOperator::new(number, join)),
             JoinTiming::AsOf => Box::new(as_of::AsOfJoin::open(number, join, state)?),
-            JoinTiming::Lookup => Box::new(lookup::Lookup::open(number, join, state)?),
+            JoinTiming::Lookup => Box::new(lookup::Lookup::open(plan, number, join, state)?),
         },
         Operation::Close(column) => Box::new(close::Close::new(number, column, &step.expiries)?),
         Operation::Aggregate(aggregation) => Box::new(aggregate::AggregateOperator::open(
@@ -221,6 +224,9 @@ fn open_without_expiry(
             aggregation,
             state,
         )?),
+        Operation::Top(top) if top.by_arrival => {
+            Box::new(first_row::FirstRow::new(number, top.partition))
+        }
         Operation::Top(top) => Box::new(top::TopOperator::new(number, top, step.is_append_only)),
         Operation::Window(window) => Box::new(window::WindowOperator::open(number, window, state)?),
         Operation::Threshold(threshold) => Box::new(threshold::ThresholdOperator::open(

@@ -49,6 +49,11 @@ impl Pending {
         self.table
     }
 
+    /// Whether it is known to have no key.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.memory.is_empty() && self.spilled_from.is_none()
+    }
+
     pub(crate) fn add(&mut self, key: Vec<u8>, weight: i64, state: &mut dyn State) -> Result<()> {
         let entry = self.memory.entry(key).or_insert_with_key(|key| {
             self.memory_bytes += key.len() + ENTRY_BYTES;

@@ -10,10 +10,12 @@ mod graft;
 mod lineage;
 mod placement;
 mod sharing;
+mod sink;
 mod succession;
 
 pub use graft::{Refill, RefillOrigin};
 pub use sharing::SharedPart;
+pub use sink::{SinkRequest, compile_sink};
 
 use crate::{
     host::{Error, Result},
@@ -24,13 +26,16 @@ use query::{
     algebra::{self, Expiry, Graph, Operation, RowEvaluator, Rules, Source, has_one_form},
 };
 use serde::{Deserialize, Serialize};
-use std::{fmt, sync::Arc};
+use std::{collections::BTreeSet, fmt, sync::Arc};
 use xxhash_rust::xxh3::xxh3_64;
 
 const VERSION: u32 = 1;
 
 /// Only grafts and plans with event time have it. An earlier release would ignore their new fields.
 const EVENT_TIME_VERSION: u32 = 2;
+
+/// Only the plans of sinks have it.
+const SINK_VERSION: u32 = 3;
 
 /// What a plan depends on, besides its query.
 pub struct PlanOptions<'a> {
@@ -80,18 +85,9 @@ fn plan_of(graph: Graph, options: &Options, plan: &PlanOptions<'_>) -> query::Re
     let partitions = plan.partitions.max(1);
     let layout = placement::place(&graph, &key, partitions)?;
 
-    let mut plan = ViewPlan(Arc::new(Content {
-        version: VERSION,
-        zone: options.zone.clone(),
-        warnings: explain::warnings(&graph),
-        columns: graph.columns,
-        sources: graph.sources,
-        user_functions: graph.user_functions,
-        key,
-        partitions,
-        layout,
-        graft: None,
-    }));
+    let mut plan = ViewPlan(Arc::new(Content::new(
+        graph, options, key, partitions, layout,
+    )));
 
     if plan.uses_event_time() {
         Arc::make_mut(&mut plan.0).version = EVENT_TIME_VERSION;
@@ -117,6 +113,33 @@ pub(crate) struct Content {
     pub layout: Layout,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     graft: Option<Box<graft::Graft>>,
+    /// The steps whose output begins with an origin.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    origin_steps: BTreeSet<usize>,
+}
+
+impl Content {
+    fn new(
+        graph: Graph,
+        options: &Options,
+        key: ResultKey,
+        partitions: u32,
+        layout: Layout,
+    ) -> Self {
+        Self {
+            version: VERSION,
+            zone: options.zone.clone(),
+            warnings: explain::warnings(&graph),
+            columns: graph.columns,
+            sources: graph.sources,
+            user_functions: graph.user_functions,
+            key,
+            partitions,
+            layout,
+            graft: None,
+            origin_steps: BTreeSet::new(),
+        }
+    }
 }
 
 /// What identifies a row of the result.
@@ -171,6 +194,8 @@ pub(crate) enum StepKind {
     /// Like an exchange by these columns, but sums the rows for the aggregation that reads it.
     PartialAggregate(Vec<usize>),
     Publish,
+    /// Passes each row on as an event.
+    Emit,
     /// Ends the output of a trunk that has this number.
     Share(usize),
 }
@@ -180,6 +205,8 @@ pub(crate) enum Route {
     /// By the hash of these columns. Without any, all rows go to the first partition.
     Hash(Vec<usize>),
     Broadcast,
+    /// To the task that has read the row's event. A row without one goes by these columns.
+    Origin(Vec<usize>),
 }
 
 impl ViewPlan {
@@ -228,9 +255,9 @@ impl ViewPlan {
 
         let unreadable = |error: serde_json::Error| Error::UnreadablePlan(error.to_string());
         let Header { version } = serde_json::from_str(text).map_err(unreadable)?;
-        if !(VERSION..=EVENT_TIME_VERSION).contains(&version) {
+        if !(VERSION..=SINK_VERSION).contains(&version) {
             return Err(Error::UnreadablePlan(format!(
-                "it has version {version}, and this release runs up to version {EVENT_TIME_VERSION}; upgrade this server"
+                "it has version {version}, and this release runs up to version {SINK_VERSION}; upgrade this server"
             )));
         }
         Ok(Self(Arc::new(
@@ -323,11 +350,12 @@ pub(crate) fn partition_for(row: &[Value], columns: &[usize], partitions: u32) -
 
 /// Chooses the shortest unique key whose equal values can be written the same way.
 fn choose_key(graph: &Graph) -> ResultKey {
-    let is_suitable = |index: &usize| {
-        let Column { kind, modifier, .. } = graph.columns[*index];
-        has_one_form(kind, modifier) || matches!(kind, Type::Numeric | Type::Float4 | Type::Float8)
-    };
+    let is_suitable = |index: &usize| suits_key(&graph.columns[*index]);
     let mut keys = graph.nodes[graph.nodes.len() - 1].keys.iter();
     let key = keys.find(|key| key.iter().all(is_suitable));
     key.cloned().map_or(ResultKey::Hash, ResultKey::Columns)
+}
+
+fn suits_key(&Column { kind, modifier, .. }: &Column) -> bool {
+    has_one_form(kind, modifier) || matches!(kind, Type::Numeric | Type::Float4 | Type::Float8)
 }

@@ -24,6 +24,7 @@ const MAX_TEXT_CHARS: usize = 60;
 struct Label {
     name: String,
     is_group_key: bool,
+    is_origin: bool,
 }
 
 /// For each step, the labels of the rows with which it can fail.
@@ -57,7 +58,8 @@ impl RowNames {
         let labeled = row
             .iter()
             .zip(labels.iter().chain(std::iter::repeat(&unknown)));
-        let identifying = labeled.filter(|(_, label)| label.is_group_key || !is_group);
+        let identifying =
+            labeled.filter(|(_, label)| !label.is_origin && (label.is_group_key || !is_group));
         let fields = Vec::from_iter(identifying.map(|(value, label)| field(&label.name, value)));
 
         let mut shown = Vec::from_iter(fields.iter().take(MAX_COLUMNS).map(|it| shortened(it)));
@@ -68,6 +70,14 @@ impl RowNames {
 
         let noun = if is_group { "group" } else { "row" };
         format!("{noun} ({})", shown.join(", "))
+    }
+}
+
+impl ViewPlan {
+    /// Describes a row of the result for a person.
+    pub fn describe_row(&self, row: &[Value]) -> String {
+        let labels = self.columns().iter().map(|it| named(&it.name)).collect();
+        RowNames(vec![labels]).describe(0, row)
     }
 }
 
@@ -125,6 +135,10 @@ fn output_labels(plan: &ViewPlan, step: &Step, mut labels: Vec<Label>) -> Vec<La
     match operation {
         // A branch scans the outputs of its trunk, whose columns it does not know.
         Operation::Scan(source) if plan.stages()[step.stage].source.is_some() => {
+            labels.extend(plan.takes_origins(*source).then(|| Label {
+                is_origin: true,
+                ..Label::default()
+            }));
             let source = &plan.sources()[*source];
             let columns = source.columns.iter().map(|it| &source.table.columns[*it]);
             labels.extend(columns.map(|it| named(&it.name)));
@@ -178,6 +192,7 @@ fn named(name: &str) -> Label {
     Label {
         name: name.to_owned(),
         is_group_key: false,
+        is_origin: false,
     }
 }
 

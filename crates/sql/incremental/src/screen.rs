@@ -17,6 +17,11 @@ impl Screen {
     /// Returns `None` unless the source is a stream, and one of these steps can fail.
     pub fn new(plan: &ViewPlan, source: usize, max_memory_bytes: usize) -> Option<Self> {
         plan.sources().get(source).filter(|it| it.is_append_only)?;
+        if plan.takes_origins(source) {
+            // The operators know the record of such a row themselves.
+            return None;
+        }
+
         let all = &plan.0.layout.steps;
         let scan = StepKind::Compute(Operation::Scan(source));
         Self::after(

@@ -105,6 +105,11 @@ pub(crate) fn all_reject(
 
 /// Returns the conditions of each step that reads a source, if all of these steps are filters.
 pub(crate) fn first_conditions(plan: &ViewPlan, source: usize) -> Option<Vec<Vec<Expression>>> {
+    // An origin shifts the columns, and a second test of `random()` would drop further rows.
+    if plan.takes_origins(source) || !plan.is_repeatable() {
+        return None;
+    }
+
     let steps = &plan.0.layout.steps;
     let scan = StepKind::Compute(Operation::Scan(source));
     let scan_index = steps.iter().position(|step| step.kind == scan)?;

@@ -44,7 +44,7 @@ pub struct Task {
     plan: ViewPlan,
     /// Is made when the first row fails.
     row_names: Option<RowNames>,
-    /// What helpers have made for the sink.
+    /// What helpers have made for the sink, and the rows that have failed for good.
     helper_outputs: Vec<Output>,
     /// What the sink of the last run has said. A helper must word its errors in the same way.
     names_rows: Option<bool>,
@@ -193,6 +193,11 @@ impl Task {
         }
     }
 
+    /// Sets the value of `now()` for the steps before `Emit`, and the seed of their random values.
+    pub fn set_moment(&mut self, now_micros: i64, seed: u64) {
+        self.evaluator.set_moment(now_micros, seed);
+    }
+
     /// Declares that all changes of the epoch are queued. `time_micros` is its value of `now()`.
     pub fn end_epoch(&mut self, time_micros: i64) {
         self.backlog.ending.get_or_insert(Ending {
@@ -228,6 +233,7 @@ impl Task {
             }
         }
 
+        self.emit_helper_outputs(sink)?;
         self.flush(state, sink)?;
         Ok(if self.backlog.is_empty() {
             Progress::Done
@@ -342,12 +348,30 @@ impl Task {
     }
 
     fn queue_failures(&mut self, step: usize, mut failures: Vec<Change>) {
-        if !failures.is_empty() {
-            let names = self
-                .row_names
-                .get_or_insert_with(|| RowNames::of(&self.plan));
+        if failures.is_empty() {
+            return;
+        }
+        let names = self
+            .row_names
+            .get_or_insert_with(|| RowNames::of(&self.plan));
+        if !self.plan.fails_finally(step) {
             names.name(step, &mut failures);
             self.backlog.queues[self.nodes.len() - 1].extend(failures);
+            return;
+        }
+
+        let has_origin = self
+            .plan
+            .has_origin(self.plan.0.layout.steps[step].inputs[0]);
+        for mut failure in failures {
+            let values = failure.row.get(2).filter(|_| has_origin);
+            let origin = values.map(|it| it.items()[0].clone()).unwrap_or_default();
+            names.name(step, std::slice::from_mut(&mut failure));
+            self.helper_outputs.push(Output::Rejected {
+                origin,
+                message: failure.row[1].as_str().to_owned(),
+                row: failure.row.get(2).map(|it| it.as_str().to_owned()),
+            });
         }
     }
 }

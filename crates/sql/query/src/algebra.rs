@@ -14,6 +14,7 @@ mod clock_bound;
 mod composition;
 mod decorrelation;
 mod event_time;
+mod events;
 mod expiry;
 mod expression;
 mod first_ranks;
@@ -21,6 +22,7 @@ mod frontier;
 mod grouping;
 mod joins;
 mod operation;
+mod origin;
 mod percentile;
 mod planner;
 mod properties;
@@ -42,6 +44,7 @@ pub use crate::{
 };
 pub use clock_bound::ClockBound;
 pub use event_time::AsOf;
+pub use events::translate_events;
 pub use expiry::{Deadline, Expiry, ExpiryScope};
 pub use expression::Expression;
 pub use frontier::Frontier;
@@ -102,10 +105,31 @@ pub fn translate(
     is_append_only: &dyn Fn(&Table) -> bool,
     rules: Rules,
 ) -> Result<Graph> {
+    translate_for(Purpose::Table, sql, catalog, options, is_append_only, rules)
+}
+
+/// What becomes of the result.
+#[derive(Clone, Copy, PartialEq)]
+enum Purpose {
+    /// It is kept up to date.
+    Table,
+    /// Each row is written once, and never retracted.
+    Events,
+}
+
+fn translate_for(
+    purpose: Purpose,
+    sql: &str,
+    catalog: &dyn Catalog,
+    options: &Options,
+    is_append_only: &dyn Fn(&Table) -> bool,
+    rules: Rules,
+) -> Result<Graph> {
     let query = syntax::parse_query(sql, catalog)?;
     let (program, description) = bind::bind(&query, &[], catalog, options)?;
 
     let mut planner = Planner::new(&program, catalog, options, is_append_only, rules);
+    planner.purpose = purpose;
     let statement = program.statement();
     let relation = planner.lower(&statement.plan, Vec::new(), None)?;
     let outputs = relation.positions(&statement.outputs);

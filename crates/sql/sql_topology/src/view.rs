@@ -13,6 +13,9 @@
 //! The trunk of a family runs in the same way, but writes weighted rows to its log. Each branch has
 //! that log as its only source.
 //!
+//! A plan that emits events has no third step: each worker writes its own to the sink's topic. If it
+//! is stateless, it has no epochs either.
+//!
 //! Invariants:
 //!
 //! - At a marker, the result log has the query's result for a prefix of every source partition.
@@ -38,14 +41,19 @@ mod growth;
 mod job;
 mod marker;
 mod moments;
+mod origin;
+mod outbox;
 mod pieces;
 mod public;
 mod publisher;
+mod rejections;
 mod report;
 pub mod results;
 mod settling;
+mod sink;
 mod sources;
 mod stages;
+mod stateless;
 mod store;
 mod tables;
 mod trunk;
@@ -53,16 +61,20 @@ mod trunk_log;
 mod worker;
 
 pub use budget::{Allowance, Remedy, Shortage};
+pub use error::FOREIGN_OFFSETS;
 pub use event_time::{EventTimeJob, LateRecord, ListEnds, Stall, TimedSource};
 pub use growth::Growth;
 pub use job::{
-    Decoded, EncodedRow, Fault, Gate, Horizon, JobSource, LatestHorizon, ListEnd, MakeDecoder,
-    RowDecoder, SharedTicks, SourceFormat, SourceRow, TableHorizon, TableSource, ViewJob,
+    Decoded, Destination, EncodedRow, Fault, Gate, Horizon, JobSource, LatestHorizon, ListEnd,
+    MakeDecoder, RowDecoder, SharedTicks, SourceFormat, SourceRow, TableHorizon, TableSource,
+    ViewJob,
 };
 pub use marker::CoveringMarker;
 pub use public::{PublicCodec, PublicLayout};
+pub use rejections::{ProvideTopic, RejectedRecord, RejectionJob};
 pub use report::Report;
 pub use settling::{HasCaughtUp, SourceWriters};
+pub use sink::{Resumption, RowWriter, SinkJob, WriteError};
 
 use std::{collections::BTreeSet, sync::Arc};
 use streams::{BoxError, Topology, Worker, WorkerContext};
@@ -72,6 +84,11 @@ pub fn topology(job: &Arc<ViewJob>) -> Result<Topology, streams::Error> {
     let sources = BTreeSet::from_iter(job.sources.iter().flat_map(JobSource::topics));
     let shared = Arc::clone(job);
     let open = move |context: &mut WorkerContext<'_>| -> Result<Box<dyn Worker>, BoxError> {
+        if shared.plan.is_stateless() {
+            return Ok(Box::new(stateless::StatelessWorker::open(
+                &shared, context,
+            )?));
+        }
         Ok(Box::new(worker::ViewWorker::open(&shared, context)?))
     };
     Topology::of_versioned_workers(

@@ -93,6 +93,11 @@ impl WorkerInput<'_> {
         *self.position
     }
 
+    /// Returns the offset of the record that [`Self::take`] would return.
+    pub fn next_offset(&self) -> Option<i64> {
+        Some(self.waiting.front()?.offset)
+    }
+
     /// Returns the offset after the last record that is fetched and not taken, if there is one.
     pub fn waiting_end(&self) -> Option<i64> {
         Some(self.waiting.back()?.offset + 1)
@@ -216,6 +221,11 @@ impl WorkerContext<'_> {
             value,
             headers: Headers::default(),
         });
+    }
+
+    /// Writes records with their own partitions, timestamps and headers.
+    pub fn write_records(&mut self, records: impl IntoIterator<Item = OutputRecord>) {
+        self.engine.outputs.extend(records);
     }
 
     /// Adds an offset to the next commit, for a partition that another application reads on behalf

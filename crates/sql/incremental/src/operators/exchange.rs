@@ -6,6 +6,7 @@ use crate::{
     ViewPlan,
     change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, decode_row, encoded},
     host::{Error, Output, Progress, Result},
+    ordered_rows::origin_partition,
     plan::{Route, Step, StepKind, partition_for},
 };
 use base::varint::{split_varint, write_varint};
@@ -18,6 +19,9 @@ use std::{mem::take, ops::Range};
 /// The number that messages with errors have. The first step has no input, and so is no exchange.
 pub(crate) const FAILURES: usize = 0;
 
+/// A usual event fits into a message of this size.
+const EVENT_BYTES: usize = 256;
+
 /// Reads the number of the exchange from the front of a message.
 pub(crate) fn split_address(message: &mut &[u8]) -> Option<usize> {
     usize::try_from(split_varint(message)?).ok()
@@ -28,6 +32,8 @@ pub(super) struct Exchange {
     route: Route,
     stage: usize,
     partitions: u32,
+    /// Whether its rows are events. Those hardly ever cancel out, so they skip the buffer.
+    has_events: bool,
     buffer: ByteMap<Buffered>,
     buffer_bytes: usize,
 }
@@ -45,6 +51,7 @@ impl Exchange {
             number,
             route,
             partitions: plan.partitions(),
+            has_events: plan.has_origin(number),
             ..Self::for_failures(reader(plan, number)?.stage)
         })
     }
@@ -55,27 +62,64 @@ impl Exchange {
             route: Route::Hash(Vec::new()),
             stage,
             partitions: 1,
+            has_events: false,
             buffer: ByteMap::default(),
             buffer_bytes: 0,
         }
+    }
+
+    fn send(
+        &self,
+        message: Vec<u8>,
+        partitions: Range<u32>,
+        weight: i64,
+        context: &mut Context<'_>,
+    ) -> Result<()> {
+        for (row, partition) in std::iter::repeat_n(message, partitions.len()).zip(partitions) {
+            context.sink.emit(Output::Send {
+                stage: self.stage,
+                partition,
+                row,
+                weight,
+            })?;
+        }
+        Ok(())
+    }
+}
+
+impl Route {
+    /// Returns which of so many partitions get a row.
+    fn targets(&self, row: &[Value], partitions: u32) -> Range<u32> {
+        let partition = match self {
+            Self::Broadcast => return 0..partitions,
+            Self::Origin(_) if let Some(partition) = origin_partition(row) => {
+                partition % partitions
+            }
+            Self::Hash(columns) | Self::Origin(columns) => partition_for(row, columns, partitions),
+        };
+        partition..partition + 1
     }
 }
 
 impl Operator for Exchange {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
-        let mut message = Vec::with_capacity(ENTRY_BYTES);
+        let mut message = Vec::with_capacity(if self.has_events {
+            EVENT_BYTES
+        } else {
+            ENTRY_BYTES
+        });
         write_varint(self.number as u64, &mut message);
         encode_row(&change.row, &mut message);
+        if self.has_events {
+            context.work_bytes += message.len();
+            let partitions = self.route.targets(&change.row, self.partitions);
+            self.send(message, partitions, change.weight, context)?;
+            return Ok(Progress::Done);
+        }
 
         let position = self.buffer.len();
         let buffered = self.buffer.entry(message).or_insert_with_key(|message| {
-            let partitions = match &self.route {
-                Route::Broadcast => 0..self.partitions,
-                Route::Hash(columns) => {
-                    let partition = partition_for(&change.row, columns, self.partitions);
-                    partition..partition + 1
-                }
-            };
+            let partitions = self.route.targets(&change.row, self.partitions);
             self.buffer_bytes += partitions.len() * (message.len() + ENTRY_BYTES);
             Buffered {
                 position,
@@ -105,14 +149,7 @@ impl Operator for Exchange {
             },
         ) in messages
         {
-            for (row, partition) in std::iter::repeat_n(message, partitions.len()).zip(partitions) {
-                context.sink.emit(Output::Send {
-                    stage: self.stage,
-                    partition,
-                    row,
-                    weight,
-                })?;
-            }
+            self.send(message, partitions, weight, context)?;
         }
         Ok(())
     }

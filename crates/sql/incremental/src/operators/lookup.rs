@@ -4,38 +4,108 @@
 //! that it really had.
 use super::{Context, Operator};
 use crate::{
-    Watermarks,
-    change::{Change, Cursor, bytes_of, decode_fields, encoded, multiply},
+    ViewPlan, Watermarks,
+    change::{
+        BUFFER_BYTES, ByteMap, Change, Cursor, ENTRY_BYTES, Row, bytes_of, decode_fields, encoded,
+        multiply,
+    },
     host::{Progress, Result, State},
+    ordered_rows::OrderedRows,
     pending::Pending,
-    table::{Scan, Table, after, after_prefix, count_of, row_of, with_row},
+    table::{Scan, Table, after, after_prefix, count_of, push_columns, row_of, with_row},
 };
 use query::{
     Value,
-    algebra::{Join, JoinType},
+    algebra::{Join, JoinType, row_bytes},
 };
 
 const LEFT: usize = 0;
+
+const MAX_CACHE_BYTES: usize = 4 * BUFFER_BYTES;
 
 pub(super) struct Lookup {
     join: Join,
     key_columns: [Vec<usize>; 2],
     partners: Table,
-    /// The left rows of this epoch, in the order of their keys.
-    waiting: Pending,
+    waiting: WaitingRows,
+    cache: PartnerCache,
     /// The key under which a row with many partners is stored during a pause.
     paused: Table,
     is_held: bool,
 }
 
+/// The left rows of this epoch.
+enum WaitingRows {
+    ByKey(Pending),
+    /// Events keep their order.
+    ByOrigin(OrderedRows),
+}
+
+impl WaitingRows {
+    fn pop(&mut self, state: &mut dyn State) -> Result<Option<(Row, i64)>> {
+        match self {
+            Self::ByKey(rows) => rows
+                .pop(state)?
+                .map(|(key, copies)| Ok((row_of(&key)?, copies)))
+                .transpose(),
+            Self::ByOrigin(events) => events.pop(state),
+        }
+    }
+}
+
+/// What events have lately found in a table that has at most one row for each key.
+#[derive(Default)]
+struct PartnerCache {
+    partners: ByteMap<Option<Row>>,
+    bytes: usize,
+    /// A buffer for the key that is looked up.
+    key: Vec<u8>,
+}
+
+impl PartnerCache {
+    fn set_key(&mut self, table: Table, row: &[Value], columns: &[usize]) {
+        self.key.clear();
+        self.key.extend_from_slice(table.prefix());
+        push_columns(&mut self.key, row, columns);
+    }
+
+    /// Appends the partner of the key to a row, and returns whether there is one.
+    fn append_partner(&mut self, row: &mut Row, state: &mut dyn State) -> Result<bool> {
+        if let Some(partner) = self.partners.get(&self.key) {
+            row.extend_from_slice(partner.as_deref().unwrap_or_default());
+            return Ok(partner.is_some());
+        }
+
+        if self.bytes > MAX_CACHE_BYTES {
+            self.partners.clear();
+            self.bytes = 0;
+        }
+        let entry = state.scan(&self.key, &after_prefix(&self.key), 1)?.pop();
+        let partner = entry.map(|(key, _)| row_of(&key)).transpose()?;
+        self.bytes += ENTRY_BYTES + self.key.len() + partner.as_deref().map_or(0, row_bytes);
+        self.partners.insert(self.key.clone(), partner);
+        self.append_partner(row, state)
+    }
+}
+
 impl Lookup {
-    pub(super) fn open(number: usize, join: Join, state: &mut dyn State) -> Result<Self> {
+    pub(super) fn open(
+        plan: &ViewPlan,
+        number: usize,
+        join: Join,
+        state: &mut dyn State,
+    ) -> Result<Self> {
         let [partners, waiting, paused] = Table::of(number);
         Ok(Self {
             key_columns: [0, 1].map(|side| join.key_columns(side)),
             join,
             partners,
-            waiting: Pending::open(waiting, state)?,
+            waiting: if plan.has_origin(number) {
+                WaitingRows::ByOrigin(OrderedRows::open(waiting, state)?)
+            } else {
+                WaitingRows::ByKey(Pending::open(waiting, state)?)
+            },
+            cache: PartnerCache::default(),
             paused,
             is_held: false,
         })
@@ -70,6 +140,34 @@ impl Lookup {
         Ok(())
     }
 
+    /// Like [`Self::pair`], for a table that has at most one row for each key.
+    fn pair_with_cache(
+        &mut self,
+        mut row: Row,
+        weight: i64,
+        context: &mut Context<'_>,
+    ) -> Result<()> {
+        self.cache
+            .set_key(self.partners, &row, &self.key_columns[LEFT]);
+        if self.cache.append_partner(&mut row, context.state)? {
+            let is_match = context.evaluator.satisfies(&self.join.conditions, &mut row);
+            match context.check(is_match, &row, weight)? {
+                Some(false) => row.truncate(self.join.widths[LEFT]),
+                Some(true) => {
+                    context.emit(row, weight);
+                    return Ok(());
+                }
+                None => return Ok(()),
+            }
+        }
+
+        if self.join.kind == JoinType::Left {
+            row.resize(self.join.widths.iter().sum(), Value::Null);
+            context.emit(row, weight);
+        }
+        Ok(())
+    }
+
     fn pause(&self, left: Change, state: &mut dyn State) -> Result<()> {
         let fields = [
             Value::array(left.row),
@@ -99,16 +197,31 @@ impl Lookup {
 
 impl Operator for Lookup {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
+        if let WaitingRows::ByOrigin(events) = &mut self.waiting
+            && change.port == LEFT
+        {
+            events.add(
+                std::mem::take(&mut change.row),
+                change.weight,
+                context.state,
+            )?;
+            return Ok(Progress::Done);
+        }
+
         let Change {
             row, weight, port, ..
         } = &*change;
         let key_in = |table: Table| with_row(table.group(row, &self.key_columns[*port]), row);
 
-        if *port == LEFT {
-            let key = key_in(self.waiting.table());
-            self.waiting.add(key, *weight, context.state)?;
+        if let WaitingRows::ByKey(rows) = &mut self.waiting
+            && *port == LEFT
+        {
+            rows.add(key_in(rows.table()), *weight, context.state)?;
         } else if !self.join.has_null_key(*port, row) {
             context.state.add(&key_in(self.partners), *weight)?;
+            self.cache
+                .set_key(self.partners, row, &self.key_columns[*port]);
+            self.cache.partners.remove(&self.cache.key);
         }
         Ok(Progress::Done)
     }
@@ -126,15 +239,23 @@ impl Operator for Lookup {
             self.pair(left, context)?;
         }
         while !context.is_full() {
-            let Some((key, copies)) = self.waiting.pop(context.state)? else {
+            let Some((row, copies)) = self.waiting.pop(context.state)? else {
                 return Ok(Progress::Done);
             };
-            self.pair(Change::new(row_of(&key)?, copies), context)?;
+            match self.waiting {
+                WaitingRows::ByOrigin(_) if self.join.is_unique[1] => {
+                    self.pair_with_cache(row, copies, context)?
+                }
+                _ => self.pair(Change::new(row, copies), context)?,
+            }
         }
         Ok(Progress::Paused)
     }
 
     fn save(&mut self, state: &mut dyn State) -> Result<()> {
-        self.waiting.save(state)
+        match &mut self.waiting {
+            WaitingRows::ByKey(rows) => rows.save(state),
+            WaitingRows::ByOrigin(events) => events.save(state),
+        }
     }
 }

@@ -76,21 +76,26 @@ impl Operator for OneRow {
 }
 
 /// Runs functions that return rows. Those that end early yield NULL until the longest has ended.
-pub(super) struct Expand {
+pub(crate) struct Expand {
     calls: Vec<Expression>,
     /// The functions of the current change.
     running: Vec<Series>,
 }
 
 impl Expand {
-    pub(super) fn new(calls: Vec<Expression>) -> Self {
+    pub(crate) fn new(calls: Vec<Expression>) -> Self {
         Self {
             calls,
             running: Vec::new(),
         }
     }
 
-    fn next_row(
+    /// Forgets the functions of the last change.
+    pub(crate) fn reset(&mut self) {
+        self.running.clear();
+    }
+
+    pub(crate) fn next_row(
         &mut self,
         change: &mut Change,
         evaluator: &mut RowEvaluator,
@@ -122,7 +127,7 @@ impl Operator for Expand {
         while !context.is_full() {
             let next = self.next_row(change, context.evaluator);
             let Some(row) = context.check(next, &change.row, change.weight)?.flatten() else {
-                self.running.clear();
+                self.reset();
                 return Ok(Progress::Done);
             };
             context.emit(row, change.weight);

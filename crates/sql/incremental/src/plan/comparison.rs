@@ -13,6 +13,11 @@ impl ViewPlan {
     /// The steps need no change, because a scan returns only the columns that are read.
     fn without_unread_columns(&self) -> Self {
         let mut content = Content::clone(&self.declared().0);
+        if self.is_stateless() {
+            // Any number of tasks gives the same events.
+            content.partitions = 1;
+        }
+
         for Source { table, columns, .. } in &mut content.sources {
             let key_length = table.key.len();
             let kept = table.key.iter().chain(&*columns);

@@ -132,6 +132,9 @@ fn growth(step: &Step) -> Option<Growth> {
             "an aggregate keeps each distinct value",
             "group by a window of",
         ),
+        Operation::Top(top) if top.by_arrival => {
+            ("DISTINCT keeps each key", "let the keys include")
+        }
         Operation::Top(_) if !step.is_append_only => (
             "a ranking of rows that can change keeps all of them",
             "partition it by a window of",
@@ -153,7 +156,7 @@ fn growth(step: &Step) -> Option<Growth> {
 fn reduces(operation: &Operation) -> bool {
     match operation {
         Operation::Aggregate(_) => true,
-        Operation::Top(top) => !top.is_offset,
+        Operation::Top(top) => !top.is_offset && !top.by_arrival,
         Operation::Threshold(threshold) => threshold.clock.is_some(),
         _ => false,
     }

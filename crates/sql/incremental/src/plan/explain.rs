@@ -15,6 +15,9 @@ impl ViewPlan {
             format!("Key: {}", key.join(", ")),
             format!("Partitions: {}", self.partitions()),
         ];
+        if self.emits() {
+            lines = vec![format!("Workers: {}", self.partitions())];
+        }
         if self.0.graft.is_some() {
             lines.push(
                 "It has the operators of an earlier query, to keep their history.".to_owned(),
@@ -22,8 +25,12 @@ impl ViewPlan {
         }
 
         let steps = &self.0.layout.steps;
-        for stage in 0..self.stages().len() {
-            lines.push(format!("Stage {stage}"));
+        for stage in 0..self.stages().len().max(1) {
+            lines.push(if self.is_stateless() {
+                "For each event, without state".to_owned()
+            } else {
+                format!("Stage {stage}")
+            });
             for (number, step) in steps.iter().enumerate() {
                 if step.stage == stage && !is_projection(step) {
                     lines.push(format!("  #{number} {}", self.describe(step)));
@@ -78,9 +85,11 @@ impl ViewPlan {
             }
             StepKind::Exchange(Route::Broadcast) => format!("Broadcast {inputs}"),
             StepKind::Exchange(Route::Hash(key)) if key.is_empty() => format!("Gather {inputs}"),
+            StepKind::Exchange(Route::Origin(_)) => format!("Return to the origin {inputs}"),
             StepKind::Exchange(_) => format!("Repartition {inputs}"),
             StepKind::PartialAggregate(_) => format!("Partial aggregate {inputs}"),
             StepKind::Share(_) => format!("Share {inputs}"),
+            StepKind::Emit => format!("Emit {inputs}"),
             StepKind::Publish => format!("Publish {inputs}"),
         }
     }
@@ -105,6 +114,7 @@ fn title(operation: &Operation) -> String {
         Operation::Window(_) => "Window",
         Operation::Threshold(threshold) if threshold.clock.is_some() => "Compare with the time",
         Operation::Threshold(_) => "Compare with a total",
+        Operation::Top(top) if top.by_arrival => "First row of",
         Operation::Top(top) if top.is_offset => return format!("Skip {} of", top.count),
         Operation::Top(top) => return format!("Top {} of", top.count),
         Operation::Join(join) => {
@@ -154,6 +164,7 @@ fn stored(operation: &Operation, is_append_only: bool) -> Option<&'static str> {
             "the distinct values of each group"
         }
         Operation::Aggregate(_) => "one entry for each group",
+        Operation::Top(top) if top.by_arrival => "the keys",
         Operation::Top(_) if is_append_only => "only the first rows",
         Operation::Threshold(threshold) if threshold.clock.is_some() => "rows until they are due",
         Operation::Top(_) | Operation::Window(_) | Operation::Threshold(_) => "all rows",

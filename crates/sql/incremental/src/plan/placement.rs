@@ -10,6 +10,7 @@ use query::{
     SqlState,
     algebra::{Aggregation, Graph, Join, JoinType, Method, Node, Operation, map_columns},
 };
+use std::collections::BTreeSet;
 
 /// Joins add a way to name the partitioning for each side. Further ones are forgotten.
 const MAX_PARTITIONINGS: usize = 8;
@@ -48,19 +49,7 @@ struct Placer<'a> {
 }
 
 pub(super) fn place(graph: &Graph, key: &ResultKey, partitions: u32) -> query::Result<Layout> {
-    let mut placer = Placer {
-        graph,
-        partitions,
-        steps: Vec::new(),
-        locations: Vec::new(),
-    };
-    for node in &graph.nodes {
-        let location = placer.place(node);
-        placer.steps[location.step]
-            .expiries
-            .clone_from(&node.expiries);
-        placer.locations.push(location);
-    }
+    let mut placer = Placer::with_nodes_of(graph, partitions);
 
     let result = [graph.nodes.len() - 1];
     // Only a made-up key needs state, to number the copies of each row.
@@ -77,17 +66,91 @@ pub(super) fn place(graph: &Graph, key: &ResultKey, partitions: u32) -> query::R
     let publish = placer.add(StepKind::Publish, stage, &result, &routes);
     placer.steps[publish].expiries.extend(expiry);
 
-    if placer.steps.len() >= Table::TASK {
-        let message = "the view has too many operators; split it into several materialized views";
-        return Err(query::Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
-    }
-    Ok(Layout {
-        stages: connect(&placer.steps, graph.sources.len(), stage + 1),
-        steps: placer.steps,
-    })
+    placer.finish(stage)
 }
 
-impl Placer<'_> {
+/// Places a graph with origins, and `Emit` after it. Also returns the steps that have origins.
+pub(super) fn place_events(
+    graph: &Graph,
+    key: &[usize],
+    partitions: u32,
+) -> query::Result<(Layout, BTreeSet<usize>)> {
+    let mut placer = Placer::with_nodes_of(graph, partitions);
+    let result = [graph.nodes.len() - 1];
+    let routes = [match partitions {
+        1 => Route::Hash(Vec::new()),
+        _ => Route::Origin(key.iter().map(|column| column + 1).collect()),
+    }];
+    let stage = placer.stage_for(&result, &routes);
+    placer.add(StepKind::Emit, stage, &result, &routes);
+
+    let placed = graph.nodes.iter().zip(&placer.locations);
+    let mut origin_steps = BTreeSet::from_iter(
+        placed
+            .filter(|(node, _)| node.has_origin)
+            .map(|(_, it)| it.step),
+    );
+    for (number, step) in placer.steps.iter().enumerate() {
+        if matches!(step.kind, StepKind::Exchange(_)) && origin_steps.contains(&step.inputs[0]) {
+            origin_steps.insert(number);
+        }
+    }
+    Ok((placer.finish(stage)?, origin_steps))
+}
+
+/// Returns the steps of a stateless graph, and `Emit` after them. They need no stages.
+pub(super) fn without_stages(graph: &Graph) -> Layout {
+    let computed = graph.nodes.iter().map(|node| {
+        (
+            StepKind::Compute(node.operation.clone()),
+            node.inputs.clone(),
+        )
+    });
+    let steps = computed
+        .chain([(StepKind::Emit, vec![graph.nodes.len() - 1])])
+        .map(|(kind, inputs)| Step {
+            stage: 0,
+            kind,
+            inputs,
+            is_append_only: true,
+            expiries: Vec::new(),
+        });
+    Layout {
+        stages: Vec::new(),
+        steps: steps.collect(),
+    }
+}
+
+impl<'a> Placer<'a> {
+    fn with_nodes_of(graph: &'a Graph, partitions: u32) -> Self {
+        let mut placer = Self {
+            graph,
+            partitions,
+            steps: Vec::new(),
+            locations: Vec::new(),
+        };
+        for node in &graph.nodes {
+            let location = placer.place(node);
+            placer.steps[location.step]
+                .expiries
+                .clone_from(&node.expiries);
+            placer.locations.push(location);
+        }
+        placer
+    }
+
+    fn finish(self, last_stage: usize) -> query::Result<Layout> {
+        if self.steps.len() >= Table::TASK {
+            let message =
+                "the view has too many operators; split it into several materialized views";
+            return Err(query::Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
+        }
+        Ok(Layout {
+            stages: connect(&self.steps, self.graph.sources.len(), last_stage + 1),
+            steps: self.steps,
+        })
+    }
+
     fn place(&mut self, node: &Node) -> Location {
         let routes = self.routes(node);
         let (stage, mut partitionings) = match &node.operation {
@@ -290,7 +353,7 @@ fn has_only_totals(Aggregation { aggregates, .. }: &Aggregation) -> bool {
 fn hashed_columns(route: &Route) -> Option<Vec<usize>> {
     match route {
         Route::Hash(columns) => Some(columns.clone()),
-        Route::Broadcast => None,
+        Route::Broadcast | Route::Origin(_) => None,
     }
 }
 

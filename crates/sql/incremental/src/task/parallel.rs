@@ -4,7 +4,8 @@
 //! batch is divided by its keys, and a short-lived *helper* takes each share through its operator and
 //! through the stateless ones that follow. All that is then queued returns to the task.
 //!
-//! Nothing of this is stored, so each batch can have another number of threads.
+//! Nothing of this is stored, so each batch can have another number of threads. A plan that emits has
+//! no helpers, because it depends on the order in which its events arrive.
 use super::{Backlog, MIN_WORK_BYTES, Node, Task};
 use crate::{
     change::Change,
@@ -46,7 +47,7 @@ impl Task {
         push: impl Fn(&mut T, &mut Self, &mut dyn State) -> Result<()> + Sync,
     ) -> Result<()> {
         let count = shares::count(items.len(), state);
-        if count == 1 || self.names_rows.is_none() {
+        if count == 1 || self.names_rows.is_none() || self.plan.emits() {
             return items.iter_mut().try_for_each(|it| push(it, self, state));
         }
 
@@ -72,7 +73,9 @@ impl Task {
         sink: &mut dyn Sink,
     ) -> Result<Option<usize>> {
         let count = shares::count(self.backlog.queues[index].len(), state);
-        let step = self.step_of(index).filter(|_| count > 1);
+        let step = self
+            .step_of(index)
+            .filter(|_| count > 1 && !self.plan.emits());
         let Some(keys) = step.and_then(key_columns) else {
             return Ok(None);
         };

@@ -308,6 +308,7 @@ impl Cluster {
                 let inbox = &mut self.workers.get_mut(&(stage, partition)).unwrap().inbox;
                 inbox.entry(writer).or_default().push_back((row, weight));
             }
+            Output::Event(_) | Output::Rejected { .. } => unreachable!("the plan is no sink's"),
             Output::Shared { .. } => unreachable!("the plan is no trunk"),
             Output::Row { key, old, new } => {
                 assert_eq!(self.rows.remove(&encoded(&key)), old);

@@ -1,6 +1,6 @@
 //! Translates `ASOF JOIN`, lookups and `EMIT ON WINDOW CLOSE`.
 use super::{
-    Join, JoinTiming, JoinType, Operation,
+    Join, JoinTiming, JoinType, Operation, Purpose,
     expiry::closing_column,
     joins::extract_local,
     planner::{Planner, Relation},
@@ -93,8 +93,34 @@ impl Planner<'_> {
             ));
         };
 
-        self.apply(&mut rows, Operation::Close(column), &[])?;
+        rows.node = match self.purpose {
+            Purpose::Table => self.add(Operation::Close(column), vec![rows.node])?,
+            Purpose::Events => self.close_early(rows.node, column)?,
+        };
         Ok(rows)
+    }
+
+    /// Closes a window before the last projections and filters. These then see only its final row,
+    /// so an error in them is final too.
+    fn close_early(&mut self, mut node: usize, mut column: usize) -> Result<usize> {
+        let mut later = Vec::new();
+        while !self.nodes[node].is_append_only {
+            let operation = &self.nodes[node].operation;
+            match operation {
+                Operation::Map(values) if let Some(input) = values[column].as_column() => {
+                    column = input
+                }
+                Operation::Filter(_) => {}
+                _ => break,
+            }
+            later.push(operation.clone());
+            node = self.nodes[node].inputs[0];
+        }
+
+        later.push(Operation::Close(column));
+        later
+            .into_iter()
+            .try_rfold(node, |input, operation| self.add(operation, vec![input]))
     }
 
     fn as_of_join(&mut self, mut left: Relation, plan: &Plan) -> Result<Relation> {

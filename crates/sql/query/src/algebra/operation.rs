@@ -167,6 +167,9 @@ pub struct Top {
     pub count: i64,
     /// Whether it returns all other rows instead of the first.
     pub is_offset: bool,
+    /// Whether it passes the first row that arrives, which no later one replaces.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_arrival: bool,
 }
 
 /// Window functions with the same partitions and order.

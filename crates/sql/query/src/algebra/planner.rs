@@ -3,8 +3,9 @@
 //! Nodes have positions for columns, while the bound query has slots. A [`Relation`] connects the
 //! two. So a node can be read under different names, as a table in a self-join is.
 use super::{
-    Expression, Node, Operation, RowEvaluator, Rules, SortKey, Source,
+    Expression, Node, Operation, Purpose, RowEvaluator, Rules, SortKey, Source,
     clock::{is_clock, misused_clock},
+    events::is_unrepeatable,
     has_one_form,
     scalar::{check_repeatable, column, columns, needs_operation, null, renumber},
 };
@@ -79,6 +80,7 @@ fn position(slots: &[Slot], slot: Slot) -> usize {
 pub(super) struct Planner<'a> {
     pub program: &'a Program,
     pub rules: Rules,
+    pub purpose: Purpose,
     pub nodes: Vec<Node>,
     pub sources: Vec<Source>,
     /// The common tables that are read several times, once they are translated.
@@ -111,6 +113,7 @@ impl<'a> Planner<'a> {
         Self {
             program,
             rules,
+            purpose: Purpose::Table,
             nodes: Vec::new(),
             sources: Vec::new(),
             common_tables: BTreeMap::new(),
@@ -154,7 +157,9 @@ impl<'a> Planner<'a> {
 
         let is_same =
             |known: &Node| known.inputs == node.inputs && known.operation == node.operation;
-        if let Some(index) = self.nodes.iter().position(is_same) {
+        if let Some(index) = self.nodes.iter().position(is_same)
+            && node.operation.is_repeatable()
+        {
             return Ok(index);
         }
         self.nodes.push(node);
@@ -249,7 +254,7 @@ impl<'a> Planner<'a> {
             let earlier = || {
                 computed
                     .iter()
-                    .position(|it| *it == expr)
+                    .position(|it| *it == expr && !expr.is_volatile())
                     .map(|index| written[index])
             };
             if let Some(slot) = expr.slot().or_else(earlier) {
@@ -328,7 +333,9 @@ impl<'a> Planner<'a> {
     pub(super) fn compile(&mut self, exprs: Vec<Expr>, slots: &[Slot]) -> Result<Vec<Expression>> {
         let mut expressions = Vec::new();
         for mut expr in exprs {
-            if let Some(clock) = expr.find(&is_clock) {
+            if let Some(clock) = expr.find(&is_clock)
+                && self.purpose == Purpose::Table
+            {
                 return Err(misused_clock(clock));
             }
             self.fold(&mut expr, 0)?;
@@ -340,7 +347,7 @@ impl<'a> Planner<'a> {
 
     /// Returns the value of an expression, unless it depends on rows or on the time.
     pub(super) fn constant(&mut self, expr: &Expr) -> Result<Option<Value>> {
-        if expr.reads_columns() || needs_operation(expr) {
+        if expr.reads_columns() || needs_operation(expr) || self.is_computed_per_event(expr) {
             return Ok(None);
         }
         let compiled = self.compile(vec![expr.clone()], &[])?;
@@ -357,7 +364,7 @@ impl<'a> Planner<'a> {
             );
         }
         self.count(1)?;
-        check_repeatable(expr, &mut self.user_functions)?;
+        check_repeatable(expr, self.purpose, &mut self.user_functions)?;
         for operand in &mut expr.operands {
             self.fold(operand, depth + 1)?;
         }
@@ -370,7 +377,7 @@ impl<'a> Planner<'a> {
         }
 
         if depends_only_on_operands(&expr.op)
-            && !is_clock(expr)
+            && !is_unrepeatable(expr)
             && expr.operands.iter().all(is_constant)
             && let Ok(value) = self.evaluator.constant(expr)
             && value.heap_bytes() <= MAX_CONSTANT_BYTES

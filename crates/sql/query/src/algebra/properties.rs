@@ -19,6 +19,8 @@ pub struct Node {
     pub keys: Vec<Vec<usize>>,
     /// Whether it never retracts a row.
     pub is_append_only: bool,
+    /// Whether its first column says which event each row comes from.
+    pub has_origin: bool,
     /// When it can forget the rows that it stores.
     pub expiries: Vec<Expiry>,
 }
@@ -48,6 +50,7 @@ impl Node {
             is_append_only: has_final_rows(&operation)
                 || (only_appends(&operation, sources)
                     && read.iter().all(|input| input.is_append_only)),
+            has_origin: false,
             expiries: Vec::new(),
             keys,
             operation,
@@ -116,10 +119,8 @@ fn only_appends(operation: &Operation, sources: &[Source]) -> bool {
         | Operation::Repeat(_)
         | Operation::Close(_)
         | Operation::Union => true,
-        Operation::Aggregate(_)
-        | Operation::Top(_)
-        | Operation::Window(_)
-        | Operation::Threshold(_) => false,
+        Operation::Top(top) => top.by_arrival,
+        Operation::Aggregate(_) | Operation::Window(_) | Operation::Threshold(_) => false,
     }
 }
 

@@ -136,6 +136,7 @@ fn reduce(node: &Node, nodes: &[Node], needed: &Columns) -> Reduced {
         Operation::Top(top)
             if top.count == 1
                 && !top.is_offset
+                && !top.by_arrival
                 && needed.iter().all(|it| top.partition.contains(it)) =>
         {
             read.extend(&top.partition);
@@ -284,7 +285,13 @@ impl Builder {
             let mut distinct = Vec::new();
             positions = expressions
                 .into_iter()
-                .map(|it| intern(&mut distinct, it))
+                .map(|it| {
+                    if !it.0.is_volatile() {
+                        return intern(&mut distinct, it);
+                    }
+                    distinct.push(it);
+                    distinct.len() - 1
+                })
                 .collect();
             node = self.add(Operation::Map(distinct), vec![node]);
         }

@@ -2,7 +2,7 @@
 //!
 //! `per_run` has the columns of the domain. In a correlated query, they are part of each partition.
 use super::{
-    Expression, Operation, Top, Window,
+    Expression, Operation, Purpose, Top, Window,
     clock::sides,
     planner::{Planner, Relation},
     scalar::{check_padding, guarded, refusal},
@@ -92,7 +92,11 @@ impl Planner<'_> {
         if count > 0 && self.is_unique_in(rows, partition) {
             return Ok(());
         }
-        let top = top(rows, partition, count);
+        let mut top = top(rows, partition, count);
+        top.by_arrival = self.purpose == Purpose::Events
+            && count == 1
+            && top.order.is_empty()
+            && self.nodes[rows.node].is_append_only;
         self.apply(rows, Operation::Top(top), &[])
     }
 
@@ -234,6 +238,7 @@ fn top(rows: &Relation, partition: &[Slot], count: i64) -> Top {
         order: rows.sort_keys(&order),
         count,
         is_offset: false,
+        by_arrival: false,
     }
 }
 

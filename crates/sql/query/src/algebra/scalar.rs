@@ -1,5 +1,5 @@
 //! Builds the expressions that the planner adds, and refuses those that cannot be maintained.
-use super::clock::is_clock;
+use super::{Purpose, clock::is_clock};
 use crate::{
     Error, Result, Type, Value,
     error::error,
@@ -15,7 +15,13 @@ pub(super) fn refusal(action: &str, hint: &str) -> Error {
 
 /// Rejects an operation whose result depends on more than its operands and the time. Adds the
 /// users' functions that it calls to `user_functions`.
-pub(super) fn check_repeatable(expr: &Expr, user_functions: &mut BTreeSet<String>) -> Result<()> {
+///
+/// For events, it lets the calls pass whose place [`super::translate_events`] checks.
+pub(super) fn check_repeatable(
+    expr: &Expr,
+    purpose: Purpose,
+    user_functions: &mut BTreeSet<String>,
+) -> Result<()> {
     const HINT: &str = "Do that in a query or a plain view that reads the materialized view.";
     let action = match &expr.op {
         _ if expr.kind.element().unwrap_or(expr.kind).is_object() => {
@@ -26,9 +32,9 @@ pub(super) fn check_repeatable(expr: &Expr, user_functions: &mut BTreeSet<String
             if let Body::Streaming(call) = &function.body
                 && let Some(call) = call.pinned_call() =>
         {
-            let reason = if call.reads_clock() {
+            let reason = if purpose == Purpose::Table && call.reads_clock() {
                 "it reads the clock or a random value"
-            } else if call.is_volatile() {
+            } else if purpose == Purpose::Table && call.is_volatile() {
                 "a WebAssembly module can give another result for the same row"
             } else {
                 user_functions.extend(call.definitions().into_iter().map(|it| it.name));
@@ -39,7 +45,8 @@ pub(super) fn check_repeatable(expr: &Expr, user_functions: &mut BTreeSet<String
         Op::Call(function) => {
             // Those of persistent queries' functions that have no arguments read the clock.
             let is_streaming = matches!(function.body, Body::Streaming(_));
-            let reason = if function.is_volatile() || (is_streaming && expr.operands.is_empty()) {
+            let changes = function.is_volatile() || (is_streaming && expr.operands.is_empty());
+            let reason = if changes && (purpose == Purpose::Table || function.name == "pg_sleep") {
                 "its result changes from call to call"
             } else if matches!(function.body, Body::External) {
                 "its result depends on the session or the catalog"

@@ -34,7 +34,10 @@ impl Planner<'_> {
             Step::Filter => {
                 let mut all = conjuncts(plan.exprs.clone());
                 all.append(&mut conditions);
-                return self.lower(&plan.inputs[0], all, domain);
+
+                // Before a join, `random() < 0.1` would choose among other rows.
+                conditions = extract(&mut all, &|it| self.is_computed_per_event(it));
+                self.lower(&plan.inputs[0], all, domain)?
             }
             Step::Join(JoinKind::Inner) => return self.inner_join(plan, conditions, domain),
             Step::Join(JoinKind::Left | JoinKind::Right) => {
@@ -150,7 +153,7 @@ impl Planner<'_> {
             if is_clock(&call) {
                 return Err(misused_clock(&call));
             }
-            check_repeatable(&call, &mut self.user_functions)?;
+            check_repeatable(&call, self.purpose, &mut self.user_functions)?;
 
             // Only the arguments are compiled, because a scalar function must stay a call here.
             let operands = self.compile(call.operands, &relation.slots)?;

@@ -24,6 +24,11 @@ impl RowEvaluator {
         ))
     }
 
+    /// Sets the value of `now()`, and starts another sequence of random values.
+    pub fn set_moment(&mut self, now_micros: i64, seed: u64) {
+        self.0.session.set_moment(now_micros, seed);
+    }
+
     /// Returns the value of each expression.
     pub fn values(
         &mut self,

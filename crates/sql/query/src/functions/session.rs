@@ -51,6 +51,12 @@ impl Session {
         }
     }
 
+    /// Sets the value of `now()`, and starts another sequence of random values.
+    pub(crate) fn set_moment(&mut self, now_micros: i64, seed: u64) {
+        self.options.now_micros = now_micros;
+        self.scratch.replace(Scratch::new(now_micros / 1000, seed));
+    }
+
     /// Returns the work so far.
     pub(crate) fn step_count(&self) -> u64 {
         self.steps.get()

@@ -21,7 +21,10 @@ const CHUNKS_PREFIX: &[u8] = b"chunks:";
 
 /// A worker reads no further chunk in an epoch that has so many of its records.
 const MAX_EPOCH_RECORDS: usize = 50_000;
-/// Nor does it after this time, unless nobody waits for the epoch. A worker that only just keeps up
+/// Events wait in memory for the end of their epoch, so a sink takes fewer.
+const MAX_EPOCH_EVENTS: usize = 8000;
+
+/// It reads none after this time, unless nobody waits for the epoch. A worker that only just keeps up
 /// always finds new records, and could take minutes to get that many.
 const MAX_READING_MS: i64 = 5000;
 
@@ -136,10 +139,17 @@ impl Control {
         self.alignment_timeout.due_ms()
     }
 
-    pub(super) fn has_read_enough(&self, now_ms: i64) -> bool {
+    pub(super) fn has_read_enough(&self, job: &ViewJob, now_ms: i64) -> bool {
         let is_backfill = self.report.completed == 0;
         let is_overdue = self.records > 0 && now_ms - self.report.began_ms >= MAX_READING_MS;
-        self.records >= MAX_EPOCH_RECORDS || (is_overdue && !is_backfill)
+        // Each epoch costs several workers some transactions.
+        let has_cheap_epochs = job.plan.partitions() == 1 && job.plan.takes_origins(0);
+        let max_records = if has_cheap_epochs {
+            MAX_EPOCH_EVENTS
+        } else {
+            MAX_EPOCH_RECORDS
+        };
+        self.records >= max_records || (is_overdue && !is_backfill)
     }
 }
 

@@ -3,6 +3,7 @@ use super::{
     cores,
     error::{Error, Result},
     job::{Decoded, EncodedRow, MakeDecoder, RowDecoder, TableSource, ViewJob},
+    origin::Place,
 };
 use streams::InputRecord;
 
@@ -51,12 +52,34 @@ fn shares(records: &[InputRecord], threads: usize) -> impl Iterator<Item = &[Inp
     records.chunks(records.len().div_ceil(threads).max(1))
 }
 
+/// Says why a record is left out, if it is. One that only has a misfit in some column is not.
+pub(super) fn rejection_reason(
+    decoder: &mut dyn RowDecoder,
+    decoded: &Decoded,
+    place: Place<'_>,
+) -> Option<String> {
+    decoded.fault?;
+    let unexplained = || {
+        decoded
+            .row
+            .is_none()
+            .then(|| "the record does not fit its columns".to_owned())
+    };
+    decoder
+        .explain(place.partition, place.record)
+        .or_else(unexplained)
+}
+
 /// One decoder for each thread that has been needed so far.
 pub(super) struct Decoders(Vec<Box<dyn RowDecoder>>);
 
 impl Decoders {
     pub(super) fn new(make: &MakeDecoder) -> Result<Self> {
         Ok(Self(vec![make().map_err(Error::Host)?]))
+    }
+
+    pub(super) fn first(&mut self) -> &mut dyn RowDecoder {
+        &mut *self.0[0]
     }
 
     /// Returns what each record means, in their order.

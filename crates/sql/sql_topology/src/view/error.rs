@@ -3,6 +3,9 @@ use super::budget::Shortage;
 use crate::eval::RowError;
 use streams::BoxError;
 
+/// Begins the reason of a worker that finds other offsets than it has committed.
+pub const FOREIGN_OFFSETS: &str = "its committed offsets do not belong to its state";
+
 pub(super) type Result<T> = std::result::Result<T, Error>;
 
 #[derive(Debug, thiserror::Error)]
@@ -23,9 +26,10 @@ pub(super) enum Error {
     #[error("its state or one of its internal topics is damaged")]
     Damaged,
     #[error(
-        "its committed offsets do not belong to its state, so one of them was reset, was deleted \
-         or has expired"
+        "{0}; it has on_error = 'fail', so replace it with a query that can handle that, or with on_error = 'skip'"
     )]
+    BadRecord(String),
+    #[error("{FOREIGN_OFFSETS}, so one of them was reset, was deleted or has expired")]
     ForeignOffsets,
     #[error("it was changed in place, and this server has yet to read that command")]
     OutdatedRevision,

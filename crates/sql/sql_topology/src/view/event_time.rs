@@ -212,6 +212,9 @@ impl EventTime {
         task: &mut WorkerContext<'_>,
         exchange: &mut Exchange,
     ) {
+        if exchange.outbox.is_silent {
+            self.late.clear();
+        }
         if self.late.is_empty() {
             return;
         }
@@ -325,6 +328,17 @@ impl EventTime {
             if let Some(time) = clock.unsettled() {
                 let begin = || Settling::begin(time, &*timed.writers);
                 self.settling.entry(*source).or_insert_with(begin);
+            }
+        }
+    }
+
+    /// Lets a replay close just the windows that the earlier generation has emitted.
+    pub(super) fn follow_predecessor(&mut self, is_last_epoch: bool) {
+        for (source, clock) in &mut self.clocks {
+            if let Some(earlier) = self.job.resumption(*source)
+                && (is_last_epoch || clock.watermark > earlier.watermark)
+            {
+                clock.watermark = earlier.watermark;
             }
         }
     }

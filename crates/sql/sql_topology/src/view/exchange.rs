@@ -7,14 +7,19 @@ use super::{
     encoding::{Area, split_field, split_number, write_field, write_number},
     error::{Error, Result},
     event_time::Times,
+    job::ViewJob,
+    outbox::Outbox,
     pieces,
     store::Format,
 };
 use base::varint::{split_varint, write_varint};
 use bytes::Bytes;
-use incremental::ViewPlan;
+
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 use streams::WorkerContext;
 
 /// The worker that writes the results.
@@ -60,10 +65,13 @@ pub(super) struct Exchange {
     queues: Vec<VecDeque<Bytes>>,
     /// How many packs the store has.
     stored: usize,
+    /// The records for other topics, which leave with the packs.
+    pub outbox: Outbox,
 }
 
 impl Exchange {
-    pub(super) fn open(plan: &ViewPlan, context: &WorkerContext<'_>) -> Result<Self> {
+    pub(super) fn open(job: &Arc<ViewJob>, context: &WorkerContext<'_>) -> Result<Self> {
+        let plan = &job.plan;
         let mut exchange = Self {
             own: context.number(),
             workers: plan.partitions(),
@@ -71,6 +79,7 @@ impl Exchange {
             full: Vec::new(),
             queues: vec![VecDeque::new(); plan.stages().len() + 1],
             stored: 0,
+            outbox: Outbox::new(job),
         };
         while let Some(pack) = pieces::get(&Area::Queue.key(exchange.stored, &[]), context)? {
             exchange.receive(pack)?;
@@ -106,7 +115,7 @@ impl Exchange {
                 context.send(worker, pack.into());
             }
         }
-        Ok(())
+        self.outbox.deliver(context)
     }
 
     /// Lets the next delivery send all packs. Returns whether there are any.

@@ -1,11 +1,15 @@
 //! What the server gives to the workers of a view.
-use super::public::PublicCodec;
+use super::{
+    public::PublicCodec,
+    rejections::RejectionJob,
+    sink::{Resumption, SinkJob},
+};
 use client::admin::IsolationLevel;
 use incremental::{ChunkCache, Ticks, ViewPlan};
 use parking_lot::Mutex;
 use query::Value;
 use std::sync::{Arc, OnceLock, atomic::AtomicI64};
-use streams::{BoxError, InputRecord, State};
+use streams::{BoxError, InputRecord, State, WorkerInput};
 use table::{PinnedCodec, TableId};
 
 /// One generation of a materialized view.
@@ -24,7 +28,9 @@ pub struct ViewJob {
     /// The topic for sinks and consumers.
     pub topic: Arc<str>,
     /// Writes the records of that topic.
-    pub codec: PublicCodec,
+    pub destination: Destination,
+    /// What becomes of the records that it cannot use.
+    pub rejections: RejectionJob,
     /// The topic of its [result log](super::results).
     pub result_log: Arc<str>,
     /// Lets it publish for the first time.
@@ -60,11 +66,47 @@ pub struct ViewJob {
     pub ticks: Arc<SharedTicks>,
 }
 
+/// Whose topic a job writes.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub enum Destination {
+    /// That of a materialized view.
+    View(Box<PublicCodec>),
+    /// That of a sink.
+    Sink(SinkJob),
+}
+
 impl ViewJob {
+    pub(super) fn sink(&self) -> Option<&SinkJob> {
+        match &self.destination {
+            Destination::View(_) => None,
+            Destination::Sink(sink) => Some(sink),
+        }
+    }
+
+    /// Returns how far an earlier generation has emitted the events of a source.
+    pub(super) fn resumption(&self, source: usize) -> Option<&Resumption> {
+        self.sink()?.resumptions.get(&source)
+    }
+
+    /// Whether its backfill only builds state, because those events are written already.
+    pub(super) fn backfills_silently(&self) -> bool {
+        self.sink().is_some_and(|it| !it.resumptions.is_empty())
+    }
+
     /// Whether its operators complete their output only once for the whole backfill. Others need the
     /// ends of epochs to forget rows, but a view of tables keeps their rows in any case.
     pub(super) fn backfills_in_one_epoch(&self) -> bool {
         !self.plan.uses_event_time() && self.plan.sources().iter().all(|it| !it.is_append_only)
+    }
+
+    /// Returns the sources that read each input. A topic can be both a stream and a table.
+    pub(super) fn readers_of(&self, inputs: &[WorkerInput<'_>]) -> Vec<Vec<usize>> {
+        let readers = |input: &WorkerInput<'_>| {
+            (0..self.sources.len())
+                .filter(|source| *self.sources[*source].topic == *input.partition().topic)
+                .collect()
+        };
+        inputs.iter().map(readers).collect()
     }
 
     pub(super) fn is_branch(&self) -> bool {
@@ -193,6 +235,11 @@ pub type MakeDecoder = Box<dyn Fn() -> Result<Box<dyn RowDecoder>, BoxError> + S
 pub trait RowDecoder: Send {
     /// Fails only for an outage, and never for what is wrong with the record.
     fn decode(&mut self, partition: i32, record: &InputRecord) -> Result<Decoded, BoxError>;
+
+    /// Says why a record with a [`Fault`] has no row, if it can.
+    fn explain(&mut self, _partition: i32, _record: &InputRecord) -> Option<String> {
+        None
+    }
 }
 
 /// What a record means.

@@ -48,7 +48,7 @@ pub(super) struct Publisher {
 impl Publisher {
     /// Whether it must wait until earlier generations are fenced.
     pub(super) fn is_blocked(&self, job: &ViewJob) -> bool {
-        !self.knows_log() && job.gate.get().is_none() && self.trunk.is_none()
+        !self.knows_log() && job.gate.get().is_none() && self.trunk.is_none() && !job.plan.emits()
     }
 
     /// Whether the log has just what this generation has written or confirmed.
@@ -70,6 +70,10 @@ impl Publisher {
             && *origin != FailureOrigin::LateRows as u8
         {
             self.count_failure(change, context)?;
+        }
+        if job.plan.emits() {
+            // It gets only failures, and has no log for them.
+            return Ok(());
         }
 
         // Release 0.2.0 would take the rows that are written so for those of an earlier generation.
@@ -109,6 +113,10 @@ impl Publisher {
             "a generation publishes only after its predecessor is fenced"
         );
 
+        if job.plan.emits() {
+            self.published = epoch;
+            return Ok(true);
+        }
         if let Some(trunk) = &mut self.trunk {
             if trunk.continue_snapshot(job, context)? {
                 return Ok(false);

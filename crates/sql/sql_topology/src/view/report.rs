@@ -35,6 +35,15 @@ pub struct Report {
     pub failing_rows: i64,
     /// The records that it could not read, or only in part.
     pub skipped_records: i64,
+    /// The records and rows that it has kept as rejected.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub rejected_rows: i64,
+    /// The events that it has written to the topic of a sink.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub written_events: i64,
+    /// Whether it has read events that still wait for the end of an epoch.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub owes_events: bool,
     /// The values that it has written to the topic as NULL, because their type cannot hold them.
     pub unfit_values: i64,
     /// The rows that it has left out, because they were behind a watermark.
@@ -68,4 +77,8 @@ impl Report {
     pub fn parse(metadata: &str) -> Option<Self> {
         serde_json::from_str(metadata).ok()
     }
+}
+
+fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
+    *count == T::default()
 }

@@ -5,7 +5,7 @@ mod screening;
 use super::{
     alignment::{Alignment, Reading},
     cores,
-    decoders::{Decoders, TableRow, decode_table, threads_for},
+    decoders::{Decoders, TableRow, decode_table, rejection_reason, threads_for},
     deletions::Retention,
     error::{Error, Result},
     event_time::{EventTime, Times},
@@ -13,6 +13,8 @@ use super::{
     job::{Decoded, EncodedRow, Fault, Horizon, SourceFormat, SourceRow, ViewJob},
     marker::CoveringMarker,
     moments::JournalInputs,
+    origin::Place,
+    rejections::{FailedStep, Rejection},
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, failure_change},
     stages::Stage,
     store::Context,
@@ -66,6 +68,8 @@ pub(super) struct Sources {
     journals: Vec<JournalInputs>,
     pub alignment: Alignment,
     pub event_time: EventTime,
+    /// Whether it reads events only as far as an earlier generation has emitted them.
+    pub is_replaying: bool,
     /// The input whose turn is next.
     next_input: usize,
     states: Vec<SourceState>,
@@ -86,22 +90,18 @@ impl Sources {
             });
         }
 
-        let readers_of = |input: &WorkerInput<'_>| -> Vec<usize> {
-            (0..job.sources.len())
-                .filter(|source| *job.sources[*source].topic == *input.partition().topic)
-                .collect()
-        };
         states.resize(job.sources.len(), SourceState::default());
         Ok(Self {
             job: Arc::clone(job),
             worker: context.number(),
             screens: screening::screens(job),
             decoders,
-            readers: context.sources.iter().map(readers_of).collect(),
+            readers: job.readers_of(&context.sources),
             journals: JournalInputs::all(job, &context.sources, |it| states[it].follower.clone()),
             alignment: Alignment::open(job, reading, &context.sources),
             event_time: EventTime::new(job),
             next_input: 0,
+            is_replaying: false,
             states,
         })
     }
@@ -133,7 +133,9 @@ impl Sources {
     pub(super) fn readable(&self, context: &WorkerContext<'_>, is_completing: bool) -> usize {
         let inputs = &context.sources;
         let records: usize = (0..inputs.len())
-            .filter(|index| self.may_read(*index, inputs, is_completing))
+            .filter(|index| {
+                self.may_read(*index, inputs, is_completing) && !self.awaits_table(*index, inputs)
+            })
             .map(|index| inputs[index].waiting())
             .sum();
 
@@ -181,7 +183,23 @@ impl Sources {
     }
 
     fn is_behind(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
-        self.alignment.is_behind(index, inputs) || self.event_time.is_behind(&inputs[index])
+        self.is_replayed(index, inputs).is_none()
+            && (self.alignment.is_behind(index, inputs)
+                || self.event_time.is_behind(&inputs[index]))
+    }
+
+    /// Returns whether an input is at the end of the replay, or `None` if no replay limits it.
+    fn is_replayed(&self, index: usize, inputs: &[WorkerInput<'_>]) -> Option<bool> {
+        if !self.is_replaying {
+            return None;
+        }
+        let input = &inputs[index];
+        let resumption = self.readers[index]
+            .iter()
+            .find_map(|it| self.job.resumption(*it))?;
+        let end = resumption.offsets.get(input.partition().partition as usize);
+        let next = input.next_offset().or(input.position()).unwrap_or(0);
+        Some(end.is_none_or(|end| next >= *end))
     }
 
     fn may_end(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
@@ -189,6 +207,9 @@ impl Sources {
     }
 
     fn is_complete(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
+        if let Some(is_replayed) = self.is_replayed(index, inputs) {
+            return is_replayed;
+        }
         if let Some(journal) = self.journal_of(index) {
             return journal.is_at_moment(inputs);
         }
@@ -215,7 +236,7 @@ impl Sources {
     /// After a partial epoch, an input that may end waits for the others. Otherwise, several busy
     /// views might never be at their markers together.
     fn may_read(&self, index: usize, inputs: &[WorkerInput<'_>], is_completing: bool) -> bool {
-        if inputs[index].waiting() == 0 {
+        if inputs[index].waiting() == 0 || self.is_replayed(index, inputs) == Some(true) {
             return false;
         }
 
@@ -243,8 +264,11 @@ impl Sources {
         }
 
         let mut turns = (self.next_input..self.readers.len()).chain(0..self.next_input);
-        let Some(index) = turns.find(|it| self.may_read(*it, &context.task.sources, is_completing))
-        else {
+
+        let Some(index) = turns.find(|it| {
+            self.may_read(*it, &context.task.sources, is_completing)
+                && !self.awaits_table(*it, &context.task.sources)
+        }) else {
             return Ok(0);
         };
         self.next_input = index + 1;
@@ -268,6 +292,19 @@ impl Sources {
             stages[source].run(context, exchange)?;
         }
         Ok(records.len())
+    }
+
+    /// Whether the events of an input would only pile up in a lookup, whose table is not loaded.
+    fn awaits_table(&self, events: usize, inputs: &[WorkerInput<'_>]) -> bool {
+        self.job.plan.emits()
+            && self.has_only_events(events, inputs)
+            && (0..inputs.len()).any(|index| {
+                self.event_time.is_looked_up(&inputs[index]) && !self.is_complete(index, inputs)
+            })
+    }
+
+    fn has_only_events(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
+        self.journal_of(index).is_none() && !self.event_time.is_looked_up(&inputs[index])
     }
 
     fn take_records(
@@ -341,6 +378,7 @@ impl Sources {
             }
             SourceFormat::Trunk => unreachable!("a branch reads its records one by one"),
             SourceFormat::Records(make) => {
+                let takes_origins = job.plan.takes_origins(source);
                 let decoders = self.decoders[source]
                     .as_mut()
                     .expect("`open` has made them");
@@ -350,7 +388,16 @@ impl Sources {
                     partition,
                     records,
                 )?) {
-                    rows.extend(self.route(place, decoded, exchange));
+                    let Some(mut row) = self.route(place, decoded, exchange)? else {
+                        continue;
+                    };
+                    if takes_origins {
+                        row.insert(
+                            0,
+                            place.to_origin(job.rejections.dead_letter_topic.is_some()),
+                        );
+                    }
+                    rows.push(row);
                 }
             }
         }
@@ -362,9 +409,21 @@ impl Sources {
         place: Place<'_>,
         decoded: Decoded,
         exchange: &mut Exchange,
-    ) -> Option<Vec<Value>> {
-        if let Some(fault) = decoded.fault {
+    ) -> Result<Option<Vec<Value>>> {
+        if let Some(fault) = decoded.fault
+            && !self.is_replaying
+        {
             self.report(fault, place, exchange);
+            let decoders = self.decoders[place.source].as_mut();
+            if let Some(reason) =
+                decoders.and_then(|it| rejection_reason(it.first(), &decoded, place))
+            {
+                exchange.outbox.reject(&Rejection::of_record(
+                    FailedStep::Reading,
+                    &reason,
+                    place,
+                ))?;
+            }
         }
 
         match decoded.row {
@@ -372,7 +431,9 @@ impl Sources {
                 let is_on_time =
                     self.event_time
                         .admit(place.source, (place.partition, place.record), &row);
-                return self.screen(place, is_on_time.then_some(row)?, exchange);
+                if is_on_time {
+                    return self.screen(place, row, exchange);
+                }
             }
 
             Some(SourceRow::Upsert { key, row, is_stray }) => {
@@ -381,7 +442,7 @@ impl Sources {
             }
             None => {}
         }
-        None
+        Ok(None)
     }
 
     /// A row with a value such as the numeric NaN fails the view's readers until it is corrected.
@@ -525,12 +586,4 @@ impl Sources {
         let key = origin.key(format!("{}/{}", place.source, self.worker).as_bytes());
         exchange.add_result(&failure_change(&key, Some(&failure)));
     }
-}
-
-/// A record, and the source as which it is read.
-#[derive(Clone, Copy)]
-struct Place<'a> {
-    source: usize,
-    partition: i32,
-    record: &'a InputRecord,
 }

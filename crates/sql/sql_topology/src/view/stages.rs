@@ -2,17 +2,19 @@
 use super::{
     budget::size_of_row,
     encoding::Area,
-    error::{Error, Result},
+    error::Result,
     exchange::Exchange,
-    job::ViewJob,
+    job::{Destination, ViewJob},
     results::{
         DetailedFailure, Failure, FailureOrigin, LoggedRow, ROW, ResultChange, failure_change,
         record_key, row_key,
     },
+    sink::{RowWriter, SinkJob, WriteError},
     store::{Context, Format, host_error},
 };
+use crate::topology::random_seed;
 use incremental::{Job, KeptRows, Output, Progress, Refill, Sink, State, Task};
-use query::Value;
+use query::{SqlState, Value};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -35,6 +37,7 @@ pub(super) struct Stage {
     pub is_paused: bool,
     /// Whether it has run since it was last saved.
     has_run: bool,
+    is_repeatable: bool,
     /// The values that did not fit the view's topic, since the worker last took this count.
     pub unfit_values: i64,
     /// By how much the result has grown, since the worker last took this count.
@@ -61,6 +64,7 @@ impl Stage {
             )?,
             is_paused: true,
             has_run: false,
+            is_repeatable: job.plan.is_repeatable(),
             unfit_values: 0,
             result_bytes: 0,
         })
@@ -71,6 +75,11 @@ impl Stage {
         context: &mut Context<'_, '_>,
         exchange: &mut Exchange,
     ) -> Result<()> {
+        if !self.is_repeatable {
+            self.task
+                .set_moment(context.task.wall_time() * 1000, random_seed());
+        }
+
         let number = self.number;
         let mut sink = StageSink {
             job: &self.job,
@@ -244,24 +253,80 @@ impl StageSink<'_> {
         failure_change(&key, detailed.as_ref())
     }
 
-    fn row_change(&mut self, key: &[Value], row: Option<&[Value]>) -> Result<Vec<u8>> {
-        let public_key = self.job.codec.key(key).map_err(Error::Unwritable)?;
-        let (value, public_value) = match row {
-            Some(row) => (
-                LoggedRow::write(self.job.layout, &public_key, row),
-                self.job.codec.value(row, self.unfit_values)?,
-            ),
-            None => (Vec::new(), Vec::new()),
+    /// Returns `None` if a sink cannot write the key.
+    fn row_change(&mut self, key: &[Value], row: Option<&[Value]>) -> Result<Option<Vec<u8>>> {
+        let job = self.job;
+        let record = match &job.destination {
+            Destination::View(codec) => Some(PublicRecord {
+                key: codec.key(key)?,
+                value: row
+                    .map(|it| codec.value(it, self.unfit_values))
+                    .transpose()?,
+            }),
+            Destination::Sink(sink) => self.upsert(sink, key, row)?,
+        };
+        let Some(record) = record else {
+            return Ok(None);
         };
 
+        let logged = row
+            .filter(|_| record.value.is_some())
+            .map(|row| LoggedRow::write(job.layout, &record.key, row));
         let change = ResultChange {
             key: &row_key(key),
-            value: &value,
-            public_key: &public_key,
-            public_value: &public_value,
+            value: &logged.unwrap_or_default(),
+            public_key: &record.key,
+            public_value: &record.value.unwrap_or_default(),
         };
-        Ok(change.to_bytes())
+        Ok(Some(change.to_bytes()))
     }
+
+    /// A row whose value cannot be written deletes its key, which would otherwise keep an old one.
+    fn upsert(
+        &mut self,
+        sink: &SinkJob,
+        key: &[Value],
+        row: Option<&[Value]>,
+    ) -> Result<Option<PublicRecord>> {
+        let mut write =
+            |writer: &dyn RowWriter, values: &[Value]| match (upsert_part(writer, values), row) {
+                (Ok(bytes), _) => Ok(Some(bytes)),
+                // The row was rejected when it came, so there is nothing to delete.
+                (Err(WriteError::Row(_)), None) => Ok(None),
+                (Err(error), _) => self
+                    .exchange
+                    .outbox
+                    .reject_unwritable(error, None, row.unwrap_or_default())
+                    .map(|()| None),
+            };
+
+        let Some(key) = write(sink.key.as_deref().expect("upserts have a key"), key)? else {
+            return Ok(None);
+        };
+        let value = row
+            .map(|row| write(&*sink.value, row))
+            .transpose()?
+            .flatten();
+        Ok(Some(PublicRecord { key, value }))
+    }
+}
+
+/// A record for the topic of a view or a sink.
+struct PublicRecord {
+    key: Vec<u8>,
+    value: Option<Vec<u8>>,
+}
+
+fn upsert_part(
+    writer: &dyn RowWriter,
+    values: &[Value],
+) -> std::result::Result<Vec<u8>, WriteError> {
+    let mut bytes = Vec::new();
+    if !writer.write(values, &mut bytes)? || bytes.is_empty() {
+        let message = "an upsert in the format text cannot have a NULL or empty key or value";
+        return Err(query::Error::new(SqlState::DATA_EXCEPTION, message).into());
+    }
+    Ok(bytes)
 }
 
 impl Sink for StageSink<'_> {
@@ -292,7 +357,28 @@ impl Sink for StageSink<'_> {
             }
             Output::Row { key, old, new } => {
                 *self.result_bytes += size_of_row(new.as_deref()) - size_of_row(old.as_deref());
-                self.row_change(&key, new.as_deref()).map_err(host_error)?
+                match self.row_change(&key, new.as_deref()).map_err(host_error)? {
+                    Some(change) => change,
+                    None => return Ok(()),
+                }
+            }
+            Output::Event(row) => {
+                return self
+                    .exchange
+                    .outbox
+                    .emit(&row[0], &row[1..])
+                    .map_err(host_error);
+            }
+            Output::Rejected {
+                origin,
+                message,
+                row,
+            } => {
+                return self
+                    .exchange
+                    .outbox
+                    .reject_row(&origin, &message, row)
+                    .map_err(host_error);
             }
             Output::Failure {
                 code,
@@ -300,6 +386,13 @@ impl Sink for StageSink<'_> {
                 row,
                 count,
             } => {
+                // No query reads a sink, and could show the error.
+                if count > 0 && self.job.sink().is_some() {
+                    self.exchange
+                        .outbox
+                        .reject_row(&Value::Null, &message, row.clone())
+                        .map_err(host_error)?;
+                }
                 let failure = Failure {
                     code,
                     message,
@@ -320,6 +413,7 @@ impl Sink for StageSink<'_> {
     }
 
     fn should_pause(&mut self) -> bool {
-        self.bytes >= MAX_RUN_BYTES || self.began.elapsed() >= MAX_RUN_TIME
+        self.bytes + self.exchange.outbox.bytes() >= MAX_RUN_BYTES
+            || self.began.elapsed() >= MAX_RUN_TIME
     }
 }

@@ -121,7 +121,7 @@ impl Epochs {
             sources,
             owes_coverage: control.coverage.is_none() || latest.earlier.is_some(),
             latest,
-            exchange: Exchange::open(&job.plan, context.task)?,
+            exchange: Exchange::open(job, context.task)?,
             deletions: Deletions::default(),
             cost: RecordCost::default(),
             stages,
@@ -205,6 +205,7 @@ impl Epochs {
         }
 
         self.sources.event_time.add_to(report);
+        self.exchange.outbox.add_to(report);
         if report.published > 0 || (report.completed > 0 && context.task.number() != PUBLISHER) {
             report.growth = Some(Growth::sampled(
                 report.growth,
@@ -236,6 +237,11 @@ impl Epochs {
     }
 
     fn turn(&mut self, context: &mut Context<'_, '_>) -> Result<Turn> {
+        self.sources.is_replaying =
+            self.control.report.completed == 0 && self.job.backfills_silently();
+        self.exchange.outbox.is_silent = self.sources.is_replaying;
+        self.exchange.outbox.now_ms = context.task.wall_time();
+
         if context.store.maintain(context.task)? || self.work_off_rows(context)? {
             return Ok(Turn::Worked);
         }
@@ -328,7 +334,18 @@ impl Epochs {
         self.job.is_frozen && self.control.report.completed > 0
     }
 
+    /// Whether it has emitted all that it must, before a later generation takes over.
+    fn is_drained(&self, task: &WorkerContext<'_>) -> bool {
+        self.job.sink().is_some_and(|it| it.is_draining)
+            && !self.control.report.owes_events
+            && task.inbox.waiting() == 0
+    }
+
     fn start_if_due(&mut self, context: &Context<'_, '_>) -> Turn {
+        if self.is_drained(context.task) {
+            return Turn::Waits(None);
+        }
+
         let now = context.task.wall_time();
         let for_timeout = self.control.give_up_unreachable_moment(now);
         let for_tick = self.follow_ticks(context.task);
@@ -350,6 +367,7 @@ impl Epochs {
             ..Barrier::default()
         };
         control.report.began_ms = now;
+        control.report.owes_events = self.job.plan.emits();
         if control.report.completed > 0 {
             control.report.incomplete_since_ms.get_or_insert(now);
         }
@@ -443,7 +461,11 @@ impl Epochs {
     }
 
     fn read(&mut self, context: &mut Context<'_, '_>) -> Result<Turn> {
-        if !self.control.has_read_enough(context.task.wall_time()) && !self.is_frozen() {
+        if !self
+            .control
+            .has_read_enough(&self.job, context.task.wall_time())
+            && !self.is_frozen()
+        {
             let is_completing = self.control.is_completing;
             let count = self.sources.read_chunk(
                 context,
@@ -565,6 +587,11 @@ impl Epochs {
         let control = &mut self.control;
         control.is_completing = control.barrier.is_partial;
         control.report.due_ms = self.stages.iter().filter_map(Stage::due_ms).min();
+        control.report.owes_events &= control.barrier.times.holds_lookups;
+        if self.sources.is_replaying {
+            // Its own watermarks may be further than those that it has taken over.
+            control.report.due_ms = Some(context.task.wall_time());
+        }
 
         control.phase = Phase::Idle;
         if !control.barrier.is_partial {
@@ -582,7 +609,9 @@ impl Epochs {
         let control = &mut self.control;
         let coverage = control.barrier.reading.take().map(|it| it.coverage());
         if let Some(new) = &coverage {
-            control.barrier.is_partial |= new.conflicts().next().is_some();
+            // A replay ends at given offsets, however far the views over the same events are.
+            control.barrier.is_partial |=
+                !self.sources.is_replaying && new.conflicts().next().is_some();
             control.publisher.needs_marker |= control
                 .coverage
                 .as_ref()
@@ -604,6 +633,9 @@ impl Epochs {
         let event_time = &mut self.sources.event_time;
         if barrier.ended_stages == 0 {
             event_time.advance(&barrier.times, context.task.wall_time());
+            if self.sources.is_replaying {
+                event_time.follow_predecessor(!barrier.is_partial);
+            }
         }
 
         let stage = &mut self.stages[barrier.ended_stages];

@@ -28,7 +28,7 @@ pub enum DatabaseSystem {
     Mysql,
 }
 
-/// `CREATE SINK name FROM relation | SCHEMA name INTO system (options)`.
+/// `CREATE SINK name FROM relation | (query) | SCHEMA name INTO system (options)`.
 #[derive(Clone, Debug)]
 pub struct CreateSink {
     /// Its name.
@@ -46,9 +46,16 @@ pub struct CreateSink {
 /// What a sink delivers.
 #[derive(Clone, Debug)]
 pub enum SinkInput {
-    /// A table or a materialized view.
+    /// A table, a source or a view.
     Relation(Name),
-    /// All of those in a schema.
+    /// The rows of a query.
+    Query {
+        /// Its text, without the parentheses.
+        text: String,
+        /// Its offset in the statement.
+        offset: usize,
+    },
+    /// The tables and materialized views of a schema.
     Schema(String),
 }
 
@@ -107,17 +114,12 @@ impl Parser<'_> {
     }
 
     pub(super) fn create_sink(&mut self, existing: Existing) -> Result<CreateSink> {
-        if existing == Existing::Replace {
-            fail!(
-                FEATURE_NOT_SUPPORTED,
-                "a sink cannot be replaced; drop it first, which keeps its target"
-            );
-        }
-
         let name = self.object_name()?;
         self.expect("from")?;
         let input = if !matches!(self.peek(1), "into" | ".") && self.eat("schema") {
             SinkInput::Schema(self.name()?)
+        } else if self.eat("(") {
+            self.sink_query()?
         } else {
             SinkInput::Relation(self.object_name()?)
         };
@@ -130,6 +132,25 @@ impl Parser<'_> {
             system: self.label()?,
             options: self.system_options()?,
         })
+    }
+
+    /// Reads a query, and the parenthesis that closes it.
+    fn sink_query(&mut self) -> Result<SinkInput> {
+        let offset = self.at();
+        let mut depth = 0;
+        while !self.ends_after(0) {
+            match self.peek(0) {
+                "(" => depth += 1,
+                ")" if depth == 0 => break,
+                ")" => depth -= 1,
+                _ => {}
+            }
+            self.position += 1;
+        }
+
+        let text = self.text_since(offset).to_owned();
+        self.expect(")")?;
+        Ok(SinkInput::Query { text, offset })
     }
 
     /// Whether `SOURCE` or `SINK` comes next, and not as a part of ksqlDB's `SHOW SINK CONNECTORS`.

@@ -46,6 +46,24 @@ impl Parser<'_> {
             }
             "show" if self.is_at_connector() => Some(Inspection::Tables(self.subject()?)),
             "show" if self.eat("late rows from") => Some(Inspection::LateRows(self.object_name()?)),
+            "show" if self.eat("rejected rows from") => {
+                Some(Inspection::RejectedRows(self.object_name()?))
+            }
+            "describe" if self.eat_sink_before_name() => {
+                let name = self.object_name()?;
+                self.eat("extended");
+                Some(Inspection::SinkDetails(name))
+            }
+            "explain" if self.eat_sink_before_name() => {
+                Some(Inspection::SinkPlan(self.object_name()?))
+            }
+            "explain"
+                if self.peek(2) != "connector"
+                    && (self.eat("create sink") || self.eat("create or replace sink")) =>
+            {
+                let create = self.create_sink(Existing::Replace)?;
+                Some(Inspection::NewSinkPlan(Box::new(create)))
+            }
             "check" => Some(Inspection::Comparison(self.subject()?)),
             "show" | "list" if self.eat("materialized views") => {
                 Some(Inspection::MaterializedViews)
@@ -71,6 +89,11 @@ impl Parser<'_> {
             }
             _ => None,
         })
+    }
+
+    /// Reads the word `SINK`, unless that is itself the name of a relation or a schema.
+    fn eat_sink_before_name(&mut self) -> bool {
+        !self.ends_after(1) && !matches!(self.peek(1), "extended" | ".") && self.eat("sink")
     }
 
     fn refresh(&mut self) -> Result<Statement> {

@@ -124,6 +124,14 @@ pub enum Inspection {
     Details(Name),
     /// `SHOW LATE ROWS FROM name`.
     LateRows(Name),
+    /// `SHOW REJECTED ROWS FROM name`.
+    RejectedRows(Name),
+    /// `DESCRIBE SINK name`.
+    SinkDetails(Name),
+    /// `EXPLAIN SINK name`.
+    SinkPlan(Name),
+    /// `EXPLAIN CREATE SINK`.
+    NewSinkPlan(Box<CreateSink>),
     /// `EXPLAIN MATERIALIZED VIEW name`.
     Plan(Name),
     /// `EXPLAIN CREATE MATERIALIZED VIEW`.

@@ -2,7 +2,7 @@
 use super::{END, Publisher, page};
 use crate::view::{
     error::{Error, Result},
-    job::ViewJob,
+    job::{Destination, ViewJob},
     results::{
         DetailedFailure, FAILURE, FailureOrigin, LoggedRow, ROW, ResultChange, failed_record,
         failure_change,
@@ -60,15 +60,16 @@ impl Publisher {
             return Ok(());
         }
 
+        let Destination::View(codec) = &job.destination else {
+            unreachable!("no sink is changed in place")
+        };
         let row = incremental::decode_row(old.columns)?;
-        let public_key = job
-            .codec
-            .key(&job.plan.decode_key(old.columns, &key[1..])?)?;
+        let public_key = codec.key(&job.plan.decode_key(old.columns, &key[1..])?)?;
         let change = ResultChange {
             key,
             value: &LoggedRow::write(job.layout, &public_key, &row),
             public_key: &public_key,
-            public_value: &job.codec.value(&row, unfit_values)?,
+            public_value: &codec.value(&row, unfit_values)?,
         };
         Ok(context.put(&staged_key, &change.to_bytes())?)
     }

@@ -1,8 +1,10 @@
 //! Lets the error of a stream's row name its record, so that a person can look at it and skip it.
 use super::{Place, Sources};
 use crate::view::{
+    error::Result,
     exchange::Exchange,
     job::ViewJob,
+    rejections::{FailedStep, Rejection},
     results::{Failure, failure_change, record_key},
 };
 use incremental::Screen;
@@ -11,12 +13,10 @@ use query::Value;
 /// Each stays in the result log for ever, so the operators only count further ones.
 const MAX_NAMED_ERRORS: u32 = 1000;
 
-/// Returns one for each source. A view that skips all errors needs none.
+/// Returns one for each source.
 pub(super) fn screens(job: &ViewJob) -> Vec<Option<Screen>> {
-    let screen = |source| {
-        Screen::new(&job.plan, source, job.max_memory_bytes)
-            .filter(|_| !job.skips_errors && !job.is_frozen)
-    };
+    let screen =
+        |source| Screen::new(&job.plan, source, job.max_memory_bytes).filter(|_| !job.is_frozen);
     (0..job.sources.len()).map(screen).collect()
 }
 
@@ -27,14 +27,25 @@ impl Sources {
         place: Place<'_>,
         mut row: Vec<Value>,
         exchange: &mut Exchange,
-    ) -> Option<Vec<Value>> {
-        let named = &mut self.states[place.source].named_errors;
-        let screen = self.screens[place.source]
-            .as_mut()
-            .filter(|_| *named < MAX_NAMED_ERRORS);
+    ) -> Result<Option<Vec<Value>>> {
+        let screen = self.screens[place.source].as_mut();
         let Some(error) = screen.and_then(|it| it.error_of(&mut row)) else {
-            return Some(row);
+            return Ok(Some(row));
         };
+        exchange.outbox.reject(&Rejection::of_record(
+            FailedStep::Computing,
+            error.message(),
+            place,
+        ))?;
+        if self.job.sink().is_some() {
+            return Ok(None);
+        }
+
+        // The operators count the errors that get no name.
+        let named = &mut self.states[place.source].named_errors;
+        if self.job.skips_errors || *named >= MAX_NAMED_ERRORS {
+            return Ok(Some(row));
+        }
         *named += 1;
 
         let topic = &self.job.sources[place.source].topic;
@@ -46,6 +57,6 @@ impl Sources {
             is_warning: self.job.skipped_records.contains(&record),
         };
         exchange.add_result(&failure_change(&record_key(&record), Some(&failure)));
-        None
+        Ok(None)
     }
 }

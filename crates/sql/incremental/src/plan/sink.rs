@@ -1,0 +1,267 @@
+//! Plans the query of a sink: as events if it only appends, and else as upserts by a proven key.
+use super::{
+    Content, PlanOptions, ResultKey, SINK_VERSION, StepKind, ViewPlan, choose_key, placement,
+};
+use query::{
+    Catalog, Error, Options, Result, SqlState,
+    algebra::{self, Graph, JoinTiming, JoinType, Operation, Rules},
+};
+use std::{collections::BTreeSet, sync::Arc};
+
+/// What a statement says about the records of its sink.
+#[derive(Clone, Copy, Debug)]
+pub struct SinkRequest<'a> {
+    /// Whether they must be events, or must be upserts. `None` leaves that to the plan.
+    pub appends: Option<bool>,
+    /// The columns of their key, if it names any.
+    pub key: &'a [usize],
+}
+
+/// Like [`compile`](super::compile), for a sink.
+pub fn compile_sink(
+    sql: &str,
+    catalog: &dyn Catalog,
+    options: &Options,
+    plan: &PlanOptions<'_>,
+    request: SinkRequest<'_>,
+) -> Result<ViewPlan> {
+    let partitions = plan.partitions.max(1);
+    let events = algebra::translate_events(sql, catalog, options, plan.is_append_only)?;
+
+    let content = match (request.appends, Update::first_in(&events)) {
+        (None | Some(true), None) => emitting(events, options, request.key, partitions)?,
+        (Some(true), Some(Update { cause, remedy })) => {
+            return Err(
+                refusal(format!("the sink cannot only append, because {cause}"))
+                    .with_hint(format!("{remedy} Or use envelope = 'upsert'.")),
+            );
+        }
+        (_, update) => {
+            let graph = algebra::translate(
+                sql,
+                catalog,
+                options,
+                plan.is_append_only,
+                Rules::EarlyReduction,
+            )?;
+            let key = proven_key(&graph, request.key)
+                .ok_or_else(|| missing_key(&graph, request.key, update))?;
+            let layout = placement::place(&graph, &key, partitions)?;
+            Content::new(graph, options, key, partitions, layout)
+        }
+    };
+    Ok(ViewPlan(Arc::new(Content {
+        version: SINK_VERSION,
+        ..content
+    })))
+}
+
+fn emitting(graph: Graph, options: &Options, key: &[usize], partitions: u32) -> Result<Content> {
+    let (layout, origin_steps) = if graph.is_stateless() {
+        (placement::without_stages(&graph), BTreeSet::new())
+    } else {
+        placement::place_events(&graph, key, partitions)?
+    };
+    Ok(Content {
+        origin_steps,
+        ..Content::new(graph, options, ResultKey::Hash, partitions, layout)
+    })
+}
+
+fn proven_key(graph: &Graph, named: &[usize]) -> Option<ResultKey> {
+    if named.is_empty() {
+        return Some(choose_key(graph)).filter(|key| *key != ResultKey::Hash);
+    }
+    let is_key = graph.result().is_unique_in(named)
+        && named.iter().all(|it| super::suits_key(&graph.columns[*it]));
+    is_key.then(|| ResultKey::Columns(named.to_vec()))
+}
+
+fn missing_key(graph: &Graph, named: &[usize], update: Option<Update>) -> Error {
+    const SELECT_KEY: &str = "For upserts, select all columns of a primary key or of GROUP BY.";
+    let names = |columns: &[usize]| {
+        Vec::from_iter(columns.iter().map(|it| graph.columns[*it].name.as_str())).join(", ")
+    };
+
+    let problem = match named {
+        [] => "no columns are known to identify a row".to_owned(),
+        _ => format!("({}) is not known to identify a row", names(named)),
+    };
+    let next_step = match choose_key(graph) {
+        ResultKey::Columns(key) if !key.is_empty() => {
+            format!("For upserts, use key = '{}'.", names(&key))
+        }
+        _ => SELECT_KEY.to_owned(),
+    };
+
+    match update {
+        Some(Update { cause, remedy }) => refusal(format!(
+            "the sink needs upserts, because {cause}, but {problem}"
+        ))
+        .with_hint(format!("{remedy} {next_step}")),
+        None => refusal(format!("upserts need a key, but {problem}"))
+            .with_hint(format!("{next_step} Or use envelope = 'append'.")),
+    }
+}
+
+fn refusal(message: String) -> Error {
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+}
+
+/// Why a result can change, and how to get events instead.
+struct Update {
+    cause: &'static str,
+    remedy: &'static str,
+}
+
+impl Update {
+    /// Follows the changes from the result back to the operation that makes them out of events.
+    fn first_in(graph: &Graph) -> Option<Self> {
+        const CLOSE: &str =
+            "For events, bound it by a time with a watermark, and add EMIT ON WINDOW CLOSE.";
+
+        let changes = |input: &usize| !graph.nodes[*input].is_append_only;
+        let mut node = Some(graph.result()).filter(|it| !it.is_append_only)?;
+        while let Some(input) = node.inputs.iter().copied().find(changes)
+            && (node.operation.is_stateless() || node.inputs.iter().all(changes))
+        {
+            node = &graph.nodes[input];
+        }
+
+        let (cause, remedy) = match &node.operation {
+            Operation::Join(join)
+                if join.timing.is_regular() && node.inputs.iter().any(changes) =>
+            {
+                (
+                    "a join with a table changes earlier rows",
+                    "For events, look the table up with FOR SYSTEM_TIME AS OF PROCTIME().",
+                )
+            }
+            Operation::Join(join) if join.timing == JoinTiming::AsOf => {
+                ("an ASOF JOIN can find a nearer row later", CLOSE)
+            }
+            Operation::Join(join) if join.kind == JoinType::Mark => {
+                ("a subquery can find a match later", CLOSE)
+            }
+            Operation::Join(_) => ("an outer join can find a match later", CLOSE),
+            Operation::Aggregate(_) => ("an aggregate changes with each row", CLOSE),
+            Operation::Window(_) => ("a window function changes earlier rows", CLOSE),
+            Operation::Top(_) => (
+                "a later row can displace one of the first",
+                "For the first event of each key, use DISTINCT ON without ORDER BY.",
+            ),
+            Operation::Threshold(_) => (
+                "a comparison with now() or with a total changes over time",
+                "For events, compare with a column such as rowtime.",
+            ),
+            _ => (
+                "it reads a relation whose rows can change",
+                "For events, read a source without a key.",
+            ),
+        };
+        Some(Self { cause, remedy })
+    }
+}
+
+impl ViewPlan {
+    /// Whether it ends with `Emit`, and so has events in the place of a stored result.
+    pub fn emits(&self) -> bool {
+        self.0
+            .layout
+            .steps
+            .last()
+            .is_some_and(|step| step.kind == StepKind::Emit)
+    }
+
+    /// Whether it has no stages, so that a [`Pipeline`](crate::Pipeline) runs it.
+    pub fn is_stateless(&self) -> bool {
+        self.stages().is_empty()
+    }
+
+    /// Whether it calls neither `now()`, nor `random()`, nor WebAssembly for a row.
+    pub fn is_repeatable(&self) -> bool {
+        self.operations().all(Operation::is_repeatable)
+    }
+
+    /// Whether it has `EMIT ON WINDOW CLOSE`.
+    pub fn closes_windows(&self) -> bool {
+        self.operations()
+            .any(|it| matches!(it, Operation::Close(_)))
+    }
+
+    /// Returns a stateless plan for another number of tasks.
+    #[must_use]
+    pub fn with_partitions(mut self, partitions: u32) -> Self {
+        assert!(self.is_stateless(), "routes depend on the number of tasks");
+        Arc::make_mut(&mut self.0).partitions = partitions;
+        self
+    }
+
+    /// Whether a task expects an origin before the columns of this source.
+    pub fn takes_origins(&self, source: usize) -> bool {
+        let scan = StepKind::Compute(Operation::Scan(source));
+        self.0
+            .origin_steps
+            .iter()
+            .any(|step| self.0.layout.steps[*step].kind == scan)
+    }
+
+    /// Whether a row of this source can cause an event, as one that is only looked up cannot.
+    pub fn is_driven_by(&self, source: usize) -> bool {
+        self.reaches(source, |kind, port| match kind {
+            StepKind::Emit => Some(true),
+            _ => (is_lookup(kind) && port == 1).then_some(false),
+        })
+    }
+
+    /// Whether its state depends on the earlier rows of this source.
+    pub fn remembers(&self, source: usize) -> bool {
+        self.reaches(source, |kind, port| {
+            let has_state = matches!(kind, StepKind::Compute(it) if !it.is_stateless());
+            (has_state && !(is_lookup(kind) && port == 0)).then_some(true)
+        })
+    }
+
+    pub(crate) fn has_origin(&self, step: usize) -> bool {
+        self.0.origin_steps.contains(&step)
+    }
+
+    /// Whether nothing can retract an error of this step.
+    pub(crate) fn fails_finally(&self, step: usize) -> bool {
+        let step = &self.0.layout.steps[step];
+        let is_per_row = matches!(&step.kind, StepKind::Compute(it) if it.is_stateless() || matches!(it, Operation::Join(_)));
+        self.emits() && (is_lookup(&step.kind) || (step.is_append_only && is_per_row))
+    }
+
+    /// Follows the rows of a source. For an input of a step, `is_goal` ends that way with an answer.
+    fn reaches(&self, source: usize, is_goal: impl Fn(&StepKind, usize) -> Option<bool>) -> bool {
+        let mut has_rows = Vec::<bool>::new();
+        for step in &self.0.layout.steps {
+            let mut passes = step.kind == StepKind::Compute(Operation::Scan(source));
+            for port in (0..step.inputs.len()).filter(|port| has_rows[step.inputs[*port]]) {
+                match is_goal(&step.kind, port) {
+                    Some(true) => return true,
+                    Some(false) => {}
+                    None => passes = true,
+                }
+            }
+            has_rows.push(passes);
+        }
+        false
+    }
+
+    fn operations(&self) -> impl Iterator<Item = &Operation> {
+        self.0
+            .layout
+            .steps
+            .iter()
+            .filter_map(|step| match &step.kind {
+                StepKind::Compute(operation) => Some(operation),
+                _ => None,
+            })
+    }
+}
+
+fn is_lookup(kind: &StepKind) -> bool {
+    matches!(kind, StepKind::Compute(Operation::Join(join)) if join.timing == JoinTiming::Lookup)
+}

@@ -1,0 +1,298 @@
+//! Collects the events and the rejected records of a worker, until it hands them to Streams.
+//!
+//! All keys and values of a batch share one buffer, so an event needs no allocation of its own.
+use super::{
+    error::{Error, Result},
+    job::ViewJob,
+    origin::{Origin, Place},
+    rejections::{FailedStep, Rejection},
+    report::Report,
+    sink::{RowWriter, SinkJob, WriteError},
+};
+use bytes::Bytes;
+use query::{SqlState, Type, Value, Zone};
+use std::{mem::take, ops::Range, sync::Arc};
+use streams::{Headers, OutputRecord, Partitioning, WorkerContext};
+
+type WriteResult<T> = std::result::Result<T, WriteError>;
+
+const DAY_MS: i64 = 86_400_000;
+
+pub(super) struct Outbox {
+    job: Arc<ViewJob>,
+    /// Whether it drops all that it gets, because an earlier generation has written that.
+    pub is_silent: bool,
+    /// When the worker's step began.
+    pub now_ms: i64,
+    batch: Batch,
+    rejected: Vec<OutputRecord>,
+    has_rejected_topic: bool,
+    /// What it has written since the last report.
+    written_events: i64,
+    rejected_rows: i64,
+}
+
+impl Outbox {
+    pub(super) fn new(job: &Arc<ViewJob>) -> Self {
+        Self {
+            job: Arc::clone(job),
+            is_silent: false,
+            now_ms: 0,
+            batch: Batch::default(),
+            rejected: Vec::new(),
+            has_rejected_topic: false,
+            written_events: 0,
+            rejected_rows: 0,
+        }
+    }
+
+    /// Returns the size of the keys and values that wait.
+    pub(super) fn bytes(&self) -> usize {
+        self.batch.buffer.len()
+    }
+
+    /// Writes all rows of a record or none, so that a replay of its dead letter repeats nothing.
+    pub(super) fn emit_all(&mut self, place: Place<'_>, rows: &[Vec<Value>]) -> Result<()> {
+        let sink = self.job.sink().expect("only a sink emits");
+        let count_before = self.batch.events.len();
+        for row in rows {
+            if let Err(error) = self.batch.add(sink, Some(place), None, row) {
+                self.batch.events.truncate(count_before);
+                return self.reject_unwritable(error, Some(place), row);
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes a row that has come through the operators with its origin.
+    pub(super) fn emit(&mut self, origin: &Value, row: &[Value]) -> Result<()> {
+        if self.is_silent {
+            return Ok(());
+        }
+        let sink = self.job.sink().expect("only a sink emits");
+        let event = event_of(origin)?;
+        let place = event.as_ref().map(Origin::place);
+        let closing_time = event.is_none().then_some(origin);
+        self.batch
+            .add(sink, place, closing_time, row)
+            .or_else(|error| self.reject_unwritable(error, place, row))
+    }
+
+    /// Keeps a row for which an operator has failed.
+    pub(super) fn reject_row(
+        &mut self,
+        origin: &Value,
+        message: &str,
+        row: Option<String>,
+    ) -> Result<()> {
+        let event = event_of(origin)?;
+        self.reject(&Rejection {
+            step: FailedStep::Computing,
+            message,
+            place: event.as_ref().map(Origin::place),
+            row,
+        })
+    }
+
+    pub(super) fn reject_unwritable(
+        &mut self,
+        error: WriteError,
+        place: Option<Place<'_>>,
+        row: &[Value],
+    ) -> Result<()> {
+        let error = match error {
+            WriteError::Row(error) => error,
+            WriteError::Host(error) => return Err(Error::Host(error)),
+        };
+        let row = Some(self.job.plan.describe_row(row));
+        self.reject(&Rejection {
+            step: FailedStep::Writing,
+            message: error.message(),
+            place,
+            row,
+        })
+    }
+
+    /// Keeps a bad record, or fails if the sink must stop there.
+    pub(super) fn reject(&mut self, rejection: &Rejection<'_>) -> Result<()> {
+        let job = &self.job;
+        if self.is_silent || job.is_frozen {
+            return Ok(());
+        }
+        // A generation that is being replaced must get to the end of its epoch.
+        if !job.skips_errors && job.sink().is_some_and(|it| !it.is_draining) {
+            return Err(Error::BadRecord(rejection.describe(job)));
+        }
+
+        self.rejected.push(rejection.entry(job, self.now_ms));
+        self.rejected
+            .extend(rejection.dead_letter(job, self.now_ms));
+        self.rejected_rows += 1;
+        Ok(())
+    }
+
+    /// Adds all records to the worker's transaction.
+    pub(super) fn deliver(&mut self, task: &mut WorkerContext<'_>) -> Result<()> {
+        if !self.rejected.is_empty() {
+            if !self.has_rejected_topic {
+                (self.job.rejections.provide_topic)().map_err(Error::Host)?;
+                self.has_rejected_topic = true;
+            }
+            task.write_records(take(&mut self.rejected));
+        }
+
+        let buffer = Bytes::copy_from_slice(&self.batch.buffer);
+        self.batch.buffer.clear();
+        self.written_events += self.batch.events.len() as i64;
+        task.write_records(self.batch.events.drain(..).map(|event| OutputRecord {
+            topic: Arc::clone(&self.job.topic),
+            partition: match event.key {
+                Some(_) => Partitioning::ByKey,
+                None => Partitioning::To(event.keyless_partition),
+            },
+            timestamp: event.timestamp.unwrap_or(self.now_ms),
+            key: event.key.map(|range| buffer.slice(range)),
+            value: event.value.map(|range| buffer.slice(range)),
+            headers: event.headers,
+        }));
+        Ok(())
+    }
+
+    pub(super) fn add_to(&mut self, report: &mut Report) {
+        report.written_events += take(&mut self.written_events);
+        report.rejected_rows += take(&mut self.rejected_rows);
+    }
+}
+
+fn event_of(origin: &Value) -> Result<Option<Origin>> {
+    match origin {
+        Value::Bytes(bytes) => Origin::read(bytes).map(Some).ok_or(Error::Damaged),
+        _ => Ok(None),
+    }
+}
+
+#[derive(Default)]
+struct Batch {
+    events: Vec<Event>,
+    buffer: Vec<u8>,
+}
+
+/// A record whose key and value are parts of its batch's buffer.
+struct Event {
+    key: Option<Range<usize>>,
+    value: Option<Range<usize>>,
+    keyless_partition: i32,
+    timestamp: Option<i64>,
+    headers: Headers,
+}
+
+impl Batch {
+    fn add(
+        &mut self,
+        sink: &SinkJob,
+        place: Option<Place<'_>>,
+        closing_time: Option<&Value>,
+        row: &[Value],
+    ) -> WriteResult<()> {
+        let record = place.map(|it| it.record);
+        let chosen_time = sink.timestamp.map(|column| &row[column]);
+        let timestamp = match chosen_time
+            .into_iter()
+            .chain(closing_time)
+            .find(|it| !it.is_null())
+        {
+            Some(time) => Some(timestamp_of(time)?),
+            None => record.map(|it| it.timestamp).filter(|it| *it >= 0),
+        };
+        let headers = match (sink.headers, record) {
+            (Some(column), _) => headers_of(&row[column])?,
+            (None, Some(record)) => record.headers.clone(),
+            (None, None) => Headers::default(),
+        };
+
+        let key = match &sink.key {
+            Some(writer) => self.write(&**writer, row)?,
+            None => record
+                .and_then(|it| it.key.as_deref())
+                .map(|key| self.copy(key)),
+        };
+        let value = self.write(&*sink.value, row)?;
+        let inherited = record.filter(|_| sink.key.is_none()).map(|it| &it.headers);
+        self.events.push(Event {
+            key,
+            value,
+            keyless_partition: place.map_or(0, |it| it.partition % sink.partitions),
+            timestamp,
+            headers: with_valid_schema_ids(headers, inherited),
+        });
+        Ok(())
+    }
+
+    fn write(
+        &mut self,
+        writer: &dyn RowWriter,
+        row: &[Value],
+    ) -> WriteResult<Option<Range<usize>>> {
+        let start = self.buffer.len();
+        let has_bytes = writer.write(row, &mut self.buffer)?;
+        Ok(has_bytes.then_some(start..self.buffer.len()))
+    }
+
+    fn copy(&mut self, bytes: &[u8]) -> Range<usize> {
+        let start = self.buffer.len();
+        self.buffer.extend_from_slice(bytes);
+        start..self.buffer.len()
+    }
+}
+
+/// Drops the headers that describe replaced bytes. `of_key` are those that came with the key.
+fn with_valid_schema_ids(mut headers: Headers, of_key: Option<&Headers>) -> Headers {
+    const KEY_SCHEMA: &str = "__key_schema_id";
+    let is_schema_id = |name: &str| name == KEY_SCHEMA || name == "__value_schema_id";
+
+    if headers.iter().any(|(name, _)| is_schema_id(name)) {
+        headers = headers
+            .iter()
+            .filter(|(name, _)| !is_schema_id(name))
+            .cloned()
+            .collect();
+    }
+    if let Some(id) = of_key.and_then(|it| it.last(KEY_SCHEMA)) {
+        headers.push(KEY_SCHEMA, id.clone());
+    }
+    headers
+}
+
+fn timestamp_of(time: &Value) -> query::Result<i64> {
+    match *time {
+        Value::Timestamp(micros @ 0..) if micros != i64::MAX => Ok(micros / 1000),
+        Value::Date(days @ 0..) if days != i32::MAX => Ok(i64::from(days) * DAY_MS),
+        _ => Err(query::Error::new(
+            SqlState::DATA_EXCEPTION,
+            "the timestamp of a record must be finite, and not before 1970",
+        )),
+    }
+}
+
+/// Returns a header for each member of a JSON object. A string loses its quotes.
+fn headers_of(object: &Value) -> query::Result<Headers> {
+    use serde_json::value::RawValue;
+    if object.is_null() {
+        return Ok(Headers::default());
+    }
+
+    let json = object.to_text(Type::Jsonb, &Zone::utc());
+    let members: std::collections::BTreeMap<String, &RawValue> = serde_json::from_str(&json)
+        .map_err(|_| {
+            query::Error::new(
+                SqlState::DATA_EXCEPTION,
+                format!("headers must be a JSON object, and not {json}"),
+            )
+        })?;
+    let header = |(name, value): (String, &RawValue)| {
+        let text =
+            serde_json::from_str(value.get()).unwrap_or_else(|_| Some(value.get().to_owned()));
+        (name, text.map(Bytes::from))
+    };
+    Ok(members.into_iter().map(header).collect())
+}
