@@ -12,6 +12,7 @@ pub(crate) mod functions;
 pub(crate) mod indexes;
 pub(crate) mod objects;
 pub(crate) mod relation;
+pub(crate) mod sink;
 pub(crate) mod source;
 pub(crate) mod stored_table;
 pub(crate) mod watermark;

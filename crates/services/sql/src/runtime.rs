@@ -8,6 +8,7 @@ pub(crate) mod observer;
 pub(crate) mod omissions;
 pub(crate) mod outage;
 pub(crate) mod processing_log;
+pub(crate) mod result_retention;
 pub(crate) mod results;
 pub(crate) mod row_memory;
 pub(crate) mod selects;

@@ -6,6 +6,7 @@ use crate::doctor::{
 };
 use serde_json::Value;
 
+const SINK: &str = "sink";
 const MAX_DELAY_S: i64 = 30;
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
@@ -13,18 +14,34 @@ const DAY_MS: i64 = 24 * HOUR_MS;
 /// Returns the problems of one entry of `GET /views`.
 pub(super) fn problems(view: &Value) -> Vec<Problem> {
     let name = view["name"].as_str().unwrap_or_default();
+    let kind = kind_of(view);
     let subject = if view["isReplacement"] == true {
-        format!("replacement of materialized view `{name}`")
+        format!("replacement of {kind} `{name}`")
     } else {
-        format!("materialized view `{name}`")
+        format!("{kind} `{name}`")
     };
 
-    let read = format!("`SELECT * FROM {name} LIMIT 1` shows the reason");
+    let list_rejected = format!("`SHOW REJECTED ROWS FROM {name}` lists them");
+    let read = match kind {
+        SINK => list_rejected.clone(),
+        _ => format!("`SELECT * FROM {name} LIMIT 1` shows the reason"),
+    };
     let cast = "cast large numbers to a `numeric` with enough precision";
     let list_late = format!("`SHOW LATE ROWS FROM {name}` lists them");
     let mut found = Vec::from_iter(obstacle(view));
     found.extend(full_disk(view, name));
     found.extend(stalled_watermark(view).or_else(|| missing_watermark(view)));
+    // The readers of a view learn of its bad records, but those of a sink's topic do not.
+    if kind == SINK
+        && let Some(count @ 1..) = view["rejectedRows"].as_i64()
+    {
+        found.push(Diagnosis::new(
+            Warning,
+            format!("has rejected {count} rows"),
+            list_rejected,
+        ));
+    }
+
     for (field, severity, what, next_step) in [
         (
             "failingRows",
@@ -72,6 +89,11 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
         .collect()
 }
 
+/// Servers of earlier releases do not say it.
+fn kind_of(view: &Value) -> &str {
+    view["kind"].as_str().unwrap_or("materialized view")
+}
+
 /// Returns why a view is not up to date.
 fn obstacle(view: &Value) -> Option<Diagnosis> {
     let reason = trace_summary(view["error"].as_str().unwrap_or_default());
@@ -80,7 +102,12 @@ fn obstacle(view: &Value) -> Option<Diagnosis> {
         "ERROR" => Diagnosis::new(
             Broken,
             format!("has failed: {reason}"),
-            "remove the cause, or build it anew with `CREATE OR REPLACE MATERIALIZED VIEW`",
+            match kind_of(view) {
+                SINK => "remove the cause, or change it with `CREATE OR REPLACE SINK`",
+                _ => {
+                    "remove the cause, or build it anew with `CREATE OR REPLACE MATERIALIZED VIEW`"
+                }
+            },
         ),
         "WAITING" => Diagnosis::new(
             Broken,
@@ -100,7 +127,10 @@ fn obstacle(view: &Value) -> Option<Diagnosis> {
         _ if delay_s >= MAX_DELAY_S => Diagnosis::new(
             Warning,
             format!("is at least {delay_s} seconds behind its sources"),
-            "if this lasts, give it more partitions, and the service more servers",
+            match kind_of(view) {
+                SINK => "if this lasts, give it more workers, and the service more servers",
+                _ => "if this lasts, give it more partitions, and the service more servers",
+            },
         ),
         _ => return None,
     })
@@ -125,12 +155,13 @@ fn full_disk(view: &Value, name: &str) -> Option<Diagnosis> {
         Note
     };
 
+    let kind = kind_of(view).to_uppercase();
     let megabytes = view["growthBytesPerDay"].as_i64()? / 1_000_000;
     Some(Diagnosis::new(
         severity,
         format!("grows by {megabytes} MB a day, and the SQL server's disk will be full in {left}"),
         format!(
-            "`EXPLAIN MATERIALIZED VIEW {name}` shows what it stores; bound that with a watermark, or add disk space"
+            "`EXPLAIN {kind} {name}` shows what it stores; bound that with a watermark, or add disk space"
         ),
     ))
 }

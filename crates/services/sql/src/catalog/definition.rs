@@ -1,5 +1,5 @@
 //! What a command stores about a materialized view, so that it runs without being planned again.
-use super::{relation::Relation, source::TopicSource, stored_table::TableTopics};
+use super::{relation::Relation, sink::SinkOutput, source::TopicSource, stored_table::TableTopics};
 use crate::{
     catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
     text::{ColumnRole, SourceKind},
@@ -27,6 +27,7 @@ pub(crate) struct Definition {
     pub extents: Vec<Extent>,
     pub topic: String,
     pub topic_id: String,
+    /// It is empty for a plan that emits, which has no result log.
     pub result_log_id: String,
     pub formats: Formats,
     /// Whether it stops after its backfill.
@@ -41,6 +42,11 @@ pub(crate) struct Definition {
     /// If set, its workers run the branch of this in the place of its plan.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub family: Option<Box<Membership>>,
+    /// If set, its topic has the records of a sink, and `formats` means nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub output: Option<Box<SinkOutput>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dead_letter_topic: Option<String>,
 }
 
 /// How a generation shares the work on its tables with other views.
@@ -91,6 +97,10 @@ pub(crate) struct Revision {
 }
 
 impl Definition {
+    pub(crate) fn is_same_generation(&self, other: &Self) -> bool {
+        self.id == other.id && self.generation == other.generation
+    }
+
     /// Returns the number in the markers of its rows.
     pub(crate) fn marker_generation(&self) -> u64 {
         self.revision
@@ -142,6 +152,11 @@ impl Definition {
     /// Returns the topics whose rights its sources have.
     pub(crate) fn source_topics(&self) -> Vec<&str> {
         self.sources.iter().map(ViewSource::topic).collect()
+    }
+
+    /// Returns the topics that its owner must be allowed to write.
+    pub(crate) fn written_topics(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(self.topic.as_str()).chain(self.dead_letter_topic.as_deref())
     }
 
     /// Returns the journal of each source that is a stored table.
@@ -314,6 +329,10 @@ pub(crate) struct WantedView {
     pub name: String,
     pub definition: Arc<Definition>,
     pub role: ViewRole,
+    /// What statements call its relation.
+    pub noun: &'static str,
+    /// Whether it must stop emitting, because its replacement goes on from there.
+    pub is_draining: bool,
     /// In its stored form.
     pub owner: Option<String>,
     /// It runs only while its owner has these rights.

@@ -199,7 +199,7 @@ impl Objects {
     pub(crate) fn running_views(&self) -> impl Iterator<Item = &Arc<Relation>> {
         self.relations
             .values()
-            .filter(|it| it.is_materialized_view() && it.definition().is_some())
+            .filter(|it| !it.is_frozen_table() && it.definition().is_some())
     }
 
     pub(crate) fn temporary_views(&self) -> Vec<Arc<Relation>> {

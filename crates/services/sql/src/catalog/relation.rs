@@ -8,6 +8,7 @@ use super::{
     definition::Definition,
     indexes::Index,
     objects::{Privileges, ksql_name},
+    sink::SinkView,
     source::DeclaredSource,
     stored_table::{StoredTable, TableTopics},
 };
@@ -51,6 +52,8 @@ pub(crate) enum RelationKind {
     MaterializedView(Generations),
     /// `CREATE TABLE ... AS`: workers compute the result once.
     FrozenTable(Generations),
+    /// Workers write the result of the query to a sink. No statement reads it.
+    Sink(SinkView),
 }
 
 /// What runs for a query whose result is stored.
@@ -66,6 +69,7 @@ impl RelationKind {
     fn generations_mut(&mut self) -> Option<&mut Generations> {
         match self {
             Self::MaterializedView(it) | Self::FrozenTable(it) => Some(it),
+            Self::Sink(sink) => Some(&mut sink.generations),
             Self::Table(_) | Self::Source(_) | Self::View => None,
         }
     }
@@ -84,7 +88,8 @@ impl Relation {
             RelationKind::Source(source) => visible_columns(&source.rows.description),
             RelationKind::View
             | RelationKind::MaterializedView(_)
-            | RelationKind::FrozenTable(_) => Vec::new(),
+            | RelationKind::FrozenTable(_)
+            | RelationKind::Sink(_) => Vec::new(),
         };
 
         Self {
@@ -109,6 +114,7 @@ impl Relation {
             RelationKind::Source(_) => Kind::Source,
             RelationKind::View => Kind::View,
             RelationKind::MaterializedView(_) => Kind::MaterializedView,
+            RelationKind::Sink(_) => Kind::Sink,
         }
     }
 
@@ -140,7 +146,8 @@ impl Relation {
         match self.kind {
             RelationKind::View
             | RelationKind::MaterializedView(_)
-            | RelationKind::FrozenTable(_) => true,
+            | RelationKind::FrozenTable(_)
+            | RelationKind::Sink(_) => true,
             RelationKind::Table(_) | RelationKind::Source(_) => false,
         }
     }
@@ -156,7 +163,7 @@ impl Relation {
             RelationKind::Table(_)
             | RelationKind::MaterializedView(_)
             | RelationKind::FrozenTable(_) => true,
-            RelationKind::Source(_) | RelationKind::View => false,
+            RelationKind::Source(_) | RelationKind::View | RelationKind::Sink(_) => false,
         }
     }
 
@@ -197,15 +204,16 @@ impl Relation {
             RelationKind::Table(table) => Some(&table.topics.as_ref()?.rows.name),
             RelationKind::Source(source) => Some(&source.rows.topic),
             RelationKind::View => None,
-            RelationKind::MaterializedView(it) | RelationKind::FrozenTable(it) => {
-                Some(&it.current.as_ref()?.topic)
-            }
+            RelationKind::MaterializedView(_)
+            | RelationKind::FrozenTable(_)
+            | RelationKind::Sink(_) => Some(&self.definition()?.topic),
         }
     }
 
-    /// Returns the topic that belongs to it alone. That of a source may be shared.
+    /// Returns the topic that belongs to it alone. That of a source or of events may be shared.
     pub(crate) fn topic(&self) -> Option<&str> {
-        self.read_topic().filter(|_| !self.is_source())
+        self.read_topic()
+            .filter(|_| !self.is_source() && !self.emits())
     }
 
     /// Returns its key and its columns, with the hidden ones.
@@ -219,7 +227,8 @@ impl Relation {
             }
             RelationKind::View
             | RelationKind::MaterializedView(_)
-            | RelationKind::FrozenTable(_) => {
+            | RelationKind::FrozenTable(_)
+            | RelationKind::Sink(_) => {
                 let columns = self.query.columns.iter().map(ViewColumn::column);
                 let key = self.definition().and_then(|it| it.plan.key());
                 (columns.collect(), key.unwrap_or_default().to_vec())
@@ -240,7 +249,16 @@ impl Relation {
         self.schema == TEMPORARY
     }
 
+    /// Returns the name that people know it by, which for an unlisted view is that of its sink.
     pub(crate) fn full_name(&self) -> Name {
+        Name {
+            schema: Some(self.schema.clone()),
+            name: self.sink().map_or(&self.name, |it| &it.name).clone(),
+        }
+    }
+
+    /// Returns the name that stands for its query while it is planned.
+    pub(crate) fn catalog_name(&self) -> Name {
         Name {
             schema: Some(self.schema.clone()),
             name: self.name.clone(),
@@ -285,6 +303,7 @@ impl Relation {
     fn generations(&self) -> Option<&Generations> {
         match &self.kind {
             RelationKind::MaterializedView(it) | RelationKind::FrozenTable(it) => Some(it),
+            RelationKind::Sink(sink) => Some(&sink.generations),
             RelationKind::Table(_) | RelationKind::Source(_) | RelationKind::View => None,
         }
     }

@@ -7,7 +7,7 @@ use crate::{
     catalog::{definition::Definition, objects::Objects, relation::Relation},
     context::shared_engine::SharedEngine,
     engine::{Engine, object_changes::Edit},
-    views::service::{Goal, MaterializedViews},
+    views::service::MaterializedViews,
 };
 use query::Result;
 use std::{sync::Arc, time::Duration};
@@ -55,9 +55,9 @@ async fn swap_when_built(
     views: Arc<MaterializedViews>,
 ) {
     while replaced_by(engine.current().objects(), &next).is_some() {
-        let outcome = match Box::pin(views.wait(&next, Goal::Built)).await {
-            Ok(()) => end(&engine, &commands, &next, Ending::Swap).await,
-            failed => failed,
+        let outcome = match Box::pin(views.until_ready(&next)).await {
+            Ok(ready) => end(&engine, &commands, &ready, Ending::Swap).await,
+            Err(error) => Err(error),
         };
         if let Err(error) = outcome
             && replaced_by(engine.current().objects(), &next).is_some()
@@ -84,21 +84,36 @@ pub(crate) async fn end(
         return Ok(());
     };
     match ending {
-        Ending::Swap => view.swap(),
+        Ending::Swap => {
+            view.swap();
+            // That of a sink has learnt where it goes on.
+            if let Some(generations) = view.generations_mut().filter(|_| next.plan.emits()) {
+                generations.current = Some(next.clone());
+            }
+        }
         Ending::Cancel => drop(view.take_replacement()),
     }
 
     let mut objects = present.objects().clone();
     objects.put(view);
-    commit(
+    let outcome = commit(
         engine,
         commands,
         &[Edit::new("", present.objects(), &objects)],
     )
-    .await
+    .await;
+
+    // Another server may have been faster, and has then deleted the offsets of a sink's handover.
+    if next.plan.emits() && replaced_by(engine.current().objects(), next).is_none() {
+        return Ok(());
+    }
+    outcome
 }
 
 fn replaced_by<'a>(objects: &'a Objects, next: &Definition) -> Option<&'a Relation> {
-    let view = objects.by_topic(&next.topic)?;
-    (view.replacement()?.definition.generation == next.generation).then_some(&**view)
+    let mut views = objects.relations.values().map(|it| &**it);
+    views.find(|view| {
+        view.replacement()
+            .is_some_and(|it| it.definition.is_same_generation(next))
+    })
 }

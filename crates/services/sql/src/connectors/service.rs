@@ -198,7 +198,7 @@ impl ManagedConnectors {
                 journal: table.topics.as_ref()?.journal.clone(),
                 id: table.id.clone(),
             },
-            RelationKind::View | RelationKind::Source(_) => return None,
+            RelationKind::View | RelationKind::Source(_) | RelationKind::Sink(_) => return None,
         };
         Some(table::manifest::Relation {
             name: name.to_owned(),

@@ -11,7 +11,7 @@ use query::{
 };
 
 const CLASS: &str = "connector.class";
-const SYSTEMS: &str = "JDBC, ICEBERG, FILES, HTTP, ELASTICSEARCH, OPENSEARCH, \
+const SYSTEMS: &str = "KAFKA, JDBC, ICEBERG, FILES, HTTP, ELASTICSEARCH, OPENSEARCH, \
      MONGODB, FIRESTORE, FIREBASE or SNOWFLAKE";
 
 /// The prefixes of the settings that JDBC uses for tables. Its others are about records.

@@ -1,6 +1,7 @@
 //! Compares each statement of a file with a copy of the engine, and changes that copy to fit.
 mod connectors;
 mod edits;
+mod kafka_sinks;
 mod ksql;
 mod objects;
 mod pruning;

@@ -62,6 +62,7 @@ impl Changes {
         let mut views = self.views.values().flatten();
         views.any(|it| {
             !it.has_query()
+                || it.is_unlisted()
                 || it.definition().is_some_and(|it| it.revision.is_some())
                 || it.families().next().is_some()
         }) || !self.functions.is_empty()
@@ -219,6 +220,11 @@ impl Engine {
         if changes.is_empty() && !deleted.is_some_and(|it| self.objects.dropped.contains_key(it)) {
             return Ok(None);
         }
+        for view in changes.views.values().flatten() {
+            for definition in view.definitions() {
+                edited.check_flows(definition)?;
+            }
+        }
         Self::clone(self).change_objects(&changes)?;
 
         // The text is for people. An earlier release fails at its first word, and so applies none.
@@ -358,7 +364,7 @@ impl Engine {
 
         for view in self.objects.relations.values() {
             if !names.insert(view.ksql_name()) {
-                return Err(duplicate(&view.name));
+                return Err(duplicate(&view.full_name().name));
             }
             if let Some(topic) = view.topic().filter(|topic| !topics.insert(*topic)) {
                 return Err(Error::new(
@@ -455,7 +461,12 @@ impl Engine {
             self.catalogue.apply_view(refused)?;
         }
 
-        for view in changes.views.values().flatten() {
+        for view in changes
+            .views
+            .values()
+            .flatten()
+            .filter(|it| !it.is_unlisted())
+        {
             if let Some(definition) = view.definition() {
                 self.catalogue
                     .publish(definition.public_table(&view.ksql_name()))?;
@@ -477,8 +488,10 @@ impl Engine {
                 view.definition()
                     .map(|it| wanted(view, it, ViewRole::Publishing)),
             );
+            // The next generation of events starts only when it knows where this one has ended.
             all.extend(
                 view.replacement()
+                    .filter(|_| !view.emits())
                     .map(|it| wanted(view, &it.definition, ViewRole::Building)),
             );
         }
@@ -501,9 +514,19 @@ fn wanted(view: &Relation, definition: &Definition, role: ViewRole) -> WantedVie
         name: view.full_name().to_string(),
         definition: Arc::new(definition.clone()),
         role,
+        noun: if view.is_unlisted() {
+            "sink"
+        } else {
+            "materialized view"
+        },
+        is_draining: view.emits() && view.replacement().is_some(),
         owner: view.privileges.owner.clone(),
         needed: reads
-            .chain([Operation::Write.on_topic(&definition.topic)])
+            .chain(
+                definition
+                    .written_topics()
+                    .map(|it| Operation::Write.on_topic(it)),
+            )
             .collect(),
         dropped_at_ms: None,
     }

@@ -99,6 +99,7 @@ impl Engine {
     pub(crate) fn find_relation(&self, name: &Name, path: &[String]) -> Option<&Arc<Relation>> {
         self.objects
             .relation(self.schema_with(name, path)?, &name.name)
+            .filter(|it| !it.is_unlisted())
     }
 
     /// Returns the view that only PostgreSQL's dialect defines, by either spelling of its name.
@@ -165,7 +166,8 @@ impl Engine {
                 "{name} is a table that only PostgreSQL's dialect reads."
             ));
             return Err(error.advise(
-                "To follow its changes, use SUBSCRIBE or a materialized view. To copy its rows \
+                "To follow its changes, use SUBSCRIBE or a materialized view. To write them to a \
+                 topic, use CREATE SINK name FROM (SELECT ...) INTO KAFKA. To copy its rows \
                  once, name the schema: CREATE TABLE public.NAME AS SELECT ...",
             ));
         }
@@ -177,7 +179,9 @@ impl Engine {
         let error = Error::new(format!(
             "{name} is a plain view, which only PostgreSQL's dialect reads."
         ));
-        Err(error.advise("To follow its changes, make it a materialized view."))
+        Err(error.advise(
+            "To follow its changes, make it a materialized view, or create a sink FROM it.",
+        ))
     }
 
     /// Warns a statement of ksqlDB's dialect that reads a view in both dialects.

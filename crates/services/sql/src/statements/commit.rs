@@ -4,7 +4,7 @@
 use super::{
     connectors,
     scope::{Client, Scope},
-    source_flush,
+    sink_topics, source_flush,
 };
 use crate::{
     catalog::{
@@ -161,13 +161,16 @@ pub(crate) fn define(
 ) -> Result<Relation> {
     let (compiled, options) = scope.compile(&view)?;
     let replaced = committed.relations.get(&view.id);
-    let topic = match (replaced.and_then(|it| it.topic()), &options.topic) {
+    let topic = match (replaced.and_then(|it| it.read_topic()), &options.topic) {
         (Some(old), Some(new)) if old != new => {
             let error = Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 format!("a replacement keeps the topic {old}"),
             );
-            return Err(error.with_hint(format!("To move the view to {new}, drop it first.")));
+            return Err(error.with_hint(format!(
+                "To move the {} to {new}, drop it first.",
+                view.noun().trim_start_matches("materialized ")
+            )));
         }
         (Some(old), _) => old.to_owned(),
         (None, chosen) => {
@@ -178,7 +181,20 @@ pub(crate) fn define(
         }
     };
 
-    let previous = claim_topic(scope, &topic)?;
+    if let Some(old) = replaced.and_then(|it| it.definition()) {
+        sink_topics::check_envelope_stays(&old.plan, &compiled.plan)?;
+    }
+    sink_topics::check_outputs(scope, &compiled, &options, &topic)?;
+    let previous = if compiled.plan.emits() {
+        replaced.map(|it| &**it)
+    } else {
+        claim_topic(scope, &topic).map_err(|error| match options.sink {
+            Some(_) if error.code() == codes::DUPLICATE_TABLE => {
+                error.with_hint("Upserts need a topic of their own.")
+            }
+            _ => error,
+        })?
+    };
     let protection = scope
         .engine()
         .setting(&scope.client.session, PROTECT_HISTORY);
@@ -319,7 +335,10 @@ fn claim_topic<'a>(scope: &'a Scope<'_>, topic: &str) -> Result<Option<&'a Relat
             .catalogue()
             .sources()
             .any(|it| it.topic == topic);
-    if is_declared || objects.by_topic(topic).is_some() {
+    if is_declared
+        || objects.by_topic(topic).is_some()
+        || objects.writers_of(topic).next().is_some()
+    {
         let error = Error::new(
             codes::DUPLICATE_TABLE,
             format!("another stream, table or view has the topic {topic}"),
@@ -369,23 +388,24 @@ pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
     let next = view.replacement().map(|it| &it.definition);
 
     if let Some(next) = next {
-        let built = control.wait(adhoc.materialized.wait(next, Goal::Built))?;
+        let built = control.wait(adhoc.materialized.until_ready(next))?;
         let ending = match &built {
-            Ok(()) => Ending::Swap,
+            Ok(_) => Ending::Swap,
             Err(error) if error.code() == codes::NOT_IN_PREREQUISITE_STATE => Ending::Cancel,
             // After an outage, the servers go on with it.
-            Err(_) => return built,
+            Err(_) => return built.map(drop),
         };
         control.wait(view_swaps::end(
             &adhoc.engine,
             &adhoc.commands,
-            next,
+            built.as_ref().unwrap_or(next),
             ending,
         ))??;
         built?;
     }
 
-    let Some(definition) = next.or(view.definition()) else {
+    // No query reads a sink, so nobody waits for its backfill.
+    let Some(definition) = next.or(view.definition()).filter(|_| !view.is_unlisted()) else {
         return Ok(());
     };
     control.wait(adhoc.materialized.wait(definition, Goal::Published))??;

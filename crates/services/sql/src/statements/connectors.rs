@@ -298,6 +298,18 @@ pub(crate) fn require_operator(scope: &Scope<'_>, connector: &ManagedConnector) 
 
 /// Returns a connector and one of its tables. What the caller may not see does not exist.
 fn find(scope: &Scope<'_>, subject: &Subject) -> Result<(Arc<ManagedConnector>, Option<String>)> {
+    if let Subject::Sink(name, _) = subject
+        && scope.sink_view(name)?.is_some_and(|it| it.is_kafka_sink())
+    {
+        return Err(Error::new(
+            SqlState::FEATURE_NOT_SUPPORTED,
+            "a sink INTO KAFKA cannot be checked or refreshed",
+        )
+        .with_hint(format!(
+            "It writes each record exactly once. FLUSH {name} waits for it."
+        )));
+    }
+
     let objects = scope.objects();
     let path = scope.client.state.search_path();
     let (found, table, absence) = match subject {

@@ -7,6 +7,7 @@ mod function;
 mod grant;
 mod remove;
 mod revise;
+mod sink;
 pub(crate) mod source;
 mod table;
 
@@ -135,7 +136,7 @@ impl<'a> Editor<'a> {
             Kind::Schema => is_built_in_schema(&name.name) || self.objects.has_schema(&name.name),
             Kind::Index => self.view_with_index(name).is_some(),
             _ if self.connector_named(kind, name).is_some() => true,
-            Kind::Sink => false,
+            Kind::Sink => self.sink_view_named(name).is_some(),
             _ => self.scope.find(name)?.is_some(),
         };
         match kind {
@@ -164,7 +165,7 @@ impl<'a> Editor<'a> {
         if self.roles.manages(&self.objects, view) {
             Ok(())
         } else {
-            Err(not_owner(view.keyword(), &view.name))
+            Err(not_owner(view.keyword(), &view.full_name().name))
         }
     }
 

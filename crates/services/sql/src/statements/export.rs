@@ -89,9 +89,11 @@ pub(in crate::statements) fn statements_of(scope: &Scope<'_>, name: &Name) -> Re
         .or(scope.engine().schema_with(name, &path));
     let wanted = ksql_name(schema.unwrap_or(PUBLIC), &name.name);
 
-    let named = relations(scope, |view| view.ksql_name() == wanted)?
+    let sink = scope.sink_view(name)?.map(|it| it.ksql_name());
+    let is_named = |name: &String| *name == wanted || Some(name) == sink.as_ref();
+    let named = relations(scope, |view| is_named(&view.ksql_name()))?
         .into_iter()
-        .filter(|it| it.name == wanted);
+        .filter(|it| is_named(&it.name));
     let statements = Vec::from_iter(named.flat_map(|it| it.statements));
     if statements.is_empty() {
         return Err(missing(name));
@@ -152,7 +154,11 @@ fn relations(scope: &Scope<'_>, is_wanted: impl Fn(&Relation) -> bool) -> Result
     let mut in_ksql = ksql::relations(scope.engine(), &visible, &topics);
 
     let mut in_postgres = Vec::new();
-    for view in objects.relations.values().filter(|it| !it.is_temporary()) {
+    for view in objects
+        .relations
+        .values()
+        .filter(|it| !it.is_temporary() && (!it.is_unlisted() || it.is_kafka_sink()))
+    {
         // A view in both dialects gets PostgreSQL's, unless a statement of ksqlDB's reads it.
         let name = view.ksql_name();
         let stays_in_ksql = view.is_in_both_dialects

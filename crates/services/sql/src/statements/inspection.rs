@@ -1,21 +1,25 @@
 //! SHOW, DESCRIBE and EXPLAIN for schemas and views. All cells are text.
-use super::{connectors, editor::Editor, late_rows, scope::Scope};
+use super::{connectors, editor::Editor, kafka_sinks, late_rows, rejected_rows, scope::Scope};
 use crate::{
     catalog::{
         definition::Definition,
         objects::Privileges,
         relation::{Relation, RelationKind},
+        sink::KAFKA,
         source::{DeclaredSource, ProofMethod},
         stored_table::StoredTable,
     },
     relations::sources::options::{ENVELOPES, FORMATS, name_in},
     rights::roles::role_of,
-    views::{indirect_sources::running_warnings, rights::to_read_sources, status::ViewStatus},
+    views::{
+        indirect_sources::running_warnings, rights::to_read_sources, sink_options::plain_options,
+        status::ViewStatus,
+    },
 };
 use postgres_wire::PUBLIC;
 use query::{
     Error, Result, SqlState,
-    definition::{CreateView, Inspection},
+    definition::{CreateSink, Inspection, Name},
 };
 use sql_topology::view::PublicLayout;
 
@@ -41,8 +45,13 @@ pub(crate) fn columns(inspection: &Inspection) -> Vec<&'static str> {
         Inspection::Definition(_) => vec!["statement"],
         Inspection::Columns(_) => vec!["name", "type", "role"],
         Inspection::LateRows(_) => late_rows::COLUMNS.into(),
-        Inspection::Details(_) => vec!["property", "value"],
-        Inspection::Plan(_) | Inspection::NewPlan(_) | Inspection::QueryPlan(_) => {
+        Inspection::RejectedRows(_) => rejected_rows::COLUMNS.into(),
+        Inspection::Details(_) | Inspection::SinkDetails(_) => vec!["property", "value"],
+        Inspection::Plan(_)
+        | Inspection::NewPlan(_)
+        | Inspection::QueryPlan(_)
+        | Inspection::SinkPlan(_)
+        | Inspection::NewSinkPlan(_) => {
             vec!["QUERY PLAN"]
         }
     }
@@ -53,16 +62,29 @@ pub(super) fn rows(scope: &Scope<'_>, inspection: &Inspection) -> Result<Rows> {
         Inspection::Schemas => return Ok(schemas(scope)),
         Inspection::MaterializedViews => return materialized_views(scope),
         Inspection::Sources => return sources(scope),
-        Inspection::Sinks => return connectors::sinks(scope),
+        Inspection::Sinks => {
+            let mut rows = [connectors::sinks(scope)?, kafka_sinks::list(scope)?].concat();
+            rows.sort();
+            return Ok(rows);
+        }
+        Inspection::Tables(subject) if let Some(sink) = kafka_sinks::find(scope, subject)? => {
+            return Ok(vec![kafka_sinks::topic_row(scope, &sink)?]);
+        }
         Inspection::Tables(subject) => return connectors::tables(scope, subject),
         Inspection::Comparison(subject) => return connectors::check(scope, subject),
-        Inspection::Columns(name) => return Ok(columns_of(&scope.visible(name)?)),
-        Inspection::LateRows(name) => return late_rows::list(scope, &scope.visible(name)?),
-        Inspection::Details(name) => return details(scope, &scope.visible(name)?),
+        Inspection::Columns(name) => return Ok(columns_of(&scope.relation_or_sink(name)?)),
+        Inspection::LateRows(name) => return late_rows::list(scope, &scope.view_or_sink(name)?),
+        Inspection::RejectedRows(name) => {
+            return rejected_rows::list(scope, &scope.view_or_sink(name)?);
+        }
+        Inspection::SinkDetails(name) => return details(scope, &sink_view(scope, name)?),
+        Inspection::SinkPlan(name) => plan(scope, &sink_view(scope, name)?)?,
+        Inspection::NewSinkPlan(create) => new_sink_plan(scope, create)?,
+        Inspection::Details(name) => return details(scope, &scope.relation_or_sink(name)?),
         Inspection::Definition(name) => super::export::statements_of(scope, name)?,
         Inspection::Plan(name) => plan(scope, &scope.visible(name)?)?,
         Inspection::QueryPlan(query) => scope.context.prepare(query, &[])?.explain(),
-        Inspection::NewPlan(create) => new_plan(scope, create)?,
+        Inspection::NewPlan(create) => new_plan(scope, Editor::new(scope)?.new_view(create)?)?,
     };
     Ok(lines.into_iter().map(|line| vec![line]).collect())
 }
@@ -135,7 +157,7 @@ fn source_details(source: &DeclaredSource) -> Vec<(&'static str, String)> {
 fn materialized_views(scope: &Scope<'_>) -> Result<Rows> {
     let mut rows = Vec::new();
     for view in scope.materialized()? {
-        let Some(definition) = view.definition() else {
+        let Some(definition) = view.definition().filter(|_| !view.is_unlisted()) else {
             continue;
         };
         let status = status(scope, &view, definition)?;
@@ -181,7 +203,10 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
     match &view.kind {
         RelationKind::Table(table) => properties.extend(table_details(table)),
         RelationKind::Source(source) => properties.extend(source_details(source)),
-        RelationKind::View | RelationKind::MaterializedView(_) | RelationKind::FrozenTable(_) => {
+        RelationKind::View
+        | RelationKind::MaterializedView(_)
+        | RelationKind::FrozenTable(_)
+        | RelationKind::Sink(_) => {
             properties.extend([
                 ("query", view.query.text.clone()),
                 ("time zone", view.query.zone.clone()),
@@ -229,16 +254,22 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
                     .map(|it| ("late rows before a rebuild", it)),
             );
         }
-        for field in PublicLayout::of(&definition.plan).rounded_fields() {
+        if definition.output.is_some() {
+            let envelope = if view.emits() { "append" } else { "upsert" };
+            properties.push(("envelope", envelope.to_owned()));
+            properties.push(("workers", definition.plan.partitions().to_string()));
+        } else {
+            for field in PublicLayout::of(&definition.plan).rounded_fields() {
+                properties.push((
+                    "rounded in the topic",
+                    format!("{} {}", field.name, field.kind),
+                ));
+            }
             properties.push((
-                "rounded in the topic",
-                format!("{} {}", field.name, field.kind),
+                "history",
+                "Records that retention has deleted since it read them still count.".to_owned(),
             ));
         }
-        properties.push((
-            "history",
-            "Records that retention has deleted since it read them still count.".to_owned(),
-        ));
         properties.extend(
             status(scope, view, definition)?
                 .lines()
@@ -246,7 +277,7 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
                 .map(|line| ("status", line)),
         );
     }
-    if let Some(next) = view.replacement() {
+    if let Some(next) = view.replacement().filter(|_| !view.emits()) {
         properties.push(("next query", next.query.text.clone()));
         properties.extend(
             status(scope, view, &next.definition)?
@@ -300,9 +331,31 @@ fn plan(scope: &Scope<'_>, view: &Relation) -> Result<Vec<String>> {
     .concat())
 }
 
-fn new_plan(scope: &Scope<'_>, create: &CreateView) -> Result<Vec<String>> {
+fn sink_view(scope: &Scope<'_>, name: &Name) -> Result<Relation> {
+    scope.sink_view(name)?.ok_or_else(|| {
+        Error::new(
+            SqlState::UNDEFINED_OBJECT,
+            format!("there is no sink {name} that runs a query"),
+        )
+        .with_hint("SHOW SINK shows any sink.")
+    })
+}
+
+fn new_sink_plan(scope: &Scope<'_>, create: &CreateSink) -> Result<Vec<String>> {
+    if create.system != KAFKA {
+        return Err(Error::new(
+            SqlState::FEATURE_NOT_SUPPORTED,
+            "EXPLAIN CREATE SINK needs INTO KAFKA",
+        ));
+    }
+    new_plan(
+        scope,
+        Editor::new(scope)?.new_sink_view(create, plain_options(create)?)?,
+    )
+}
+
+fn new_plan(scope: &Scope<'_>, mut view: Relation) -> Result<Vec<String>> {
     let mut editor = Editor::new(scope)?;
-    let mut view = editor.new_view(create)?;
     // Its own name may be taken.
     view.name = view.id.to_string();
     editor.objects.put(view.clone());
@@ -316,7 +369,11 @@ fn new_plan(scope: &Scope<'_>, create: &CreateView) -> Result<Vec<String>> {
 }
 
 /// An error can quote a record, so only the readers of all sources see it.
-fn status(scope: &Scope<'_>, view: &Relation, definition: &Definition) -> Result<ViewStatus> {
+pub(super) fn status(
+    scope: &Scope<'_>,
+    view: &Relation,
+    definition: &Definition,
+) -> Result<ViewStatus> {
     let client = scope.client;
     let mut status = client
         .control
@@ -330,7 +387,7 @@ fn status(scope: &Scope<'_>, view: &Relation, definition: &Definition) -> Result
     Ok(status)
 }
 
-fn owner(privileges: &Privileges) -> String {
+pub(super) fn owner(privileges: &Privileges) -> String {
     privileges
         .owner()
         .map(|it| role_of(it.principal()))

@@ -258,10 +258,13 @@ impl<'a> Router<'a> {
                         false
                     }
                     Some(text::Statement::Describe(Description::Source { .. })) => {
-                        self.names_view(name)
+                        self.names_view(name) || self.names_only_sink(name)
                     }
                     Some(_) => false,
-                    None => self.engine.find_relation(name, &self.search_path).is_some(),
+                    None => {
+                        self.engine.find_relation(name, &self.search_path).is_some()
+                            || self.names_only_sink(name)
+                    }
                 }
             }
             _ => true,
@@ -360,6 +363,15 @@ impl<'a> Router<'a> {
         self.engine
             .find_relation(name, &self.search_path)
             .is_some_and(|it| it.is_stored_table())
+    }
+
+    fn names_only_sink(&self, name: &Name) -> bool {
+        self.engine.schema_with(name, &self.search_path).is_none()
+            && self
+                .engine
+                .objects()
+                .find_sink_view(name, &self.search_path)
+                .is_some()
     }
 
     fn names_view(&self, name: &Name) -> bool {

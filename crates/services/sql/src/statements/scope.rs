@@ -103,6 +103,7 @@ impl<'a> Scope<'a> {
             return Ok(None);
         };
         match self.objects().relation(schema, &name.name) {
+            Some(view) if view.is_unlisted() => Ok(None),
             Some(view) => Ok(Some(Relation::clone(view))),
             None => {
                 let error = Error::new(
@@ -122,7 +123,32 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Returns the materialized views and tables that the caller may see.
+    /// Finds the unlisted view of a sink that the caller may see.
+    pub(crate) fn sink_view(&self, name: &Name) -> Result<Option<Relation>> {
+        match self
+            .objects()
+            .find_sink_view(name, &self.client.state.search_path())
+        {
+            Some(view) if self.execution.may_see(view)? => Ok(Some(Relation::clone(view))),
+            _ => Ok(None),
+        }
+    }
+
+    /// Finds a relation, or else a sink.
+    pub(super) fn relation_or_sink(&self, name: &Name) -> Result<Relation> {
+        self.visible(name)
+            .or_else(|error| self.sink_view(name)?.ok_or(error))
+    }
+
+    /// Finds what has workers. A sink often has the name of a source that reads its topic.
+    pub(super) fn view_or_sink(&self, name: &Name) -> Result<Relation> {
+        match self.relation_or_sink(name)? {
+            view if view.definition().is_some() => Ok(view),
+            other => Ok(self.sink_view(name)?.unwrap_or(other)),
+        }
+    }
+
+    /// Returns the materialized views, tables and sinks that the caller may see.
     pub(super) fn materialized(&self) -> Result<Vec<Relation>> {
         let mut views = Vec::new();
         for view in self.objects().relations.values() {
@@ -135,10 +161,9 @@ impl<'a> Scope<'a> {
 
     /// Compiles a materialized view of this scope that has no definition yet.
     pub(crate) fn compile(&self, view: &Relation) -> Result<(CompiledView, ViewOptions)> {
-        let options = ViewOptions::parse(&view.query.options)?;
+        let options = ViewOptions::of(view)?;
         Ok((
-            self.execution
-                .compile(&self.context, view, options.partitions)?,
+            self.execution.compile(&self.context, view, &options)?,
             options,
         ))
     }

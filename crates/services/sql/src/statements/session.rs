@@ -145,14 +145,18 @@ impl ViewSession<'_> {
 
     fn flush(&self, name: Option<&Name>) -> Result<Response> {
         let named = name
-            .map(|it| self.client.scope(self.edits)?.visible(it))
+            .map(|it| self.client.scope(self.edits)?.view_or_sink(it))
             .transpose()?;
         super::source_flush::flush(&self.client, named.as_ref())?;
 
         // A migration may have changed the catalog meanwhile.
         let scope = self.client.scope(self.edits)?;
         let mut views = match name {
-            Some(name) => vec![scope.visible(name)?],
+            Some(name) => {
+                let named = scope.relation_or_sink(name)?;
+                let sink = scope.sink_view(name)?.filter(|it| it.id != named.id);
+                sink.into_iter().chain([named]).collect()
+            }
             None => scope.materialized()?,
         };
 

@@ -1,5 +1,6 @@
 //! Turns a plan into the definition that a command stores, and creates the topics that it needs.
 pub(crate) mod dry_run;
+mod events;
 mod graft_check;
 mod new_branch;
 pub(crate) mod revision;
@@ -13,10 +14,14 @@ use super::{
     losses,
     options::ViewOptions,
     service::MaterializedViews,
+    sink_job::Encoders,
     state_reuse::{Difference, Meaning, difference},
 };
 use crate::{
-    catalog::definition::{Definition, Extent, Membership, ViewSource},
+    catalog::{
+        definition::{Definition, Extent, Membership, ViewSource},
+        sink::{Handover, SinkOutput},
+    },
     cluster::{
         brokers::{NOT_READY, extent, system_error, topic_id, until_known},
         topic_settings::topic_settings,
@@ -73,6 +78,28 @@ impl NewView {
         self.dropped_at_ms.map(|_| WARNING.to_owned())
     }
 
+    /// Returns the number of partitions of a new topic. A sink has those of its first source.
+    fn topic_partitions(&self, extents: &[Extent]) -> i32 {
+        match &self.options.sink {
+            Some(sink) => sink
+                .partitions
+                .unwrap_or_else(|| extents.first().map_or(1, |it| it.ends.len() as i32)),
+            None => self.options.partitions.cast_signed(),
+        }
+    }
+
+    fn output(&self, partitions: i32) -> Result<Option<Box<SinkOutput>>> {
+        let Some(sink) = &self.options.sink else {
+            return Ok(None);
+        };
+        Ok(Some(Box::new(SinkOutput {
+            layout: sink.layout(self.plan.columns())?,
+            partitions,
+            retention_ms: None,
+            handover: Handover::new(),
+        })))
+    }
+
     fn meaning(&self) -> Meaning<'_> {
         Meaning {
             plan: &self.plan,
@@ -93,12 +120,20 @@ impl MaterializedViews {
         new.previous = new.previous.filter(|previous| previous.topic == new.topic);
 
         let mut warnings = new.plan.warnings().to_vec();
-        warnings.extend(rounding_warning(&new));
+        if new.options.sink.is_none() {
+            warnings.extend(rounding_warning(&new));
+        }
         if !new.is_frozen {
             let engine = self.context.engine.current();
             warnings.extend(running_warnings(&engine, &new.plan, &new.sources));
         }
         let extents = Box::pin(self.extents(&new)).await?;
+        Box::pin(self.provide_dead_letter_topic(&new)).await?;
+        if new.plan.emits() {
+            let view = Box::pin(self.define_events(new, extents, &mut warnings)).await?;
+            return Ok((view, warnings));
+        }
+
         let loss = lost_history(&new, &extents);
         if let Some(previous) = &new.previous
             && self.should_resume(previous, &new, loss.is_some())
@@ -127,6 +162,8 @@ impl MaterializedViews {
         }
 
         if loss.is_some()
+            && new.options.sink.is_none()
+            && new.options.dead_letter_topic.is_none()
             && let Some(branch) = Box::pin(self.new_branch(&new)).await?
         {
             let view =
@@ -297,7 +334,14 @@ impl MaterializedViews {
         let previous = self.predecessor(new).await?;
         let found = topic_id(self.context.cluster(), &new.topic).await?;
         if found.is_some() && found.as_ref() != previous.map(|it| &it.topic_id) {
-            self.check_unused(&new.topic).await?;
+            self.check_unused(&new.topic)
+                .await
+                .map_err(|error| match new.options.sink {
+                    Some(_) => error.with_hint(
+                        "Upserts need an empty, compacted topic of their own. Name a new one.",
+                    ),
+                    None => error,
+                })?;
         }
         self.register_schemas(new).await?;
 
@@ -305,7 +349,8 @@ impl MaterializedViews {
         let now = self.context.environment.now().unsigned_abs();
         let generation = now.max(previous.map_or(0, Definition::marker_generation) + 1);
         let id = previous.map_or_else(|| format!("{:016x}", random_seed()), |it| it.id.clone());
-        let [public, log] = self.topics(new, &id);
+        let [mut public, log] = self.topics(new, &id);
+        public.partitions = new.topic_partitions(&extents);
         let topic_id = self.create(&public).await?;
         let result_log_id = self.create(&log).await?;
 
@@ -314,6 +359,8 @@ impl MaterializedViews {
             generation,
             layout: generation,
             plan: new.plan.clone(),
+            output: new.output(public.partitions)?,
+            dead_letter_topic: new.options.dead_letter_topic.clone(),
             sources: new.sources.clone(),
             extents,
             topic: public.name,
@@ -387,6 +434,13 @@ impl MaterializedViews {
         let environment = &self.context.environment;
         let registry = environment.host.registry.clone();
         let (plan, topic, formats) = (new.plan.clone(), new.topic.clone(), new.options.formats());
+        if let Some(sink) = &new.options.sink {
+            let layout = sink.layout(plan.columns())?;
+            let encoders = Encoders::new(&plan, &topic, &layout, registry.as_ref())?;
+            let registered = environment.with_registry(move || encoders.register()).await;
+            return registered.map_err(|failure| system_error(failure.message))?;
+        }
+
         let register =
             move || PublicCodec::new(&plan, &topic, &formats, registry.as_ref())?.register();
 
@@ -448,6 +502,7 @@ impl MaterializedViews {
 fn has_same_layout(previous: &Definition, new: &Definition) -> bool {
     new.extends(previous)
         && previous.extends(new)
+        && previous.output == new.output
         && (&previous.formats, &previous.topic_id) == (&new.formats, &new.topic_id)
 }
 

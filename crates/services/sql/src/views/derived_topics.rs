@@ -50,9 +50,13 @@ fn flows(engine: &Engine, service_prefix: &str) -> Vec<Flow> {
             .into_iter()
             .chain([definition.topic.as_str()]);
         flows.push(Flow {
-            title: format!("the view {}", view.name),
+            title: format!(
+                "the {} {}",
+                view.noun.trim_start_matches("materialized "),
+                view.name
+            ),
             inputs: inputs.map(str::to_owned).collect(),
-            outputs: vec![definition.topic.clone()],
+            outputs: definition.written_topics().map(str::to_owned).collect(),
             prefix: view_prefix(service_prefix, &definition.id),
         });
     }

@@ -1,6 +1,7 @@
 //! Gives the workers of a view what they need for watermarks and lookups.
 use super::{
     context::{MAX_RECORD_BYTES, ViewContext},
+    rejected_records::is_rejected_topic,
     source_writers::TopicWriters,
 };
 use crate::{
@@ -61,10 +62,12 @@ fn list_ends(cluster: Cluster) -> ListEnds {
     })
 }
 
-/// Whether an internal topic of a view has late records.
+/// Whether an internal topic of a view has late or rejected records.
 pub(super) fn is_late_topic(name: &str) -> bool {
-    name.rsplit_once("-late-")
-        .is_some_and(|(_, source)| source.parse::<usize>().is_ok())
+    is_rejected_topic(name)
+        || name
+            .rsplit_once("-late-")
+            .is_some_and(|(_, source)| source.parse::<usize>().is_ok())
 }
 
 /// Returns the topics of late records of all generations of a view, the oldest first.
@@ -88,7 +91,7 @@ pub(super) async fn earlier_late_topics(
     // Generations are times, so their names have the same length.
     let own_prefix = context.application_id(view);
     let mut topics = all_late_topics(context, view).await?;
-    topics.retain(|it| *it < own_prefix);
+    topics.retain(|it| *it < own_prefix && !is_rejected_topic(it));
     Ok(topics)
 }
 
@@ -98,27 +101,14 @@ pub(super) fn late_topic(context: &ViewContext, view: &Definition, source: usize
 }
 
 pub(super) async fn create_late_topics(context: &ViewContext, view: &Definition) -> Result<()> {
-    let environment = &context.environment;
-    let replicas = find_setting(&environment.settings, "ksql.internal.topic.replicas");
     let names = Vec::from_iter(
         view.timed_sources()
             .map(|(index, ..)| late_topic(context, view, index)),
     );
-
     for name in names {
-        let configs = [
-            ("cleanup.policy", "delete".to_owned()),
-            ("retention.ms", LATE_RETENTION_MS.to_string()),
-            ("max.message.bytes", MAX_RECORD_BYTES.to_string()),
-        ];
-        let topic = NewTopic {
-            name,
-            partitions: 1,
-            replicas: replicas.and_then(|it| it.parse().ok()),
-            configs: configs.map(|(name, value)| (name.to_owned(), value)).into(),
-        };
-
-        environment
+        let topic = new_late_topic(context, name);
+        context
+            .environment
             .cluster
             .create_topic(&topic)
             .await
@@ -126,4 +116,23 @@ pub(super) async fn create_late_topics(context: &ViewContext, view: &Definition)
         until_known(context.cluster(), &topic.name).await?;
     }
     Ok(())
+}
+
+/// Returns a topic that keeps records for a person to look at.
+pub(super) fn new_late_topic(context: &ViewContext, name: String) -> NewTopic {
+    let replicas = find_setting(
+        &context.environment.settings,
+        "ksql.internal.topic.replicas",
+    );
+    let configs = [
+        ("cleanup.policy", "delete".to_owned()),
+        ("retention.ms", LATE_RETENTION_MS.to_string()),
+        ("max.message.bytes", MAX_RECORD_BYTES.to_string()),
+    ];
+    NewTopic {
+        name,
+        partitions: 1,
+        replicas: replicas.and_then(|it| it.parse().ok()),
+        configs: configs.map(|(name, value)| (name.to_owned(), value)).into(),
+    }
 }

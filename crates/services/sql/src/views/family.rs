@@ -28,6 +28,8 @@ pub(super) enum Obstacle {
     Frozen,
     #[error("max_state_bytes could not limit the shared state")]
     StateLimit,
+    #[error("it writes a sink or a dead letter topic")]
+    Outputs,
     #[error("it has several partitions")]
     Partitions,
     #[error("it must read tables, and no stream, watermark or materialized view")]
@@ -45,6 +47,9 @@ impl<'a> Candidate<'a> {
         }
         if view.max_state_bytes.is_some() {
             return Err(Obstacle::StateLimit);
+        }
+        if view.output.is_some() || view.dead_letter_topic.is_some() {
+            return Err(Obstacle::Outputs);
         }
         if view.plan.partitions() > 1 {
             return Err(Obstacle::Partitions);
@@ -147,6 +152,8 @@ pub(crate) fn trunks_and_views(engine: &Engine) -> Vec<WantedView> {
                 name: format!("family {}", family.trunk.id),
                 definition: Arc::new(family.trunk.clone()),
                 role: ViewRole::Suspended,
+                noun: member.noun,
+                is_draining: false,
                 owner: family.owner.clone(),
                 needed: family
                     .trunk

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 /// Ends all earlier generations, and returns what they have written. Returns `None` if this one has
 /// taken over already.
 pub(super) async fn take_over(context: &ViewContext, view: &Definition) -> Result<Option<Content>> {
-    if Progress::of(context, view).await?.published() > 0 {
+    if view.plan.emits() || Progress::of(context, view).await?.published() > 0 {
         return Ok(None);
     }
 

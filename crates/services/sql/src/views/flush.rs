@@ -105,7 +105,9 @@ impl MaterializedViews {
 
         if goal == Goal::Published {
             let log = self.context.result_log(&view.id);
-            until_stable(self.context.cluster(), &[&log, &view.topic]).await?;
+            let mut topics = Vec::from_iter(view.written_topics());
+            topics.extend((!view.plan.emits()).then_some(log.as_str()));
+            until_stable(self.context.cluster(), &topics).await?;
         }
         Ok(())
     }
@@ -206,8 +208,7 @@ impl MaterializedViews {
 impl WriterDirectory for MaterializedViews {
     fn has_writers(&self, topic: &str) -> bool {
         let engine = self.context.engine.current();
-        let relation = engine.objects().by_topic(topic);
-        relation.is_some_and(|it| it.definition().is_some())
+        engine.objects().writers_of(topic).next().is_some()
             || self.context.applications().has_written(topic)
             || !self.queries_into(topic).is_empty()
     }

@@ -3,11 +3,12 @@ use super::{
     awaited_moment::AwaitedMoment,
     context::{SUSPENSION_MS, ViewContext, namespace},
     fencing::{delete_late_topics, delete_topics, retire, take_over},
+    handover::until_drained_is,
     launch::launch,
     losses,
     progress::Progress,
     revised_log::provide_log,
-    rights,
+    rights, sink_retention,
     table_ends::keep_current,
     ticks,
     trimming::keep_trimming,
@@ -116,6 +117,16 @@ impl Generation {
             return Ok(());
         };
         let topic = &self.view.topic;
+        if self.view.output.is_some() {
+            return Err(Error::new(
+                NOT_READY,
+                format!("the sink into the topic {topic} does not run: {reason}"),
+            )
+            .with_hint(
+                "It goes on by itself when the cause is gone. CREATE OR REPLACE SINK changes it.",
+            ));
+        }
+
         let message = format!("the materialized view of the topic {topic} does not run: {reason}");
         Err(Error::new(NOT_READY, message).with_hint(
             "It goes on by itself when the cause is gone. CREATE OR REPLACE MATERIALIZED VIEW \
@@ -135,10 +146,10 @@ impl Generation {
         running.get(&self.application_id).map(Handle::health)
     }
 
-    fn fail(&self, name: &str, reason: &str) {
+    fn fail(&self, WantedView { noun, name, .. }: &WantedView, reason: &str) {
         let known = self.error.lock().replace(reason.to_owned());
         if known.as_deref() != Some(reason) {
-            tracing::error!("materialized view {name} does not run: {reason}");
+            tracing::error!("{noun} {name} does not run: {reason}");
         }
     }
 
@@ -165,7 +176,7 @@ impl Generation {
                 continue;
             }
 
-            self.fail(&wanted.name, error.message());
+            self.fail(&wanted, error.message());
             if began.elapsed() > MAX_BACKOFF {
                 backoff = INITIAL_BACKOFF;
             }
@@ -188,7 +199,7 @@ impl Generation {
         let horizon = LatestHorizon::default();
         let start = launch(
             &self.context,
-            &wanted.definition,
+            wanted,
             &gate,
             &horizon,
             &wait,
@@ -207,9 +218,10 @@ impl Generation {
                 () = until_outdated(targets.clone(), wanted) => {}
                 () = Box::pin(rights::until_lost(&self.context, wanted)) => {}
                 () = Box::pin(provide_log(&self.context, &wanted.definition, &gate)) => {}
+                () = Box::pin(sink_retention::keep_removing(&self.context, wanted)) => {}
                 () = self.report_recovery(&handle) => {}
                 () = Box::pin(keep_current(&self.context, &self.view, &horizon)) => {}
-                ended = Box::pin(self.publish(targets.clone(), &gate)) => outcome = ended,
+                ended = Box::pin(self.publish(wanted, targets.clone(), &gate)) => outcome = ended,
             }
             drop(may_wait);
         };
@@ -239,6 +251,9 @@ impl Generation {
             Box::pin(delete_late_topics(&self.context, &self.view)).await;
             return pending().await;
         }
+        if wanted.is_draining {
+            until_drained_is(false, &self.context, &self.view).await?;
+        }
         if self.is_finished().await? {
             *self.error.lock() = None;
             self.delete_state().await;
@@ -249,7 +264,7 @@ impl Generation {
             rights::judge(&self.context, wanted).await
         {
             let reason = format!("{}: {reason}", rights::UNCONFIRMED);
-            self.fail(&wanted.name, &reason);
+            self.fail(wanted, &reason);
             sleep(web::Owners::INTERVAL).await;
         }
         losses::check(&self.context, &self.view).await
@@ -266,8 +281,13 @@ impl Generation {
             .is_some_and(|it| it.generation >= self.view.generation))
     }
 
-    /// Lets the workers publish once that is wanted. Returns when a frozen view has its rows.
-    async fn publish(&self, mut targets: Targets, gate: &Gate) -> Result<()> {
+    /// Lets the workers publish once that is wanted. Returns when a frozen view has its rows, or a
+    /// sink is drained.
+    async fn publish(&self, wanted: &WantedView, mut targets: Targets, gate: &Gate) -> Result<()> {
+        if wanted.is_draining {
+            return until_drained_is(true, &self.context, &self.view).await;
+        }
+
         let is_publishing =
             |target: &Target| matches!(target, Target::Keep(it) if it.role == ViewRole::Publishing);
         let is_stopping = targets.wait_for(is_publishing).await.is_err();
@@ -334,7 +354,11 @@ impl Generation {
         if is_last {
             Box::pin(delete_late_topics(&self.context, &self.view)).await;
         }
-        let log = self.context.result_log(&self.view.id);
+        let log = if self.view.plan.emits() {
+            sink_retention::checkpoint_topic(&self.context, &self.view)
+        } else {
+            self.context.result_log(&self.view.id)
+        };
         if is_last && let Err(error) = delete_topics(&self.context, &log).await {
             tracing::warn!("the topic {log} is still there: {error}");
         }
@@ -358,6 +382,7 @@ impl Target {
         };
         (wanted.role == ViewRole::Suspended) == (other.role == ViewRole::Suspended)
             && wanted.dropped_at_ms == other.dropped_at_ms
+            && wanted.is_draining == other.is_draining
             && wanted.definition.marker_generation() == other.definition.marker_generation()
             && (&wanted.owner, &wanted.needed) == (&other.owner, &other.needed)
             && wanted.definition.max_state_bytes == other.definition.max_state_bytes

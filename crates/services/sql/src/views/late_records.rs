@@ -19,17 +19,24 @@ use streams::InputRecord;
 const MAX_LISTED_OFFSETS: i64 = 10_000;
 const MAX_LISTED_BYTES: usize = 8 << 20;
 
-/// The latest of the late records of one source.
-#[derive(Default)]
-pub(crate) struct LateRecords {
-    pub records: VecDeque<(LateRecord, InputRecord)>,
+/// The latest of some late or rejected records, each with what its key says.
+pub(crate) struct KeptRecords<T> {
+    pub records: VecDeque<(T, InputRecord)>,
     /// Whether their topics have earlier ones.
     pub is_cut: bool,
     bytes: usize,
 }
 
-impl LateRecords {
-    fn push(&mut self, origin: LateRecord, record: InputRecord) {
+impl<T> KeptRecords<T> {
+    pub(super) fn new() -> Self {
+        Self {
+            records: VecDeque::new(),
+            is_cut: false,
+            bytes: 0,
+        }
+    }
+
+    fn push(&mut self, origin: T, record: InputRecord) {
         let size = |record: &InputRecord| record.value.as_ref().map_or(0, |it| it.len());
         self.bytes += size(&record);
         self.records.push_back((origin, record));
@@ -57,8 +64,8 @@ impl MaterializedViews {
         &self,
         view: &Definition,
         source: usize,
-    ) -> Result<LateRecords> {
-        let mut late = LateRecords::default();
+    ) -> Result<KeptRecords<LateRecord>> {
+        let mut late = KeptRecords::new();
 
         // This generation has judged again what the source still had.
         let read = &view.extents[source];
@@ -79,11 +86,11 @@ impl MaterializedViews {
         Ok(late)
     }
 
-    async fn read_late_topic(
+    pub(super) async fn read_late_topic<T: serde::de::DeserializeOwned>(
         &self,
         topic: &str,
-        mut is_wanted: impl FnMut(&LateRecord) -> bool,
-        late: &mut LateRecords,
+        mut is_wanted: impl FnMut(&T) -> bool,
+        late: &mut KeptRecords<T>,
     ) -> Result<()> {
         let cluster = self.context.cluster();
         if topic_id(cluster, topic).await?.is_none() {

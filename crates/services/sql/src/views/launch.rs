@@ -2,11 +2,14 @@
 use super::{
     context::{DecoderRequest, MAX_RECORD_BYTES, ViewContext, namespace},
     event_time::{create_late_topics, event_time_job},
+    handover::start_offsets,
+    rejected_records::rejection_job,
+    sink_job::sink_job,
     table_source::table_source,
     topic_source::TopicDecoder,
 };
 use crate::{
-    catalog::definition::{Definition, RecordSource, ViewSource},
+    catalog::definition::{Definition, RecordSource, ViewSource, WantedView},
     cluster::brokers::system_error,
     engine::streams_settings,
     relations::sources::decoder::SourceDecoder,
@@ -16,7 +19,7 @@ use client::TopicPartition;
 use incremental::ChunkCache;
 use query::Result;
 use sql_topology::view::{
-    self, Gate, JobSource, LatestHorizon, PublicCodec, SourceFormat, ViewJob,
+    self, Destination, Gate, JobSource, LatestHorizon, PublicCodec, SourceFormat, ViewJob,
 };
 use std::sync::{Arc, atomic::AtomicI64};
 use streams::{Application, Config, Settings};
@@ -46,12 +49,13 @@ const MAX_BUFFER_BYTES: u64 = 32 << 20;
 
 pub(super) async fn launch(
     context: &Arc<ViewContext>,
-    view: &Definition,
+    wanted: &WantedView,
     gate: &Gate,
     horizon: &LatestHorizon,
     wait: &Arc<RegistryWait>,
     latest_branch_start: &Arc<AtomicI64>,
 ) -> Result<Application> {
+    let view = &*wanted.definition;
     Box::pin(create_late_topics(context, view)).await?;
     let mut settings = settings(context, view)?;
     let mut job = job(
@@ -64,6 +68,9 @@ pub(super) async fn launch(
         Box::pin(super::budget::allowance(context, view)).await?,
     )?;
     job.latest_branch_start = Arc::clone(latest_branch_start);
+    if let Destination::Sink(sink) = &mut job.destination {
+        sink.is_draining = wanted.is_draining;
+    }
     if let Some(family) = &view.family {
         job.plan = family.branch.clone();
         job.sources = vec![JobSource {
@@ -148,7 +155,13 @@ fn job(
     let backend = config.state.backend();
     let buffer_bytes = backend.memory_for_changes() / BUFFERS_PER_BUDGET;
     let new_cache = || Arc::new(ChunkCache::new(backend.memory_for_reads() as usize));
-    let codec = PublicCodec::new(&view.plan, &view.topic, &view.formats, registry.as_ref());
+    let destination = match &view.output {
+        Some(output) => Destination::Sink(sink_job(view, output, registry.as_ref())?),
+        None => Destination::View(Box::new(
+            PublicCodec::new(&view.plan, &view.topic, &view.formats, registry.as_ref())
+                .map_err(system_error)?,
+        )),
+    };
     let earlier = view.revision.as_ref().map(|revision| {
         let earlier = Definition {
             max_state_bytes: view.max_state_bytes,
@@ -175,7 +188,8 @@ fn job(
         generation: view.marker_generation(),
         layout: view.layout,
         topic: view.topic.as_str().into(),
-        codec: codec.map_err(system_error)?,
+        destination,
+        rejections: rejection_job(context, view),
         result_log: context.result_log(&view.id).into(),
         gate: Arc::clone(gate),
         horizon: Arc::clone(horizon),
@@ -242,6 +256,9 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
             TopicPartition::new(family.trunk.topic.as_str(), 0),
             family.start.offset,
         );
+    }
+    for (partition, offset) in start_offsets(view) {
+        settings.start_at(partition, offset);
     }
     settings.share_threads(&context.applications().pool().map_err(system_error)?);
     Ok(settings)

@@ -26,7 +26,7 @@ pub(super) async fn check(context: &ViewContext, view: &Definition) -> Result<()
     }
 }
 
-async fn check_sources(context: &ViewContext, view: &Definition) -> Result<()> {
+pub(super) async fn check_sources(context: &ViewContext, view: &Definition) -> Result<()> {
     for journal in view.journals() {
         check_identity(context, &journal.name, &journal.id).await?;
     }
@@ -79,6 +79,9 @@ async fn check_member(context: &ViewContext, view: &Definition, family: &Members
 /// Streams watches the inputs of a running application, but not these.
 pub(super) async fn check_outputs(context: &ViewContext, view: &Definition) -> Result<()> {
     check_identity(context, &view.topic, &view.topic_id).await?;
+    if view.plan.emits() {
+        return Ok(());
+    }
     check_identity(context, &context.result_log(&view.id), &view.result_log_id).await
 }
 
@@ -89,7 +92,7 @@ pub(super) async fn deletion_warning(
     view: &Definition,
 ) -> Result<Option<String>> {
     for (source, known) in view.sources.iter().zip(&view.extents) {
-        if view.is_frozen || !source.is_append_only() {
+        if view.is_frozen || view.plan.emits() || !source.is_append_only() {
             continue;
         }
 

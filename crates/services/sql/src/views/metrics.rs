@@ -5,7 +5,7 @@ use telemetry::{Encoder, Kind};
 
 type Figure = fn(&ViewStatus) -> f64;
 
-const GAUGES: [(&str, &str, Figure); 8] = [
+const GAUGES: [(&str, &str, Figure); 9] = [
     (
         "mainstem_sql_materialized_view_up",
         "0 if the view has failed on this server, waits for a service, or cannot be checked.",
@@ -35,6 +35,11 @@ const GAUGES: [(&str, &str, Figure); 8] = [
         "mainstem_sql_materialized_view_skipped_records",
         "Records that the view could not read, or only in part.",
         |status| status.skipped_records as f64,
+    ),
+    (
+        "mainstem_sql_materialized_view_rejected_rows",
+        "Bad records and failing rows that the view or the sink has kept.",
+        |status| status.rejected_rows as f64,
     ),
     (
         "mainstem_sql_materialized_view_late_rows",

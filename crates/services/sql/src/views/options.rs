@@ -1,12 +1,16 @@
 //! Pure: the options after `WITH` in `CREATE MATERIALIZED VIEW`.
-use crate::catalogue::{Format, FormatInfo, Formats};
+use super::sink_options::{SinkOptions, parse_kafka_sink};
+use crate::{
+    catalog::relation::Relation,
+    catalogue::{Format, FormatInfo, Formats},
+};
 use query::{Error, Result, SqlState};
 use std::ops::RangeInclusive;
 
 /// Each stage of an epoch costs a message from every worker to every other one.
-const MAX_PARTITIONS: i64 = 64;
+pub(super) const MAX_PARTITIONS: i64 = 64;
 const NAMES: &str = "kafka_topic, partitions, replicas, format, key_format, value_format, \
-    on_error, skip_records, accept_loss, family and max_state_bytes";
+    on_error, dead_letter_topic, skip_records, accept_loss, family and max_state_bytes";
 
 #[derive(Clone, Debug)]
 pub(crate) struct ViewOptions {
@@ -23,6 +27,9 @@ pub(crate) struct ViewOptions {
     /// Whether it must share a trunk, or must not. `None` leaves that to the server.
     pub(super) family: Option<bool>,
     pub(super) max_state_bytes: Option<i64>,
+    pub dead_letter_topic: Option<String>,
+    /// If set, the topic gets the records of a sink.
+    pub sink: Option<SinkOptions>,
 }
 
 impl Default for ViewOptions {
@@ -39,14 +46,29 @@ impl Default for ViewOptions {
             accepts_loss: false,
             family: None,
             max_state_bytes: None,
+            dead_letter_topic: None,
+            sink: None,
         }
     }
 }
 
 impl ViewOptions {
-    pub(crate) fn parse(with: &[(String, String)]) -> Result<Self> {
+    pub(crate) fn of(view: &Relation) -> Result<Self> {
+        let with = &view.query.options;
+        Self::check_unique(with)?;
+        if view.is_kafka_sink() {
+            return parse_kafka_sink(with);
+        }
+
         let mut options = Self::default();
-        for (index, (name, value)) in with.iter().enumerate() {
+        for (name, value) in with {
+            options.set(Given { name, value })?;
+        }
+        Ok(options)
+    }
+
+    fn check_unique(with: &[(String, String)]) -> Result<()> {
+        for (index, (name, _)) in with.iter().enumerate() {
             if with[..index]
                 .iter()
                 .any(|(earlier, _)| earlier.eq_ignore_ascii_case(name))
@@ -54,12 +76,11 @@ impl ViewOptions {
                 let message = format!("parameter \"{name}\" specified more than once");
                 return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
             }
-            options.set(Given { name, value })?;
         }
-        Ok(options)
+        Ok(())
     }
 
-    fn set(&mut self, given: Given<'_>) -> Result<()> {
+    pub(super) fn set(&mut self, given: Given<'_>) -> Result<()> {
         match given.name.to_ascii_lowercase().as_str() {
             "kafka_topic" => self.topic = Some(given.value.to_owned()),
             "partitions" => self.partitions = given.number(1..=MAX_PARTITIONS)? as u32,
@@ -68,6 +89,7 @@ impl ViewOptions {
             "key_format" => self.key_format = Some(given.format()?),
             "value_format" => self.value_format = Some(given.format()?),
             "on_error" => self.skips_errors = given.one_of(&[("fail", false), ("skip", true)])?,
+            "dead_letter_topic" => self.dead_letter_topic = Some(given.value.to_owned()),
             "skip_records" => self.skipped_records = given.records()?,
             "accept_loss" => {
                 self.accepts_loss = given.one_of(&[("false", false), ("true", true)])?;
@@ -94,13 +116,13 @@ impl ViewOptions {
 }
 
 #[derive(Clone, Copy)]
-struct Given<'a> {
-    name: &'a str,
-    value: &'a str,
+pub(super) struct Given<'a> {
+    pub name: &'a str,
+    pub value: &'a str,
 }
 
 impl Given<'_> {
-    fn number(self, range: RangeInclusive<i64>) -> Result<i64> {
+    pub(super) fn number(self, range: RangeInclusive<i64>) -> Result<i64> {
         let (min, max) = range.into_inner();
         match self.value.parse::<i64>() {
             Ok(number) if (min..=max).contains(&number) => Ok(number),
@@ -147,7 +169,7 @@ impl Given<'_> {
         ])
     }
 
-    fn one_of<T: Copy>(self, choices: &[(&str, T)]) -> Result<T> {
+    pub(super) fn one_of<T: Copy>(self, choices: &[(&str, T)]) -> Result<T> {
         let found = choices
             .iter()
             .find(|(name, _)| name.eq_ignore_ascii_case(self.value));
@@ -157,7 +179,7 @@ impl Given<'_> {
         })
     }
 
-    fn invalid(self, hint: String) -> Error {
+    pub(super) fn invalid(self, hint: String) -> Error {
         let message = format!(
             "invalid value for parameter \"{}\": {}",
             self.name, self.value

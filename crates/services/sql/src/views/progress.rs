@@ -24,8 +24,20 @@ impl Progress {
 
     /// The group of a persistent query has offsets, and no reports.
     pub(super) async fn of_group(context: &ViewContext, group: &str) -> Result<Self> {
+        Self::fetch(context, group, false).await
+    }
+
+    /// Like [`Self::of`], but waits for the offsets of open transactions.
+    pub(super) async fn stable(context: &ViewContext, view: &Definition) -> Result<Self> {
+        Self::fetch(context, &context.application_id(view), true).await
+    }
+
+    async fn fetch(context: &ViewContext, group: &str, requires_stable: bool) -> Result<Self> {
         let requested = [group.into()];
-        let listed = context.admin().list_group_offsets(&requested, false).await;
+        let listed = context
+            .admin()
+            .list_group_offsets(&requested, requires_stable)
+            .await;
         let found = listed.only().map_err(system_error)?;
         if let Some((_, error)) = found.failed.into_iter().next() {
             return Err(system_error(error));
@@ -65,6 +77,16 @@ impl Progress {
         view.revision
             .as_ref()
             .is_none_or(|it| self.max(|report| report.published_revision) >= it.number)
+    }
+
+    /// Whether a sink has emitted all events of its offsets, apart from those of open windows.
+    pub(super) fn is_drained(&self, view: &Definition) -> bool {
+        let epoch = self.max(|report| report.epoch);
+        let ended = self
+            .reports
+            .iter()
+            .filter(|it| it.epoch == epoch && !it.owes_events);
+        view.plan.is_stateless() || epoch == 0 || ended.count() == view.plan.partitions() as usize
     }
 
     pub(super) fn published(&self) -> u64 {

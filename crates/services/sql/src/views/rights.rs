@@ -27,9 +27,11 @@ pub(super) async fn judge(context: &ViewContext, view: &WantedView) -> Judgement
     let sources = &view.definition.sources;
     let mut needed = view.needed.clone();
 
-    if sources
-        .iter()
-        .any(|it| !granted_relations(&engine, it).is_empty())
+    // A dead letter is a whole record, which no grant opens.
+    if view.definition.dead_letter_topic.is_none()
+        && sources
+            .iter()
+            .any(|it| !granted_relations(&engine, it).is_empty())
     {
         let roles = match Box::pin(Roles::of_owner(&owner, owners, &engine)).await {
             Ok(roles) => roles,

@@ -18,6 +18,19 @@ pub(super) struct Meaning<'a> {
     pub is_frozen: bool,
 }
 
+impl Meaning<'_> {
+    /// Whether it writes the same records to a sink, and has the same dead letter topic.
+    pub(super) fn has_outputs_of(&self, previous: &Definition) -> bool {
+        let layout = self
+            .options
+            .sink
+            .as_ref()
+            .and_then(|it| it.layout(self.plan.columns()).ok());
+        previous.output.as_ref().map(|it| &it.layout) == layout.as_ref()
+            && previous.dead_letter_topic == self.options.dead_letter_topic
+    }
+}
+
 /// How a new view relates to an earlier generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Difference {
@@ -37,6 +50,7 @@ fn difference_with(previous: &Definition, new: &Meaning<'_>, plan: &ViewPlan) ->
     let is_alike = !(previous.is_frozen || new.is_frozen)
         && previous.plan.computes_like(plan)
         && previous.formats == new.options.formats()
+        && new.has_outputs_of(previous)
         && previous.skipped_records == new.options.skipped_records
         && previous.skips_errors == new.options.skips_errors;
     if !is_alike {

@@ -41,6 +41,9 @@ pub(crate) struct ViewStatus {
     pub state_bytes: i64,
     pub failing_rows: i64,
     pub skipped_records: i64,
+    /// What `SHOW REJECTED ROWS` has got from this generation.
+    pub rejected_rows: i64,
+    pub written_events: i64,
     /// The values that its topic has as NULL, because their type there cannot hold them.
     pub unfit_values: i64,
     #[serde(flatten)]
@@ -76,6 +79,8 @@ impl ViewStatus {
         for (name, count) in [
             ("Failing rows", self.failing_rows),
             ("Unreadable records", self.skipped_records),
+            ("Rejected rows", self.rejected_rows),
+            ("Written events", self.written_events),
             ("Values that are NULL in the topic", self.unfit_values),
         ] {
             lines.extend((count > 0).then(|| format!("{name}: {count}")));
@@ -158,6 +163,7 @@ impl MaterializedViews {
         status.state_bytes += shared.state_bytes / views;
         status.trends.growth_bytes_per_day += shared.trends.growth_bytes_per_day / views;
         status.skipped_records += shared.skipped_records;
+        status.rejected_rows += shared.rejected_rows;
         status.family = Some(FamilyStatus {
             group: self.context.application_id(&trunk.view),
             views,
@@ -197,6 +203,8 @@ impl MaterializedViews {
             state_bytes: progress.sum(|report| report.state_bytes),
             failing_rows: progress.sum(|report| report.failing_rows),
             skipped_records: progress.sum(|report| report.skipped_records),
+            rejected_rows: progress.sum(|report| report.rejected_rows),
+            written_events: progress.sum(|report| report.written_events),
             unfit_values: progress.sum(|report| report.unfit_values),
         })
     }
@@ -272,6 +280,7 @@ impl MaterializedViews {
 
             let mut entry = json!(status);
             entry["name"] = json!(wanted.name);
+            entry["kind"] = json!(wanted.noun);
             entry["topic"] = json!(view.topic);
             entry["sources"] = json!(view.source_topics());
             entry["group"] = json!(self.context.application_id(view));

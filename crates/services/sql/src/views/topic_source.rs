@@ -35,4 +35,9 @@ impl RowDecoder for TopicDecoder {
         };
         Ok(Decoded { row, fault })
     }
+
+    fn explain(&mut self, partition: i32, record: &InputRecord) -> Option<String> {
+        let error = self.decoder.decode(partition, record).ok()?.row.err()?;
+        Some(error.message().to_owned())
+    }
 }

@@ -25,6 +25,7 @@ impl Execution {
             RelationKind::MaterializedView(_) | RelationKind::FrozenTable(_) => {
                 Ok(self.snapshot(relation.id)?.rows)
             }
+            RelationKind::Sink(_) => unreachable!("no query finds an unlisted view"),
             RelationKind::View => unreachable!("the planner inlines a plain view"),
         }
     }

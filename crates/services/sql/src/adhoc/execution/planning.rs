@@ -8,6 +8,7 @@ use crate::{
     },
     functions::Functions,
     text::SourceKind,
+    views::options::ViewOptions,
 };
 use incremental::{PlanOptions, Plans, ViewPlan};
 use postgres_wire::{Context, codes, shifted, system_table, without_offset};
@@ -157,7 +158,7 @@ impl Execution {
         &self,
         context: &Context,
         view: &Relation,
-        partitions: u32,
+        view_options: &ViewOptions,
     ) -> Result<CompiledView> {
         let is_append_only = |table: &Table| {
             if let Some(source) = self.view_of(table).and_then(|it| it.source()) {
@@ -190,19 +191,40 @@ impl Execution {
             zone: Zone::parse(&view.query.zone)?,
             ..context.options()
         };
+        let sql = format!("TABLE {}", view.catalog_name());
+        let plan_options = PlanOptions {
+            partitions: view_options.partitions,
+            is_append_only: &is_append_only,
+        };
+        let plans = match &view_options.sink {
+            None => incremental::compile(&sql, &catalog, &options, &plan_options),
+            Some(sink) => {
+                let layout = sink.layout(&view.table().columns)?;
+                incremental::compile_sink(
+                    &sql,
+                    &catalog,
+                    &options,
+                    &plan_options,
+                    sink.request(&layout),
+                )
+                .map(|plan| Plans {
+                    best: plan.clone(),
+                    original: plan,
+                })
+            }
+        };
         let Plans {
             best: plan,
             original: original_plan,
-        } = incremental::compile(
-            &format!("TABLE {}", view.full_name()),
-            &catalog,
-            &options,
-            &PlanOptions {
-                partitions,
-                is_append_only: &is_append_only,
-            },
-        )
-        .map_err(|error| with_watermark_hint(without_offset(&error), materialized_input.take()))?;
+        } = plans
+            .map_err(|error| about_relation(error, view))
+            .map_err(|error| {
+                with_watermark_hint(without_offset(&error), materialized_input.take())
+            })?;
+
+        if let Some(sink) = &view_options.sink {
+            sink.check_use(&plan)?;
+        }
 
         let mut sources = Vec::new();
         for source in plan.sources() {
@@ -273,6 +295,22 @@ impl Execution {
                 .with_hint("Create a plain view."));
         };
         view_source::stored(&source)
+    }
+}
+
+/// The planner words its refusals for materialized views.
+fn about_relation(error: Error, view: &Relation) -> Error {
+    let Some(action) = error
+        .message()
+        .strip_prefix("a materialized view cannot")
+        .filter(|_| view.is_unlisted())
+    else {
+        return error;
+    };
+    let reworded = Error::new(error.code(), format!("this sink cannot{action}"));
+    match error.hint().filter(|it| !it.contains("materialized view")) {
+        Some(hint) => reworded.with_hint(hint),
+        None => reworded,
     }
 }
 

@@ -115,7 +115,7 @@ impl Execution {
     }
 
     pub(super) fn visible_table(&self, view: &Relation) -> Result<Option<Arc<Table>>> {
-        if !self.may_see(view)? {
+        if (view.is_unlisted() && !view.is_inlined()) || !self.may_see(view)? {
             return Ok(None);
         }
 
@@ -321,7 +321,7 @@ impl Execution {
     pub(super) fn view_relations(&self) -> Result<Vec<postgres_wire::Relation>> {
         let mut relations = Vec::new();
         for view in self.engine.objects().relations.values() {
-            if self.may_see(view)? {
+            if !view.is_unlisted() && self.may_see(view)? {
                 let mut table = view.table();
                 if view.definition().is_some() {
                     // The key of a view can be NULL, so it is no primary key.

@@ -1,7 +1,8 @@
 //! How a command stores a relation. Servers of earlier releases read and write the same JSON.
 use super::{Generations, Notes, Relation, RelationId, RelationKind, Replacement, ViewQuery};
 use crate::catalog::{
-    definition::Definition, objects::Privileges, source::DeclaredSource, stored_table::StoredTable,
+    definition::Definition, objects::Privileges, sink::SinkView, source::DeclaredSource,
+    stored_table::StoredTable,
 };
 use query::definition::Kind;
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,8 @@ pub(super) struct StoredRelation {
     stored: Option<StoredTable>,
     #[serde(skip_serializing_if = "Option::is_none")]
     source: Option<DeclaredSource>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sink: Option<SinkView>,
     notes: Notes,
 }
 
@@ -46,6 +49,7 @@ impl From<Relation> for StoredRelation {
             replacement: relation.replacement().cloned(),
             stored: relation.stored().cloned(),
             source: relation.source().cloned(),
+            sink: relation.sink().cloned(),
             id: relation.id,
             schema: relation.schema,
             name: relation.name,
@@ -71,6 +75,12 @@ impl TryFrom<StoredRelation> for Relation {
             (Kind::Source, None, Some(source)) => RelationKind::Source(source),
             (Kind::View, None, None) => RelationKind::View,
             (Kind::MaterializedView, None, None) => RelationKind::MaterializedView(generations),
+            (Kind::Sink, None, None) if let Some(sink) = json.sink => {
+                RelationKind::Sink(SinkView {
+                    generations,
+                    ..sink
+                })
+            }
             (kind, ..) => {
                 let message = format!("{} lacks the fields of a {}", json.name, kind.noun());
                 return Err(serde::de::Error::custom(message));

@@ -151,6 +151,7 @@ impl Planner<'_> {
 
     fn foresee(&self, engine: &Arc<Engine>, view: Relation) -> Result<(Relation, Forecast)> {
         let committed = self.committed.objects();
+        let replaced = committed.relations.get(&view.id).filter(|it| it.emits());
         let mut found = Forecast::New;
         let make = |mut new: NewView| {
             // An earlier step of this plan may have put a mere forecast in the place of what runs.
@@ -158,6 +159,7 @@ impl Planner<'_> {
                 .by_topic(&new.topic)
                 .or(committed.dropped.get(&new.topic).map(|(view, _)| view));
             new.previous = previous
+                .or(replaced)
                 .and_then(|it| it.definition().cloned())
                 .map(Arc::new);
 

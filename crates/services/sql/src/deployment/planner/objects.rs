@@ -1,7 +1,7 @@
 //! Plans the statements of PostgreSQL's dialect, and itself those whose objects have no rows.
 use super::{Planner, Verb, no_declaration};
 use crate::{
-    catalog::{deployments::Removal, functions::signature, relation::Relation},
+    catalog::{deployments::Removal, functions::signature, relation::Relation, sink::KAFKA},
     deployment::file::is_same_sql,
     statements::{editor::Editor, export::postgres::function_name},
 };
@@ -33,6 +33,9 @@ impl Planner<'_> {
             Change::CreateTable(create) => self.table(text, create),
             Change::CreateSource(create) => self.source(text, create.clone()),
             Change::CreateDatabaseSource(create) => self.database_source(text, create),
+            Change::CreateSink(create) if create.system == KAFKA => {
+                self.kafka_sink(text, create.clone())
+            }
             Change::CreateSink(create) => self.sink(text, create),
             Change::CreateFunction(create) => self.function(text, &create.function),
             Change::CreateIndex(create) => self.index(text, create),

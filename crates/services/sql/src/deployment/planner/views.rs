@@ -129,7 +129,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn is_unchanged(&self, old: &Relation, new: &ViewQuery) -> Result<bool> {
+    pub(super) fn is_unchanged(&self, old: &Relation, new: &ViewQuery) -> Result<bool> {
         let options = |query: &ViewQuery| {
             let chosen = query
                 .options
@@ -169,7 +169,7 @@ impl Planner<'_> {
             .any(|it| running.plan.computes_like(it)))
     }
 
-    fn finish_swap(&mut self, view: &Relation, label: &str) {
+    pub(super) fn finish_swap(&mut self, view: &Relation, label: &str) {
         let running = self.committed.objects().relations.get(&view.id);
         let is_awaited = |it: &&Arc<Relation>| {
             it.replacement()
@@ -182,7 +182,7 @@ impl Planner<'_> {
     }
 
     /// Lets the replacements that a query reads take their places first.
-    fn swap_inputs(&mut self, query: &ViewQuery) {
+    pub(super) fn swap_inputs(&mut self, query: &ViewQuery) {
         let objects = self.engine.objects();
         let named = query
             .inputs

@@ -23,6 +23,7 @@ impl Editor<'_> {
                 Ok(())
             }
             (Kind::Schema, _) => Err(unsupported("only the owner of a schema can be changed")),
+            (Kind::Sink, _) => self.alter_sink_view(name, alteration),
             (Kind::Index, _) => Err(unsupported("an index can only be created and dropped")),
             _ => {
                 let view = self.scope.visible(name)?;

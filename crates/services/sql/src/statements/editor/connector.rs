@@ -5,6 +5,7 @@ use crate::{
         connectors::{ManagedConnector, Role},
         objects::Privileges,
         relation::Relation,
+        sink::KAFKA,
     },
     connectors::{
         clause::{options_clause, source_clause},
@@ -69,11 +70,25 @@ impl Editor<'_> {
             .objects
             .find_sink(&create.name, std::slice::from_ref(&schema))
         {
+            if create.existing == Existing::Replace {
+                return Err(unsupported(
+                    "a sink cannot be replaced; drop it first, which keeps its target",
+                ));
+            }
             return exists_already(sink, create.existing);
         }
         self.require_lasting_schema(&schema)?;
         if !self.roles.may_create_in(&self.objects, &schema) {
             return Err(denied(format!("permission denied for schema {schema}")));
+        }
+
+        if create.system == KAFKA
+            || self
+                .objects
+                .find_sink_view(&create.name, std::slice::from_ref(&schema))
+                .is_some()
+        {
+            return self.create_kafka_sink(create);
         }
 
         let (settings, role) = match &create.input {
@@ -87,6 +102,10 @@ impl Editor<'_> {
                         target: table.unwrap_or(view.name),
                     },
                 )
+            }
+            SinkInput::Query { .. } => {
+                return Err(unsupported("only a sink INTO KAFKA takes a query")
+                    .with_hint("Create a materialized view of it."));
             }
             SinkInput::Schema(input) => {
                 self.require_lasting_schema(input)?;
@@ -317,7 +336,7 @@ impl Editor<'_> {
             .objects
             .relations
             .values()
-            .any(|it| it.schema == schema && !it.is_deliverable())
+            .any(|it| it.schema == schema && !it.is_deliverable() && !it.is_unlisted())
         {
             self.warnings.push(format!(
                 "the sink leaves out the plain views and the sources in {schema}"

@@ -154,7 +154,9 @@ impl Editor<'_> {
     /// gets the default grants.
     pub(super) fn for_team(&self, mut view: Relation) -> Relation {
         let mut options = view.query.options.iter();
-        let topic = match options.find(|(name, _)| name.eq_ignore_ascii_case("kafka_topic")) {
+        let topic = match options
+            .find(|(name, _)| name.eq_ignore_ascii_case("kafka_topic") || name == "topic")
+        {
             Some((_, topic)) => topic.clone(),
             None => self.objects.prefix_of(&view.schema) + &view.name,
         };
@@ -163,7 +165,9 @@ impl Editor<'_> {
         let inputs = self.roles.inputs_for_team(engine, &view, &topic);
         self.roles
             .give_to_team(engine, &mut view.privileges, &topic, &inputs);
-        self.add_default_grants(&mut view);
+        if !view.is_unlisted() {
+            self.add_default_grants(&mut view);
+        }
         view
     }
 

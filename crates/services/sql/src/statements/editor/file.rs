@@ -74,7 +74,7 @@ impl Editor<'_> {
         let changed = self.scope.with(&self.objects)?;
         let bound = changed
             .context
-            .prepare(&format!("TABLE {name}"), &[])
+            .prepare(&format!("TABLE {}", reader.catalog_name()), &[])
             .map_err(|error| {
                 let message = format!(
                     "the view {name} cannot follow the new types: {}",

@@ -241,7 +241,7 @@ impl Editor<'_> {
                 ),
                 None if view.is_inlined() && mentions(&view.query.text) => scope
                     .context
-                    .prepare(&format!("TABLE {}", view.full_name()), &[])
+                    .prepare(&format!("TABLE {}", view.catalog_name()), &[])
                     .map(drop),
                 None => Ok(()),
             };

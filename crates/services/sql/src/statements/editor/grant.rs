@@ -78,7 +78,7 @@ impl Editor<'_> {
             .objects
             .relations
             .values()
-            .filter(|it| it.schema == schema)
+            .filter(|it| it.schema == schema && !it.is_unlisted())
         {
             if !self.roles.owns(&view.privileges) {
                 return Err(denied(format!(

@@ -26,6 +26,12 @@ impl Editor<'_> {
                 _ if let Some(connector) = self.connector_named(kind, name) => {
                     dependents.extend(self.remove_connector(&connector, cascades)?);
                 }
+                Kind::Sink => {
+                    if let Some(view) = self.sink_view_named(name) {
+                        self.require_remover(&view)?;
+                        self.objects.relations.remove(&view.id);
+                    }
+                }
                 Kind::Schema => {
                     self.own_schema(&name.name)?;
                     self.drop_functions_in(&name.name, cascades)?;
@@ -101,9 +107,14 @@ impl Editor<'_> {
             (Kind::MaterializedView | Kind::Table | Kind::Source, [name]) => {
                 self.scope.visible(name)?
             }
+            (Kind::Sink, [name])
+                if let Some(view) = self.sink_view_named(name).filter(Relation::is_kafka_sink) =>
+            {
+                view
+            }
             _ => {
                 return Err(unsupported(
-                    "DELETE TOPIC needs one materialized view, table or source",
+                    "DELETE TOPIC needs one materialized view, table or source, or a sink into Kafka",
                 ));
             }
         };
@@ -156,10 +167,14 @@ impl Editor<'_> {
             .objects
             .relations
             .values()
-            .filter(|it| it.read_topic() == Some(topic));
-        let mut users = declared
-            .map(|it| it.name.clone())
-            .chain(relations.map(|it| it.ksql_name()));
+            .filter(|it| it.id != view.id && it.read_topic() == Some(topic));
+        let mut users =
+            declared
+                .map(|it| it.name.clone())
+                .chain(relations.map(|it| match it.sink() {
+                    Some(_) => format!("the sink {}", it.full_name()),
+                    None => it.ksql_name(),
+                }));
         if let Some(other) = users.find(|name| *name != view.ksql_name()) {
             return Err(Error::new(
                 codes::DEPENDENT_OBJECTS_STILL_EXIST,

@@ -119,6 +119,11 @@ pub(super) fn relation(scope: &Scope<'_>, view: &Relation) -> Item {
                 options_clause(&view.name, &source_options(source))
             )
         }
+        RelationKind::Sink(_) => format!(
+            "CREATE SINK {name} FROM (\n  {}\n) INTO KAFKA{};",
+            present_text(scope.objects(), query),
+            stored_options(query)
+        ),
         RelationKind::View | RelationKind::MaterializedView(_) | RelationKind::FrozenTable(_) => {
             view_statement(scope, view, query)
         }
@@ -142,7 +147,25 @@ pub(super) fn relation(scope: &Scope<'_>, view: &Relation) -> Item {
     }
 }
 
+/// Returns the options of a sink into Kafka, none of which is a secret.
+fn stored_options(query: &ViewQuery) -> String {
+    let options = query
+        .options
+        .iter()
+        .map(|(name, value)| format!("{name} = {}", literal(value)));
+    format!(" ({})", Vec::from_iter(options).join(", "))
+}
+
 fn needs(objects: &Objects, view: &Relation, query: &ViewQuery) -> Vec<String> {
+    // A sink creates its topic with the right partitions and settings, so it comes first.
+    if let Some(source) = view.source() {
+        return objects
+            .writers_of(&source.rows.topic)
+            .filter(|it| it.is_kafka_sink())
+            .map(|it| it.ksql_name())
+            .collect();
+    }
+
     // The table of CREATE TABLE ... AS has forgotten its inputs.
     if view.keyword() == Kind::Table {
         let names = references(&query.text).into_iter().map(|it| it.name);

@@ -25,6 +25,11 @@ impl MaterializedViews {
             return Ok((sketch(new), Forecast::New));
         };
 
+        if new.plan.emits() {
+            // It goes on at the same offsets, so no result is discarded.
+            return Ok((sketch(new), Forecast::KeepsState));
+        }
+
         let extents = self.present_extents(previous).await?;
         let loss = lost_history(&new, &extents);
         if self.should_resume(previous, &new, loss.is_some()) && self.is_intact(previous).await? {
@@ -45,6 +50,10 @@ impl MaterializedViews {
 
     /// Says so if a view counts records that its sources no longer have.
     pub(crate) async fn sole_history(&self, view: &Definition) -> Result<Option<String>> {
+        if view.plan.emits() {
+            return Ok(None);
+        }
+
         let present = self.present_extents(view).await?;
         let is_whole = |before: &Extent| {
             present.iter().any(|now| {
@@ -79,7 +88,7 @@ impl MaterializedViews {
 }
 
 /// Returns a generation that has no topics.
-fn sketch(new: NewView) -> Definition {
+pub(super) fn sketch(new: NewView) -> Definition {
     let previous = new.previous.as_deref();
     Definition {
         id: previous.map_or_else(|| new.topic.clone(), |it| it.id.clone()),
@@ -98,5 +107,7 @@ fn sketch(new: NewView) -> Definition {
         revision: None,
         max_state_bytes: None,
         family: None,
+        output: None,
+        dead_letter_topic: new.options.dead_letter_topic,
     }
 }

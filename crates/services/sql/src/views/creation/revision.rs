@@ -103,7 +103,13 @@ fn revised(previous: &Definition, new: &Meaning<'_>, now_ms: u64) -> Option<Defi
     };
     let has_same_sources =
         (0..new.sources.len()).all(|it| continues_source(previous, &running, it));
-    if previous.is_frozen || previous.family.is_some() || new.is_frozen || !has_same_sources {
+    if previous.is_frozen
+        || previous.family.is_some()
+        || new.is_frozen
+        || previous.output.is_some()
+        || new.options.sink.is_some()
+        || !has_same_sources
+    {
         return None;
     }
 
@@ -128,6 +134,7 @@ fn revised(previous: &Definition, new: &Meaning<'_>, now_ms: u64) -> Option<Defi
         sources: sources.collect(),
         formats: new.options.formats(),
         skips_errors: new.options.skips_errors,
+        dead_letter_topic: new.options.dead_letter_topic.clone(),
         skipped_records: new.options.skipped_records.clone(),
         max_state_bytes: new.options.max_state_bytes,
         revision: Some(Box::new(Revision { number, earlier })),

@@ -15,7 +15,6 @@ use crate::{
     ksql::{
         persistent::{
             growth::has_large_results,
-            result_retention::ResultRetention,
             retention::WindowTopics,
             start_offsets,
             takeover::{Prepared, Takeover},
@@ -29,7 +28,7 @@ use crate::{
     },
     runtime::{
         applications::Instance, failure_policy::FailurePolicy, observer::Observer,
-        outage::RegistryWait,
+        outage::RegistryWait, result_retention::ResultRetention,
     },
 };
 use client::Admin;

@@ -1,0 +1,83 @@
+//! `SHOW SINKS` and `SHOW SINK` for the sinks that write a topic, and so have no connector.
+use super::{
+    inspection::{owner, status},
+    scope::Scope,
+};
+use crate::{
+    catalog::{relation::Relation, sink::KAFKA},
+    views::status::ViewStatus,
+};
+use postgres_wire::PUBLIC;
+use query::{Result, definition::Subject};
+
+/// Returns the sink that a statement means, if it is one of these.
+pub(super) fn find(scope: &Scope<'_>, subject: &Subject) -> Result<Option<Relation>> {
+    let Subject::Sink(name, _) = subject else {
+        return Ok(None);
+    };
+    Ok(scope.sink_view(name)?.filter(Relation::is_kafka_sink))
+}
+
+/// Returns their rows of `SHOW SINKS`.
+pub(super) fn list(scope: &Scope<'_>) -> Result<Vec<Vec<String>>> {
+    let mut rows = Vec::new();
+    for view in scope.materialized()?.iter().filter(|it| it.is_kafka_sink()) {
+        let mut name = view.full_name();
+        name.schema.take_if(|it| it == PUBLIC);
+        let inputs = view.query.inputs.iter().map(|input| {
+            scope
+                .objects()
+                .by_target(&input.target)
+                .map_or_else(|| input.name.clone(), |it| it.full_name().to_string())
+        });
+
+        let status = status_of(scope, view)?;
+        rows.push(vec![
+            name.to_string(),
+            Vec::from_iter(inputs).join(", "),
+            KAFKA.to_owned(),
+            state(&status),
+            owner(&view.privileges),
+            status.delay_ms.to_string(),
+            message(status),
+        ]);
+    }
+    Ok(rows)
+}
+
+/// Returns the only row of `SHOW SINK`, which is about the topic.
+pub(super) fn topic_row(scope: &Scope<'_>, view: &Relation) -> Result<Vec<String>> {
+    let status = status_of(scope, view)?;
+    let events = view.emits().then(|| status.written_events.to_string());
+    Ok(vec![
+        view.read_topic().unwrap_or_default().to_owned(),
+        state(&status),
+        events.unwrap_or_default(),
+        status.delay_ms.to_string(),
+        message(status),
+    ])
+}
+
+fn status_of(scope: &Scope<'_>, view: &Relation) -> Result<ViewStatus> {
+    view.definition()
+        .map_or_else(|| Ok(ViewStatus::default()), |it| status(scope, view, it))
+}
+
+/// Uses the words of the sinks with a connector.
+fn state(status: &ViewStatus) -> String {
+    match status.state {
+        "ERROR" => "failed",
+        "BUILDING" => "copying",
+        other => other,
+    }
+    .to_lowercase()
+}
+
+fn message(status: ViewStatus) -> String {
+    match (status.error, status.rejected_rows, status.failing_rows) {
+        (Some(error), ..) => error,
+        (None, count @ 1.., _) => format!("rejected rows: {count}"),
+        (None, _, count @ 1..) => format!("failing rows: {count}"),
+        _ => String::new(),
+    }
+}

@@ -1,0 +1,73 @@
+//! `SHOW REJECTED ROWS FROM name`.
+use super::scope::Scope;
+use crate::{catalog::relation::Relation, views::rights::to_read_sources};
+use query::{Error, Result, SqlState, Type, Value, Zone};
+use std::collections::BTreeSet;
+use web::Operation;
+
+pub(super) const COLUMNS: [&str; 5] = ["topic", "partition", "offset", "error", "row"];
+
+pub(super) fn list(scope: &Scope<'_>, view: &Relation) -> Result<Vec<Vec<String>>> {
+    let Some(definition) = view.definition() else {
+        let message = format!("{} is no sink or materialized view", view.full_name());
+        return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).with_hint(
+            "Each reader of a source keeps its own rejected rows, so name one of those.",
+        ));
+    };
+    let client = scope.client;
+    let owner = scope.execution.roles_as_owner(view)?;
+    scope
+        .execution
+        .require(to_read_sources(scope.engine(), definition, owner))?;
+
+    let rejected = client.control.wait(Box::pin(
+        client.adhoc.materialized.rejected_records(definition),
+    ))??;
+    if rejected.is_cut {
+        client.warn("these are only the latest rows; a dead_letter_topic gets all bad records");
+    }
+
+    // A record can have more than a grant shows, or come from a source of an earlier query.
+    let mut hidden = BTreeSet::new();
+    for topic in BTreeSet::from_iter(
+        rejected
+            .records
+            .iter()
+            .filter_map(|(it, _)| it.topic.clone()),
+    ) {
+        if scope.execution.has(&[Operation::Read.on_topic(&topic)])? == [true] {
+            client.access.caller.audit_read(&topic);
+        } else {
+            hidden.insert(topic);
+        }
+    }
+
+    let mut rows = Vec::new();
+    for (entry, record) in rejected.records {
+        let topic = entry.topic.unwrap_or_default();
+        let (error, row) = if hidden.contains(&topic) {
+            ("[hidden]".to_owned(), None)
+        } else {
+            (
+                entry.error,
+                record.value.as_deref().map(readable).or(entry.row),
+            )
+        };
+        rows.push(vec![
+            topic,
+            entry.partition.map(|it| it.to_string()).unwrap_or_default(),
+            entry.offset.map(|it| it.to_string()).unwrap_or_default(),
+            error,
+            row.unwrap_or_default(),
+        ]);
+    }
+    Ok(rows)
+}
+
+/// Returns text as it is, and other bytes as a `bytea`.
+fn readable(bytes: &[u8]) -> String {
+    match str::from_utf8(bytes) {
+        Ok(text) if !text.contains('\0') => text.to_owned(),
+        _ => Value::Bytes(bytes.into()).to_text(Type::Bytea, &Zone::utc()),
+    }
+}

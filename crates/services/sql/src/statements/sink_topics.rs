@@ -1,0 +1,107 @@
+//! Checks that a sink may write its topic, and that a sink or a view may write its dead letters.
+use super::scope::Scope;
+use crate::{
+    adhoc::execution::planning::CompiledView, catalog::definition::ViewSource,
+    rights::read_only::check_topic, views::options::ViewOptions,
+};
+use incremental::ViewPlan;
+use postgres_wire::codes;
+use query::{Error, Result, SqlState};
+use web::Operation;
+
+pub(super) fn check_outputs(
+    scope: &Scope<'_>,
+    view: &CompiledView,
+    options: &ViewOptions,
+    topic: &str,
+) -> Result<()> {
+    let client = scope.client;
+    let sources = Vec::from_iter(view.sources.iter().map(ViewSource::topic));
+    let require = |feature| {
+        client.wait(
+            client
+                .adhoc
+                .features
+                .require_events(&client.access, feature),
+        )
+    };
+
+    if options.sink.is_some() {
+        require("sinks of queries and of events")?;
+        scope.engine().check_no_cycle(sources.clone(), topic)?;
+    }
+    if view.plan.emits() {
+        check_appendable(scope, topic)?;
+    }
+
+    let Some(dead_letters) = &options.dead_letter_topic else {
+        return Ok(());
+    };
+    require("dead_letter_topic")?;
+    if dead_letters == topic {
+        return Err(Error::new(
+            SqlState::INVALID_PARAMETER_VALUE,
+            format!("the topic {topic} cannot have both results and dead letters"),
+        ));
+    }
+    check_appendable(scope, dead_letters)?;
+
+    // A dead letter is a whole record, which no grant opens.
+    scope.execution.require(
+        sources
+            .iter()
+            .map(|it| Operation::Read.on_topic(*it))
+            .collect(),
+    )?;
+    scope.engine().check_no_cycle(sources, dead_letters)
+}
+
+/// Many can append to one topic, unless that holds the rows of a table or a view.
+fn check_appendable(scope: &Scope<'_>, topic: &str) -> Result<()> {
+    check_topic(topic).map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
+    let client = scope.client;
+    let topics = client
+        .control
+        .wait(client.adhoc.environment.cluster.topics())?;
+    let exists = topics
+        .map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?
+        .contains_key(topic);
+
+    let mut rights = vec![Operation::Write.on_topic(topic)];
+    rights.extend((!exists).then(|| Operation::Create.on_topic(topic)));
+    scope.execution.require(rights)?;
+
+    let objects = scope.objects();
+    let is_journal = objects
+        .relations
+        .values()
+        .filter_map(|it| it.table_topics())
+        .any(|it| it.journal.name == topic);
+    if is_journal
+        || objects.by_topic(topic).is_some()
+        || (exists && objects.dropped.contains_key(topic))
+    {
+        return Err(Error::new(
+            codes::DUPLICATE_TABLE,
+            format!("the topic {topic} holds the rows of a table, a view or a sink of upserts"),
+        )
+        .with_hint("Choose another topic."));
+    }
+    Ok(())
+}
+
+/// Offsets alone would not tell such a replacement which events are written.
+pub(super) fn check_envelope_stays(old: &ViewPlan, new: &ViewPlan) -> Result<()> {
+    let change = if old.emits() != new.emits() {
+        "change between events and upserts"
+    } else if old.emits() && old.closes_windows() != new.closes_windows() {
+        "add or remove EMIT ON WINDOW CLOSE"
+    } else {
+        return Ok(());
+    };
+    Err(Error::new(
+        SqlState::FEATURE_NOT_SUPPORTED,
+        format!("a replacement cannot {change}"),
+    )
+    .with_hint("Create another one, with a new topic."))
+}

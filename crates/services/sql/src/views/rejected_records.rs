@@ -1,0 +1,103 @@
+//! The topic in which the workers of a generation keep bad records. It lives as long as those of
+//! late records do, but exists only once it has any.
+use super::{
+    context::ViewContext,
+    event_time::{all_late_topics, new_late_topic},
+    late_records::KeptRecords,
+    service::MaterializedViews,
+};
+use crate::{
+    catalog::definition::Definition,
+    cluster::brokers::{system_error, until_known},
+    context::blocking::blocking,
+};
+use query::Result;
+use sql_topology::view::{RejectedRecord, RejectionJob};
+use std::{
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+use tokio::runtime::Handle;
+
+const SUFFIX: &str = "-rejected";
+
+/// A wrong declaration rejects a whole topic, whose copy must not fill the disk.
+const RETENTION_BYTES: i64 = 128 << 20;
+
+const CREATION_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(super) fn is_rejected_topic(name: &str) -> bool {
+    name.ends_with(SUFFIX)
+}
+
+fn rejected_topic(context: &ViewContext, view: &Definition) -> String {
+    context.application_id(view) + SUFFIX
+}
+
+/// Must be called on the server's runtime.
+pub(super) fn rejection_job(context: &ViewContext, view: &Definition) -> RejectionJob {
+    let name = rejected_topic(context, view);
+    let mut topic = new_late_topic(context, name.clone());
+    for (setting, bytes) in [
+        ("retention.bytes", RETENTION_BYTES),
+        ("segment.bytes", RETENTION_BYTES / 2),
+    ] {
+        topic.configs.insert(setting.to_owned(), bytes.to_string());
+    }
+
+    let runtime = Handle::current();
+    let shared = Arc::new((
+        Arc::clone(&context.environment),
+        context.cluster().clone(),
+        topic,
+    ));
+    let provide_topic = move || {
+        let (sender, outcome) = mpsc::channel();
+        let shared = Arc::clone(&shared);
+        let create = async move {
+            let (environment, cluster, topic) = &*shared;
+            environment
+                .cluster
+                .create_topic(topic)
+                .await
+                .map_err(system_error)?;
+            until_known(cluster, &topic.name).await
+        };
+        runtime.spawn(async move { sender.send(create.await) });
+        blocking(|| outcome.recv_timeout(CREATION_TIMEOUT))??;
+        Ok(())
+    };
+
+    RejectionJob {
+        topic: name.into(),
+        provide_topic: Box::new(provide_topic),
+        dead_letter_topic: view.dead_letter_topic.as_deref().map(Arc::from),
+    }
+}
+
+impl MaterializedViews {
+    pub(crate) async fn rejected_records(
+        &self,
+        view: &Definition,
+    ) -> Result<KeptRecords<RejectedRecord>> {
+        // A view has judged all records again at its last rebuild, and a sink of events has not.
+        let topics = if view.plan.emits() {
+            all_late_topics(&self.context, view).await?
+        } else {
+            view.trunk()
+                .into_iter()
+                .chain([view])
+                .map(|it| rejected_topic(&self.context, it))
+                .collect()
+        };
+
+        let mut rejected = KeptRecords::new();
+        for topic in topics {
+            if is_rejected_topic(&topic) {
+                self.read_late_topic(&topic, |_| true, &mut rejected)
+                    .await?;
+            }
+        }
+        Ok(rejected)
+    }
+}
