@@ -45,9 +45,9 @@ pub struct PlanOptions<'a> {
 pub struct Plans {
     /// The one for a new view.
     pub best: ViewPlan,
-    /// The one that release 0.2.0 has made. A view that has it need not be rebuilt, which would lose
-    /// the records that its sources no longer have.
-    pub original: ViewPlan,
+    /// Those that releases 0.3.0 and 0.2.0 have made, in this order. A view that has one need not be
+    /// rebuilt, which would lose the records that its sources no longer have.
+    pub earlier: Vec<ViewPlan>,
 }
 
 /// Plans a query as a materialized view, or says why it cannot be one.
@@ -67,12 +67,16 @@ pub fn compile(
 
     // Consumers of the topic rely on its key, so no optimization may change that. Nor may one make a
     // plan too large.
-    let best = match with_rules(Rules::EarlyReduction) {
-        Ok(best) if best.0.key == original.0.key => best,
-        Err(error) if error.code() == SqlState::QUERY_CANCELED => return Err(error),
-        _ => original.clone(),
+    let improved = |known: &ViewPlan, rules| match with_rules(rules) {
+        Ok(better) if better.0.key == known.0.key => Ok(better),
+        Err(error) if error.code() == SqlState::QUERY_CANCELED => Err(error),
+        _ => Ok(known.clone()),
     };
-    Ok(Plans { best, original })
+    let reduced = improved(&original, Rules::EarlyReduction)?;
+    Ok(Plans {
+        best: improved(&reduced, Rules::SmallState)?,
+        earlier: vec![reduced, original],
+    })
 }
 
 fn plan_of(graph: Graph, options: &Options, plan: &PlanOptions<'_>) -> query::Result<ViewPlan> {

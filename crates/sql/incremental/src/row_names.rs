@@ -132,8 +132,11 @@ fn output_labels(plan: &ViewPlan, step: &Step, mut labels: Vec<Label>) -> Vec<La
         Operation::Map(expressions) => return mapped(&labels, expressions),
         Operation::Aggregate(aggregation) => {
             labels.extend(aggregation.aggregates.iter().map(|it| match &it.method {
-                Method::Totals(call, _) | Method::AllRows(call) => computed(call),
-                Method::First => Label::default(),
+                Method::Totals(call, _)
+                | Method::MergedTotals(call, _)
+                | Method::WeightedTotals(call, _)
+                | Method::AllRows(call) => computed(call),
+                Method::First | Method::Subtotals(_) => Label::default(),
             }));
         }
         Operation::Join(join) if join.kind == JoinType::Mark => labels.truncate(join.widths[0]),

@@ -6,6 +6,7 @@ mod event_time;
 mod grafts;
 mod join_order;
 mod percentile;
+mod small_state;
 mod source_filter;
 
 use crate::{

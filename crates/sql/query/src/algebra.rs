@@ -13,6 +13,7 @@ mod clock;
 mod clock_bound;
 mod composition;
 mod decorrelation;
+mod early_aggregation;
 mod event_time;
 mod expiry;
 mod expression;
@@ -26,6 +27,7 @@ mod planner;
 mod properties;
 mod pruning;
 mod ranking;
+mod row_queries;
 mod scalar;
 mod steps;
 mod subqueries;
@@ -90,8 +92,10 @@ pub struct Source {
 pub enum Rules {
     /// Those of release 0.2.0.
     Original,
-    /// Also drops rows before a window or a join that later steps would drop.
+    /// Those of 0.3.0, which drop rows before a window or a join that later steps would drop.
     EarlyReduction,
+    /// Also aggregates streams before joins, and runs subqueries without tables for each row.
+    SmallState,
 }
 
 /// Parses and binds a query, and translates it. Needs [`STACK_BYTES`](crate::STACK_BYTES).
@@ -110,8 +114,11 @@ pub fn translate(
     let relation = planner.lower(&statement.plan, Vec::new(), None)?;
     let outputs = relation.positions(&statement.outputs);
 
-    let (mut nodes, sources) =
+    let (mut nodes, mut sources) =
         pruning::prune(&planner.nodes[..=relation.node], &planner.sources, &outputs);
+    if rules >= Rules::SmallState {
+        (nodes, sources) = early_aggregation::rewrite(nodes, sources, &mut planner.evaluator);
+    }
     Ok(Graph {
         result_expiry: expiry::plan(&mut nodes, &sources, &options.zone),
         nodes,

@@ -21,6 +21,7 @@ mod newest;
 mod outer_order;
 mod pipeline;
 mod row_evaluator;
+mod row_query;
 mod scan;
 mod sets;
 mod sort;
@@ -68,6 +69,8 @@ pub(crate) struct Execution {
     large_sets: BTreeMap<usize, summary::LargeSet>,
     /// The next scan that is opened takes this.
     offset_range: Option<newest::OffsetRange>,
+    /// While a row query runs, the rows that its functions in `FROM` have returned.
+    expanded_rows: Option<u64>,
     /// Set for `EXPLAIN ANALYZE`.
     analysis: Option<analysis::Analysis>,
 }
@@ -92,6 +95,7 @@ impl Execution {
             memo: memo::Memo::new(program.queries.len()),
             large_sets: BTreeMap::new(),
             offset_range: None,
+            expanded_rows: None,
             analysis: None,
             program,
             session,

@@ -19,14 +19,17 @@ mod pushdown;
 mod quantified;
 mod restrictions;
 mod row_order;
+mod row_query;
 mod sizes;
 
 pub(crate) use bounds::{Bound, bounds};
 pub(crate) use expr::{Comparison, Expr, Op};
 pub(crate) use index_choice::{IndexScan, TableIndex};
+pub(crate) use pruning::drop_unused_outputs;
 pub(crate) use pushdown::optimize;
 pub(crate) use quantified::Summary;
 pub(crate) use restrictions::{Candidate, Equality, Inequality};
+pub(crate) use row_query::RowQuery;
 
 use crate::{
     Table,
@@ -109,7 +112,9 @@ pub(crate) struct Plan {
 }
 
 /// What a plan does, and what its expressions mean.
-#[derive(Clone, Default)]
+///
+/// A [`RowQuery`] stores the names of its steps and their fields.
+#[derive(Clone, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Step {
     /// One row without columns.
     #[default]
@@ -117,6 +122,7 @@ pub(crate) enum Step {
     /// The expressions are the values, row after row.
     Values,
     /// The rows of a table for which all expressions are true. Its slots are consecutive.
+    #[serde(skip)]
     Scan(Arc<Table>),
     /// The rows of one of [`Program::queries`]. The expressions are the outer columns that it
     /// reads.
@@ -171,11 +177,12 @@ pub(crate) enum Step {
     /// The rows of the last round, which the expression reads.
     WorkTable,
     /// The rows of its input, which a materialized view computes in another way.
+    #[serde(skip)]
     Timed(Timing),
 }
 
 /// What the input of a [`Step::Timed`] is.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Timing {
     /// A join whose second input is a limit above a sort above a filter. The filter's last condition
     /// is the inequality, with the left side first.

@@ -190,7 +190,7 @@ pub(crate) fn define(
         }),
         protects_history: protection.and_then(|it| it.to_ascii_lowercase().parse().ok()),
         plan: compiled.plan,
-        original_plan: compiled.original_plan,
+        earlier_plans: compiled.earlier_plans,
         sources: compiled.sources,
         relatives: Relatives::of(&view, scope.objects(), &scope.client.access),
         options,

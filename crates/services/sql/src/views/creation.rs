@@ -42,8 +42,8 @@ pub(crate) const PROTECT_HISTORY: &str = "mainstem.sql.views.protect.history";
 /// What a statement asks for.
 pub(crate) struct NewView {
     pub plan: ViewPlan,
-    /// The plan that the first release with views has made of the same query.
-    pub original_plan: ViewPlan,
+    /// The plans that earlier releases have made of the same query.
+    pub earlier_plans: Vec<ViewPlan>,
     /// One for each source of the plan.
     pub sources: Vec<ViewSource>,
     pub options: ViewOptions,
@@ -76,7 +76,7 @@ impl NewView {
     fn meaning(&self) -> Meaning<'_> {
         Meaning {
             plan: &self.plan,
-            original_plan: &self.original_plan,
+            earlier_plans: &self.earlier_plans,
             sources: &self.sources,
             options: &self.options,
             is_frozen: self.is_frozen,

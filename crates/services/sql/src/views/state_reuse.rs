@@ -12,7 +12,7 @@ use incremental::ViewPlan;
 /// What decides the rows of a new view.
 pub(super) struct Meaning<'a> {
     pub plan: &'a ViewPlan,
-    pub original_plan: &'a ViewPlan,
+    pub earlier_plans: &'a [ViewPlan],
     pub sources: &'a [ViewSource],
     pub options: &'a ViewOptions,
     pub is_frozen: bool,
@@ -30,7 +30,10 @@ pub(super) enum Difference {
 pub(super) fn difference(previous: &Definition, new: &Meaning<'_>) -> Difference {
     // A view of an earlier release has that release's plan for the same query.
     let from_best = difference_with(previous, new, new.plan);
-    from_best.min(difference_with(previous, new, new.original_plan))
+    new.earlier_plans
+        .iter()
+        .map(|plan| difference_with(previous, new, plan))
+        .fold(from_best, Difference::min)
 }
 
 fn difference_with(previous: &Definition, new: &Meaning<'_>, plan: &ViewPlan) -> Difference {

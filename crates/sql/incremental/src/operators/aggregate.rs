@@ -6,7 +6,7 @@ mod batch;
 
 use super::{
     Context, Operator,
-    group::{Group, Outcome, arguments},
+    group::{Group, Outcome, add_to_totals, arguments},
     percentile::Ranks,
 };
 use crate::{
@@ -150,7 +150,17 @@ impl AggregateOperator {
                     let presence = copies.signum() - (copies - weight).signum();
                     group.totals[index].add(moments, &arguments, presence);
                 }
-                Method::Totals(_, moments) => group.totals[index].add(moments, &arguments, *weight),
+                Method::Totals(..)
+                | Method::Subtotals(_)
+                | Method::MergedTotals(..)
+                | Method::WeightedTotals(..) => {
+                    add_to_totals(
+                        &mut group.totals[index],
+                        &aggregate.method,
+                        &arguments,
+                        *weight,
+                    )?;
+                }
                 Method::First if arguments[0].is_null() => {}
                 Method::First => {
                     group.fronts[index].include(&ranked(Vec::new()));
@@ -177,7 +187,10 @@ impl AggregateOperator {
 
         for (index, aggregate) in self.aggregates.iter().enumerate() {
             let result = match &aggregate.method {
-                Method::Totals(function, moments) => {
+                Method::Subtotals(_) => Ok(group.totals[index].to_value()),
+                Method::Totals(function, moments)
+                | Method::MergedTotals(function, moments)
+                | Method::WeightedTotals(function, moments) => {
                     context
                         .evaluator
                         .finish(function, *moments, &group.totals[index])

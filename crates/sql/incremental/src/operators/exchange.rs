@@ -1,7 +1,10 @@
 //! Sends rows to a later stage. Identical rows are summed first, and often cancel out.
 //!
 //! A message is the number of the exchange's step, as a varint, and then the row.
-use super::{Context, Operator, group::arguments};
+use super::{
+    Context, Operator,
+    group::{add_to_totals, arguments},
+};
 use crate::{
     ViewPlan,
     change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, decode_row, encoded},
@@ -11,7 +14,7 @@ use crate::{
 use base::varint::{split_varint, write_varint};
 use query::{
     Value,
-    algebra::{Aggregation, Method, Operation, Totals, encode_row},
+    algebra::{Aggregation, Operation, Totals, encode_row},
 };
 use std::{mem::take, ops::Range};
 
@@ -157,10 +160,8 @@ impl Operator for PartialAggregate {
 
         *count += change.weight;
         for (aggregate, totals) in aggregates.iter().zip(totals) {
-            if let Method::Totals(_, moments) = aggregate.method
-                && let Some(arguments) = arguments(aggregate, &change.row)
-            {
-                totals.add(moments, &arguments, change.weight);
+            if let Some(arguments) = arguments(aggregate, &change.row) {
+                add_to_totals(totals, &aggregate.method, &arguments, change.weight)?;
             }
         }
 

@@ -1,13 +1,13 @@
 //! The entry that an aggregation stores for each group.
 use super::percentile::Ranks;
 use crate::{
-    change::{Row, bytes_of, decode_fields, encoded},
+    change::{Row, bytes_of, decode_fields, encoded, multiply},
     front::Front,
     host::{Error, Result},
 };
 use query::{
     Value,
-    algebra::{Aggregate, Totals},
+    algebra::{Aggregate, Method, Totals},
 };
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -150,4 +150,26 @@ pub(super) fn arguments<'a>(aggregate: &Aggregate, row: &'a [Value]) -> Option<C
             .map(|column| row[*column].clone())
             .collect(),
     })
+}
+
+/// Adds a row's arguments `weight` times, for an aggregate that needs only totals.
+pub(super) fn add_to_totals(
+    totals: &mut Totals,
+    method: &Method,
+    arguments: &[Value],
+    weight: i64,
+) -> Result<()> {
+    match (method, arguments) {
+        (Method::Totals(_, moments) | Method::Subtotals(moments), _) => {
+            totals.add(*moments, arguments, weight)
+        }
+        (Method::MergedTotals(..), [subtotals]) => {
+            totals.merge(subtotals, weight).ok_or(DAMAGED)?
+        }
+        (Method::WeightedTotals(_, moments), [arguments @ .., rows]) => {
+            totals.add(*moments, arguments, multiply(rows.as_int(), weight)?);
+        }
+        _ => return Err(Error::Corrupt("an aggregate has no totals")),
+    }
+    Ok(())
 }

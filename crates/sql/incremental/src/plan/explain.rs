@@ -137,6 +137,7 @@ pub(super) fn keeps_values(aggregation: &Aggregation, is_append_only: bool) -> b
         .iter()
         .any(|aggregate| match aggregate.method {
             Method::Totals(..) => aggregate.is_distinct,
+            Method::Subtotals(_) | Method::MergedTotals(..) | Method::WeightedTotals(..) => false,
             Method::First => !is_append_only,
             Method::AllRows(_) => true,
         })

@@ -8,7 +8,7 @@ use crate::table::Table;
 use base::ColdSort;
 use query::{
     SqlState,
-    algebra::{Aggregation, Graph, Join, JoinType, Method, Node, Operation, map_columns},
+    algebra::{Aggregate, Aggregation, Graph, Join, JoinType, Node, Operation, map_columns},
 };
 
 /// Joins add a way to name the partitioning for each side. Further ones are forgotten.
@@ -281,10 +281,7 @@ impl Placer<'_> {
 }
 
 fn has_only_totals(Aggregation { aggregates, .. }: &Aggregation) -> bool {
-    !aggregates.is_empty()
-        && aggregates
-            .iter()
-            .all(|it| matches!(it.method, Method::Totals(..)) && !it.is_distinct)
+    !aggregates.is_empty() && aggregates.iter().all(Aggregate::needs_only_totals)
 }
 
 fn hashed_columns(route: &Route) -> Option<Vec<usize>> {

@@ -92,7 +92,9 @@ fn has_same_groups(old: &Step, new: &Step) -> bool {
     };
     let stores_alike = |before: &Aggregate, now: &Aggregate| {
         let mut now = now.clone();
-        if let (Method::Totals(earlier, _), Method::Totals(function, _)) =
+        if let (Method::Totals(earlier, _), Method::Totals(function, _))
+        | (Method::MergedTotals(earlier, _), Method::MergedTotals(function, _))
+        | (Method::WeightedTotals(earlier, _), Method::WeightedTotals(function, _)) =
             (&before.method, &mut now.method)
         {
             function.clone_from(earlier);

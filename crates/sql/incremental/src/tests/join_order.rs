@@ -13,8 +13,8 @@ fn a_join_with_a_filter_comes_before_one_without() {
 
     for sql in [STAR, CHAIN] {
         let plans = Database::default().plans(sql, 1).unwrap();
-        let [original, best] = [plans.original, plans.best].map(|plan| {
-            let mut cluster = Cluster::new(&plan, None);
+        let [original, best] = [&plans.earlier[1], &plans.best].map(|plan| {
+            let mut cluster = Cluster::new(plan, None);
             cluster.run_epoch(&updates, 0).unwrap();
             entry_count(&cluster)
         });
@@ -30,5 +30,5 @@ fn a_join_with_a_filter_comes_before_one_without() {
 fn joins_whose_conditions_can_fail_keep_their_order() {
     let sql = CHAIN.replace("v.id = u.n", "v.id = 6 / u.n");
     let plans = Database::default().plans(&sql, 1).unwrap();
-    assert!(plans.best.runs_like(&plans.original));
+    assert!(plans.best.runs_like(&plans.earlier[1]));
 }

@@ -7,14 +7,14 @@ use super::{decode_row, encode_row, scalar};
 use crate::{
     Type,
     functions::Function,
-    plan::{Expr, Op, Slots},
+    plan::{Expr, Op, RowQuery, Slots},
     syntax::tree::Quantifier,
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// An expression without subqueries, whose columns are positions in a row.
+/// An expression that reads no table, and whose columns are positions in a row.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(into = "Vec<Term>", try_from = "Vec<Term>")]
 pub struct Expression(pub(crate) Expr);
@@ -99,6 +99,7 @@ enum StoredOp {
     Call(String),
     Quantified(Quantifier, Box<StoredOp>),
     Row(Vec<String>),
+    RowQuery(RowQuery),
     #[serde(untagged)]
     Plain(Op),
 }
@@ -116,6 +117,7 @@ impl StoredOp {
                 Self::Quantified(quantifier, Box::new(Self::new(*test)))
             }
             Op::Row(names) => Self::Row(names.iter().map(ToString::to_string).collect()),
+            Op::RowQuery(query) => Self::RowQuery(RowQuery::clone(&query)),
             op => Self::Plain(op),
         }
     }
@@ -135,6 +137,7 @@ impl StoredOp {
                 Op::Quantified(quantifier, Box::new(test.load(operands)?))
             }
             Self::Row(names) => Op::Row(names.into_iter().map(Into::into).collect()),
+            Self::RowQuery(query) => Op::RowQuery(query.into()),
             Self::Plain(op) => op,
         })
     }

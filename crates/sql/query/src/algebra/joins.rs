@@ -129,6 +129,14 @@ impl Planner<'_> {
                 *joined = self.lower(plan, Vec::new(), Some(joined))?;
                 None
             }
+            Input::Lateral(plan, _) if self.joins_per_row(joined, plan) => {
+                let own = plan.written_slots();
+                let local = extract(conditions, &|it| {
+                    it.reads_only(&own) && !needs_operation(it)
+                });
+                self.join_per_row(joined, plan.clone().filtered(local))?;
+                None
+            }
             Input::Lateral(plan, _) => {
                 let local = extract_local(conditions, plan);
                 Some(self.decorrelate(joined, plan, local, &[])?)
@@ -246,8 +254,14 @@ impl Planner<'_> {
             !condition.reads_any_of(&nullable)
         });
         let mut joined = self.lower(left, passing, domain)?;
-        let (right, on) = self.right_side(&mut joined, right, &plan.exprs)?;
-        self.join(JoinType::Left, &mut joined, right, on)?;
+        let sides = vec![Plan::default(), Plan::clone(right)];
+        let for_one_row = Plan::new(Step::Join(JoinKind::Left), sides, plan.exprs.clone());
+        if self.is_row_query(right) && self.joins_per_row(&joined, &for_one_row) {
+            self.join_per_row(&mut joined, for_one_row)?;
+        } else {
+            let (right, on) = self.right_side(&mut joined, right, &plan.exprs)?;
+            self.join(JoinType::Left, &mut joined, right, on)?;
+        }
         self.filter(&mut joined, conditions)?;
         Ok(joined)
     }

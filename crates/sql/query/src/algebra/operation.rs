@@ -140,6 +140,19 @@ pub enum Method {
     First,
     /// The function needs all rows.
     AllRows(Expression),
+    /// The result is the stored form of its totals.
+    Subtotals(Moments),
+    /// Like `Totals`, but the argument is a result of `Subtotals`.
+    MergedTotals(Expression, Moments),
+    /// Like `Totals`, but a last argument says for how many rows each one stands.
+    WeightedTotals(Expression, Moments),
+}
+
+impl Aggregate {
+    /// Whether a group needs nothing but [`Totals`](super::Totals) for it.
+    pub fn needs_only_totals(&self) -> bool {
+        !self.is_distinct && !matches!(self.method, Method::First | Method::AllRows(_))
+    }
 }
 
 /// A column by which rows are ordered.

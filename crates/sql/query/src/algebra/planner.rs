@@ -70,7 +70,7 @@ impl Relation {
     }
 }
 
-fn position(slots: &[Slot], slot: Slot) -> usize {
+pub(super) fn position(slots: &[Slot], slot: Slot) -> usize {
     let found = slots.iter().position(|known| *known == slot);
     found.expect("an expression reads only the columns of its input")
 }

@@ -78,7 +78,12 @@ pub(super) fn prune(
     for (index, mut reduced) in used.into_iter().rev() {
         if let Operation::Scan(source) = &mut reduced.operation {
             builder.sources.push(Source {
-                columns: reduced.computed.clone(),
+                columns: Vec::from_iter(
+                    reduced
+                        .computed
+                        .iter()
+                        .map(|it| sources[*source].columns[*it]),
+                ),
                 event_time: (sources[*source].event_time)
                     .and_then(|column| reduced.computed.binary_search(&column).ok()),
                 ..sources[*source].clone()
@@ -253,9 +258,9 @@ impl Operation {
 }
 
 #[derive(Default)]
-struct Builder {
-    nodes: Vec<Node>,
-    sources: Vec<Source>,
+pub(super) struct Builder {
+    pub nodes: Vec<Node>,
+    pub sources: Vec<Source>,
 }
 
 impl Builder {
@@ -347,7 +352,7 @@ impl Builder {
         self.add(Operation::Map(references(&positions)), vec![input.node])
     }
 
-    fn add(&mut self, operation: Operation, inputs: Vec<usize>) -> usize {
+    pub(super) fn add(&mut self, operation: Operation, inputs: Vec<usize>) -> usize {
         self.nodes
             .push(Node::new(operation, inputs, &self.nodes, &self.sources));
         self.nodes.len() - 1

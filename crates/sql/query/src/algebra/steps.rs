@@ -141,7 +141,12 @@ impl Planner<'_> {
     }
 
     /// Runs functions that return rows. `slots` may have one more for the ordinality.
-    fn expand(&mut self, relation: &mut Relation, calls: Vec<Expr>, slots: &[Slot]) -> Result<()> {
+    pub(super) fn expand(
+        &mut self,
+        relation: &mut Relation,
+        calls: Vec<Expr>,
+        slots: &[Slot],
+    ) -> Result<()> {
         let mut expressions = Vec::new();
         for mut call in calls {
             for operand in &mut call.operands {
@@ -187,7 +192,7 @@ pub(super) fn is_stateless(plan: &Plan) -> bool {
 }
 
 /// Removes and returns the conditions that can be checked before a step with one input.
-fn extract_passing(plan: &Plan, conditions: &mut Vec<Expr>) -> Vec<Expr> {
+pub(super) fn extract_passing(plan: &Plan, conditions: &mut Vec<Expr>) -> Vec<Expr> {
     match &plan.step {
         Step::Project | Step::Expand | Step::Sort(_) => extract_for_input(plan, conditions),
         Step::Aggregate {

@@ -85,6 +85,9 @@ impl Planner<'_> {
     ) -> Result<Option<Expr>> {
         match &expr.op {
             Op::Subquery { kind, index, .. } => match kind {
+                _ if self.is_row_query(&self.program.queries[*index].plan) => {
+                    self.row_subquery(*kind, *index)
+                }
                 SubqueryKind::Exists => self.exists(outer, *index, guards),
                 SubqueryKind::Scalar => self.scalar(outer, *index, guards),
                 SubqueryKind::Array => self.array(outer, *index, guards),
@@ -228,7 +231,7 @@ impl Planner<'_> {
         Ok(results.into_iter().map(column).collect())
     }
 
-    /// Translates the operands of `ANY` or `ALL`, if the second is a subquery.
+    /// Translates the operands of `ANY` or `ALL`, if the second is a subquery that needs a join.
     fn candidates(
         &mut self,
         outer: &mut Relation,
@@ -245,6 +248,10 @@ impl Planner<'_> {
         };
 
         let subplan = &self.program.queries[index];
+        if self.is_row_query(&subplan.plan) {
+            return Ok(None);
+        }
+
         let value = self.slot_for(outer, guarded(operands[0].clone(), guards))?;
         Ok(Some(Candidates {
             value: operands[0].stand_in(Op::Column(value)),

@@ -1,13 +1,13 @@
 //! Evaluates expressions for the current row.
 use super::{
-    Execution,
+    Execution, Rows,
     buffers::RowBuffer,
     compare::{Connective, compare, compare_rows, fold_truth, is_in_set, sorted_set},
 };
 use crate::{
     Field, Result, Value,
     functions::{Call, too_many_rows},
-    plan::{Expr, Op, Summary},
+    plan::{Expr, Op, Slot, Summary},
     syntax::tree::{Quantifier, SubqueryKind},
 };
 use std::sync::Arc;
@@ -175,6 +175,7 @@ impl Execution {
                 outer @ [_, ..],
             ) => self.memoized(*kind, *index, outer),
             (Op::Subquery { kind, index, .. }, _) => self.subquery(*kind, *index),
+            (Op::RowQuery(query), operands) => self.row_query(query, operands),
             (Op::InQuery(query), [value, subquery]) => {
                 // The set is no operand, because measuring it for each row would be quadratic.
                 let value = self.operand(value)?;
@@ -260,10 +261,7 @@ impl Execution {
     pub(super) fn subquery(&mut self, kind: SubqueryKind, index: usize) -> Result<Value> {
         let program = Arc::clone(&self.program);
         let query = &program.queries[index];
-
-        // A second row is enough to tell that a scalar subquery has too many.
-        let limit = (kind != SubqueryKind::Array).then_some(2);
-        let mut rows = self.open(&query.plan, limit)?;
+        let rows = self.open(&query.plan, rows_needed(kind))?;
 
         if let Some(summary) = program.summaries.get(&index) {
             return match summary {
@@ -271,12 +269,20 @@ impl Execution {
                 Summary::Extremes => self.extremes_of(rows, query.outputs[0]),
             };
         }
+        self.subquery_result(kind, rows, &query.outputs)
+    }
 
+    pub(super) fn subquery_result(
+        &mut self,
+        kind: SubqueryKind,
+        mut rows: Rows,
+        outputs: &[Slot],
+    ) -> Result<Value> {
         match kind {
             SubqueryKind::Exists => rows(self).map(Value::Bool),
             SubqueryKind::Scalar if !rows(self)? => Ok(Value::Null),
             SubqueryKind::Scalar => {
-                let value = self.slots[query.outputs[0]].detached();
+                let value = self.slots[outputs[0]].detached();
                 if rows(self)? {
                     return Err(too_many_rows());
                 }
@@ -285,10 +291,15 @@ impl Execution {
             SubqueryKind::Array => {
                 let mut items = RowBuffer::new(self.reservation());
                 while rows(self)? {
-                    items.push(std::slice::from_ref(&self.slots[query.outputs[0]]))?;
+                    items.push(std::slice::from_ref(&self.slots[outputs[0]]))?;
                 }
                 Ok(items.take_array())
             }
         }
     }
+}
+
+/// A second row is enough to tell that a scalar subquery has too many.
+pub(super) fn rows_needed(kind: SubqueryKind) -> Option<usize> {
+    (kind != SubqueryKind::Array).then_some(2)
 }

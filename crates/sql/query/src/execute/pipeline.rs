@@ -67,6 +67,7 @@ impl Execution {
                 }
 
                 if has_row {
+                    run.count_expanded_row()?;
                     ordinality += 1;
                     // There is a further slot only for `WITH ORDINALITY`.
                     let ordinality_slot = &plan.slots[running.len()..];

@@ -1,5 +1,5 @@
 //! Expressions whose names and types are resolved.
-use super::{Slot, Slots};
+use super::{RowQuery, Slot, Slots};
 use crate::{
     Type, Value, Zone,
     data::NO_MODIFIER,
@@ -66,7 +66,6 @@ pub(crate) enum Op {
     #[serde(skip)]
     Call(Arc<Function>),
     /// The operands are the call, the filter, and the sort keys.
-    #[serde(skip)]
     Aggregate {
         is_distinct: bool,
         order: Vec<Direction>,
@@ -92,6 +91,9 @@ pub(crate) enum Op {
     /// values are too many for an array. The execution then has them.
     #[serde(skip)]
     InQuery(usize),
+    /// A subquery of a materialized view. The operands are the outer columns that it reads.
+    #[serde(skip)]
+    RowQuery(Arc<RowQuery>),
 }
 
 #[derive(Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]

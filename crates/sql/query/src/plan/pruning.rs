@@ -44,7 +44,7 @@ impl Program {
 }
 
 /// Removes the expressions whose slots are not needed, except for the first `required` ones.
-fn drop_unused_outputs(plan: &mut Plan, required: usize, needed: &Slots) {
+pub(crate) fn drop_unused_outputs(plan: &mut Plan, required: usize, needed: &Slots) {
     for (slot, expr) in take(&mut plan.slots).into_iter().zip(take(&mut plan.exprs)) {
         if plan.slots.len() < required || needed.contains(&slot) || expr.is_volatile() {
             plan.slots.push(slot);

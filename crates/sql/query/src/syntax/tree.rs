@@ -61,7 +61,7 @@ pub(crate) enum Quantifier {
     All,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum SubqueryKind {
     Scalar,
     Exists,
@@ -257,7 +257,7 @@ pub(crate) struct Join {
     pub is_as_of: bool,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum JoinKind {
     Inner,
     Left,

@@ -21,8 +21,8 @@ use web::Operation;
 /// A materialized view that is ready to be defined.
 pub(crate) struct CompiledView {
     pub plan: ViewPlan,
-    /// See [`Plans::original`].
-    pub original_plan: ViewPlan,
+    /// See [`Plans::earlier`].
+    pub earlier_plans: Vec<ViewPlan>,
     pub sources: Vec<ViewSource>,
 }
 
@@ -192,7 +192,7 @@ impl Execution {
         };
         let Plans {
             best: plan,
-            original: original_plan,
+            earlier: earlier_plans,
         } = incremental::compile(
             &format!("TABLE {}", view.full_name()),
             &catalog,
@@ -212,7 +212,7 @@ impl Execution {
         self.warn_of_origins(&[view.target()])?;
         Ok(CompiledView {
             plan,
-            original_plan,
+            earlier_plans,
             sources,
         })
     }

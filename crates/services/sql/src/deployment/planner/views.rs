@@ -164,8 +164,9 @@ impl Planner<'_> {
         let mut objects = self.engine.objects().clone();
         objects.put(fresh.clone());
         let (compiled, _) = self.scope()?.with(&objects)?.compile(&fresh)?;
-        Ok([compiled.plan, compiled.original_plan]
+        Ok([compiled.plan]
             .iter()
+            .chain(&compiled.earlier_plans)
             .any(|it| running.plan.computes_like(it)))
     }
 

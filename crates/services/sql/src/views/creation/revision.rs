@@ -91,10 +91,10 @@ pub(crate) fn graft_warnings(view: &Definition) -> Vec<String> {
 
 /// Returns `None` unless the state of a generation fits the new view.
 fn revised(previous: &Definition, new: &Meaning<'_>, now_ms: u64) -> Option<Definition> {
-    let plans = [new.plan, new.original_plan];
-    let plan = match plans.into_iter().find(|it| it.can_succeed(&previous.plan)) {
+    let mut plans = [new.plan].into_iter().chain(new.earlier_plans);
+    let plan = match plans.clone().find(|it| it.can_succeed(&previous.plan)) {
         Some(plan) => plan.clone(),
-        None => plans.iter().find_map(|it| it.grafted_on(&previous.plan))?,
+        None => plans.find_map(|it| it.grafted_on(&previous.plan))?,
     };
 
     let running = Meaning {

@@ -7,7 +7,7 @@ use crate::{
     shares,
     table::{Table, push_columns},
 };
-use query::algebra::{Aggregate, Method};
+use query::algebra::Aggregate;
 
 /// The changes of one group.
 struct GroupWork<'a> {
@@ -31,8 +31,7 @@ impl AggregateOperator {
         }
 
         // Only the accesses to the state are worth a thread, and a sum needs none for each row.
-        let is_sum = |it: &Aggregate| matches!(it.method, Method::Totals(..)) && !it.is_distinct;
-        let accesses = if self.aggregates.iter().all(is_sum) {
+        let accesses = if self.aggregates.iter().all(Aggregate::needs_only_totals) {
             all.len()
         } else {
             batch.len()
