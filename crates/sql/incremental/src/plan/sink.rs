@@ -42,7 +42,7 @@ pub fn compile_sink(
                 catalog,
                 options,
                 plan.is_append_only,
-                Rules::EarlyReduction,
+                Rules::SmallState,
             )?;
             let key = proven_key(&graph, request.key)
                 .ok_or_else(|| missing_key(&graph, request.key, update))?;

@@ -22,7 +22,7 @@ pub fn translate_events(
     options: &Options,
     is_append_only: &dyn Fn(&Table) -> bool,
 ) -> Result<Graph> {
-    let rules = Rules::EarlyReduction;
+    let rules = Rules::SmallState;
     let mut graph = translate_for(
         Purpose::Events,
         sql,

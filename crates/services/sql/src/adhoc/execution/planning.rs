@@ -22,8 +22,8 @@ use web::Operation;
 /// A materialized view that is ready to be defined.
 pub(crate) struct CompiledView {
     pub plan: ViewPlan,
-    /// See [`Plans::original`].
-    pub original_plan: ViewPlan,
+    /// See [`Plans::earlier`].
+    pub earlier_plans: Vec<ViewPlan>,
     pub sources: Vec<ViewSource>,
 }
 
@@ -208,14 +208,14 @@ impl Execution {
                     sink.request(&layout),
                 )
                 .map(|plan| Plans {
-                    best: plan.clone(),
-                    original: plan,
+                    best: plan,
+                    earlier: Vec::new(),
                 })
             }
         };
         let Plans {
             best: plan,
-            original: original_plan,
+            earlier: earlier_plans,
         } = plans
             .map_err(|error| about_relation(error, view))
             .map_err(|error| {
@@ -234,7 +234,7 @@ impl Execution {
         self.warn_of_origins(&[view.target()])?;
         Ok(CompiledView {
             plan,
-            original_plan,
+            earlier_plans,
             sources,
         })
     }

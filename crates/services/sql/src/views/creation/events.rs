@@ -38,7 +38,6 @@ impl MaterializedViews {
             new.plan = new
                 .plan
                 .with_partitions(partitions.min(MAX_PARTITIONS as usize) as u32);
-            new.original_plan = new.plan.clone();
         }
 
         let previous = new.previous.clone();
