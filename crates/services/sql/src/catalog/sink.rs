@@ -38,6 +38,8 @@ impl SinkView {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SinkOutput {
     pub layout: RecordLayout,
+    /// Whether an event keeps the key and the headers of its record, which no grant opens.
+    pub inherits_parts: bool,
     /// The number of partitions that the topic had at first.
     pub partitions: i32,
     /// Set if the sink removes old records itself, in the place of the brokers.

@@ -92,7 +92,7 @@ fn is_reference(text: &str) -> bool {
 
 pub(super) fn only_for_plain_connectors(name: &str) -> Error {
     invalid(format!("the setting {name} is only for a plain connector"))
-        .with_hint("To choose or change rows, use a materialized view.")
+        .with_hint("To choose or change rows, use a query or a materialized view.")
 }
 
 pub(super) fn invalid(message: String) -> Error {

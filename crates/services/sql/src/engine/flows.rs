@@ -13,11 +13,11 @@ impl Engine {
             return Ok(());
         }
         view.written_topics()
-            .try_for_each(|topic| self.check_no_cycle(view.source_topics(), topic))
+            .try_for_each(|topic| self.check_no_way_back(view.source_topics(), topic))
     }
 
     /// Fails if the records of `target` reach one of the sources, through any sinks, views or queries.
-    pub(crate) fn check_no_cycle<'a>(
+    pub(crate) fn check_no_way_back<'a>(
         &'a self,
         mut sources: Vec<&'a str>,
         target: &str,

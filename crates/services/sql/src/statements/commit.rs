@@ -199,6 +199,7 @@ pub(crate) fn define(
         .engine()
         .setting(&scope.client.session, PROTECT_HISTORY);
     let new = NewView {
+        inherits_parts: sink_topics::may_inherit_parts(scope, &compiled)?,
         repeats_statement: previous.is_some_and(|it| {
             it.keyword() == view.keyword()
                 && it.query.text == view.query.text

@@ -28,7 +28,7 @@ pub(super) fn check_outputs(
 
     if options.sink.is_some() {
         require("sinks of queries and of events")?;
-        scope.engine().check_no_cycle(sources.clone(), topic)?;
+        scope.engine().check_no_way_back(sources.clone(), topic)?;
     }
     if view.plan.emits() {
         check_appendable(scope, topic)?;
@@ -53,7 +53,26 @@ pub(super) fn check_outputs(
             .map(|it| Operation::Read.on_topic(*it))
             .collect(),
     )?;
-    scope.engine().check_no_cycle(sources, dead_letters)
+    scope.engine().check_no_way_back(sources, dead_letters)
+}
+
+/// Whether events keep the keys and headers of their records. A grant opens only the columns.
+pub(super) fn may_inherit_parts(scope: &Scope<'_>, view: &CompiledView) -> Result<bool> {
+    if !view.plan.emits() {
+        return Ok(false);
+    }
+
+    for (index, source) in view.sources.iter().enumerate() {
+        let topic = source.topic();
+        if source.is_append_only()
+            && view.plan.is_driven_by(index)
+            && scope.execution.has(&[Operation::Read.on_topic(topic)])? != [true]
+        {
+            scope.client.warn(format!("the events lose their own keys and headers, because those need Read on the topic {topic}"));
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Many can append to one topic, unless that holds the rows of a table or a view.

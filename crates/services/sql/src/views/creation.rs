@@ -55,6 +55,8 @@ pub(crate) struct NewView {
     pub relatives: Relatives,
     pub topic: String,
     pub is_frozen: bool,
+    /// See [`SinkOutput::inherits_parts`].
+    pub inherits_parts: bool,
     /// The replaced or dropped view that has this topic.
     pub previous: Option<Arc<Definition>>,
     /// When that was dropped.
@@ -94,6 +96,7 @@ impl NewView {
         };
         Ok(Some(Box::new(SinkOutput {
             layout: sink.layout(self.plan.columns())?,
+            inherits_parts: self.inherits_parts,
             partitions,
             retention_ms: None,
             handover: Handover::new(),

@@ -1,6 +1,6 @@
 //! Checks the rights of a view's owner while it runs. A grant on a source counts like Read on its
 //! topic.
-use super::context::ViewContext;
+use super::{context::ViewContext, handover::event_sources};
 use crate::{
     catalog::{
         definition::{Definition, ViewSource, WantedView},
@@ -41,6 +41,17 @@ pub(super) async fn judge(context: &ViewContext, view: &WantedView) -> Judgement
         // Two sources can have one topic, so the rights are listed anew.
         needed.retain(|it| it.operation != Operation::Read);
         needed.extend(to_read_sources(&engine, &view.definition, Some(&roles)));
+        if view
+            .definition
+            .output
+            .as_ref()
+            .is_some_and(|it| it.inherits_parts)
+        {
+            needed.extend(
+                event_sources(&view.definition)
+                    .map(|it| Operation::Read.on_topic(sources[it].topic())),
+            );
+        }
     }
     Box::pin(owners.check(&owner, &needed)).await
 }

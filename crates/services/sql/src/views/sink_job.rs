@@ -26,6 +26,7 @@ pub(super) fn sink_job(
         timestamp: output.layout.timestamp,
         headers: output.layout.headers,
         partitions: output.partitions,
+        inherits_parts: output.inherits_parts,
         resumptions: resumptions(view),
         is_draining: false,
     })

@@ -42,7 +42,7 @@ pub(super) async fn keep_removing(context: &ViewContext, wanted: &WantedView) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let obstacle = match Box::pin(judge(context, &as_creator)).await {
-            Judgement::Allowed => {
+            Judgement::Allowed | Judgement::Unknown(_) => {
                 Box::pin(retention.check(context.cluster(), context.environment.now()))
                     .await
                     .err()

@@ -173,6 +173,17 @@ impl ViewPlan {
             .is_some_and(|step| step.kind == StepKind::Emit)
     }
 
+    /// Whether it stores a result that a sink could pass on without remembering any event.
+    pub fn copies_events(&self) -> bool {
+        let only_appends = self
+            .0
+            .layout
+            .steps
+            .last()
+            .is_some_and(|it| it.kind == StepKind::Publish && it.is_append_only);
+        only_appends && (0..self.sources().len()).any(|it| !self.remembers(it))
+    }
+
     /// Whether it has no stages, so that a [`Pipeline`](crate::Pipeline) runs it.
     pub fn is_stateless(&self) -> bool {
         self.stages().is_empty()

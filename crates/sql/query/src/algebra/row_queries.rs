@@ -4,7 +4,7 @@
 //! and that can retract. As a [`RowQuery`] it runs for each row with the executor of ad-hoc queries.
 use super::{
     Rules,
-    clock::is_clock,
+    events::is_unrepeatable,
     joins::extract_local,
     planner::{Planner, Relation},
     scalar::{call, check_repeatable, column, columns, renumber},
@@ -38,7 +38,7 @@ impl Planner<'_> {
                     || !self.can_run_per_row(&self.program.queries[index].plan, nesting + 1)
             }
             Op::Grouping => true,
-            _ => is_clock(expr),
+            _ => is_unrepeatable(expr),
         };
 
         let mut can_run = true;
@@ -119,7 +119,7 @@ impl Planner<'_> {
             self.replace_subqueries(expr)?;
             if matches!(plan.step, Step::Expand) {
                 // A function in `FROM` must stay a call.
-                check_repeatable(expr, &mut self.user_functions)?;
+                check_repeatable(expr, self.purpose, &mut self.user_functions)?;
                 expr.operands
                     .iter_mut()
                     .try_for_each(|it| self.fold(it, 1))?;

@@ -204,6 +204,8 @@ impl Batch {
             Some(time) => Some(timestamp_of(time)?),
             None => record.map(|it| it.timestamp).filter(|it| *it >= 0),
         };
+
+        let record = record.filter(|_| sink.inherits_parts);
         let headers = match (sink.headers, record) {
             (Some(column), _) => headers_of(&row[column])?,
             (None, Some(record)) => record.headers.clone(),

@@ -14,6 +14,8 @@ pub struct SinkJob {
     pub timestamp: Option<usize>,
     /// The column that replaces its headers.
     pub headers: Option<usize>,
+    /// Whether an event may keep the key and the headers of its record.
+    pub inherits_parts: bool,
     /// The number of the topic's partitions.
     pub partitions: i32,
     /// Where it takes over from an earlier generation, for each source that causes events.

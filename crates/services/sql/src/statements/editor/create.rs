@@ -109,17 +109,21 @@ impl Editor<'_> {
 
         // The plan is made at COMMIT, but a mistake belongs to this statement.
         let changed = self.scope.with(&self.objects)?;
+        let mut copies_events = false;
         if view.is_plain() {
             let read = changed
                 .context
                 .prepare(&format!("TABLE {}", view.full_name()), &[]);
             read.map_err(|error| postgres_wire::without_offset(&error))?;
         } else {
-            changed.compile(&view)?;
+            let (compiled, _) = changed.compile(&view)?;
+            copies_events = compiled.plan.copies_events();
         }
         // Without a schema, the same statement makes a table of ksqlDB's, which does follow.
         let note = if view.is_frozen_table() {
             " It keeps its rows, and does not follow its input."
+        } else if copies_events {
+            " It keeps every event. To only pass them on, use CREATE SINK."
         } else {
             ""
         };

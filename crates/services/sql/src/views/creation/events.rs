@@ -43,6 +43,10 @@ impl MaterializedViews {
         let previous = new.previous.clone();
         if let Some(previous) = &previous {
             let is_unchanged = difference(previous, &new.meaning()) == Difference::None
+                && previous
+                    .output
+                    .as_ref()
+                    .is_some_and(|it| it.inherits_parts == new.inherits_parts)
                 && !new.options.accepts_loss;
             if is_unchanged && self.is_intact(previous).await? {
                 return Ok(Definition {
