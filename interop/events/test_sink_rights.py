@@ -1,0 +1,50 @@
+"""A sink has the rights of its owner, with the settings of `security init`."""
+
+import psycopg
+import pytest
+from team_platform import Platform
+
+from suitekit.servers import until
+
+COPY = "CREATE OR REPLACE SINK pay.copy FROM shop.clicks INTO KAFKA (topic = 'pay-copy'{})"
+
+
+def test_a_sink_needs_the_rights_of_its_owner():
+    platform = Platform()
+    query = platform.query
+
+    def refuse(user, statement, reason="denied|must be owner|does not exist|uthoriz"):
+        with pytest.raises(psycopg.Error, match=reason):
+            query(user, statement)
+
+    platform.run("ada", "topic create shop-clicks")
+    platform.run("ada", "produce shop-clicks -K |", 'secret|{"id": 1}\nk|private\n')
+    query("ada", "CREATE SCHEMA shop")
+    query("eve", "CREATE SCHEMA pay")
+    query("ada", "CREATE SOURCE shop.clicks (id int) FROM KAFKA (topic = 'shop-clicks')")
+    refuse("eve", COPY.format(""))
+    refuse("ada", "CREATE SINK shop.out FROM shop.clicks INTO KAFKA (topic = 'pay-in')")
+    refuse(
+        "ada",
+        "CREATE SINK shop.out FROM shop.clicks INTO KAFKA (topic = 'shop-out', dead_letter_topic = 'pay-in')",
+    )
+
+    query("ada", "CREATE SINK shop.out FROM shop.clicks INTO KAFKA (topic = 'shop-out')")
+    query("bob", "FLUSH shop.out")
+    assert query("bob", "SHOW REJECTED ROWS FROM shop.out")[0][4] == "private"
+    assert query("eve", "SHOW SINKS") == []
+    refuse("eve", "SHOW REJECTED ROWS FROM shop.out")
+    refuse("viewer", "DROP SINK shop.out")
+    refuse("ada", 'ALTER SINK shop.out OWNER TO "Group:pay"', "must be member")
+    query("bob", "DROP SINK shop.out")
+
+    # A grant opens the rows of a source, and not its records.
+    query("ada", 'GRANT SELECT ON shop.clicks TO "Group:pay"')
+    refuse("eve", COPY.format(", dead_letter_topic = 'pay-dead'"))
+    query("eve", COPY.format(""))
+    query("eve", "FLUSH pay.copy")
+    assert query("eve", 'SELECT id, rowkey FROM topics."pay-copy"') == [(1, None)]
+    assert query("eve", "SHOW REJECTED ROWS FROM pay.copy")[0][3:] == ("[hidden]", "")
+
+    query("ada", 'REVOKE SELECT ON shop.clicks FROM "Group:pay"')
+    until(lambda: query("eve", "SHOW SINK pay.copy")[0][1] == "failed")
