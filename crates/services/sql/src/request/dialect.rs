@@ -33,8 +33,8 @@ impl Dialect {
         }
     }
 
-    /// Says that `auto` has chosen this dialect, and where the other can answer differently.
-    /// There is no note if ksqlDB's answers a query that has none of those constructs.
+    /// Says that `auto` has chosen this dialect, and where the other is known to answer differently.
+    /// That list cannot be complete, so a query without such a construct gets a note too.
     pub(crate) fn note(self, query: &str) -> Option<String> {
         // ksqlDB's dialect has no query without FROM, so there was no choice.
         if !words_of(query).iter().any(|word| word == "from") {
@@ -47,7 +47,10 @@ impl Dialect {
         };
 
         match &differing_constructs(query)[..] {
-            [] => (self == Self::Postgres).then(|| format!("{choice}.")),
+            [] if self == Self::Postgres => Some(format!("{choice}.")),
+            [] => Some(format!(
+                "{choice}. To choose, SET '{DIALECT_SETTING}'='postgres' or 'ksql'."
+            )),
             constructs => Some(format!(
                 "{choice}. The dialects differ in {}. To choose, SET '{DIALECT_SETTING}'='postgres' or 'ksql'.",
                 constructs.join(", ")

@@ -375,7 +375,15 @@ impl Entrance {
         };
         let refusal = match self.select_in_ksql(access, ksql, session, options).await {
             Err(refusal) if refusal.kind == FailureKind::BadStatement => refusal,
-            other => return Ok(noted(other?, Dialect::Ksql)),
+            Ok(reply) => {
+                let had_choice = self.is_valid_in_postgres(access, text, session).await;
+                return Ok(if had_choice {
+                    noted(reply, Dialect::Ksql)
+                } else {
+                    reply
+                });
+            }
+            Err(failure) => return Err(failure),
         };
 
         match self.select_in_postgres(access, text, session).await {
@@ -389,6 +397,16 @@ impl Entrance {
                 }
             }
         }
+    }
+
+    /// Only plans the query. If the server is too busy for that, it counts as valid.
+    async fn is_valid_in_postgres(&self, access: &Access, text: &str, session: &Session) -> bool {
+        /// The classes of SQLSTATE for unsupported features, bad literals, and syntax or names.
+        const MISTAKES: [&str; 3] = ["0A", "22", "42"];
+
+        let purpose = AdHocPurpose::Check(self.engine.current());
+        let planned = Box::pin(start_adhoc(&self.adhoc, access, text, session, purpose)).await;
+        !planned.is_err_and(|error| MISTAKES.iter().any(|it| error.code().0.starts_with(it)))
     }
 
     async fn select_in_postgres(
