@@ -22,6 +22,7 @@ mod report;
 mod results;
 mod server;
 mod server_checks;
+mod sources;
 #[cfg(test)]
 mod tests;
 mod versions;

@@ -19,6 +19,7 @@ mod read_ahead;
 mod record_decoder;
 pub(crate) mod rights_watch;
 pub(crate) mod sessions;
+pub(crate) mod source_columns;
 mod spill;
 pub(crate) mod tables;
 mod topic_columns;

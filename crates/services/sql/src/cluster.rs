@@ -1,6 +1,7 @@
 //! Access to the Kafka cluster: topics, readers and transactions.
 
 pub(crate) mod brokers;
+pub(crate) mod first_offsets;
 pub(crate) mod interface;
 pub(crate) mod kafka;
 pub(crate) mod ordered;

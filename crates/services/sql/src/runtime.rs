@@ -12,4 +12,5 @@ pub(crate) mod results;
 pub(crate) mod row_memory;
 pub(crate) mod selects;
 pub(crate) mod services;
+pub(crate) mod source_findings;
 pub(crate) mod storage;

@@ -30,6 +30,7 @@ mod progress;
 mod revised_log;
 pub(crate) mod rights;
 pub(crate) mod service;
+mod source_starts;
 mod source_writers;
 mod state_reuse;
 pub(crate) mod status;

@@ -27,6 +27,7 @@ mod properties;
 mod pruning;
 mod ranking;
 mod scalar;
+mod standalone;
 mod steps;
 mod subqueries;
 mod widening;

@@ -7,6 +7,12 @@ use crate::{
 use sql_plan::functions::Functions;
 use std::sync::Arc;
 
+/// Begins the name of a hidden column with a raw part of a record, such as `record.rowkey`.
+///
+/// A query can leave the prefix out. Such a name resolves last, even after those of outer queries,
+/// so it never changes the meaning of a query that is valid without it.
+pub const RECORD_PART: &str = "record.";
+
 /// Resolves names while a query is prepared.
 pub trait Catalog {
     /// Returns the table of this name. Names without quotes arrive in lower case.

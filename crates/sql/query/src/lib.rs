@@ -30,7 +30,7 @@ pub mod write;
 
 pub use bind::view_order;
 pub use data::{Field, Interval, Json, Type, Value, Zone};
-pub use environment::{Catalog, Environment, Options, SpillSpace, View, ViewInput};
+pub use environment::{Catalog, Environment, Options, RECORD_PART, SpillSpace, View, ViewInput};
 pub use error::{Error, Result, SqlState};
 pub use functions::{is_built_in_function, reference};
 pub use index::{Index, IndexColumn, IndexKind, IndexReader, KeyRange, ScanDirection};

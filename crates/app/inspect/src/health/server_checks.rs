@@ -7,7 +7,7 @@ use super::{
     queries, registry,
     results::Observation,
     server::{error_of, json_of, message_of},
-    server_groups, views,
+    server_groups, sources, views,
 };
 use crate::doctor::{ClusterState, Severity};
 use connect_api::status::ConnectorStatus;
@@ -172,12 +172,14 @@ async fn check_sql(server: &Server) -> Result<Observation, CheckError> {
     // ksqlDB and earlier releases lack this route.
     let response = server.get("/views").await?;
     if !response.status.is_client_error() {
-        for view in json_of(&response)?["views"]
-            .as_array()
-            .into_iter()
-            .flatten()
-        {
+        let listing = json_of(&response)?;
+        for view in listing["views"].as_array().into_iter().flatten() {
             observation.problems.extend(views::problems(view));
+        }
+        for source in listing["sources"].as_array().into_iter().flatten() {
+            observation
+                .problems
+                .extend(sources::problems(source, now_ms));
         }
     }
 

@@ -307,7 +307,7 @@ impl TableCache {
 /// Finds the tables that ad-hoc queries name.
 pub(crate) struct AdHocTables {
     environment: Arc<Environment>,
-    inference: Arc<Inference>,
+    pub(super) inference: Arc<Inference>,
     cache: TableCache,
 }
 

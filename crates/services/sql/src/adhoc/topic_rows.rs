@@ -7,7 +7,10 @@ use super::{
 use crate::{
     catalogue::Format,
     format::{Codec, Topic, format_of, json::Json},
-    relations::inference::survey::document,
+    relations::{
+        inference::survey::document,
+        record_parts::{self, RawJson, json_string, printable},
+    },
     text::{Error, Field, SqlType},
 };
 use query::{SqlState, Type, Value, Zone};
@@ -104,7 +107,7 @@ impl PartReader {
             .with_schema_ids_in_front(has_key_schema, self.decoder.is_some());
         let bytes = framed.value.as_deref();
         let text = LazyCell::new(|| self.text_of(bytes?));
-        let json = LazyCell::new(|| Json::parse(text.as_deref()?).ok());
+        let members = LazyCell::new(|| members_of(text.as_deref()?));
         let decoded = LazyCell::new(|| self.values.read(bytes));
         let mut misfits: Vec<Misfit> = Vec::new();
 
@@ -114,15 +117,15 @@ impl PartReader {
                 Some(Part::Member(_) | Part::Decoded(..) | Part::Value) if bytes.is_none() => {
                     Ok(Value::Null)
                 }
-                Some(Part::Member(name)) => match &*json {
+                Some(Part::Member(name)) => match &*members {
                     // The scanner ignores case, so NULL would hide a value of this column.
-                    Some(Json::Object(members))
+                    Some(members)
                         if self.table.fields[column].is_scanned
                             && has_other_spelling(members, name) =>
                     {
                         Err(unreadable("a field has another spelling", name))
                     }
-                    Some(Json::Object(members)) => self.member(members, name, kind),
+                    Some(members) => self.member(members, name, kind),
                     _ => Err(unreadable(
                         "the value is no JSON object",
                         text.as_deref().unwrap_or("bytes"),
@@ -147,8 +150,9 @@ impl PartReader {
                     let parsed = text
                         .as_deref()
                         .and_then(|text| query::Json::parse(text).ok());
-                    if parsed.is_none() && matches!(&*json, Some(Json::Object(_) | Json::Array(_)))
-                    {
+                    let is_nested =
+                        |text| matches!(Json::parse(text), Ok(Json::Object(_) | Json::Array(_)));
+                    if parsed.is_none() && text.as_deref().is_some_and(is_nested) {
                         misfits.push(Misfit {
                             what: "jsonb cannot hold the value, so rowvalue is a string".to_owned(),
                             detail: format!("{:.80}", text.as_deref().unwrap_or_default()),
@@ -156,13 +160,12 @@ impl PartReader {
                     }
 
                     let raw = text.as_deref().map(str::as_bytes).or(bytes);
-                    Ok(Value::Jsonb(parsed.unwrap_or_else(|| {
-                        query::Json::String(printable(raw.unwrap_or_default()).into())
-                    })))
+                    Ok(Value::Jsonb(
+                        parsed.unwrap_or_else(|| json_string(raw.unwrap_or_default())),
+                    ))
                 }
-                Some(Part::Headers) => Ok(headers(record)),
-                Some(Part::Time) if record.timestamp < 0 => Ok(Value::Null),
-                Some(Part::Time) => Ok(Value::Timestamp(record.timestamp.saturating_mul(1000))),
+                Some(Part::Headers) => Ok(record_parts::headers(&record.headers)),
+                Some(Part::Time) => Ok(record_parts::time(record)),
                 Some(Part::Partition) => Ok(Value::Int(partition.into())),
                 Some(Part::Offset) => Ok(Value::Int(record.offset)),
                 Some(Part::IsDeleted) => Ok(Value::Bool(bytes.is_none())),
@@ -178,7 +181,7 @@ impl PartReader {
         }
 
         if let Some(known) = &self.known_names
-            && let Some(Json::Object(members)) = &*json
+            && let Some(members) = &*members
             && let Some((name, _)) = members.iter().find(|(name, _)| !known.contains(&**name))
         {
             misfits.push(Misfit {
@@ -210,7 +213,7 @@ impl PartReader {
     pub(super) fn has_object(&self, record: &InputRecord) -> bool {
         let text = record.value.as_deref().and_then(document);
         self.table.source.formats.value_format.format == Format::Json
-            && text.is_some_and(|text| matches!(Json::parse(&text), Ok(Json::Object(_))))
+            && text.is_some_and(|text| members_of(&text).is_some())
     }
 
     fn text_of<'a>(&self, bytes: &'a [u8]) -> Option<Cow<'a, str>> {
@@ -229,14 +232,15 @@ impl PartReader {
 
     fn member(
         &self,
-        members: &[(Cow<'_, str>, Json<'_>)],
+        members: &[(Cow<'_, str>, RawJson<'_>)],
         name: &str,
         kind: Type,
     ) -> Result<Value, Misfit> {
-        let Some((_, json)) = members.iter().rev().find(|(known, _)| known == name) else {
+        let Some((_, raw)) = members.iter().rev().find(|(known, _)| known == name) else {
             return Ok(Value::Null);
         };
 
+        let json = &raw.to_tree();
         let parse = |text: &str| Value::parse(text, kind, &self.zone).ok();
         let value = match (json, kind) {
             (Json::Null, _) => Some(Value::Null),
@@ -296,7 +300,7 @@ fn nested_json(text: &str) -> query::Result<Value> {
         .map(Value::Jsonb)
 }
 
-fn has_other_spelling(members: &[(Cow<'_, str>, Json<'_>)], name: &str) -> bool {
+fn has_other_spelling(members: &[(Cow<'_, str>, RawJson<'_>)], name: &str) -> bool {
     members
         .iter()
         .any(|(known, _)| known != name && known.eq_ignore_ascii_case(name))
@@ -319,26 +323,9 @@ fn converted(value: &Datum, from: &SqlType, to: Type) -> Value {
     }
 }
 
-/// Returns an object. A name that the record has several times has an array of its values.
-fn headers(record: &InputRecord) -> Value {
-    let mut object = serde_json::Map::new();
-    for (name, value) in record.headers.iter() {
-        let name = printable(name.as_bytes());
-        let value = serde_json::Value::from(value.as_ref().map(|bytes| printable(bytes)));
-        match object.get_mut(&name) {
-            Some(serde_json::Value::Array(all)) => all.push(value),
-            Some(first) => *first = vec![first.take(), value].into(),
-            None => drop(object.insert(name, value)),
-        }
-    }
-    query::Json::parse(&serde_json::Value::Object(object).to_string())
-        .map_or(Value::Null, Value::Jsonb)
-}
-
-/// Returns text as it is, and other bytes in the form of `bytea`.
-fn printable(bytes: &[u8]) -> String {
-    match str::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => text.to_owned(),
-        _ => Value::Bytes(bytes.into()).to_text(Type::Bytea, &Zone::utc()),
-    }
+/// Returns `None` unless the text is a JSON object.
+fn members_of(text: &str) -> Option<Vec<(Cow<'_, str>, RawJson<'_>)>> {
+    let mut members = Vec::new();
+    let whole = RawJson::scan(text, |name, value| members.push((name, value)));
+    matches!(whole, Ok(RawJson::Object(_))).then_some(members)
 }

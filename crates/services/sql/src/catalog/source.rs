@@ -1,15 +1,53 @@
 //! What a command stores about a relation of `CREATE SOURCE`.
-use super::{objects::Objects, relation::Relation, watermark::SourceWatermark};
-use query::{Column, Type};
+use super::{definition::Extent, objects::Objects, relation::Relation, watermark::SourceWatermark};
+use postgres_wire::codes;
+use query::{Column, Error, RECORD_PART, Result, Type, algebra::Expression};
 use serde::{Deserialize, Serialize};
 use table::Description;
 
-/// The hidden columns of a source whose rows are its records.
-const RECORD_COLUMNS: [(&str, Type); 3] = [
-    ("rowtime", Type::TimestampTz),
-    ("rowpartition", Type::Int4),
-    ("rowoffset", Type::Int8),
-];
+/// A hidden column of a source whose rows are its records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RecordPart {
+    Time,
+    Partition,
+    Offset,
+    Key,
+    Headers,
+    Value,
+}
+
+impl RecordPart {
+    /// Stored plans have the indexes of these columns, so new ones come last.
+    const ALL: [Self; 6] = [
+        Self::Time,
+        Self::Partition,
+        Self::Offset,
+        Self::Key,
+        Self::Headers,
+        Self::Value,
+    ];
+
+    /// Whether it shows data that the declared columns may leave out on purpose.
+    pub(crate) fn is_raw(self) -> bool {
+        matches!(self, Self::Key | Self::Headers | Self::Value)
+    }
+
+    fn column(self) -> Column {
+        let (name, kind) = match self {
+            Self::Time => ("rowtime", Type::TimestampTz),
+            Self::Partition => ("rowpartition", Type::Int4),
+            Self::Offset => ("rowoffset", Type::Int8),
+            Self::Key => ("rowkey", Type::Text),
+            Self::Headers => ("rowheaders", Type::Jsonb),
+            Self::Value => ("rowvalue", Type::Jsonb),
+        };
+        let prefix = if self.is_raw() { RECORD_PART } else { "" };
+        Column {
+            is_hidden: true,
+            ..Column::new(&format!("{prefix}{name}"), kind)
+        }
+    }
+}
 
 /// A relation whose rows come from outside.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -32,6 +70,52 @@ pub(crate) struct TopicSource {
     /// Without it, a number is no timestamp.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timestamp_unit: Option<TimestampUnit>,
+    /// Without it, the source has all records of its topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start: Option<SourceStart>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub generated: Vec<GeneratedColumn>,
+    /// Whether its columns are meant to be all fields of the records.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub warns_of_new_fields: bool,
+}
+
+/// Where a source begins. The offsets are fixed once, so that all readers and restarts agree.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct SourceStart {
+    /// The time that the statement has named, or `None` for `'latest'`.
+    pub time_micros: Option<i64>,
+    /// The log that the offsets belong to, unless the topic did not exist yet.
+    pub topic_id: Option<String>,
+    /// One for each partition. A partition that is added later begins at 0.
+    pub offsets: Vec<i64>,
+}
+
+impl SourceStart {
+    pub(crate) fn offset(&self, partition: i32) -> i64 {
+        self.offsets.get(partition as usize).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn belongs_to(&self, topic_id: &str) -> bool {
+        self.topic_id.as_ref().is_none_or(|it| it == topic_id)
+    }
+}
+
+/// A column with `GENERATED ALWAYS AS`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct GeneratedColumn {
+    /// Its index among the declared columns.
+    pub column: usize,
+    /// It reads [`TopicSource::record_columns`].
+    pub expression: SourceExpression,
+}
+
+/// An expression of a source. Like its records, it has the time zone UTC.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SourceExpression {
+    pub text: String,
+    pub compiled: Expression,
 }
 
 /// What a number counts since 1970.
@@ -61,10 +145,12 @@ pub(crate) enum RecordFormat {
     /// All bytes are the text of one column.
     Text,
     Protobuf,
+    /// JSON after the id of its schema, which a reader does not need.
+    JsonSchema,
 }
 
 impl RecordFormat {
-    /// Whether each record names a schema in the registry.
+    /// Whether a record can be read only with its schema from the registry.
     pub(crate) fn is_registered(self) -> bool {
         matches!(self, Self::Avro | Self::Protobuf)
     }
@@ -94,6 +180,27 @@ pub(crate) struct Proof {
     pub header: String,
     /// A reference such as `env:NAME`, and never the secret itself.
     pub secret: String,
+    #[serde(default, skip_serializing_if = "SecretEncoding::is_text")]
+    pub encoding: SecretEncoding,
+    /// It decides in the place of the usual comparison with the HMAC of the body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<Box<SourceExpression>>,
+}
+
+/// How a secret spells the key of an HMAC.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum SecretEncoding {
+    #[default]
+    Text,
+    Base64,
+    Hex,
+}
+
+impl SecretEncoding {
+    pub(crate) fn is_text(&self) -> bool {
+        *self == Self::Text
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,14 +216,20 @@ impl TopicSource {
         self.envelope != Envelope::Append
     }
 
-    /// Returns the declared columns, and then the hidden ones.
+    /// Returns what queries can read. A row with a key has no hidden columns.
     pub(crate) fn columns(&self) -> Vec<Column> {
+        let mut columns = self.record_columns();
+        if self.is_keyed() {
+            columns.truncate(self.description.columns.len());
+        }
+        columns
+    }
+
+    /// Returns the declared columns, and then the hidden ones.
+    pub(crate) fn record_columns(&self) -> Vec<Column> {
         let mut columns = Vec::from_iter(self.description.columns.iter().map(|it| it.column()));
-        for (name, kind) in RECORD_COLUMNS.into_iter().filter(|_| !self.is_keyed()) {
-            let mut hidden = Column {
-                is_hidden: true,
-                ..Column::new(name, kind)
-            };
+        for part in RecordPart::ALL {
+            let mut hidden = part.column();
             while columns.iter().any(|it| it.name == hidden.name) {
                 hidden.name.push('_');
             }
@@ -124,9 +237,73 @@ impl TopicSource {
         }
         columns
     }
+
+    /// Returns `None` unless the column is a hidden one.
+    pub(crate) fn record_part(&self, column: usize) -> Option<RecordPart> {
+        let index = column.checked_sub(self.description.columns.len())?;
+        RecordPart::ALL.get(index).copied()
+    }
+
+    /// Whether these columns need Read on the topic, because no grant on the source covers them.
+    pub(crate) fn has_raw_part(&self, columns: &[usize]) -> bool {
+        let mut parts = columns.iter().filter_map(|it| self.record_part(*it));
+        parts.any(RecordPart::is_raw)
+    }
+
+    pub(crate) fn expression_of(&self, column: usize) -> Option<&SourceExpression> {
+        let generated = self.generated.iter().find(|it| it.column == column)?;
+        Some(&generated.expression)
+    }
+
+    /// Leaves the records before its start out of an extent of its topic.
+    pub(crate) fn skip_to_start(&self, extent: &mut Extent) -> Result<()> {
+        let Some(start) = &self.start else {
+            return Ok(());
+        };
+        if !start.belongs_to(&extent.topic_id) {
+            let message = format!(
+                "the topic {} was created again or restored, so its source has lost its start",
+                self.topic
+            );
+            return Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message)
+                .with_hint("Give it a new start with CREATE OR REPLACE SOURCE."));
+        }
+
+        for (partition, (first, end)) in (0..).zip(extent.starts.iter_mut().zip(&extent.ends)) {
+            *first = start.offset(partition).min(*end).max(*first);
+        }
+        Ok(())
+    }
 }
 
 impl DeclaredSource {
+    /// Names a part of it that release 0.3.0 would ignore.
+    pub(crate) fn new_feature(&self) -> Option<&'static str> {
+        let rows = &self.rows;
+        let formats = [rows.format, rows.key_format];
+        let proof = self.webhook().and_then(|it| it.proof.as_ref());
+        let features = [
+            (rows.start.is_some(), "the start of a source"),
+            (!rows.generated.is_empty(), "generated columns"),
+            (rows.warns_of_new_fields, "a source that finds its columns"),
+            (
+                formats.contains(&RecordFormat::JsonSchema),
+                "the format json_schema",
+            ),
+            (
+                proof.is_some_and(|it| it.check.is_some()),
+                "the CHECK of a webhook",
+            ),
+            (
+                proof.is_some_and(|it| !it.encoding.is_text()),
+                "secret_encoding",
+            ),
+        ];
+        features
+            .into_iter()
+            .find_map(|(is_used, name)| is_used.then_some(name))
+    }
+
     pub(crate) fn webhook(&self) -> Option<&Webhook> {
         match &self.writer {
             SourceWriter::Kafka => None,

@@ -14,6 +14,7 @@ mod modules;
 mod page;
 mod rows;
 mod socket;
+mod source_health;
 mod webhooks;
 
 use crate::{
@@ -591,7 +592,9 @@ async fn store_page(server: Server, Path(application): Path<String>, bytes: Byte
 
 async fn materialized_views(server: Server) -> RestResult<Json<Value>> {
     let views = &server.components.materialized;
-    views.list(&server.access).await.map(Json)
+    let mut listing = views.list(&server.access).await?;
+    listing["sources"] = source_health::list(&server).await?;
+    Ok(Json(listing))
 }
 
 async fn metrics(server: Server) -> Response {

@@ -351,12 +351,9 @@ impl Inference {
         topic: &str,
         naming: TopicName,
     ) -> Result<Declaration, Failure> {
-        let sample = timeout(SAMPLE_TIMEOUT, Box::pin(self.sample(topic))).await;
-        let (sample, coverage) = sample.map_err(|_| {
-            ClusterError(format!(
-                "the records of the topic '{topic}' did not arrive in time"
-            ))
-        })??;
+        let (sample, coverage) = self.sample(topic).await?;
+        let records = sample.into_iter().map(|(_, record)| record);
+        let sample = Vec::from_iter(records.map(|it| it.with_schema_ids_in_front(true, true)));
 
         let stream = stream.to_owned();
         let topic = topic.to_owned();
@@ -378,8 +375,23 @@ impl Inference {
         self.user_limits.compute(access, declare).await
     }
 
-    /// Reads the first and the last records of a topic.
-    async fn sample(&self, topic: &str) -> Result<(Vec<InputRecord>, Coverage), ClusterError> {
+    /// Reads the first and the last records of a topic, each with its partition.
+    pub(crate) async fn sample(
+        &self,
+        topic: &str,
+    ) -> Result<(Vec<(i32, InputRecord)>, Coverage), ClusterError> {
+        let sample = timeout(SAMPLE_TIMEOUT, Box::pin(self.read_ends(topic))).await;
+        sample.map_err(|_| {
+            ClusterError(format!(
+                "the records of the topic '{topic}' did not arrive in time"
+            ))
+        })?
+    }
+
+    async fn read_ends(
+        &self,
+        topic: &str,
+    ) -> Result<(Vec<(i32, InputRecord)>, Coverage), ClusterError> {
         let cluster = &self.environment.cluster;
         let mut first = Sample::default();
         let mut last = Sample::default();
@@ -389,7 +401,7 @@ impl Inference {
             let Read::Record(next) = reader.recv().await.ok_or_else(ended)?? else {
                 return Ok((first.records, Coverage::Whole));
             };
-            first.add(next.record);
+            first.add(next.partition, next.record);
         }
 
         drop(reader);
@@ -415,7 +427,8 @@ impl Inference {
                 continue;
             };
             for record in batch.into_records() {
-                last.add(received(record?).record);
+                let next = received(record?);
+                last.add(next.partition, next.record);
             }
         }
 
@@ -426,7 +439,7 @@ impl Inference {
 
 #[derive(Default)]
 struct Sample {
-    records: Vec<InputRecord>,
+    records: Vec<(i32, InputRecord)>,
     bytes: usize,
 }
 
@@ -435,15 +448,14 @@ impl Sample {
         self.records.len() >= SAMPLE_RECORDS || self.bytes >= SAMPLE_BYTES
     }
 
-    fn add(&mut self, record: InputRecord) {
+    fn add(&mut self, partition: i32, record: InputRecord) {
         self.bytes += record
             .key
             .iter()
             .chain(&record.value)
             .map(bytes::Bytes::len)
             .sum::<usize>();
-        self.records
-            .push(record.with_schema_ids_in_front(true, true));
+        self.records.push((partition, record));
     }
 }
 

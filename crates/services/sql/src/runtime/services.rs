@@ -3,6 +3,7 @@ use super::{
     observer::Observer,
     processing_log::ProcessingLog,
     row_memory::{self, MemoryShares},
+    source_findings::RunningFindings,
     storage::{Location, Storage},
 };
 use crate::{
@@ -17,6 +18,7 @@ pub(crate) struct Services {
     pub storage: Arc<Storage>,
     pub row_memory: MemoryShares,
     pub log: Arc<ProcessingLog>,
+    pub source_findings: RunningFindings,
     /// Where the other servers reach this one.
     pub address: Option<streams::Host>,
     pub keeps_ended_groups: bool,
@@ -53,6 +55,7 @@ impl Services {
                 service,
                 &environment.settings,
             )),
+            source_findings: RunningFindings::default(),
             address: listener.and_then(address),
             keeps_ended_groups: engine
                 .is_enabled(&Session::default(), "mainstem.sql.keep.ended.groups"),

@@ -63,6 +63,8 @@ impl MetricsPage {
         self.encode_queries(&mut page);
         self.encode_as_ksqldb(&mut page);
         self.adhoc.counters.encode(&mut page);
+        let refusals = &self.adhoc.sources.refusals;
+        refusals.encode(self.engine.current().objects(), &mut page);
         page.gauge(
             "mainstem_sql_transient_queries",
             "Push queries, pull queries and PRINTs that run.",

@@ -8,6 +8,7 @@ mod grant;
 mod remove;
 mod revise;
 pub(crate) mod source;
+mod source_star;
 mod table;
 
 use super::scope::{Scope, missing};

@@ -8,7 +8,7 @@ use crate::{
         source::{DeclaredSource, ProofMethod},
         stored_table::StoredTable,
     },
-    relations::sources::options::{ENVELOPES, FORMATS, name_in},
+    relations::sources::options::{ENVELOPES, SOURCE_FORMATS, name_in},
     rights::roles::role_of,
     views::{indirect_sources::running_warnings, rights::to_read_sources, status::ViewStatus},
 };
@@ -99,7 +99,7 @@ fn source_summary(source: &DeclaredSource) -> [(&'static str, &str); 4] {
     [
         ("from", source.webhook().map_or("kafka", |_| "webhook")),
         ("topic", &source.rows.topic),
-        ("format", name_in(&FORMATS, &source.rows.format)),
+        ("format", name_in(&SOURCE_FORMATS, &source.rows.format)),
         ("envelope", name_in(&ENVELOPES, &source.rows.envelope)),
     ]
 }
@@ -110,12 +110,19 @@ fn source_details(source: &DeclaredSource) -> Vec<(&'static str, String)> {
     if source.rows.is_keyed() {
         properties.push((
             "key_format",
-            name_in(&FORMATS, &source.rows.key_format).to_owned(),
+            name_in(&SOURCE_FORMATS, &source.rows.key_format).to_owned(),
         ));
     }
 
     properties.extend(source.rows.watermark_clause().map(|it| ("watermark", it)));
-    properties.extend(source.rows.time_options());
+    properties.extend(source.rows.further_options());
+    for generated in &source.rows.generated {
+        let name = &source.rows.description.columns[generated.column].name;
+        properties.push((
+            "generated",
+            format!("{name} = {}", generated.expression.text),
+        ));
+    }
 
     let Some(webhook) = source.webhook() else {
         return properties;
@@ -127,7 +134,8 @@ fn source_details(source: &DeclaredSource) -> Vec<(&'static str, String)> {
             ProofMethod::Hmac => "hmac",
         };
         properties.push((method, format!("SECRET '{}'", proof.secret)));
-        properties.push(("header", proof.header.clone()));
+        properties.extend(proof.further_options());
+        properties.extend(proof.check.iter().map(|it| ("check", it.text.clone())));
     }
     properties
 }
@@ -180,7 +188,16 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
     ];
     match &view.kind {
         RelationKind::Table(table) => properties.extend(table_details(table)),
-        RelationKind::Source(source) => properties.extend(source_details(source)),
+        RelationKind::Source(source) => {
+            properties.extend(source_details(source));
+            for refused in scope.client.adhoc.sources.refusals.of(view.id) {
+                let text = format!(
+                    "{} with the status {}: {}",
+                    refused.count, refused.status, refused.reason
+                );
+                properties.push(("refused requests", text));
+            }
+        }
         RelationKind::View | RelationKind::MaterializedView(_) | RelationKind::FrozenTable(_) => {
             properties.extend([
                 ("query", view.query.text.clone()),

@@ -152,15 +152,17 @@ impl<'a> Feed<'a> {
             .caller
             .audit_read(view.read_topic().unwrap_or_default());
 
-        let mut decoder = None;
-        if let Some(source) = view.source() {
-            decoder = Some(Arc::new(adhoc.sources.decoder(&source.rows)?));
-            if let Some(warning) = subscriber.wait(adhoc.sources.expiry_warning(&source.rows))? {
+        let decoder = view.source().map(|it| adhoc.sources.decoder(&it.rows));
+        let decoder = decoder.transpose()?.map(Arc::new);
+        let snapshot = Snapshot::take(subscriber, decoder.as_ref())?;
+        if let Some(decoder) = &decoder {
+            let findings = decoder.findings().get();
+            let expiry = adhoc.sources.expiry_warning(decoder.source(), &findings);
+            if let Some(warning) = subscriber.wait(expiry)? {
                 subscriber.warnings.push(warning);
             }
         }
 
-        let snapshot = Snapshot::take(subscriber, decoder.as_ref())?;
         let position = match start {
             SubscriptionStart::Snapshot => None,
             SubscriptionStart::Now => Some(snapshot.moment.clone()),

@@ -157,7 +157,8 @@ impl Snapshot {
                 .sources
                 .snapshot(view.id, decoder, &indexes),
         )?;
-        let warning = subscriber.warning_of(&bad_records);
+        let mut warnings = subscriber.findings_of(decoder);
+        warnings.extend(subscriber.warning_of(&bad_records));
 
         let mut moment = moment(&format!("{} {}", extent.topic_id, view.id), extent.ends);
         moment.definition = Some(short_hash(&row_definition(decoder.source())));
@@ -169,7 +170,7 @@ impl Snapshot {
                 Some(rows) => Rows::Keyed(rows, Keys::Source(Arc::clone(decoder))),
                 None => Rows::Appended(Arc::clone(decoder)),
             },
-            warnings: Vec::from_iter(warning),
+            warnings,
         })
     }
 }

@@ -7,7 +7,10 @@ use crate::{
     },
     catalog::relation::Relation,
     cluster::brokers::system_error,
-    relations::sources::{copy::row_definition, decoder::BadRecords},
+    relations::sources::{
+        copy::row_definition,
+        decoder::{BadRecords, SourceDecoder},
+    },
     request::reply::Warnings,
     rights::access::Access,
     runtime::results::LARGE_ROW_BYTES,
@@ -142,6 +145,15 @@ impl Subscriber {
 
         let sent = self.control.wait(self.rows.send(Ok(row)))?;
         sent.map_err(|_| client_has_left())
+    }
+
+    /// Returns the warnings about the records that a decoder has read so far.
+    pub(super) fn findings_of(&self, decoder: &SourceDecoder) -> Vec<String> {
+        let is_hidden = self.control.hides_records.load(Relaxed);
+        decoder
+            .findings()
+            .get()
+            .warnings(&decoder.source().topic, is_hidden)
     }
 
     /// A grant gives the rows of a source, and not its bad records.

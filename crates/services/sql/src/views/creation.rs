@@ -13,6 +13,7 @@ use super::{
     losses,
     options::ViewOptions,
     service::MaterializedViews,
+    source_starts,
     state_reuse::{Difference, Meaning, difference},
 };
 use crate::{
@@ -285,6 +286,7 @@ impl MaterializedViews {
             };
             extents.push(extent(self.context.cluster(), &topic).await?);
         }
+        source_starts::narrow(&new.sources, &mut extents)?;
         Ok(extents)
     }
 

@@ -2,6 +2,7 @@
 use super::{
     context::{DecoderRequest, MAX_RECORD_BYTES, ViewContext, namespace},
     event_time::{create_late_topics, event_time_job},
+    source_starts,
     table_source::table_source,
     topic_source::TopicDecoder,
 };
@@ -112,9 +113,14 @@ fn job(
             }
             ViewSource::Topic(source) => {
                 let registry = context.environment.host.registry.as_ref();
+                let columns = &view.plan.sources()[source_index].columns;
+                let decoder = SourceDecoder::new(source, registry, wait)?.reading(columns);
+                context
+                    .services
+                    .source_findings
+                    .watch(source, decoder.findings());
                 let decoder = TopicDecoder {
-                    decoder: Arc::new(SourceDecoder::new(source, registry, wait)?),
-                    columns: view.plan.sources()[source_index].columns.clone(),
+                    decoder: Arc::new(decoder),
                     partitions: extent.ends.len().max(1),
                 };
                 SourceFormat::Records(Box::new(move || Ok(Box::new(decoder.clone()))))
@@ -234,6 +240,7 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
     for extent in &view.extents {
         settings.read_from_start(&extent.topic);
     }
+    source_starts::apply(view, &mut settings);
     for journal in view.journals() {
         settings.read_from_start(&journal.name);
     }

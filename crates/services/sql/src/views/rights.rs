@@ -51,10 +51,16 @@ pub(crate) fn to_read_sources(
     view: &Definition,
     owner: Option<&Roles>,
 ) -> Vec<Right> {
-    let sources = view.sources.iter();
-    sources
-        .filter_map(|it| to_read_source(engine, it, owner))
-        .collect()
+    let mut rights = Vec::new();
+    for (index, source) in view.sources.iter().enumerate() {
+        let reads_raw_part = matches!(source, ViewSource::Topic(it) if it.has_raw_part(&view.plan.sources()[index].columns));
+        rights.extend(to_read_source(
+            engine,
+            source,
+            owner.filter(|_| !reads_raw_part),
+        ));
+    }
+    rights
 }
 
 /// Like [`to_read_sources`], for one of them.
@@ -100,13 +106,16 @@ fn granted_relations<'a>(engine: &'a Engine, source: &ViewSource) -> Vec<&'a Rel
 /// A narrower declaration of a topic gives no right to its other fields, nor a keyed one to its
 /// history.
 fn covers(granted: &TopicSource, read: &TopicSource) -> bool {
-    let has_column = |column: &table::TableColumn| {
+    let has_column = |(index, column): (usize, &table::TableColumn)| {
+        let expression = read.expression_of(index).map(|it| &it.text);
         let mut columns = granted.description.columns.iter();
-        columns.any(|it| it.name == column.name)
+        let found = columns.position(|it| it.name == column.name);
+        found.is_some_and(|own| granted.expression_of(own).map(|it| &it.text) == expression)
     };
     granted.topic == read.topic
         && granted.format == read.format
         && granted.envelope == read.envelope
         && granted.is_keyed() == read.is_keyed()
-        && read.description.columns.iter().all(has_column)
+        && (granted.start.is_none() || granted.start == read.start)
+        && read.description.columns.iter().enumerate().all(has_column)
 }

@@ -103,6 +103,7 @@ pub(super) fn continues_source(previous: &Definition, new: &Meaning<'_>, index: 
         (ViewSource::Topic(before), ViewSource::Topic(now)) => {
             let mut with_old_columns = now.clone();
             with_old_columns.description.clone_from(&before.description);
+            with_old_columns.warns_of_new_fields = before.warns_of_new_fields;
             *before == with_old_columns
         }
         (ViewSource::Records(before), ViewSource::Records(now))

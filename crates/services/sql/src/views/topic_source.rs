@@ -8,8 +8,6 @@ use streams::{BoxError, InputRecord};
 #[derive(Clone)]
 pub(super) struct TopicDecoder {
     pub decoder: Arc<SourceDecoder>,
-    /// Those that the view reads.
-    pub columns: Vec<usize>,
     pub partitions: usize,
 }
 
@@ -17,12 +15,7 @@ impl RowDecoder for TopicDecoder {
     fn decode(&mut self, partition: i32, record: &InputRecord) -> Result<Decoded, BoxError> {
         let change = self.decoder.decode(partition, record)?;
         let fault = change.row.is_err().then_some(Fault::Skipped);
-        let values: Option<Vec<_>> = change.row.unwrap_or_default().map(|mut all| {
-            self.columns
-                .iter()
-                .map(|it| std::mem::take(&mut all[*it]))
-                .collect()
-        });
+        let values = change.row.unwrap_or_default();
 
         let row = match change.key.zip(record.key.as_ref()) {
             Some((key, bytes)) => Some(SourceRow::Upsert {

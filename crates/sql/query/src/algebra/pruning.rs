@@ -8,7 +8,7 @@ use super::{
     ranking::reach,
     scalar::{column, renumber},
 };
-use crate::{bind::intern, plan::Slots as Columns};
+use crate::{Column, RECORD_PART, bind::intern, plan::Slots as Columns};
 use base::CollectOrdered;
 
 /// A node without its unused results.
@@ -99,7 +99,22 @@ pub(super) fn prune(
         builder.nodes.len(),
         "all nodes lead to the result"
     );
+    builder
+        .sources
+        .iter_mut()
+        .for_each(drop_unread_record_parts);
     (builder.nodes, builder.sources)
+}
+
+/// Release 0.3.0 lacked these last columns, and its plans must equal those of the same statements.
+fn drop_unread_record_parts(source: &mut Source) {
+    let read_end = source.columns.iter().max().map_or(0, |last| last + 1);
+    let is_record_part = |it: &Column| it.is_hidden && it.name.starts_with(RECORD_PART);
+
+    let columns = &mut source.table.columns;
+    while columns.len() > read_end && columns.last().is_some_and(is_record_part) {
+        columns.pop();
+    }
 }
 
 fn reduce(node: &Node, nodes: &[Node], needed: &Columns) -> Reduced {

@@ -1,7 +1,7 @@
 //! Finds the columns and tables that names refer to.
 use super::{Binder, column_of, intern, records::DISSIMILAR};
 use crate::{
-    Column, Error, Result, Type, Value,
+    Column, Error, RECORD_PART, Result, Type, Value,
     error::{error, fail},
     plan::{Expr, Op, Plan, Slot, Step},
     syntax::tree::{Alias, Form, Node},
@@ -99,6 +99,11 @@ pub(super) fn find_column<'c>(
     }
 }
 
+fn find_record_part<'c>(columns: &'c [Attribute], name: &str) -> Result<Option<&'c Attribute>> {
+    let found = find_column(columns, &format!("{RECORD_PART}{name}"))?;
+    Ok(found.filter(|it| it.column.is_hidden))
+}
+
 /// Applies the column names of an alias such as `t(a, b)`.
 pub(super) fn rename(columns: &mut [Attribute], alias: &Alias) -> Result<()> {
     let mut visible = columns
@@ -153,7 +158,11 @@ impl<'a> Binder<'a> {
     pub(super) fn name(&mut self, path: &[String]) -> Result<Expr> {
         let (name, qualifier) = path.split_last().expect("a path has a name");
         if !qualifier.is_empty() {
-            let found = find_column(&self.variable(qualifier)?.columns, name)?;
+            let columns = &self.variable(qualifier)?.columns;
+            let found = match find_column(columns, name)? {
+                None => find_record_part(columns, name)?,
+                found => found,
+            };
             return found.map(Attribute::reference).ok_or_else(|| {
                 error!(UNDEFINED_COLUMN, "column {} does not exist", path.join("."))
             });
@@ -171,6 +180,12 @@ impl<'a> Binder<'a> {
             } else {
                 self.whole_row(path)
             };
+        }
+
+        for scope in self.scopes.iter().rev() {
+            if let Some(attribute) = find_record_part(&scope.columns, name)? {
+                return Ok(attribute.reference());
+            }
         }
 
         Err(self.undefined_column(name))

@@ -106,6 +106,33 @@ pub(crate) fn bind_rule(
     binder.finish_program(input, vec![expr], &[])
 }
 
+/// Returns an expression whose slots are the positions of these columns, with the type of `result`.
+pub(crate) fn bind_over_row(
+    node: &Node,
+    columns: &[Column],
+    result: &Column,
+    catalog: &dyn Catalog,
+    options: &Options,
+) -> Result<Expr> {
+    let mut binder = Binder::new(&[], catalog, options);
+    let scope = binder.table_scope(&input_table(columns.to_vec()), None)?;
+    assert!(
+        slots(&scope.columns).into_iter().eq(0..columns.len()),
+        "the first slots are the row"
+    );
+    binder.scopes.push(scope);
+
+    let mut expr = binder.scalar(node, "this expression")?;
+    if !binder.program.queries.is_empty() || !binder.parameters.is_empty() {
+        fail!(
+            FEATURE_NOT_SUPPORTED,
+            "this expression cannot have a subquery or a parameter"
+        );
+    }
+    binder.assign(&mut expr, result)?;
+    Ok(expr)
+}
+
 struct WriteBinder<'a> {
     binder: Binder<'a>,
     write: &'a tree::Write,

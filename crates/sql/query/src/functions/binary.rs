@@ -7,7 +7,10 @@ use crate::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use md5::{Digest, Md5};
-use ring::digest::{SHA256, SHA384, SHA512, digest};
+use ring::{
+    digest::{SHA256, SHA384, SHA512, digest},
+    hmac,
+};
 
 pub(super) const FUNCTIONS: Entries = &[
     ("to_hex(int4) text", strict!(int4_to_hex)),
@@ -16,6 +19,10 @@ pub(super) const FUNCTIONS: Entries = &[
     ("sha256(bytea) bytea", strict!(sha256)),
     ("sha384(bytea) bytea", strict!(sha384)),
     ("sha512(bytea) bytea", strict!(sha512)),
+    (
+        "verify_hmac(T, bytea, text, text[]) bool for text bytea",
+        strict!(verify_hmac),
+    ),
     ("gen_random_uuid() uuid", strict!(random_uuid)),
     ("||(bytea, bytea) bytea", strict!(concatenate)),
     ("length(bytea) int4", strict!(length)),
@@ -74,6 +81,30 @@ fn sha384(bytes: &[u8]) -> Vec<u8> {
 
 fn sha512(bytes: &[u8]) -> Vec<u8> {
     digest(&SHA512, bytes).as_ref().to_vec()
+}
+
+/// Whether one of the signatures is the HMAC of the data, in hexadecimal digits or in Base64. The
+/// time that it takes does not tell how much of a signature is right.
+fn verify_hmac(data: &[u8], key: &[u8], algorithm: &str, signatures: &[Value]) -> Result<bool> {
+    let algorithm = match algorithm.to_ascii_lowercase().as_str() {
+        "sha1" => hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
+        "sha256" => hmac::HMAC_SHA256,
+        "sha384" => hmac::HMAC_SHA384,
+        "sha512" => hmac::HMAC_SHA512,
+        other => fail!(
+            INVALID_PARAMETER_VALUE,
+            "unrecognized algorithm: \"{other}\"; use sha1, sha256, sha384 or sha512"
+        ),
+    };
+    let key = hmac::Key::new(algorithm, key);
+
+    // `verify` compares in constant time, but signs again. So it gets the short signatures, and the
+    // data is hashed only once, however many there are.
+    let expected = hmac::sign(&key, hmac::sign(&key, data).as_ref());
+    Ok(signatures.iter().map(Value::as_str).any(|text| {
+        let bytes = base::hex::from_hex(text).or_else(|| STANDARD.decode(text).ok());
+        bytes.is_some_and(|it| hmac::verify(&key, &it, expected.as_ref()).is_ok())
+    }))
 }
 
 /// Returns a UUID of version 4, in which all bits are random but those of the version and the

@@ -32,7 +32,7 @@ pub(crate) fn hides_built_in(name: &str) -> bool {
     name.starts_with("jsonb_path_")
         || matches!(
             name,
-            "jsonb_insert" | "sha256" | "sha384" | "sha512" | "to_number"
+            "jsonb_insert" | "sha256" | "sha384" | "sha512" | "to_number" | "verify_hmac"
         )
 }
 

@@ -1,7 +1,7 @@
-//! Tells a statement why rows that come from a database may differ from it, also behind views.
+//! Tells a statement why rows that come from a database or a topic may differ from it, also behind views.
 
 use super::Execution;
-use crate::catalog::{relation::Target, source::Envelope};
+use crate::catalog::{definition::ViewSource, relation::Target, source::Envelope};
 use query::Result;
 use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed};
 
@@ -21,6 +21,11 @@ impl Execution {
         for view in views.values() {
             if let Some(source) = objects.database_source(&view.schema) {
                 warnings.extend(connectors.table_warnings(source, view));
+            }
+            for input in view.definition().iter().flat_map(|it| &it.sources) {
+                if let ViewSource::Topic(source) = input {
+                    self.warn_of_running_findings(source)?;
+                }
             }
             let events = view
                 .source()

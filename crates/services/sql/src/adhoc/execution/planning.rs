@@ -207,7 +207,9 @@ impl Execution {
         let mut sources = Vec::new();
         for source in plan.sources() {
             self.require_source(&source.table)?;
-            sources.push(self.stored_source(&source.table)?);
+            let stored = self.stored_source(&source.table)?;
+            self.check_lasting_read(&stored, source)?;
+            sources.push(stored);
         }
         self.warn_of_origins(&[view.target()])?;
         Ok(CompiledView {
@@ -253,9 +255,9 @@ impl Execution {
         }
 
         if let Some(source) = self.view_of(table).and_then(|it| it.source()) {
-            // The topic of a new webhook is created at COMMIT.
-            if source.webhook().is_none() {
-                self.warn_of_expiry(&source.rows)?;
+            // A webhook writes the right keys itself.
+            if source.webhook().is_none() && source.rows.is_keyed() {
+                self.check_sample(&source.rows)?;
             }
             return Ok(ViewSource::Topic(Box::new(source.rows.clone())));
         }

@@ -2,23 +2,26 @@
 use super::Execution;
 use crate::{
     adhoc::batch::record_bytes,
-    catalog::{relation::RelationId, source::TopicSource},
+    catalog::{definition::ViewSource, relation::RelationId, source::TopicSource},
     cluster::{
         brokers::system_error,
         range::{BUFFER_BYTES, RangeReader},
     },
-    relations::sources::{decoder::SourceDecoder, service::SourceSnapshot},
-    runtime::row_memory::Reservation,
+    engine::starts_at_latest,
+    relations::sources::{decoder::SourceDecoder, sample_check, service::SourceSnapshot},
+    runtime::{row_memory::Reservation, source_findings::Findings},
 };
 use parking_lot::Mutex;
 use postgres_wire::Database;
-use query::{Result, Scan, Value};
+use query::{Result, Scan, Value, algebra::Source};
 use std::{
     collections::BTreeMap,
+    pin::pin,
     sync::{Arc, atomic::Ordering::Relaxed},
     vec,
 };
 use streams::InputRecord;
+use web::Operation;
 
 /// All scans of a source end at the same offsets.
 pub(super) type SourceSnapshots = Mutex<BTreeMap<RelationId, SourceSnapshot>>;
@@ -29,11 +32,13 @@ impl Execution {
         self: &Arc<Self>,
         id: RelationId,
         source: &TopicSource,
+        columns: &[usize],
     ) -> Result<Box<dyn Scan>> {
+        self.require_raw_parts(source, columns)?;
         self.access.caller.audit_read(&source.topic);
         self.require_setting("ksql.query.pull.stream.enabled")?;
 
-        let decoder = self.adhoc.sources.decoder(source)?;
+        let decoder = self.adhoc.sources.decoder(source)?.reading(columns);
         let extent = self.source_snapshot(id, source)?.extent;
 
         let mut buffer = Reservation::default();
@@ -47,6 +52,7 @@ impl Execution {
         Ok(Box::new(AppendScan {
             execution: Arc::clone(self),
             decoder,
+            columns: columns.to_vec(),
             reader: self.wait_for(open)?.map_err(system_error)?,
             partition: 0,
             records: Vec::new().into_iter(),
@@ -54,11 +60,102 @@ impl Execution {
         }))
     }
 
-    pub(crate) fn warn_of_expiry(&self, source: &TopicSource) -> Result<()> {
-        if let Some(warning) = self.wait_for(self.adhoc.sources.expiry_warning(source))?? {
+    /// A grant covers the declared columns, and not what else the records have.
+    fn require_raw_parts(&self, source: &TopicSource, columns: &[usize]) -> Result<()> {
+        if !source.has_raw_part(columns) {
+            return Ok(());
+        }
+        self.require(vec![Operation::Read.on_topic(&source.topic)])
+            .map_err(|error| {
+                error.with_hint(
+                "rowkey, rowheaders and rowvalue need Read on the topic. The source's owner can \
+                 share parts of them in generated columns.",
+            )
+            })
+    }
+
+    /// Checks what a new materialized view or sink reads of one of its inputs.
+    pub(super) fn check_lasting_read(&self, input: &ViewSource, read: &Source) -> Result<()> {
+        let mut has_start = false;
+        if let ViewSource::Topic(source) = input {
+            has_start = source.start.is_some();
+            if source.has_raw_part(&read.columns) {
+                self.require_raw_parts(source, &read.columns)?;
+                let feature = "rowkey, rowheaders and rowvalue of a source";
+                self.wait(pin!(
+                    self.adhoc.features.require_events(&self.access, feature)
+                ))?;
+            }
+        }
+
+        if read.is_append_only
+            && !has_start
+            && starts_at_latest(&self.session.properties) == Some(true)
+        {
+            self.control.warnings.push(format!(
+                "auto.offset.reset applies only to ksqlDB's dialect, so this reads all records of {}; \
+                 for new ones only, create a source with start = 'latest'",
+                input.topic()
+            ));
+        }
+        Ok(())
+    }
+
+    /// Compares a source with a sample of its topic. It gives the warnings that every reader gets,
+    /// and returns those that quote records.
+    pub(crate) fn check_sample(&self, source: &TopicSource) -> Result<Vec<String>> {
+        let sources = &self.adhoc.sources;
+        if !self.wait_for(sources.has_topic(source))?? {
+            return Ok(Vec::new());
+        }
+
+        let decoder = sources.decoder(source)?;
+        let sample = self.wait_for(self.adhoc.adhoc_tables.inference.sample(&source.topic))?;
+        let checked = sample
+            .map_err(system_error)
+            .and_then(|(records, _)| sample_check::check(&decoder, &records));
+        match checked {
+            Ok(warnings) => {
+                self.warn_of_source(source, &decoder.findings().get())?;
+                Ok(warnings)
+            }
+            // A declaration needs no records, so an outage must not refuse it.
+            Err(error) => Ok(vec![format!(
+                "the columns were not compared with records: {error}"
+            )]),
+        }
+    }
+
+    pub(crate) fn warn_of_source(&self, source: &TopicSource, findings: &Findings) -> Result<()> {
+        self.warn_of_findings(source, findings);
+        if let Some(warning) =
+            self.wait_for(self.adhoc.sources.expiry_warning(source, findings))??
+        {
             self.control.warnings.push(warning);
         }
         Ok(())
+    }
+
+    /// Tells the reader of a view what its workers have noticed. It may have no right to the source.
+    pub(super) fn warn_of_running_findings(&self, source: &TopicSource) -> Result<()> {
+        let findings = self.adhoc.services.source_findings.of(source);
+        if findings.is_empty() {
+            return Ok(());
+        }
+
+        let hides_records = self
+            .has(&[Operation::Read.on_topic(&source.topic)])?
+            .contains(&false);
+        for warning in findings.warnings(&source.topic, hides_records) {
+            self.control.warnings.push(warning);
+        }
+        Ok(())
+    }
+
+    fn warn_of_findings(&self, source: &TopicSource, findings: &Findings) {
+        for warning in findings.warnings(&source.topic, self.control.hides_records.load(Relaxed)) {
+            self.control.warnings.push(warning);
+        }
     }
 
     pub(super) fn source_snapshot(
@@ -77,7 +174,7 @@ impl Execution {
         let decoder = self.adhoc.sources.decoder(source)?;
         let snapshot = self.wait_for(self.adhoc.sources.snapshot(id, &decoder, &indexes))??;
 
-        self.warn_of_expiry(source)?;
+        self.warn_of_source(source, &decoder.findings().get())?;
         let bad_records = &snapshot.bad_records;
         if bad_records.count > 0 {
             self.control
@@ -96,11 +193,21 @@ impl Execution {
 struct AppendScan {
     execution: Arc<Execution>,
     decoder: SourceDecoder,
+    /// Those that the decoder returns.
+    columns: Vec<usize>,
     reader: RangeReader,
     /// The rest of the last batch, and its partition.
     records: vec::IntoIter<InputRecord>,
     partition: i32,
     _buffer: Reservation,
+}
+
+impl Drop for AppendScan {
+    fn drop(&mut self) {
+        let findings = self.decoder.findings().get();
+        self.execution
+            .warn_of_findings(self.decoder.source(), &findings);
+    }
 }
 
 impl Scan for AppendScan {
@@ -109,8 +216,10 @@ impl Scan for AppendScan {
         loop {
             for record in &mut self.records {
                 match self.decoder.decode(self.partition, &record)?.row {
-                    Ok(Some(mut values)) => {
-                        row.swap_with_slice(&mut values);
+                    Ok(Some(values)) => {
+                        for (column, value) in self.columns.iter().zip(values) {
+                            row[*column] = value;
+                        }
                         return Ok(true);
                     }
                     Ok(None) => {}

@@ -13,7 +13,7 @@ use query::{
     Error, Result, SqlState,
     definition::{
         Alteration, Change, CreateSource, CreateTable, Existing, Kind, OptionValue, SourceSystem,
-        TableAction,
+        TableAction, TableConstraint,
     },
     write::{Check, StoredExpression},
 };
@@ -112,11 +112,29 @@ impl Planner<'_> {
 
     /// Lets a source read the topic of a new table. It stays a source, and so keeps its watermark.
     pub(super) fn writable_source(&mut self, create: &CreateSource) -> Result<()> {
-        let table = with_columns(create)?;
+        if create.infers_columns() {
+            let message = format!(
+                "a test has no records from which {} could take its columns",
+                create.table.name
+            );
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                .with_hint("List them in the file. `mainstem sql export` prints those of a running source."));
+        }
+
+        // A test has no headers to generate a key from, so it inserts that column itself.
+        let mut table = with_columns(create);
+        for column in &mut table.columns {
+            let is_key = |it: &TableConstraint| matches!(it, TableConstraint::PrimaryKey(key) if key.contains(&column.name));
+            if table.constraints.iter().any(is_key) {
+                column.generated = None;
+            }
+        }
+
         let mut input = CreateTable {
             watermark: None,
             ..table.clone()
         };
+        input.columns.retain(|it| it.generated.is_none());
         input.name.name += TEST_INPUT;
         self.table("", &input)?;
         self.push(Action::Commit);
@@ -134,6 +152,7 @@ impl Planner<'_> {
                 table,
                 system: SourceSystem::Kafka,
                 options,
+                check: None,
             },
         )
     }

@@ -4,23 +4,12 @@
 //! The offsets are in its command. So the query has every record that is written after its
 //! statement has returned, however long the servers take to start it.
 use crate::{
-    cluster::{
-        interface::ClusterError,
-        kafka::{committed_reader, offsets, partitions_of},
-    },
+    cluster::{first_offsets::first_offsets, interface::ClusterError},
     context::environment::Environment,
     engine::{Engine, START_OFFSETS, Session, Write, rebuild::Offsets, starts_at_latest},
 };
-use client::{
-    TopicPartition,
-    admin::OffsetSpec,
-    consumer::{End, Start},
-};
-use std::{collections::BTreeMap, time::Duration};
-use tokio::time::timeout;
-
-/// Other statements wait while a topic is searched for a time.
-const SEARCH_TIMEOUT: Duration = Duration::from_secs(25);
+use client::{TopicPartition, admin::OffsetSpec};
+use std::collections::BTreeMap;
 
 /// Adds the start offsets to the command of a query that needs them.
 pub(crate) async fn fix_start_offsets(
@@ -50,7 +39,10 @@ pub(crate) async fn fix_start_offsets(
             .into_iter()
             .filter(|topic| !tables.contains(topic))
         {
-            ends.insert(topic.to_owned(), first_offsets(client, topic, start).await?);
+            ends.insert(
+                topic.to_owned(),
+                first_offsets(client, topic, start, "FROM").await?,
+            );
         }
         serde_json::to_string(&ends).ok()
     } else {
@@ -60,48 +52,6 @@ pub(crate) async fn fix_start_offsets(
         .command
         .original_properties
         .extend(fixed.map(|fixed| (START_OFFSETS.to_owned(), fixed.into())));
-    Ok(())
-}
-
-/// A partition that has no record from the given time on starts at its end.
-async fn first_offsets(
-    client: &client::Cluster,
-    topic: &str,
-    start: OffsetSpec,
-) -> Result<Vec<i64>, ClusterError> {
-    let (_, partitions) = partitions_of(client, topic).await?;
-    let mut first = offsets(client, &partitions, OffsetSpec::Latest).await?;
-    if let OffsetSpec::Timestamp(time) = start {
-        let search = Box::pin(find_time(client, time, &mut first));
-        timeout(SEARCH_TIMEOUT, search).await.map_err(|_| {
-            ClusterError(format!(
-                "The start in {topic} was not found within {SEARCH_TIMEOUT:?}. Leave out FROM, \
-                 and compare ROWTIME in the query."
-            ))
-        })??;
-    }
-    Ok(first.into_values().collect())
-}
-
-/// Lowers offsets to those of the first records from a time on. The brokers' answer can be far too
-/// early, because the markers of transactions have the time at which they were written.
-async fn find_time(
-    client: &client::Cluster,
-    time: i64,
-    first: &mut BTreeMap<TopicPartition, i64>,
-) -> Result<(), client::Error> {
-    for (at, offset) in first {
-        let mut consumer = committed_reader(client);
-        consumer
-            .assign(&[(at.clone(), Start::Timestamp(time))], End::Latest)
-            .await?;
-        while let Some(record) = consumer.next().await? {
-            if record.timestamp >= time {
-                *offset = record.offset;
-                break;
-            }
-        }
-    }
     Ok(())
 }
 

@@ -1,11 +1,19 @@
 //! `POST /sources/NAME`, which writes the rows of a source `FROM WEBHOOK`.
 use super::{check_type, refusal};
 use crate::{
-    catalog::{relation::Relation, source::Proof},
+    catalog::{
+        relation::Relation,
+        source::{Proof, TopicSource, Webhook},
+    },
     context::blocking::blocking,
     relations::sources::{
         secrets,
-        webhook::{is_proven, records_of},
+        webhook::{
+            body::{GzipError, decompressed, form_as_json, is_form},
+            headers::{checkable, harmless},
+            proof::SignedRequest,
+            records_of,
+        },
     },
     request::failure::Failure,
     runtime::applications::ApplicationHost,
@@ -14,13 +22,13 @@ use crate::{
 use axum::{
     Json,
     body::Bytes,
-    extract::Path,
-    http::{HeaderMap, StatusCode},
+    extract::{Path, rejection::BytesRejection},
+    http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
 use postgres_wire::PUBLIC;
-use serde_json::{Value, json};
-use std::time::Duration;
+use serde_json::json;
+use std::{sync::OnceLock, time::Duration};
 use tokio::time::timeout;
 use web::{Judgement, Operation};
 
@@ -35,6 +43,14 @@ pub(super) enum Error {
     Unknown(String),
     #[error("the header {0} is missing or wrong")]
     Unproven(String),
+    #[error("the request does not pass the CHECK of this source")]
+    FailedCheck,
+    #[error(transparent)]
+    Unread(BytesRejection),
+    #[error(transparent)]
+    Gzip(GzipError),
+    #[error("this browser does not say which site the form comes from; send JSON")]
+    UnknownSite,
     #[error("the owner of this source may not write its topic")]
     OwnerDenied,
     #[error("the topic of this source now belongs to a table or a view")]
@@ -51,16 +67,45 @@ pub(super) enum Error {
     Timeout,
 }
 
+impl Error {
+    /// Says what went wrong, without any part of the request.
+    fn reason(&self) -> &'static str {
+        match self {
+            Self::Request(_) | Self::UnknownSite => {
+                "the login, a right or the content type is wrong, or inserts are off"
+            }
+            Self::Unknown(_) => "there is no such source",
+            Self::Unproven(_) => "the token or the signature is missing or wrong",
+            Self::FailedCheck => "the request does not pass the CHECK",
+            Self::OwnerDenied => "the source's owner may not write its topic",
+            Self::TopicTaken => "the topic belongs to a table or a view",
+            Self::Unread(_) => "the body is cut short, or too large for the port",
+            Self::TooLarge { .. } | Self::Gzip(GzipError::TooLarge(_)) => {
+                "the body is larger than max_body_bytes"
+            }
+            Self::Gzip(GzipError::Damaged) => "the body's gzip is damaged",
+            Self::Misfit(_) => "the body does not fit the columns",
+            Self::Unchecked => "the server cannot read the secret or the owner's rights",
+            Self::Unwritten(_) | Self::Timeout => "Kafka has not acknowledged the rows",
+        }
+    }
+}
+
 impl IntoResponse for Error {
     fn into_response(self) -> Response {
         let status = match self {
             Self::Request(failure) => return failure.into_response(),
+            Self::Unread(rejection) => return rejection.into_response(),
             Self::Unknown(_) => StatusCode::NOT_FOUND,
-            Self::Unproven(_) => StatusCode::UNAUTHORIZED,
+            Self::Unproven(_) | Self::FailedCheck => StatusCode::UNAUTHORIZED,
             Self::OwnerDenied => StatusCode::FORBIDDEN,
             Self::TopicTaken => StatusCode::CONFLICT,
-            Self::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
-            Self::Misfit(_) => StatusCode::BAD_REQUEST,
+            Self::TooLarge { .. } | Self::Gzip(GzipError::TooLarge(_)) => {
+                StatusCode::PAYLOAD_TOO_LARGE
+            }
+            Self::Misfit(_) | Self::Gzip(GzipError::Damaged) | Self::UnknownSite => {
+                StatusCode::BAD_REQUEST
+            }
             Self::Unchecked | Self::Unwritten(_) | Self::Timeout => StatusCode::SERVICE_UNAVAILABLE,
         };
         refusal(status, &self.to_string())
@@ -72,8 +117,8 @@ pub(super) async fn receive(
     server: Server,
     Path(name): Path<String>,
     headers: HeaderMap,
-    body: Bytes,
-) -> Result<Json<Value>, Error> {
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Response, Error> {
     let Server { components, access } = &server;
     components.commands.ready().await.map_err(Error::Request)?;
 
@@ -91,53 +136,152 @@ pub(super) async fn receive(
         return Err(Error::Unknown(name));
     };
 
-    let rights = vec![Operation::Write.on_topic(&source.topic)];
-    if let Some(proof) = &webhook.proof {
-        check_proof(&server, proof, &headers, &body)?;
-        check_owner(&server, view, &rights).await?;
-    } else {
-        access.require(rights).await.map_err(Error::Request)?;
-        check_type(&headers).map_err(Error::Request)?;
-    }
+    let delivered = async {
+        let delivery = Delivery {
+            server: &server,
+            source,
+            webhook,
+            headers,
+            body: body.map_err(Error::Unread)?,
+            content: OnceLock::new(),
+        };
+        delivery.authorize(view).await?;
+        delivery.write().await
+    };
+    let error = match Box::pin(delivered).await {
+        Ok(rows) => return Ok(Json(json!({ "rows": rows })).into_response()),
+        Err(error) => error,
+    };
 
-    components.inserts.check_inserts().map_err(Error::Request)?;
-    if engine.objects().by_topic(&source.topic).is_some() {
-        return Err(Error::TopicTaken);
-    }
-    if body.len() > webhook.max_body_bytes {
-        return Err(Error::TooLarge {
-            bytes: body.len(),
-            limit: webhook.max_body_bytes,
-        });
-    }
-
-    let sources = &components.adhoc.sources;
-    let records =
-        blocking(|| records_of(&sources.decoder(source)?, &body)).map_err(Error::Misfit)?;
-    let written = timeout(WRITE_TIMEOUT, Box::pin(sources.write(source, &records))).await;
-    written
-        .map_err(|_| Error::Timeout)?
-        .map_err(Error::Unwritten)?;
-    Ok(Json(json!({ "rows": records.len() })))
+    let reason = error.reason();
+    let response = error.into_response();
+    let refusals = &components.adhoc.sources.refusals;
+    refusals.forget_dropped(components.engine.current().objects());
+    refusals.add(
+        view,
+        response.status().as_u16(),
+        reason,
+        components.environment.now(),
+    );
+    Ok(response)
 }
 
-fn check_proof(
-    server: &Server,
-    proof: &Proof,
-    headers: &HeaderMap,
-    body: &[u8],
-) -> Result<(), Error> {
-    let unproven = || Error::Unproven(proof.header.clone());
-    let header = headers
-        .get(&proof.header)
-        .and_then(|it| it.to_str().ok())
-        .ok_or_else(unproven)?;
-    let secret =
-        secrets::resolve(&server.components.environment, &proof.secret).map_err(unchecked)?;
+/// One request to a webhook that exists.
+struct Delivery<'a> {
+    server: &'a Server,
+    source: &'a TopicSource,
+    webhook: &'a Webhook,
+    headers: HeaderMap,
+    body: Bytes,
+    /// The body without gzip. A stranger's is decompressed only if its signature needs that.
+    content: OnceLock<Result<Bytes, GzipError>>,
+}
 
-    is_proven(proof.method, &secret, header, body)
-        .then_some(())
-        .ok_or_else(unproven)
+impl Delivery<'_> {
+    async fn authorize(&self, relation: &Relation) -> Result<(), Error> {
+        let rights = vec![Operation::Write.on_topic(&self.source.topic)];
+        if let Some(proof) = &self.webhook.proof {
+            blocking(|| self.check_proof(proof))?;
+            return check_owner(self.server, relation, &rights).await;
+        }
+
+        self.server
+            .access
+            .require(rights)
+            .await
+            .map_err(Error::Request)?;
+        check_type(&self.headers).map_err(Error::Request)
+    }
+
+    fn check_proof(&self, proof: &Proof) -> Result<(), Error> {
+        let environment = &self.server.components.environment;
+        let unproven = || Error::Unproven(proof.header.clone());
+        let signature = self
+            .headers
+            .get(&proof.header)
+            .and_then(|it| it.to_str().ok());
+        let request = SignedRequest {
+            signature: signature.ok_or_else(unproven)?,
+            headers: &checkable(&self.headers),
+            raw_body: &self.body,
+            content: &|| self.content().ok(),
+            now_ms: environment.now(),
+        };
+
+        // Otherwise a body that cannot be read would look like a wrong signature.
+        if proof.check.is_some() {
+            self.content()?;
+        }
+
+        let secret = secrets::key_of(environment, proof).map_err(unchecked)?;
+        match proof.check {
+            _ if request.is_proven(proof, &secret) => Ok(()),
+            Some(_) => Err(Error::FailedCheck),
+            None => Err(unproven()),
+        }
+    }
+
+    /// Returns the number of rows.
+    async fn write(&self) -> Result<usize, Error> {
+        let components = &self.server.components;
+        components.inserts.check_inserts().map_err(Error::Request)?;
+        if components
+            .engine
+            .current()
+            .objects()
+            .by_topic(&self.source.topic)
+            .is_some()
+        {
+            return Err(Error::TopicTaken);
+        }
+
+        let sources = &components.adhoc.sources;
+        let records = blocking(|| {
+            let json = self.json()?;
+            let headers = harmless(&self.headers, self.webhook.proof.as_ref());
+            let decoder = sources.decoder(self.source).map_err(Error::Misfit)?;
+            records_of(&decoder, &json, &headers, components.environment.now())
+                .map_err(Error::Misfit)
+        })?;
+
+        let written = timeout(
+            WRITE_TIMEOUT,
+            Box::pin(sources.write(self.source, &records)),
+        )
+        .await;
+        written
+            .map_err(|_| Error::Timeout)?
+            .map_err(Error::Unwritten)?;
+        Ok(records.len())
+    }
+
+    fn content(&self) -> Result<Bytes, Error> {
+        let bytes = self.body.len();
+        let limit = self.webhook.max_body_bytes;
+        if bytes > limit {
+            return Err(Error::TooLarge { bytes, limit });
+        }
+
+        let content = self.content.get_or_init(|| decompressed(&self.body, limit));
+        content.clone().map_err(Error::Gzip)
+    }
+
+    fn json(&self) -> Result<Bytes, Error> {
+        let content = self.content()?;
+        if !is_form(&self.headers, &content) {
+            return Ok(content);
+        }
+
+        // Any page can post a form with the user's login. The port refuses those of other sites,
+        // but browsers from before 2020 do not name the site.
+        let agent = self.headers.get(header::USER_AGENT);
+        let is_browser = agent.is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"));
+        if is_browser && self.webhook.proof.is_none() && !self.headers.contains_key(header::ORIGIN)
+        {
+            return Err(Error::UnknownSite);
+        }
+        form_as_json(&content).map_err(Error::Misfit)
+    }
 }
 
 /// A secret lends the rights of the source's owner, for as long as the owner has them.

@@ -67,6 +67,11 @@ impl TopicSurvey {
             .then_some(kind)
     }
 
+    /// Whether at least half of the values are JSON objects.
+    pub(crate) fn is_mostly_objects(&self) -> bool {
+        self.objects >= self.others
+    }
+
     fn table_name(&self) -> String {
         format!("topics.{}", query::quote_identifier(&self.topic))
     }

@@ -13,6 +13,25 @@ const DAY_MICROS: i64 = 86_400_000_000;
 /// Limits the bytes and the scale of a decimal, because printing takes quadratic time.
 const MAX_DECIMAL_SIZE: usize = 1000;
 
+const VARIABLE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
+
+/// Returns the type of a field that a source converts, and that Connect's model has only as an
+/// integer or a struct.
+pub(crate) fn converted_type(schema: &Schema) -> Option<Type> {
+    if let Kind::Array(element) = schema.kind() {
+        return converted_type(element)?.array();
+    }
+    if schema.name() == Some(VARIABLE_DECIMAL) {
+        return Some(Type::Numeric);
+    }
+
+    let (kind, _) = time_of(&Datum::Int64(0), schema)?;
+    let is_instant = schema
+        .parameter(LOGICAL_TYPE)
+        .is_some_and(|it| it.starts_with("timestamp-"));
+    Some(if is_instant { Type::TimestampTz } else { kind })
+}
+
 pub(super) fn write(out: &mut String, value: &Datum, schema: &Schema) -> Result<()> {
     if let Some((kind, micros)) = time_of(value, schema) {
         write_text(out, &time_text(kind, micros));
@@ -20,9 +39,7 @@ pub(super) fn write(out: &mut String, value: &Datum, schema: &Schema) -> Result<
     }
 
     match (value, schema.kind()) {
-        (Datum::Struct(parts), _)
-            if schema.name() == Some("io.debezium.data.VariableScaleDecimal") =>
-        {
+        (Datum::Struct(parts), _) if schema.name() == Some(VARIABLE_DECIMAL) => {
             let number = variable_decimal(parts).ok_or_else(|| misfit("a decimal is too long"))?;
             out.push_str(&number.to_plain_string());
         }
@@ -125,8 +142,12 @@ fn variable_decimal(parts: &[Datum]) -> Option<Decimal> {
     let [Datum::Int32(scale), digits] = parts else {
         return None;
     };
-    let bytes = digits.as_bytes()?;
+    decimal(digits.as_bytes()?, *scale)
+}
+
+/// Returns `None` if the number is too long.
+pub(super) fn decimal(bytes: &[u8], scale: i32) -> Option<Decimal> {
     let fits = (1..=MAX_DECIMAL_SIZE).contains(&bytes.len())
         && scale.unsigned_abs() as usize <= MAX_DECIMAL_SIZE;
-    fits.then(|| Decimal::from_signed_bytes(bytes, *scale))
+    fits.then(|| Decimal::from_signed_bytes(bytes, scale))
 }

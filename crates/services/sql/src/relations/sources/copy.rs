@@ -6,6 +6,7 @@ use super::decoder::{BadRecords, SourceDecoder};
 use crate::{
     catalog::{definition::Extent, relation::RelationId, source::TopicSource},
     cluster::{brokers::system_error, range::RangeReader, topic_settings::visible_settings},
+    runtime::source_findings::Findings,
 };
 use bytes::{Buf, BufMut, Bytes};
 use client::Cluster;
@@ -34,6 +35,8 @@ pub(super) struct Checkpoint {
     /// because the topic's present settings do not tell what they were meanwhile.
     pub has_gaps: bool,
     pub bad_records: BadRecords,
+    #[serde(default)]
+    pub findings: Findings,
 }
 
 #[derive(Debug)]
@@ -60,6 +63,7 @@ impl SourceCopy {
             complete_ms: now_ms,
             has_gaps: false,
             bad_records: BadRecords::default(),
+            findings: Findings::default(),
         };
         let rows = LocalCopy::open(cluster, namespace, origin, Arc::new(SourceRows), start).await?;
 
@@ -166,6 +170,7 @@ impl SourceCopy {
             upserts.insert(key, row.and(Some(value)));
         }
 
+        checkpoint.findings.merge(&decoder.findings().get());
         let mark = RecordMark::new(
             partition,
             last.offset,

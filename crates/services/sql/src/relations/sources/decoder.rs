@@ -1,25 +1,34 @@
 //! Says what a record of a source means for its rows.
 use super::{
     avro,
-    values::{Conventions, epoch_timestamp, member, misfit, parse_text, value_of},
+    expressions::evaluator,
+    field_names::{Field, FieldNames},
+    layout::{Layout, Target},
+    shortcuts,
+    values::{Conventions, epoch_timestamp, misfit, parse_text, value_of},
 };
 use crate::{
-    catalog::source::{Envelope, RecordFormat, TopicSource},
+    catalog::source::{Envelope, RecordFormat, RecordPart, TopicSource},
     catalogue::{Format, FormatInfo},
     cluster::brokers::{NOT_READY, system_error},
     format::{json::Json, schema_codec},
-    runtime::outage::RegistryWait,
+    relations::record_parts::{self, RawJson, json_string, printable},
+    runtime::{outage::RegistryWait, source_findings::SharedFindings},
 };
 use bytes::Bytes;
-use query::{Column, Error, Result, Type, Value};
+use parking_lot::Mutex;
+use query::{Column, Error, Result, Type, Value, algebra::RowEvaluator};
 use schema::{
-    RecordDecoder,
+    RecordDecoder, SchemaId,
     registry::{self, Registry},
 };
 use sql_plan::envelope::Envelope as WithSchema;
-use std::{borrow::Cow, sync::Arc};
+use std::{borrow::Cow, slice, sync::Arc};
 use streams::InputRecord;
 use table::{RowCodec, Versions};
+
+/// The fields of a source with so many columns need no allocation.
+const FIELDS_ON_STACK: usize = 16;
 
 /// What one record changes.
 pub(crate) struct SourceChange {
@@ -27,8 +36,9 @@ pub(crate) struct SourceChange {
     pub key: Option<Bytes>,
     /// The values of that key.
     pub key_values: Vec<Value>,
-    /// All columns, or `None` for a deletion. A bad record also deletes the row of its key, because
-    /// that is out of date, and compaction will remove it.
+    /// The wanted columns, or `None` for a deletion or a record before the source's start. A bad
+    /// record also deletes the row of its key, because that is out of date, and compaction will
+    /// remove it.
     pub row: Result<Option<Vec<Value>>>,
 }
 
@@ -38,6 +48,12 @@ pub(crate) struct SourceDecoder {
     columns: Vec<Column>,
     key: Vec<usize>,
     keys: RowCodec,
+    key_names: FieldNames,
+    value_names: FieldNames,
+    layout: Layout,
+    /// Those that no thread uses just now. Each keeps its compiled regular expressions.
+    evaluators: Mutex<Vec<RowEvaluator>>,
+    findings: Arc<SharedFindings>,
     /// Set if the key or the value needs the registry.
     codecs: Option<RegistryCodecs>,
     wait: Arc<RegistryWait>,
@@ -50,6 +66,7 @@ struct RegistryCodecs {
 }
 
 impl SourceDecoder {
+    /// Returns a decoder of all declared columns.
     pub(crate) fn new(
         source: &TopicSource,
         registry: Option<&Arc<dyn Registry>>,
@@ -76,14 +93,31 @@ impl SourceDecoder {
         }
 
         let description = &source.description;
+        let columns = Vec::from_iter(description.columns.iter().map(|it| it.column()));
         Ok(Self {
             source: source.clone(),
-            columns: description.columns.iter().map(|it| it.column()).collect(),
+            key_names: FieldNames::new(&columns, source.key_format),
+            value_names: FieldNames::new(&columns, source.format),
+            layout: Layout::new(source, &Vec::from_iter(0..columns.len())),
+            evaluators: Mutex::default(),
+            findings: Arc::default(),
+            columns,
             key: description.key_positions(),
             keys: RowCodec::new(&Versions::new(description.clone())),
             codecs,
             wait: Arc::clone(wait),
         })
+    }
+
+    /// Makes its rows have exactly these columns, which may be hidden ones.
+    pub(crate) fn reading(mut self, columns: &[usize]) -> Self {
+        self.layout = Layout::new(&self.source, columns);
+        self
+    }
+
+    /// Returns what it has noticed in the records so far.
+    pub(crate) fn findings(&self) -> &Arc<SharedFindings> {
+        &self.findings
     }
 
     pub(crate) fn source(&self) -> &TopicSource {
@@ -97,13 +131,10 @@ impl SourceDecoder {
 
     /// Fails only for an outage of the schema registry, on which it blocks.
     pub(crate) fn decode(&self, partition: i32, record: &InputRecord) -> Result<SourceChange> {
-        let record = record.clone().with_schema_ids_in_front(
-            self.source.key_format.is_registered(),
-            self.source.format.is_registered(),
-        );
+        let record = self.with_schema_ids(record);
 
         let mut change = if self.source.is_keyed() {
-            self.keyed_change(&record)
+            self.keyed_change(partition, &record)
                 .unwrap_or_else(|error| SourceChange {
                     key: None,
                     key_values: Vec::new(),
@@ -131,41 +162,71 @@ impl SourceDecoder {
         Ok(change)
     }
 
-    /// Checks the value of a record that is yet to be written, and returns the key that it needs.
-    pub(super) fn key_for(&self, value: &Bytes) -> Result<Option<Bytes>> {
+    /// Checks a record that is yet to be written, and returns the key that it needs.
+    pub(super) fn key_for(&self, record: &InputRecord) -> Result<Option<Bytes>> {
         let row = self
-            .row(Some(value), &[])?
+            .row(0, record, &[])?
             .ok_or_else(|| misfit("null is no row"))?;
-        if self.key.is_empty() {
-            return Ok(None);
-        }
+        self.source
+            .is_keyed()
+            .then(|| self.key_of(&row))
+            .transpose()
+    }
 
-        let key = Vec::from_iter(self.key.iter().map(|it| row[*it].clone()));
-        Ok(Some(self.keys.tombstone(&key)?.key))
+    /// Returns the columns for which a record's value has a field, or `None` if it has no fields.
+    pub(super) fn present_columns(
+        &self,
+        record: &InputRecord,
+        on_unknown: impl FnMut(&str),
+    ) -> Option<Vec<usize>> {
+        let record = self.with_schema_ids(record);
+        let bytes = record
+            .value
+            .as_ref()
+            .filter(|_| self.source.format != RecordFormat::Text)?;
+        let (text, _) = self.text_of(bytes, self.source.format).ok()?;
+
+        let mut fields = vec![Field::default(); self.columns.len()];
+        let has_row = self.find_fields(&text, &mut fields, on_unknown).ok()?;
+        has_row.then(|| {
+            (0..fields.len())
+                .filter(|it| fields[*it].is_present())
+                .collect()
+        })
+    }
+
+    fn with_schema_ids<'r>(&self, record: &'r InputRecord) -> Cow<'r, InputRecord> {
+        if self.codecs.is_none() {
+            return Cow::Borrowed(record);
+        }
+        Cow::Owned(record.clone().with_schema_ids_in_front(
+            self.source.key_format.is_registered(),
+            self.source.format.is_registered(),
+        ))
     }
 
     fn appended_row(&self, partition: i32, record: &InputRecord) -> Result<Option<Vec<Value>>> {
-        let mut row = self
-            .row(record.value.as_ref(), &[])?
-            .ok_or_else(|| misfit("it is a deletion, and the source has no PRIMARY KEY"))?;
+        if let Some(start) = &self.source.start
+            && record.offset < start.offset(partition)
+        {
+            return Ok(None);
+        }
 
-        let time = (record.timestamp >= 0)
-            .then(|| Value::Timestamp(record.timestamp.saturating_mul(1000)));
-        row.extend([
-            time.unwrap_or_default(),
-            Value::Int(partition.into()),
-            Value::Int(record.offset),
-        ]);
-        Ok(Some(row))
+        match self.row(partition, record, &[])? {
+            None => Err(misfit(
+                "it is a deletion, and the source has no PRIMARY KEY",
+            )),
+            row => Ok(row),
+        }
     }
 
     /// Fails if the key cannot be read.
-    fn keyed_change(&self, record: &InputRecord) -> Result<SourceChange> {
+    fn keyed_change(&self, partition: i32, record: &InputRecord) -> Result<SourceChange> {
         let bytes = record.key.as_ref().ok_or_else(|| misfit("there is none"))?;
         let key = self.key_values(bytes)?;
         Ok(SourceChange {
             key: Some(self.keys.tombstone(&key)?.key),
-            row: self.row(record.value.as_ref(), &key),
+            row: self.row(partition, record, &key),
             key_values: key,
         })
     }
@@ -173,76 +234,219 @@ impl SourceDecoder {
     fn key_values(&self, bytes: &Bytes) -> Result<Vec<Value>> {
         let (text, conventions) = self.text_of(bytes, self.source.key_format)?;
         if self.source.key_format == RecordFormat::Text {
-            return Ok(vec![
-                self.cell(self.key[0], |it| self.text_value(&text, it.kind))?,
-            ]);
+            return Ok(vec![self.text_cell(self.key[0], &text)?]);
         }
 
-        let json = Json::parse(&text).map_err(|_| {
+        let mut fields = vec![Field::default(); self.columns.len()];
+        let mut members = 0;
+        let scanned = RawJson::scan(&text, |name, value| {
+            members += 1;
+            self.key_names.assign(&name, value, &mut fields);
+        });
+        let whole = scanned.map_err(|_| {
             misfit(format!(
                 "'{text:.80}' is no JSON; declare key_format = 'text'"
             ))
         })?;
+        if !matches!(whole, RawJson::Object(_)) {
+            members = 1;
+            fields[self.key[0]].value = whole;
+        }
 
         // With fewer columns than fields, different keys would overwrite each other.
-        let fields = if let Json::Object(members) = &json {
-            members.len()
-        } else {
-            1
-        };
-        if fields != self.key.len() {
+        if members != self.key.len() {
             return Err(misfit(format!(
                 "{text:.80} has other fields than the PRIMARY KEY"
             )));
         }
-
-        let read = |column: &Column| match &json {
-            Json::Object(_) => self.field(&json, column, conventions),
-            only => self.json_value(only, column.kind, conventions),
-        };
-        self.key.iter().map(|it| self.cell(*it, read)).collect()
+        let cell = |column: &usize| self.json_cell(*column, fields[*column].value, conventions);
+        self.key.iter().map(cell).collect()
     }
 
     /// Returns `None` for a deletion. What `key` has need not be in the value.
-    fn row(&self, value: Option<&Bytes>, key: &[Value]) -> Result<Option<Vec<Value>>> {
-        let Some(bytes) = value else {
+    fn row(
+        &self,
+        partition: i32,
+        record: &InputRecord,
+        key: &[Value],
+    ) -> Result<Option<Vec<Value>>> {
+        let Some(bytes) = &record.value else {
             return Ok(None);
         };
         let (text, conventions) = self.text_of(bytes, self.source.format)?;
+
+        let mut row = Vec::from_iter((0..self.layout.width).map(|_| Value::Null));
         if self.source.format == RecordFormat::Text {
-            return self
-                .cells(key, |it| self.text_value(&text, it.kind))
-                .map(Some);
+            self.read_text(&text, key, &mut row)?;
+        } else if !self.read_json(&text, conventions, key, &mut row)? {
+            return Ok(None);
         }
 
-        let json = Json::parse(&text).map_err(|error| misfit(format!("it is no JSON: {error}")))?;
-        let object = match self.source.envelope {
-            Envelope::Debezium if json != Json::Null => row_after(&json)?,
-            _ => &json,
+        for &(part, position) in &self.layout.parts {
+            row[position] = match part {
+                RecordPart::Time => record_parts::time(record),
+                RecordPart::Partition => Value::Int(partition.into()),
+                RecordPart::Offset => Value::Int(record.offset),
+                RecordPart::Key => record.key.as_deref().map(printable).into(),
+                RecordPart::Headers => record_parts::headers(&record.headers),
+                RecordPart::Value => {
+                    let parsed = query::Json::parse(&text);
+                    Value::Jsonb(parsed.unwrap_or_else(|_| json_string(text.as_bytes())))
+                }
+            };
+        }
+
+        if !self.layout.generated.is_empty() {
+            self.generate(key, &mut row)?;
+            row.truncate(self.layout.wanted);
+        }
+        Ok(Some(row))
+    }
+
+    fn read_text(&self, text: &str, key: &[Value], row: &mut [Value]) -> Result<()> {
+        for target in &self.layout.fields {
+            let value = match target.in_key(key) {
+                Some(value) => value.clone(),
+                None => self.text_cell(target.column, text)?,
+            };
+            target.put(value, row);
+        }
+        Ok(())
+    }
+
+    /// Returns `false` for a deletion.
+    fn read_json(
+        &self,
+        text: &str,
+        conventions: Conventions,
+        key: &[Value],
+        row: &mut [Value],
+    ) -> Result<bool> {
+        let mut on_stack = [Field::default(); FIELDS_ON_STACK];
+        let mut on_heap;
+        let fields = if self.columns.len() <= FIELDS_ON_STACK {
+            &mut on_stack[..]
+        } else {
+            on_heap = vec![Field::default(); self.columns.len()];
+            &mut on_heap[..]
         };
-        match object {
-            Json::Null => Ok(None),
-            Json::Object(_) => self
-                .cells(key, |it| self.field(object, it, conventions))
-                .map(Some),
+
+        let on_unknown = |name: &str| {
+            if self.source.warns_of_new_fields {
+                self.findings.note_new_field(name);
+            }
+        };
+        if !self.find_fields(text, fields, on_unknown)? {
+            return Ok(false);
+        }
+
+        for target in &self.layout.fields {
+            let json = fields[target.column].value;
+            let value = match target.in_key(key) {
+                Some(in_key) => self.key_cell(target.column, in_key, json, conventions),
+                None if self.may_skip(target, json, conventions) => continue,
+                None => self.json_cell(target.column, json, conventions)?,
+            };
+            target.put(value, row);
+        }
+        Ok(true)
+    }
+
+    /// Returns `false` for a deletion.
+    #[inline]
+    fn find_fields<'t>(
+        &self,
+        text: &'t str,
+        fields: &mut [Field<'t>],
+        on_unknown: impl FnMut(&str),
+    ) -> Result<bool> {
+        let object = match self.source.envelope {
+            Envelope::Debezium => row_after(text)?,
+            Envelope::Append | Envelope::Upsert => text,
+        };
+        match self.value_names.fill(object, fields, on_unknown)? {
+            RawJson::Object(_) => Ok(true),
+            RawJson::Null => Ok(false),
             _ => Err(misfit(format!("{text:.80} is no object"))),
         }
     }
 
-    fn field(&self, object: &Json<'_>, column: &Column, conventions: Conventions) -> Result<Value> {
-        let spelled = |name: &str| {
-            let is_twin =
-                |it: &Column| it.name != column.name && it.name.eq_ignore_ascii_case(name);
-            member(object, name).filter(|_| !self.columns.iter().any(is_twin))
-        };
+    #[inline]
+    fn may_skip(&self, target: &Target, json: RawJson<'_>, conventions: Conventions) -> bool {
+        let column = &self.columns[target.column];
+        target.position.is_none()
+            && column.modifier < 0
+            && !conventions.is_debezium()
+            && shortcuts::surely_fits(json, column.kind)
+    }
 
-        let mut found = object.get(&column.name).or_else(|| spelled(&column.name));
-        if found.is_none() && conventions == Conventions::Protobuf {
-            found = spelled(&column.name.replace('_', ""));
+    /// Computes all generated columns, because a record is bad if one of them fails.
+    fn generate(&self, key: &[Value], row: &mut Vec<Value>) -> Result<()> {
+        let idle = self.evaluators.lock().pop();
+        let mut evaluator = idle.unwrap_or_else(|| evaluator(0));
+
+        for (target, expression) in &self.layout.generated {
+            let value = match target.in_key(key) {
+                Some(value) => value.clone(),
+                None => {
+                    let values = evaluator.values(slice::from_ref(expression), row);
+                    self.cell(target.column, values.map(|mut it| it.remove(0)))?
+                }
+            };
+            target.put(value, row);
         }
-        found.map_or(Ok(Value::Null), |json| {
-            self.json_value(json, column.kind, conventions)
-        })
+
+        self.evaluators.lock().push(evaluator);
+        Ok(())
+    }
+
+    /// Returns a column of the primary key. If the record's value disagrees, its key wins.
+    fn key_cell(
+        &self,
+        index: usize,
+        in_key: &Value,
+        json: RawJson<'_>,
+        conventions: Conventions,
+    ) -> Value {
+        let column = &self.columns[index];
+        if json != RawJson::Null {
+            let written = self.json_cell(index, json, conventions);
+            match written.ok().filter(|it| it == in_key) {
+                // Equal keys have equal bytes, so only the value may tell 1.50 from 1.5.
+                Some(written) if column.kind == Type::Numeric => return written,
+                Some(_) => {}
+                None => self.findings.note_key_conflict(&column.name),
+            }
+        }
+        in_key.clone()
+    }
+
+    #[inline]
+    fn json_cell(
+        &self,
+        index: usize,
+        json: RawJson<'_>,
+        conventions: Conventions,
+    ) -> Result<Value> {
+        let column = &self.columns[index];
+        if !conventions.is_debezium()
+            && let Some(value) = shortcuts::convert(json, column.kind)
+        {
+            let is_final = column.modifier < 0 && !value.is_null();
+            return if is_final {
+                Ok(value)
+            } else {
+                self.cell(index, Ok(value))
+            };
+        }
+        self.cell(
+            index,
+            self.json_value(&json.to_tree(), column.kind, conventions),
+        )
+    }
+
+    fn text_cell(&self, index: usize, text: &str) -> Result<Value> {
+        self.cell(index, self.text_value(text, self.columns[index].kind))
     }
 
     fn json_value(&self, json: &Json<'_>, kind: Type, conventions: Conventions) -> Result<Value> {
@@ -270,26 +474,11 @@ impl SourceDecoder {
         }
     }
 
-    fn cells(&self, key: &[Value], read: impl Fn(&Column) -> Result<Value>) -> Result<Vec<Value>> {
-        let cell = |index: usize| match self.key.iter().zip(key).find(|(it, _)| **it == index) {
-            // Equal keys have equal bytes, so only the value may tell 1.50 from 1.5.
-            Some((_, value))
-                if self.columns[index].kind == Type::Numeric
-                    && self.source.format != RecordFormat::Text =>
-            {
-                let written = self.cell(index, &read).ok().filter(|it| it == value);
-                Ok(written.unwrap_or_else(|| value.clone()))
-            }
-            Some((_, value)) => Ok(value.clone()),
-            None => self.cell(index, &read),
-        };
-        (0..self.columns.len()).map(cell).collect()
-    }
-
-    fn cell(&self, index: usize, read: impl Fn(&Column) -> Result<Value>) -> Result<Value> {
+    /// Applies a column's modifier and its `NOT NULL`, and names it in an error.
+    fn cell(&self, index: usize, value: Result<Value>) -> Result<Value> {
         let column = &self.columns[index];
         let is_required = self.source.description.columns[index].rules.is_required;
-        match read(column).and_then(|it| it.fitted(column.kind, column.modifier)) {
+        match value.and_then(|it| it.fitted(column.kind, column.modifier)) {
             Ok(Value::Null) if is_required => Err(misfit(format!(
                 "column \"{}\" must not be null",
                 column.name
@@ -330,8 +519,12 @@ impl SourceDecoder {
                 }
                 return Ok((json.into(), Conventions::Protobuf));
             }
+            (RecordFormat::JsonSchema, _) if let Some((_, json)) = SchemaId::split(bytes) => {
+                (str::from_utf8(json).map_err(misfit)?.into(), false)
+            }
             (RecordFormat::Json, _)
-                if let Some(both) = WithSchema::parse(bytes)
+                if WithSchema::may_be(bytes)
+                    && let Some(both) = WithSchema::parse(bytes)
                     && !self.declares_wrapper() =>
             {
                 (both.payload().map_err(misfit)?.into(), both.has_schema())
@@ -349,15 +542,26 @@ impl SourceDecoder {
 }
 
 /// Returns the row after one of Debezium's events, which is null for a deletion.
-fn row_after<'j>(event: &'j Json<'j>) -> Result<&'j Json<'j>> {
-    let Some(Json::String(operation)) = event.get("op") else {
+fn row_after(event: &str) -> Result<&str> {
+    let mut operation = RawJson::Null;
+    let mut after = RawJson::Null;
+    let scanned = RawJson::scan(event, |name, value| match &*name {
+        "op" => operation = value,
+        "after" => after = value,
+        _ => {}
+    });
+    if scanned.map_err(|error| misfit(format!("it is no JSON: {error}")))? == RawJson::Null {
+        return Ok(event);
+    }
+
+    let Json::String(operation) = operation.to_tree() else {
         return Err(misfit(
             "it is no event of Debezium, because it has no field op",
         ));
     };
-    match (&**operation, event.get("after")) {
-        ("d", _) => Ok(&Json::Null),
-        ("c" | "r" | "u", Some(row @ Json::Object(_))) => Ok(row),
+    match (&*operation, after) {
+        ("d", _) => Ok("null"),
+        ("c" | "r" | "u", RawJson::Object(row)) => Ok(row),
         _ => Err(misfit(format!(
             "the event '{operation:.20}' has no row in its field after"
         ))),

@@ -1,8 +1,9 @@
 //! Pure: the options after `FROM KAFKA` and `FROM WEBHOOK`.
+use super::{expressions::generated_columns, webhook::proof::compile_check};
 use crate::catalog::{
     source::{
-        DeclaredSource, Envelope, Proof, ProofMethod, RecordFormat, SourceWriter, TimestampUnit,
-        TopicSource, Webhook,
+        DeclaredSource, Envelope, Proof, ProofMethod, RecordFormat, SecretEncoding, SourceStart,
+        SourceWriter, TimestampUnit, TopicSource, Webhook,
     },
     watermark::{
         DEFAULT_IDLE_TIMEOUT_MICROS, DEFAULT_MAX_AHEAD_MICROS, SourceWatermark, UNLIMITED,
@@ -28,6 +29,26 @@ pub(crate) const FORMATS: [(&str, RecordFormat); 4] = [
     ("protobuf", RecordFormat::Protobuf),
 ];
 
+/// A source also reads a format that nothing here writes.
+pub(crate) const SOURCE_FORMATS: [(&str, RecordFormat); 5] = {
+    let [json, avro, text, protobuf] = FORMATS;
+    [
+        json,
+        avro,
+        text,
+        protobuf,
+        ("json_schema", RecordFormat::JsonSchema),
+    ]
+};
+
+const NEW_FIELDS: [(&str, bool); 2] = [("warn", true), ("ignore", false)];
+
+const SECRET_ENCODINGS: [(&str, SecretEncoding); 3] = [
+    ("text", SecretEncoding::Text),
+    ("base64", SecretEncoding::Base64),
+    ("hex", SecretEncoding::Hex),
+];
+
 pub(crate) const ENVELOPES: [(&str, Envelope); 3] = [
     ("append", Envelope::Append),
     ("upsert", Envelope::Upsert),
@@ -42,16 +63,45 @@ const TIMESTAMP_UNITS: [(&str, TimestampUnit); 4] = [
 ];
 
 impl TopicSource {
-    /// Returns its options about times that differ from their defaults.
-    pub(crate) fn time_options(&self) -> Vec<(&'static str, String)> {
+    /// Returns its options beside topic, formats and envelope that differ from their defaults.
+    pub(crate) fn further_options(&self) -> Vec<(&'static str, String)> {
         let unit = self.timestamp_unit.map(|it| name_in(&TIMESTAMP_UNITS, &it));
         let mut options = self.watermark_options();
         options.extend(unit.map(|it| ("timestamp_unit", it.to_owned())));
+
+        if let Some(start) = &self.start {
+            let text = match start.time_micros {
+                Some(micros) => Value::Timestamp(micros).to_text(Type::TimestampTz, &Zone::utc()),
+                None => "latest".to_owned(),
+            };
+            options.push(("start", text));
+        }
+        if self.warns_of_new_fields {
+            options.push(("new_fields", "warn".to_owned()));
+        }
         options
     }
 }
 
-/// Returns what a statement declares. `usual_topic` counts if it names none.
+impl Proof {
+    /// Returns its options beside the secret.
+    pub(crate) fn further_options(&self) -> Vec<(&'static str, String)> {
+        let mut options = vec![("header", self.header.clone())];
+        if !self.encoding.is_text() {
+            let encoding = name_in(&SECRET_ENCODINGS, &self.encoding);
+            options.push(("secret_encoding", encoding.to_owned()));
+        }
+        options
+    }
+}
+
+/// Returns an option of a statement, and refuses those that no such source has.
+pub(crate) fn plain_option<'a>(create: &'a CreateSource, name: &str) -> Result<Option<&'a str>> {
+    Options::new(create)?.plain(name)
+}
+
+/// Returns what a statement declares. `usual_topic` counts if it names none. A start still lacks
+/// its offsets.
 pub(crate) fn declare(
     create: &CreateSource,
     description: Description,
@@ -69,25 +119,33 @@ pub(crate) fn declare(
         Envelope::Upsert
     };
 
-    let format = options.one_of("format", &FORMATS)?.unwrap_or(usual_format);
-    let rows = TopicSource {
+    let format = options
+        .one_of("format", &SOURCE_FORMATS)?
+        .unwrap_or(usual_format);
+    let mut rows = TopicSource {
         topic: options.plain("topic")?.unwrap_or(usual_topic).to_owned(),
         description,
         format,
-        key_format: options.one_of("key_format", &FORMATS)?.unwrap_or(format),
+        key_format: options
+            .one_of("key_format", &SOURCE_FORMATS)?
+            .unwrap_or(format),
         envelope: options
             .one_of("envelope", &ENVELOPES)?
             .unwrap_or(usual_envelope),
         watermark: options.watermark(create.table.watermark.as_ref())?,
         timestamp_unit: options.one_of("timestamp_unit", &TIMESTAMP_UNITS)?,
+        start: options.start()?,
+        generated: Vec::new(),
+        warns_of_new_fields: options.one_of("new_fields", &NEW_FIELDS)?.unwrap_or(false),
     };
+    rows.generated = generated_columns(create, &rows)?;
     check_columns(&rows)?;
     check_watermark(&rows)?;
 
     let writer = match create.system {
         SourceSystem::Kafka => SourceWriter::Kafka,
         SourceSystem::Webhook => SourceWriter::Webhook(Webhook {
-            proof: options.proof()?,
+            proof: options.proof(create.check.as_deref())?,
             max_body_bytes: options.max_body_bytes()?,
         }),
     };
@@ -119,11 +177,13 @@ fn check_columns(source: &TopicSource) -> Result<()> {
         "this envelope needs a PRIMARY KEY, with the fields of the records' keys"
     } else if !source.is_keyed() && !key.is_empty() {
         "a source with a PRIMARY KEY has the envelope upsert or debezium"
+    } else if source.is_keyed() && source.start.is_some() {
+        "a source with a PRIMARY KEY has no start, because it needs the last record of every key"
     } else if (is_text || source.format == RecordFormat::Protobuf)
         && source.envelope == Envelope::Debezium
     {
         "the envelope debezium needs the format json or avro"
-    } else if is_text && columns.len() != key.len() + 1 {
+    } else if is_text && columns.len() != key.len() + source.generated.len() + 1 {
         "the format text needs exactly one column besides the key"
     } else if source.key_format == RecordFormat::Text && key.len() > 1 {
         "the key format text needs a key of one column"
@@ -187,6 +247,8 @@ impl<'a> Options<'a> {
                 "format",
                 "key_format",
                 "envelope",
+                "start",
+                "new_fields",
                 "idle_timeout",
                 "max_ahead",
                 "timestamp_unit",
@@ -196,6 +258,8 @@ impl<'a> Options<'a> {
                 "token",
                 "hmac",
                 "header",
+                "secret_encoding",
+                "new_fields",
                 "max_body_bytes",
                 "idle_timeout",
                 "max_ahead",
@@ -246,7 +310,37 @@ impl<'a> Options<'a> {
         }))
     }
 
-    fn proof(&self) -> Result<Option<Proof>> {
+    fn start(&self) -> Result<Option<SourceStart>> {
+        let text = self.plain("start")?.unwrap_or("earliest");
+        let time_micros = match text.to_ascii_lowercase().as_str() {
+            "earliest" => return Ok(None),
+            "latest" => None,
+            _ if let Ok(time) = Value::parse(text, Type::TimestampTz, &Zone::utc()) => {
+                Some(time.as_int())
+            }
+            _ => {
+                return Err(
+                    invalid(format!("invalid value for parameter \"start\": {text}")).with_hint(
+                        "Give 'earliest', 'latest', or a time such as '2026-01-31 10:00+01'.",
+                    ),
+                );
+            }
+        };
+        Ok(Some(SourceStart {
+            time_micros,
+            topic_id: None,
+            offsets: Vec::new(),
+        }))
+    }
+
+    fn proof(&self, check: Option<&str>) -> Result<Option<Proof>> {
+        let encoding = self.one_of("secret_encoding", &SECRET_ENCODINGS)?;
+        if (check.is_some() || encoding.is_some()) && self.secret("hmac")?.is_none() {
+            return Err(invalid(
+                "CHECK and secret_encoding need the option hmac = SECRET '...'",
+            ));
+        }
+
         let header = self.plain("header")?;
         let (method, secret, usual_header) = match (self.secret("token")?, self.secret("hmac")?) {
             (Some(secret), None) => (ProofMethod::Token, secret, "Authorization"),
@@ -267,6 +361,8 @@ impl<'a> Options<'a> {
             method,
             header: header.to_owned(),
             secret: secret.to_owned(),
+            encoding: encoding.unwrap_or_default(),
+            check: check.map(compile_check).transpose()?.map(Box::new),
         }))
     }
 

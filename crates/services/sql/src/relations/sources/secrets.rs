@@ -2,7 +2,12 @@
 //!
 //! Any user can write a reference. So it reaches only what the operator has set aside for that, and
 //! not the server's own passwords.
-use crate::{context::environment::Environment, engine::find_setting};
+use crate::{
+    catalog::source::{Proof, SecretEncoding},
+    context::environment::Environment,
+    engine::find_setting,
+};
+use base64::{Engine, prelude::BASE64_STANDARD_NO_PAD};
 use client::{Properties, TopicPattern};
 use std::{fs, io, path::Path};
 
@@ -30,10 +35,34 @@ pub(crate) enum Error {
     Unreadable(String, io::ErrorKind),
     #[error("the secret {0} is not set on this server, or is empty")]
     Empty(String),
+    #[error("the secret {0} does not have this secret_encoding")]
+    Undecodable(String),
+}
+
+/// Returns the token or the key of a webhook.
+pub(crate) fn key_of(environment: &Environment, proof: &Proof) -> Result<Vec<u8>, Error> {
+    let secret = resolve(environment, &proof.secret)?;
+
+    // Senders put a label before their keys, as in `whsec_...`. Neither encoding has an underscore.
+    let text = String::from_utf8_lossy(&secret);
+    let digits = match text.split_once('_') {
+        Some((label, digits)) if label.bytes().all(|it| it.is_ascii_lowercase()) => digits,
+        _ => &text,
+    };
+
+    let key = match proof.encoding {
+        SecretEncoding::Text => return Ok(secret),
+        SecretEncoding::Base64 => BASE64_STANDARD_NO_PAD
+            .decode(digits.trim_end_matches('='))
+            .ok(),
+        SecretEncoding::Hex => base::hex::from_hex(digits),
+    };
+    key.filter(|it| !it.is_empty())
+        .ok_or_else(|| Error::Undecodable(proof.secret.clone()))
 }
 
 /// Reads a file at each call, so that a new secret needs no restart.
-pub(crate) fn resolve(environment: &Environment, reference: &str) -> Result<Vec<u8>, Error> {
+fn resolve(environment: &Environment, reference: &str) -> Result<Vec<u8>, Error> {
     let is_plain = |name: &str| {
         name.bytes()
             .all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it))

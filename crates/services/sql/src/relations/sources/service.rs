@@ -2,21 +2,27 @@
 use super::{
     copy::{SourceCopy, namespace},
     decoder::{BadRecords, SourceDecoder},
+    webhook::refusals::Refusals,
 };
 use crate::{
-    catalog::{definition::Extent, relation::RelationId, source::TopicSource},
+    catalog::{
+        definition::Extent,
+        relation::RelationId,
+        source::{SourceStart, TopicSource},
+    },
     cluster::{
         brokers::{NOT_READY, extent, system_error, topic_id, until_known},
+        first_offsets::first_offsets,
         topic_settings::{FlushedTopics, visible_settings},
     },
     context::environment::Environment,
     engine::{NewTopic, find_setting},
-    runtime::{outage::RegistryWait, storage::Storage},
+    runtime::{outage::RegistryWait, source_findings::Findings, storage::Storage},
 };
-use bytes::Bytes;
 use client::{
     Cluster, Producer,
-    producer::{Config, Record},
+    admin::OffsetSpec,
+    producer::{Config, Header, Record},
 };
 use parking_lot::Mutex;
 use query::{Error, Result, SqlState};
@@ -25,6 +31,7 @@ use std::{
     sync::{Arc, OnceLock},
     time::Duration,
 };
+use streams::InputRecord;
 use table::copy::{IndexList, Namespace, RowSnapshot};
 use tokio::sync::Mutex as AsyncMutex;
 
@@ -38,6 +45,7 @@ pub(crate) struct Sources {
     copies: Mutex<BTreeMap<String, Arc<AsyncMutex<Option<SourceCopy>>>>>,
     producer: OnceLock<Producer>,
     flushed: FlushedTopics,
+    pub refusals: Refusals,
 }
 
 /// A source up to the offsets that its topic had at one time.
@@ -50,12 +58,6 @@ pub(crate) struct SourceSnapshot {
     pub bad_records: BadRecords,
 }
 
-/// A record that a webhook has checked.
-pub(crate) struct NewRecord {
-    pub key: Option<Bytes>,
-    pub value: Bytes,
-}
-
 impl Sources {
     pub(crate) fn new(environment: &Arc<Environment>, storage: &Arc<Storage>) -> Self {
         Self {
@@ -64,6 +66,7 @@ impl Sources {
             copies: Mutex::default(),
             producer: OnceLock::new(),
             flushed: FlushedTopics::default(),
+            refusals: Refusals::default(),
         }
     }
 
@@ -93,8 +96,10 @@ impl Sources {
         let cluster = self.cluster()?;
         let source = decoder.source();
         if !source.is_keyed() {
+            let mut extent = extent(cluster, &source.topic).await?;
+            source.skip_to_start(&mut extent)?;
             return Ok(SourceSnapshot {
-                extent: extent(cluster, &source.topic).await?,
+                extent,
                 keyed_rows: None,
                 bad_records: BadRecords::default(),
             });
@@ -134,6 +139,7 @@ impl Sources {
             Box::pin(copy.read(cluster, decoder, &present.ends, now_ms)).await?;
         }
 
+        decoder.findings().merge(&copy.rows.checkpoint().findings);
         copy.rows.update_indexes(indexes).await?;
         Ok(SourceSnapshot {
             extent: present,
@@ -143,8 +149,13 @@ impl Sources {
     }
 
     /// Warns if retention removes the rows of a source with a key.
-    pub(crate) async fn expiry_warning(&self, source: &TopicSource) -> Result<Option<String>> {
-        if !source.is_keyed() {
+    pub(crate) async fn expiry_warning(
+        &self,
+        source: &TopicSource,
+        findings: &Findings,
+    ) -> Result<Option<String>> {
+        // If the records' keys mean something else, compaction would delete an application's events.
+        if !source.is_keyed() || findings.key_conflict.is_some() {
             return Ok(None);
         }
 
@@ -155,6 +166,45 @@ impl Sources {
             found => found.map_err(system_error)?,
         };
         Ok(expires(&settings).then(|| expiry_message(topic)))
+    }
+
+    /// Gives a start its offsets. A replacement with the same start keeps those of `earlier`.
+    pub(crate) async fn fix_start(
+        &self,
+        topic: &str,
+        start: &mut SourceStart,
+        earlier: Option<&SourceStart>,
+    ) -> Result<()> {
+        let cluster = self.cluster()?;
+        let Some(id) = topic_id(cluster, topic).await? else {
+            return Ok(());
+        };
+        if let Some(earlier) = earlier
+            && earlier.time_micros == start.time_micros
+            && earlier.belongs_to(&id)
+        {
+            start.clone_from(earlier);
+            return Ok(());
+        }
+
+        // Records have whole milliseconds, and negative times have other meanings in a request.
+        let millis = |micros: i64| micros.max(0).unsigned_abs().div_ceil(1000) as i64;
+        let spec = match start.time_micros.map(millis) {
+            None => OffsetSpec::Latest,
+            Some(time) if time <= self.environment.now() => OffsetSpec::Timestamp(time),
+            Some(_) => {
+                let error = Error::new(
+                    SqlState::INVALID_PARAMETER_VALUE,
+                    "the start is in the future",
+                );
+                return Err(error.with_hint("A time without a zone is in UTC. For new records only, write start = 'latest'."));
+            }
+        };
+        start.offsets = first_offsets(cluster, topic, spec, "start")
+            .await
+            .map_err(system_error)?;
+        start.topic_id = Some(id);
+        Ok(())
     }
 
     pub(crate) async fn has_topic(&self, source: &TopicSource) -> Result<bool> {
@@ -195,7 +245,7 @@ impl Sources {
     }
 
     /// Returns when the brokers have acknowledged all records. After an error, they may have some.
-    pub(crate) async fn write(&self, source: &TopicSource, records: &[NewRecord]) -> Result<()> {
+    pub(crate) async fn write(&self, source: &TopicSource, records: &[InputRecord]) -> Result<()> {
         // The brokers might create it again, with their own retention.
         let topic = &source.topic;
         let cluster = self.cluster()?;
@@ -213,16 +263,19 @@ impl Sources {
         let producer = self
             .producer
             .get_or_init(|| Producer::new(cluster, Config::default()));
-        let timestamp = Some(self.environment.now());
         let mut deliveries = Vec::new();
-        for NewRecord { key, value } in records {
+        for new in records {
+            let headers = Vec::from_iter(new.headers.iter().map(|(name, value)| Header {
+                key: name.as_bytes(),
+                value: value.as_deref(),
+            }));
             let record = Record {
                 topic,
                 partition: None,
-                timestamp,
-                key: key.as_deref(),
-                value: Some(value),
-                headers: &[],
+                timestamp: Some(new.timestamp),
+                key: new.key.as_deref(),
+                value: new.value.as_deref(),
+                headers: &headers,
             };
             deliveries.push(producer.send(record).await.map_err(system_error)?);
         }

@@ -1,4 +1,5 @@
 //! Pure: turns JSON into the value of a column. It guesses no unit and no scale.
+use super::protobuf::message_text;
 use crate::{catalog::source::TimestampUnit, format::json::Json};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use query::{Error, Result, SqlState, Type, Value, Zone};
@@ -18,19 +19,22 @@ pub(super) const DAYS: RangeInclusive<i64> = -719_162..=2_932_896;
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Conventions {
     Plain,
-    /// Its names are in `lowerCamelCase`.
+    /// Its decimals, dates and times of day are messages.
     Protobuf,
     /// A schema has turned its decimals into numbers and its times into text.
     Debezium,
     DebeziumWithoutSchema,
 }
 
+impl Conventions {
+    pub(super) fn is_debezium(self) -> bool {
+        matches!(self, Self::Debezium | Self::DebeziumWithoutSchema)
+    }
+}
+
 pub(super) fn value_of(json: &Json<'_>, kind: Type, conventions: Conventions) -> Result<Value> {
     let parse = |text: &str| parse_text(text, kind);
-    let is_debezium = matches!(
-        conventions,
-        Conventions::Debezium | Conventions::DebeziumWithoutSchema
-    );
+    let is_debezium = conventions.is_debezium();
     let lacks_schema = conventions == Conventions::DebeziumWithoutSchema;
     if is_debezium && is_placeholder(json) {
         return Err(misfit(
@@ -78,6 +82,12 @@ pub(super) fn value_of(json: &Json<'_>, kind: Type, conventions: Conventions) ->
              set timestamp_unit for a timestamp"
         ))),
         (Json::Number(digits), _) => parse(digits),
+        (Json::Object(_), _)
+            if conventions == Conventions::Protobuf
+                && let Some(text) = message_text(json, kind) =>
+        {
+            parse(&text)
+        }
         _ => parse(&json.to_string()),
     }
 }
@@ -113,17 +123,6 @@ pub(super) fn parse_text(text: &str, kind: Type) -> Result<Value> {
         return Err(misfit("a text cannot have a zero byte"));
     }
     Value::parse(text, kind, &Zone::utc())
-}
-
-/// Returns the last member that has this name in any case.
-pub(super) fn member<'j>(object: &'j Json<'j>, name: &str) -> Option<&'j Json<'j>> {
-    let Json::Object(members) = object else {
-        return None;
-    };
-    let (_, value) = members
-        .iter()
-        .rfind(|(known, _)| known.eq_ignore_ascii_case(name))?;
-    Some(value)
 }
 
 /// Says why a record has no row.

@@ -60,7 +60,7 @@ impl Editor<'_> {
         require_kind(&old, Kind::Source)?;
 
         self.objects.relations.remove(&old.id);
-        self.create_source(create)?;
+        let details = self.put_source(create, old.source())?;
         let created = self
             .objects
             .relation(&old.schema, &old.name)
@@ -100,6 +100,6 @@ impl Editor<'_> {
         {
             self.bind_again(Relation::clone(reader))?;
         }
-        Ok(format!("Replaced the source {}.", old.full_name()))
+        Ok(format!("Replaced the source {}.{details}", old.full_name()))
     }
 }

@@ -4,18 +4,21 @@ use crate::{
     catalog::{
         objects::ksql_name,
         relation::{Relation, RelationKind},
-        source::{DeclaredSource, Webhook},
+        source::{DeclaredSource, TopicSource, Webhook},
     },
     engine::object_changes::duplicate,
     relations::sources::{options::declare, secrets},
     rights::read_only::check_topic,
+    runtime::source_findings::Findings,
     statements::commit::topic_names,
     topology::random_seed,
 };
 use postgres_wire::codes;
 use query::{
     Error, Result, SqlState, Type,
-    definition::{ColumnDefinition, CreateSource, CreateTable, Existing, SourceSystem, TEMPORARY},
+    definition::{
+        ColumnDefinition, CreateSource, CreateTable, Existing, Name, SourceSystem, TEMPORARY,
+    },
 };
 use web::Operation;
 
@@ -37,29 +40,82 @@ impl Editor<'_> {
                 Existing::Refuse | Existing::Replace => Err(duplicate(&name.name)),
             };
         }
+
+        let details = self.put_source(create, None)?;
+        let full_name = Name {
+            schema: Some(schema.clone()),
+            name: name.name.clone(),
+        };
+        let mut message = format!("Created the source {full_name}.{details}");
+        if create.system == SourceSystem::Webhook {
+            message += &format!(" It takes POST /sources/{schema}.{}.", name.name);
+        }
+        Ok(message)
+    }
+
+    /// Adds a source whose name is free. Returns the sentences about the columns that it has found.
+    pub(super) fn put_source(
+        &mut self,
+        create: &CreateSource,
+        replaced: Option<&DeclaredSource>,
+    ) -> Result<String> {
+        let name = &create.table.name;
+        let schema = self.schema_for(name);
         self.claim(&schema, &name.name)?;
 
-        let description = self.first_description(&with_columns(create)?)?;
-
+        let replaced = replaced.map(|it| &it.rows);
         let usual_topic = topic_names(&self.objects, &schema, &name.name)
             .next()
             .unwrap_or_default();
-        let source = declare(create, description, &usual_topic)?;
-        self.check_source(&source)?;
+        let expanded = create
+            .infers_columns()
+            .then(|| self.expand_star(create, &usual_topic, replaced))
+            .transpose()?;
+        let create = expanded.as_ref().map_or(create, |it| &it.create);
 
-        let is_webhook = source.webhook().is_some();
+        let description = self.first_description(&with_columns(create))?;
+        let mut source = declare(create, description, &usual_topic)?;
+        self.check_source(&source)?;
+        self.fix_start(&mut source.rows, replaced)?;
+        self.compare_with_topic(&source, replaced)?;
+
         let view = Relation::new(
             random_seed(),
             (&schema, &name.name),
             self.roles.new_privileges(),
             RelationKind::Source(source),
         );
-        let mut message = format!("Created the source {}.", view.full_name());
-        if is_webhook {
-            message += &format!(" It takes POST /sources/{}.{}.", view.schema, view.name);
-        }
         self.objects.put(self.for_team(view));
-        Ok(message)
+        Ok(expanded.map(|it| it.summary).unwrap_or_default())
+    }
+
+    fn fix_start(&self, source: &mut TopicSource, replaced: Option<&TopicSource>) -> Result<()> {
+        let Some(start) = &mut source.start else {
+            return Ok(());
+        };
+        let client = self.scope.client;
+        let earlier = replaced.and_then(|it| it.start.as_ref());
+        let fixed = client
+            .adhoc
+            .sources
+            .fix_start(&source.topic, start, earlier);
+        client.control.wait(Box::pin(fixed))?
+    }
+
+    fn compare_with_topic(
+        &mut self,
+        source: &DeclaredSource,
+        replaced: Option<&TopicSource>,
+    ) -> Result<()> {
+        let execution = &self.scope.execution;
+        let is_applied = self.scope.client.access.applies_file && replaced == Some(&source.rows);
+        if source.webhook().is_some() {
+            // Its creator may have no right to read the topic.
+            execution.warn_of_source(&source.rows, &Findings::default())?;
+        } else if !is_applied {
+            self.warnings.extend(execution.check_sample(&source.rows)?);
+        }
+        Ok(())
     }
 
     fn check_source(&self, source: &DeclaredSource) -> Result<()> {
@@ -71,10 +127,22 @@ impl Editor<'_> {
             None => execution.require(vec![Operation::Read.on_topic(topic)])?,
         }
 
+        // The servers of a headless service have shown that they can read its file.
+        if let Some(feature) = source.new_feature()
+            && client.adhoc.commands.file.get().is_none()
+        {
+            client.wait(
+                client
+                    .adhoc
+                    .features
+                    .require_events(&client.access, feature),
+            )?;
+        }
+
         let sources = &client.adhoc.sources;
         sources.decoder(&source.rows)?;
         if client.control.wait(sources.has_topic(&source.rows))?? {
-            execution.warn_of_expiry(&source.rows)
+            Ok(())
         } else if source.webhook().is_some() || client.access.applies_file {
             execution.require(vec![Operation::Create.on_topic(topic)])
         } else {
@@ -100,7 +168,7 @@ impl Editor<'_> {
         }
 
         if let Some(proof) = &webhook.proof {
-            secrets::resolve(&self.scope.client.adhoc.environment, &proof.secret)
+            secrets::key_of(&self.scope.client.adhoc.environment, proof)
                 .map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
         }
         Ok(())
@@ -108,22 +176,12 @@ impl Editor<'_> {
 }
 
 /// A webhook without columns has each body in one.
-pub(crate) fn with_columns(create: &CreateSource) -> Result<CreateTable> {
+pub(crate) fn with_columns(create: &CreateSource) -> CreateTable {
     let mut table = create.table.clone();
-    match create.system {
-        _ if !table.columns.is_empty() => {}
-        SourceSystem::Webhook => table.columns.push(ColumnDefinition {
-            name: "body".to_owned(),
-            kind: Type::Jsonb,
-            modifier: -1,
-            is_required: false,
-            default: None,
-            identity: None,
-        }),
-        SourceSystem::Kafka => {
-            return Err(unsupported("a source FROM KAFKA needs its columns")
-                .with_hint("SELECT * FROM topics.NAME shows the fields of a topic."));
-        }
+    if table.columns.is_empty() {
+        table
+            .columns
+            .push(ColumnDefinition::new("body", Type::Jsonb));
     }
-    Ok(table)
+    table
 }

@@ -8,10 +8,10 @@ use crate::{
         connectors::{ManagedConnector, Role},
         objects::{EVERYBODY, Objects, Privileges, ksql_name},
         relation::{Relation, RelationKind, Target, ViewQuery},
-        source::{DeclaredSource, ProofMethod},
+        source::{DeclaredSource, ProofMethod, TopicSource},
     },
     connectors::clause::{literal, options_clause},
-    relations::sources::options::{ENVELOPES, FORMATS, name_in},
+    relations::sources::options::{ENVELOPES, SOURCE_FORMATS, name_in},
     rights::roles::spelled_role,
     statements::scope::Scope,
 };
@@ -107,15 +107,19 @@ pub(super) fn relation(scope: &Scope<'_>, view: &Relation) -> Item {
         RelationKind::Source(source) => {
             let system = source.webhook().map_or("KAFKA", |_| "WEBHOOK");
             // Only a webhook without a list of columns takes each body as one value.
-            let takes_bodies =
-                source.webhook().is_some() && name_in(&FORMATS, &source.rows.format) == "text";
+            let takes_bodies = source.webhook().is_some()
+                && name_in(&SOURCE_FORMATS, &source.rows.format) == "text";
             let list = if takes_bodies {
                 String::new()
             } else {
-                columns(&source.rows.description, source.rows.watermark_clause()) + " "
+                columns(&source.rows.description, Some(&source.rows)) + " "
             };
+            let check = source
+                .webhook()
+                .and_then(|it| it.proof.as_ref()?.check.as_ref());
+            let check = check.map_or(String::new(), |it| format!("\nCHECK ({})", it.text));
             format!(
-                "CREATE SOURCE {name} {list}FROM {system}{};",
+                "CREATE SOURCE {name} {list}FROM {system}{}{check};",
                 options_clause(&view.name, &source_options(source))
             )
         }
@@ -202,8 +206,12 @@ fn view_statement(scope: &Scope<'_>, view: &Relation, query: &ViewQuery) -> Stri
     )
 }
 
-fn columns(table: &Description, watermark: Option<String>) -> String {
+fn columns(table: &Description, source: Option<&TopicSource>) -> String {
     let mut items = Vec::from_iter(table.columns.iter().filter(|it| !it.is_hidden).map(column));
+    for generated in source.iter().flat_map(|it| &it.generated) {
+        items[generated.column] += &format!(" GENERATED ALWAYS AS ({})", generated.expression.text);
+    }
+
     let key = Vec::from_iter(
         table
             .key_positions()
@@ -220,7 +228,7 @@ fn columns(table: &Description, watermark: Option<String>) -> String {
             it.condition.text
         )
     }));
-    items.extend(watermark);
+    items.extend(source.and_then(TopicSource::watermark_clause));
     format!("(\n  {}\n)", items.join(",\n  "))
 }
 
@@ -254,13 +262,15 @@ fn source_options(source: &DeclaredSource) -> Vec<(String, OptionValue)> {
                 ProofMethod::Hmac => "hmac",
             };
             options.push((method.to_owned(), OptionValue::Secret(proof.secret.clone())));
-            options.push(plain("header", &proof.header));
+            for (name, value) in proof.further_options() {
+                options.push(plain(name, &value));
+            }
         }
     } else {
-        options.push(plain("format", name_in(&FORMATS, &rows.format)));
+        options.push(plain("format", name_in(&SOURCE_FORMATS, &rows.format)));
         options.extend(
             (rows.key_format != rows.format)
-                .then(|| plain("key_format", name_in(&FORMATS, &rows.key_format))),
+                .then(|| plain("key_format", name_in(&SOURCE_FORMATS, &rows.key_format))),
         );
         options.extend(
             rows.is_keyed()
@@ -268,7 +278,7 @@ fn source_options(source: &DeclaredSource) -> Vec<(String, OptionValue)> {
         );
     }
     options.extend(
-        rows.time_options()
+        rows.further_options()
             .iter()
             .map(|(name, value)| plain(name, value)),
     );

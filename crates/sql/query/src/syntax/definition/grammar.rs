@@ -156,12 +156,7 @@ impl Parser<'_> {
             Kind::Index => Change::CreateIndex(self.create_index(existing, is_unique)?),
             Kind::Table if !replaces && self.has_only_columns() => {
                 let table = self.create_table(existing)?;
-                if table.watermark.is_some() {
-                    fail!(
-                        FEATURE_NOT_SUPPORTED,
-                        "a table has no watermark, because its rows can change; use CREATE SOURCE"
-                    );
-                }
+                table.refuse_source_clauses()?;
                 Change::CreateTable(table)
             }
             Kind::Table

@@ -1,4 +1,4 @@
-//! `CREATE SOURCE name [(columns)] FROM system [(options)]`.
+//! `CREATE SOURCE name [(columns)] FROM system [(options)] [CHECK (condition)]`.
 use super::{table::CreateTable, tree::Existing};
 use crate::{
     Result,
@@ -15,6 +15,15 @@ pub struct CreateSource {
     pub system: SourceSystem,
     /// The names and values after that.
     pub options: Vec<(String, OptionValue)>,
+    /// What must be true for each request to a webhook.
+    pub check: Option<String>,
+}
+
+impl CreateSource {
+    /// Whether it takes columns from the records of its topic.
+    pub fn infers_columns(&self) -> bool {
+        self.table.has_star || (self.system == SourceSystem::Kafka && self.table.columns.is_empty())
+    }
 }
 
 /// Where the rows of a source come from.
@@ -53,10 +62,18 @@ impl Parser<'_> {
                 or without a schema and columns FROM POSTGRES or FROM MYSQL")
         };
 
+        let options = self.system_options()?;
+        let mut check = None;
+        if system == SourceSystem::Webhook && self.eat("check (") {
+            check = Some(self.expression_text(&[")"])?);
+            self.expect(")")?;
+        }
+
         Ok(CreateSource {
             table,
             system,
-            options: self.system_options()?,
+            options,
+            check,
         })
     }
 

@@ -1,0 +1,133 @@
+//! Pure: takes a record apart, for sources and for the schema `topics`.
+//!
+//! JSON is read in one pass, without a tree. What a value that does not fit means is left to the
+//! callers: a source has no row for it, and `topics` has NULL.
+use crate::{eval::RowError, format::json::Json};
+use query::{Type, Value, Zone};
+use schema::json::{self, Dialect, Reader, Token};
+use std::{borrow::Cow, collections::BTreeMap};
+use streams::InputRecord;
+
+/// A JSON value whose syntax is checked. It borrows all its text.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) enum RawJson<'a> {
+    #[default]
+    Null,
+    Boolean(bool),
+    Number(&'a str),
+    /// The content of a string that has neither an escape nor a control character.
+    PlainString(&'a str),
+    /// The whole text of any other string, or of an array.
+    Other(&'a str),
+    /// The whole text of an object.
+    Object(&'a str),
+}
+
+impl<'a> RawJson<'a> {
+    /// Reads a text that is exactly one value. If that is an object, `visit` gets its members.
+    #[inline]
+    pub(crate) fn scan(
+        text: &'a str,
+        mut visit: impl FnMut(Cow<'a, str>, Self),
+    ) -> Result<Self, RowError> {
+        let mut reader = Reader::from_text(text, &Dialect::SQL);
+        let value = if text.trim_ascii_start().starts_with('{') {
+            reader.token()?;
+            let mut is_first = true;
+            while let Some(name) = reader.key(&mut is_first)? {
+                visit(name, Self::read(text, &mut reader)?);
+            }
+            Self::Object(text)
+        } else {
+            Self::read(text, &mut reader)?
+        };
+
+        reader.finish()?;
+        Ok(value)
+    }
+
+    pub(crate) fn to_tree(self) -> Json<'a> {
+        match self {
+            Self::Null => Json::Null,
+            Self::Boolean(truth) => Json::Boolean(truth),
+            Self::Number(digits) => Json::Number(digits),
+            Self::PlainString(text) => Json::String(text.into()),
+            Self::Other(text) | Self::Object(text) => {
+                Json::parse(text).expect("the scan has checked this text")
+            }
+        }
+    }
+
+    #[inline]
+    fn read(text: &'a str, reader: &mut Reader<'a>) -> Result<Self, json::Error> {
+        let start = reader.position();
+        let mut is_first = true;
+        Ok(match reader.token()? {
+            Token::Null => Self::Null,
+            Token::Boolean(truth) => Self::Boolean(truth),
+            Token::Number(digits) => Self::Number(digits),
+            Token::String(Cow::Borrowed(content)) => Self::PlainString(content),
+            Token::String(Cow::Owned(_)) => Self::Other(&text[start..reader.position()]),
+            Token::Array => {
+                while reader.element(&mut is_first)? {
+                    reader.skip()?;
+                }
+                Self::Other(&text[start..reader.position()])
+            }
+            Token::Object => {
+                while reader.key(&mut is_first)?.is_some() {
+                    reader.skip()?;
+                }
+                Self::Object(&text[start..reader.position()])
+            }
+        })
+    }
+}
+
+/// Returns `rowtime`.
+pub(crate) fn time(record: &InputRecord) -> Value {
+    match record.timestamp {
+        ..0 => Value::Null,
+        millis => Value::Timestamp(millis.saturating_mul(1000)),
+    }
+}
+
+/// Returns `rowheaders`.
+pub(crate) fn headers(headers: &streams::Headers) -> Value {
+    let members = headers.iter().map(|(name, value)| {
+        let value = value.as_deref().map_or(query::Json::Null, json_string);
+        (printable(name.as_bytes()), value)
+    });
+    Value::Jsonb(grouped_object(members))
+}
+
+/// Returns an object. A name that comes several times has an array of its values.
+pub(crate) fn grouped_object(
+    members: impl IntoIterator<Item = (String, query::Json)>,
+) -> query::Json {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for (name, value) in members {
+        groups.entry(name).or_default().push(value);
+    }
+
+    let entries = groups
+        .into_iter()
+        .map(|(name, mut values)| match values.len() {
+            1 => (name.into(), values.remove(0)),
+            _ => (name.into(), query::Json::Array(values.into())),
+        });
+    query::Json::object(entries.collect())
+}
+
+/// Returns any bytes as a string of `jsonb`. `rowvalue` is one if the value is no JSON.
+pub(crate) fn json_string(bytes: &[u8]) -> query::Json {
+    query::Json::String(printable(bytes).into())
+}
+
+/// Returns text as it is, and other bytes in the form of `bytea`.
+pub(crate) fn printable(bytes: &[u8]) -> String {
+    match str::from_utf8(bytes) {
+        Ok(text) if !text.contains('\0') => text.to_owned(),
+        _ => Value::Bytes(bytes.into()).to_text(Type::Bytea, &Zone::utc()),
+    }
+}

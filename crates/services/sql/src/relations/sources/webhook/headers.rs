@@ -1,0 +1,118 @@
+//! Pure: chooses the headers of a request that its records keep.
+use crate::catalog::source::Proof;
+use bytes::Bytes;
+use streams::{Header, Headers};
+use web::HeaderMap;
+
+/// Those that describe the transfer, and not the event. A referrer's address can have a token.
+const OF_TRANSFER: [&str; 11] = [
+    "accept",
+    "accept-encoding",
+    "connection",
+    "content-encoding",
+    "content-length",
+    "expect",
+    "host",
+    "keep-alive",
+    "referer",
+    "te",
+    "transfer-encoding",
+];
+
+/// Senders and proxies invent names for credentials, so any name with such a part is left out.
+const CREDENTIAL_PARTS: [&str; 15] = [
+    "apikey",
+    "assertion",
+    "authentic",
+    "authoriz",
+    "cookie",
+    "credential",
+    "hmac",
+    "jwt",
+    "login",
+    "oidc",
+    "passw",
+    "secret",
+    "session",
+    "signature",
+    "token",
+];
+
+/// The same for words that are harmless inside others, as in `author`.
+const CREDENTIAL_WORDS: [&str; 5] = ["auth", "cert", "key", "sig", "sign"];
+
+/// These name a delivery or its kind, although they end like a credential.
+const HARMLESS_ENDINGS: [&str; 3] = ["idempotency-key", "idempotency-token", "event-key"];
+
+/// Readers of the topic obey headers such as `__value_schema_id`, so no sender may set them.
+const RESERVED_PREFIXES: [&str; 2] = ["_", "mainstem."];
+
+/// With these, the largest row still fits the brokers' default limit for a record.
+const MAX_BYTES_PER_ROW: usize = 16 << 10;
+/// Each row has a copy, so a body of tiny rows would otherwise fill the disk.
+const MAX_BYTES_PER_REQUEST: usize = 64 << 20;
+/// Says how many headers did not fit.
+const OMITTED: &str = "mainstem.omitted.headers";
+
+/// Returns the headers that are neither a login, nor a cookie, nor a signature.
+pub(crate) fn harmless(all: &HeaderMap, proof: Option<&Proof>) -> Headers {
+    let is_proof = |name: &str| proof.is_some_and(|it| it.header.eq_ignore_ascii_case(name));
+    chosen(all, |name| is_harmless(name) && !is_proof(name))
+}
+
+/// Returns those that a `CHECK` can read. It may need one such as `x-signature-timestamp`.
+pub(crate) fn checkable(all: &HeaderMap) -> Headers {
+    chosen(all, |name| {
+        !name.contains("authorization") && !name.contains("cookie")
+    })
+}
+
+fn chosen(all: &HeaderMap, is_wanted: impl Fn(&str) -> bool) -> Headers {
+    all.iter()
+        .filter(|(name, _)| is_wanted(name.as_str()))
+        .map(|(name, value)| {
+            (
+                name.to_string(),
+                Some(Bytes::copy_from_slice(value.as_bytes())),
+            )
+        })
+        .collect()
+}
+
+/// Leaves out the longest headers until the others fit each of so many rows.
+pub(super) fn within_limits(headers: &Headers, rows: usize) -> Headers {
+    let limit = MAX_BYTES_PER_ROW.min(MAX_BYTES_PER_REQUEST / rows.max(1));
+    let size = |(name, value): &Header| name.len() + value.as_ref().map_or(0, Bytes::len);
+    let mut bytes: usize = headers.iter().map(size).sum();
+    if bytes <= limit {
+        return headers.clone();
+    }
+
+    let mut kept = Vec::from_iter(headers.iter().cloned());
+    kept.sort_by_key(size);
+    let mut omitted = 0;
+    while bytes > limit
+        && let Some(longest) = kept.pop()
+    {
+        bytes -= size(&longest);
+        omitted += 1;
+    }
+
+    kept.push((OMITTED.to_owned(), Some(format!("{omitted}").into())));
+    kept.into_iter().collect()
+}
+
+/// The name is in lower case.
+fn is_harmless(name: &str) -> bool {
+    let stem = HARMLESS_ENDINGS
+        .iter()
+        .find_map(|it| name.strip_suffix(it))
+        .unwrap_or(name);
+    let is_credential = CREDENTIAL_PARTS.iter().any(|it| stem.contains(it))
+        || stem
+            .split(['-', '_', '.'])
+            .any(|it| CREDENTIAL_WORDS.contains(&it));
+    let is_reserved = RESERVED_PREFIXES.iter().any(|it| name.starts_with(it));
+
+    !(is_credential || is_reserved || OF_TRANSFER.contains(&name))
+}

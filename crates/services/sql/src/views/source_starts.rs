@@ -1,0 +1,44 @@
+//! Spares a view the records before the `start` of its sources. Their decoders would drop those.
+use crate::catalog::definition::{Definition, Extent, ViewSource};
+use client::TopicPartition;
+use query::Result;
+use streams::Settings;
+
+/// Narrows the extents of a new view. Sources of one topic share a reader, which begins at the
+/// earliest of their starts.
+pub(super) fn narrow(sources: &[ViewSource], extents: &mut [Extent]) -> Result<()> {
+    for (source, extent) in sources.iter().zip(&mut *extents) {
+        if let ViewSource::Topic(source) = source {
+            source.skip_to_start(extent)?;
+        }
+    }
+
+    let narrowed = extents.to_vec();
+    for extent in extents {
+        for other in narrowed.iter().filter(|it| it.topic == extent.topic) {
+            for (own, others) in extent.starts.iter_mut().zip(&other.starts) {
+                *own = (*own).min(*others);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Lets the workers begin there, unless they have committed offsets.
+pub(super) fn apply(view: &Definition, settings: &mut Settings) {
+    for (source, extent) in view.sources.iter().zip(&view.extents) {
+        if let ViewSource::Topic(source) = source
+            && let Some(start) = &source.start
+        {
+            for (partition, &offset) in (0..).zip(&extent.starts) {
+                // Any other offset is the beginning of the log, which retention may move on.
+                if offset == start.offset(partition) {
+                    settings.start_at(
+                        TopicPartition::new(extent.topic.as_str(), partition),
+                        offset,
+                    );
+                }
+            }
+        }
+    }
+}

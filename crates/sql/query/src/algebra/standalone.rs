@@ -1,0 +1,72 @@
+//! Expressions that belong to no query, such as a generated column or the check of a webhook.
+use super::{Expression, clock::is_clock, scalar::check_repeatable};
+use crate::{
+    Catalog, Column, Options, Result, Table,
+    bind::write::bind_over_row,
+    error::fail,
+    plan::{Expr, Op},
+    syntax::write::parse_expression,
+};
+use std::{collections::BTreeSet, sync::Arc};
+
+/// They are evaluated on any thread, and not only on those with the large stack of a query.
+const MAX_DEPTH: usize = 40;
+
+impl Expression {
+    /// Compiles a text over the columns of one row, and gives it the type of `result`. It can call
+    /// the built-in functions that depend only on their arguments and the time.
+    pub fn compile(
+        text: &str,
+        columns: &[Column],
+        result: &Column,
+        options: &Options,
+    ) -> Result<Self> {
+        let node = parse_expression(text)?;
+        let expr = bind_over_row(&node, columns, result, &EmptyCatalog, options)?;
+        check(&expr, 0)?;
+        Ok(Self(expr))
+    }
+
+    /// Whether it calls `now()` or a similar function.
+    pub fn reads_clock(&self) -> bool {
+        self.0.find(&is_clock).is_some()
+    }
+
+    /// Whether a column occurs nowhere but directly as the argument at `position` of this function.
+    pub fn only_passes(&self, column: usize, function: &str, position: usize) -> bool {
+        let has_other_use = |expr: &Expr| {
+            let is_call = matches!(&expr.op, Op::Call(called) if called.name == function);
+            let mut operands = expr.operands.iter().enumerate();
+            operands.any(|(index, it)| it.slot() == Some(column) && !(is_call && index == position))
+        };
+        self.as_column() != Some(column) && self.0.find(&has_other_use).is_none()
+    }
+}
+
+fn check(expr: &Expr, depth: usize) -> Result<()> {
+    if depth > MAX_DEPTH {
+        fail!(
+            PROGRAM_LIMIT_EXCEEDED,
+            "this expression is nested more than {MAX_DEPTH} levels deep"
+        );
+    }
+    if check_repeatable(expr, &mut BTreeSet::new()).is_err() {
+        fail!(
+            FEATURE_NOT_SUPPORTED,
+            "this expression must not depend on chance, the session or the catalog"
+        );
+    }
+    expr.operands.iter().try_for_each(|it| check(it, depth + 1))
+}
+
+struct EmptyCatalog;
+
+impl Catalog for EmptyCatalog {
+    fn table(&self, _: Option<&str>, _: &str) -> Result<Option<Arc<Table>>> {
+        Ok(None)
+    }
+
+    fn functions(&self, _: &str) -> Vec<&'static str> {
+        Vec::new()
+    }
+}

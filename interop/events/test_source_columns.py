@@ -1,0 +1,379 @@
+"""A source finds its columns, computes others, starts where it is told, and says what does not fit."""
+
+import json
+import struct
+from contextlib import closing
+from datetime import UTC, date, datetime, time
+from decimal import Decimal
+
+import psycopg
+import pytest
+from confluent_kafka import Producer
+from health_view import doctor
+from subscriber import Subscriber, ordered, with_warnings
+from team_platform import Platform
+
+from suitekit.processes import run, stop
+from suitekit.servers import MAINSTEM, until
+from suitekit.web import fetch
+
+
+def send(dev, topic, *values, **parts):
+    producer = Producer({"bootstrap.servers": dev.addresses["kafka"]})
+    for value in values:
+        producer.produce(topic, json.dumps(value) if isinstance(value, dict) else value, **parts)
+    assert producer.flush(60) == 0
+
+
+def columns_of(server, source):
+    return ", ".join(f"{name} {kind}" for name, kind, _ in server.query(f"DESCRIBE {source}"))
+
+
+def prompt(dev, *arguments):
+    return run(MAINSTEM, "sql", *arguments, "--url", dev.addresses["sql"])
+
+
+def check_query_and_view(dev, name, query, expected):
+    dev.query(f"CREATE MATERIALIZED VIEW {name} AS {query}")
+    assert ordered(dev.query(query)) == ordered(dev.query(f"TABLE {name}")) == ordered(expected)
+
+
+def test_json_gives_columns_that_hold_later_values(dev):
+    click = {"userId": "ada", "ms": 10, "ok": True, "seen": "2026-01-31T10:00:00Z", "tags": [1]}
+    send(dev, "clicks", click, click, "a stray line")
+    response = prompt(dev, "-e", "CREATE SOURCE clicks FROM KAFKA (topic = 'clicks')")
+    assert '("userId" text, ms numeric, ok boolean, seen text, tags jsonb)' in response
+    assert "(*, seen timestamptz)" in response
+
+    send(dev, "clicks", {"ms": 10.5, "seen": "yesterday"})
+    check_query_and_view(dev, "total", "SELECT sum(ms) FROM clicks", [(30.5,)])
+
+    dev.query("""CREATE SOURCE timed (*, userid text, seen timestamptz, extra int,
+        WATERMARK FOR seen AS seen - INTERVAL '1 second') FROM KAFKA (topic = 'clicks')""")
+    assert columns_of(dev, "timed") == (
+        "userid text, ms numeric, ok boolean, seen timestamp with time zone, tags jsonb, extra integer"
+    )
+
+
+def test_lines_of_text_and_keys_of_text_are_recognized(dev):
+    send(dev, "lines", "GET /")
+    dev.query("CREATE SOURCE lines FROM KAFKA")
+    assert dev.query("SELECT body FROM lines") == [("GET /",)]
+
+    send(dev, "stock", {"item": "tea", "n": 1}, {"item": "tea", "n": 2}, key="tea")
+    dev.query("CREATE SOURCE stock (*, PRIMARY KEY (item)) FROM KAFKA")
+    assert dev.query("TABLE stock") == [("tea", 2)]
+
+
+AVRO_FIELDS = {
+    "id": "long",
+    "placed": {"type": "long", "logicalType": "timestamp-micros"},
+    "local": {"type": "long", "logicalType": "local-timestamp-micros"},
+    "alarm": {"type": "long", "logicalType": "time-micros"},
+    "day": {"type": "int", "logicalType": "date"},
+    "price": {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2},
+}
+AVRO = {
+    "type": "record",
+    "name": "R",
+    "fields": [{"name": name, "type": kind} for name, kind in AVRO_FIELDS.items()],
+}
+PROTOBUF = """syntax = "proto3";
+    import "confluent/meta.proto"; import "confluent/type/decimal.proto";
+    import "google/type/date.proto"; import "google/type/timeofday.proto";
+    message R { fixed64 order_id = 1;
+      confluent.type.Decimal price = 2 [(confluent.field_meta) = {params: [{key: "scale", value: "2"}]}];
+      google.type.Date day = 3; google.type.TimeOfDay alarm = 4; }"""
+JSON_SCHEMA = {"type": "object", "properties": {"n": {"type": "number"}}}
+FIRST_MICROSECOND = datetime(1970, 1, 1, microsecond=1, tzinfo=UTC)
+REGISTERED = {
+    "AVRO": (
+        json.dumps(AVRO),
+        bytes([2, 2, 2, 2, 2, 2, 105]),
+        (
+            1,
+            FIRST_MICROSECOND,
+            FIRST_MICROSECOND.replace(tzinfo=None),
+            time(microsecond=1),
+            date(1970, 1, 2),
+            Decimal("1.05"),
+        ),
+    ),
+    "PROTOBUF": (
+        PROTOBUF,
+        bytes.fromhex("00 09ffffffffffffffff 12050a01691802 1a0708ea0f1001181f 22020807"),
+        (2**64 - 1, Decimal("1.05"), date(2026, 1, 31), time(7)),
+    ),
+    "JSON": (
+        json.dumps(JSON_SCHEMA),
+        b'{"n": 0.12345678901234567891}',
+        (Decimal("0.12345678901234567891"),),
+    ),
+}
+
+
+@pytest.mark.parametrize("kind", REGISTERED)
+@pytest.mark.parametrize("is_empty", [False, True])
+def test_a_registered_schema_is_exact(dev, kind, is_empty):
+    schema, payload, row = REGISTERED[kind]
+    name = f"in_{kind}_{is_empty}".lower()
+    dev.command("topic", "create", name)
+    subject = f"{dev.addresses['registry']}/subjects/{name}-value/versions"
+    number = json.loads(fetch(subject, {"schemaType": kind, "schema": schema}))["id"]
+    record = struct.pack(">bi", 0, number) + payload
+
+    if not is_empty:
+        send(dev, name, record)
+    assert with_warnings(dev, f"CREATE SOURCE {name} FROM KAFKA") == ([], "")
+    if is_empty:
+        send(dev, name, record)
+    assert with_warnings(dev, f"TABLE {name}") == ([row], "")
+
+    without_format = f"CREATE SOURCE {name}_2 (id int) FROM KAFKA (topic = '{name}')"
+    assert "give the option format" in with_warnings(dev, without_format)[1]
+
+
+def test_every_reader_names_later_fields(dev):
+    send(dev, "growing", {"a": 1})
+    dev.query("CREATE SOURCE growing FROM KAFKA")
+    dev.query("CREATE MATERIALIZED VIEW grown AS SELECT a FROM growing")
+    with closing(Subscriber(dev, "growing")) as subscriber:
+        send(dev, "growing", {"newField": "x", "a": 2})
+        subscriber.reach(dev.query("TABLE growing"))
+        send(dev, "growing", {"a": 3})
+        subscriber.reach(dev.query("TABLE growing"))
+        assert "newField" in str(subscriber.warnings)
+
+    dev.query("FLUSH grown")
+    for query in ["TABLE growing", "SELECT a FROM growing LIMIT 3", "TABLE grown"]:
+        assert 'source lacks: "newField"' in with_warnings(dev, query)[1]
+    assert "newField" in doctor(dev)
+
+    dev.query("CREATE OR REPLACE SOURCE growing FROM KAFKA")
+    assert with_warnings(dev, "TABLE growing") == ([(1, None), (2, "x"), (3, None)], "")
+    assert with_warnings(dev, "TABLE grown") == ([(1,), (2,), (3,)], "")
+
+
+def test_a_misspelt_column_is_a_warning(dev):
+    send(dev, "priced", {"ID": 1, "unitPrice": 5})
+    _, warning = with_warnings(dev, "CREATE SOURCE priced (id int, unit_price int) FROM KAFKA")
+    assert 'NULL: unit_price; the fields without a column are: "unitPrice"' in warning
+
+
+def test_a_key_that_contradicts_its_value_warns_and_never_advises_compaction(dev):
+    send(dev, "orders", {"id": 1}, {"id": 2}, key="7")
+    for statement in [
+        "CREATE SOURCE orders (id int PRIMARY KEY) FROM KAFKA",
+        "TABLE orders",
+        # This one finds the rows in the server's copy.
+        "TABLE orders",
+        "CREATE MATERIALIZED VIEW kept AS TABLE orders",
+        "TABLE kept",
+    ]:
+        _, warning = with_warnings(dev, statement)
+        assert 'another "id" in their value' in warning, statement
+        assert "compact" not in warning
+
+    with closing(Subscriber(dev, "orders")) as subscriber:
+        subscriber.reach([(7,)])
+        assert 'another "id"' in str(subscriber.warnings)
+        assert "compact" not in str(subscriber.warnings)
+
+
+def test_the_parts_of_a_record_are_those_of_the_schema_topics(dev):
+    headers = [("a", "1"), ("a", None), ("b", b"\xff")]
+    send(dev, "parts", {"n": 1, "more": [1.5]}, key="k", headers=headers)
+    dev.query("CREATE SOURCE parts (n int) FROM KAFKA")
+
+    expected = [("k", {"a": ["1", None], "b": "\\xff"}, {"n": 1, "more": [1.5]})]
+    query = "SELECT rowkey, parts.rowheaders, rowvalue FROM "
+    assert dev.query(query + "topics.parts") == expected
+    check_query_and_view(dev, "all_parts", query + "parts", expected)
+    assert columns_of(dev, "all_parts") == "rowkey text, rowheaders jsonb, rowvalue jsonb"
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT (SELECT rowkey FROM named LIMIT 1) FROM (VALUES (1)) t (rowkey)",
+        "SELECT DISTINCT rowkey FROM named, (VALUES (1)) t (rowkey)",
+        "SELECT n AS rowkey FROM named GROUP BY rowkey",
+        "SELECT DISTINCT (rowvalue).n FROM named rowvalue",
+    ],
+)
+def test_the_parts_of_a_record_hide_no_other_name(dev, query):
+    send(dev, "named", {"n": 1}, key="k")
+    dev.query("CREATE SOURCE IF NOT EXISTS named (n int) FROM KAFKA")
+    assert dev.query(query) == [(1,)]
+
+
+VALUES = [r"0", r"-0", r"-0.0", r"1.50", r"-7", r"2147483648", r"999999999999999999", r"9223372036854775808", r"1e3", r"1e-400", r"1e99999", r"true", r"null", r'""', r'"7"', r'"a\nb"', r'"\u0000"', r'[1,{"a":1e2}]', r'{"a":"\u0000"}', r'{"a":[1e99999]}', r'{"a":1,"a":2}', r'"2024-02-29T23:59:59.5Z"', r'"2026-02-29T00:00:00"', r'"1960-01-01T00:00:00.000001+00:00"', r'"0000-01-01T00:00:00Z"', r'"9999-12-31T23:59:59Z"', r'"2026-01-01T24:00:00"', r'"2026-01-01T00:00:00+02:00"', r'"2026-01-01T00:00:00.1234567Z"']
+
+
+@pytest.mark.parametrize("kind", ["int4", "int8", "numeric", "float8", "jsonb", "timestamptz"])
+def test_a_record_is_bad_whether_or_not_its_column_is_read(dev, kind):
+    def cast(value):
+        text = json.loads(value) if value.startswith('"') and kind != "jsonb" else value
+        try:
+            return dev.query(f"SELECT %s::text::{kind}::text", [None if value == "null" else text])
+        except psycopg.Error:
+            return []
+
+    send(dev, f"of_{kind}", *(f'{{"v": {it}, "V": 5}}' for it in VALUES), partition=0)
+    dev.query(f"CREATE SOURCE of_{kind} (v {kind}) FROM KAFKA")
+
+    expected = [(offset, *row) for offset, value in enumerate(VALUES) for row in cast(value)]
+    assert dev.query(f"SELECT rowoffset, v::text FROM of_{kind}") == expected
+    assert dev.query(f"SELECT rowoffset FROM of_{kind}") == [row[:1] for row in expected]
+
+
+def test_a_generated_time_closes_windows(dev):
+    dev.command("topic", "create", "ticks", "--partitions", 1)
+    send(dev, "ticks", *({"meta": {"at": it}} for it in [1, 2, "never", 61]), key="k")
+    dev.query("""CREATE SOURCE ticks (*,
+        seen timestamptz GENERATED ALWAYS AS (to_timestamp((meta ->> 'at')::int)),
+        sender text GENERATED ALWAYS AS (upper(rowkey)) STORED NOT NULL,
+        WATERMARK FOR seen AS seen - INTERVAL '0 seconds') FROM KAFKA (idle_timeout = 'unlimited')""")
+
+    rows, warning = with_warnings(dev, "SELECT count(*) FROM ticks")
+    assert rows == [(3,)]
+    assert 'offset 2 of ticks-0: column "seen"' in warning
+
+    dev.query("""CREATE MATERIALIZED VIEW minutes AS SELECT sender, count(*)
+        FROM TUMBLE(ticks, seen, INTERVAL '1 minute') GROUP BY sender, window_start
+        EMIT ON WINDOW CLOSE""")
+    until(lambda: dev.query("TABLE minutes") == [("K", 2)])
+
+
+def test_all_readers_begin_at_the_start(dev):
+    dev.command("topic", "create", "feed", "--partitions", 3, "--config", "retention.ms=-1")
+    send(dev, "feed", {"n": 1}, "bad", partition=0, timestamp=1000)
+    send(dev, "feed", {"n": 2}, partition=1, timestamp=2000)
+    latest = "CREATE OR REPLACE SOURCE fresh FROM KAFKA (topic = 'feed', start = 'latest')"
+    dev.query(latest)
+    dev.query("CREATE SOURCE feed (n int) FROM KAFKA (start = '1970-01-01 00:00:01.5')")
+    check_query_and_view(dev, "early", "TABLE fresh", [])
+    dev.query("FLUSH early")
+
+    send(dev, "feed", {"n": 3}, partition=0)
+    dev.query(latest)
+    dev.query("FLUSH early")
+    assert with_warnings(dev, "TABLE early") == with_warnings(dev, "TABLE fresh") == ([(3,)], "")
+    check_query_and_view(dev, "together", "TABLE fresh UNION ALL TABLE feed", [(2,), (3,), (3,)])
+    with closing(Subscriber(dev, "fresh")) as subscriber:
+        subscriber.reach([(Decimal(3),)])
+
+    dev.query("DROP MATERIALIZED VIEW early, together")
+    dev.command("topic", "delete", "feed", "--yes")
+    dev.command("topic", "create", "feed")
+    with pytest.raises(psycopg.Error, match="lost its start"):
+        dev.query("TABLE fresh")
+    dev.query(latest)
+    send(dev, "feed", {"n": 4})
+    assert dev.query("TABLE fresh") == [(4,)]
+
+
+def test_a_view_says_that_it_ignores_auto_offset_reset(dev):
+    dev.query("CREATE SOURCE posted (n int) FROM WEBHOOK")
+    statements = "SET 'auto.offset.reset'='latest'; CREATE MATERIALIZED VIEW whole AS TABLE posted"
+    assert "start = 'latest'" in with_warnings(dev, statements)[1]
+
+
+@pytest.mark.parametrize(
+    ("rest", "reason"),
+    [
+        ("FROM KAFKA (topic = 'nothing')", "neither a schema nor JSON objects"),
+        ("FROM KAFKA", "topic wrong does not exist"),
+        ("(*) FROM WEBHOOK", "List the columns"),
+        ("(n int PRIMARY KEY) FROM KAFKA (start = 'latest')", "has no start"),
+        ("(n int) FROM KAFKA (start = 'soon')", "'earliest', 'latest'"),
+        ("(n int) FROM KAFKA (topic = 'nothing', start = '2999-01-01')", "in the future"),
+        ("(t timestamptz GENERATED ALWAYS AS (now())) FROM KAFKA", "use rowtime"),
+        ("(n float8 GENERATED ALWAYS AS (random())) FROM KAFKA", "chance"),
+        ("(n int GENERATED ALWAYS AS (n + 1)) FROM KAFKA", "read a generated column"),
+        ("(n int GENERATED ALWAYS AS ((SELECT 1))) FROM KAFKA", "subquery"),
+        ("(n int GENERATED ALWAYS AS (rowkey)) FROM KAFKA", "of type text"),
+        ("(n int GENERATED ALWAYS AS (1) PRIMARY KEY) FROM KAFKA", "keys of the records"),
+    ],
+)
+def test_a_wrong_source_is_refused(dev, rest, reason):
+    dev.query("CREATE SOURCE IF NOT EXISTS nothing FROM WEBHOOK")
+    with pytest.raises(psycopg.Error, match=reason):
+        dev.query(f"CREATE SOURCE wrong {rest}")
+
+
+@pytest.mark.parametrize("columns", ["*, n int", "n int GENERATED ALWAYS AS (1) STORED"])
+def test_a_table_has_neither_a_star_nor_generated_columns(dev, columns):
+    with pytest.raises(psycopg.Error, match="a table"):
+        dev.query(f"CREATE TABLE wrong ({columns})")
+
+
+FILE = """CREATE SOURCE visits (*, twice numeric GENERATED ALWAYS AS (2 * ms)) FROM KAFKA (start = 'latest');
+    CREATE MATERIALIZED VIEW spent AS SELECT sum(twice) FROM visits;"""
+
+
+def test_a_file_never_samples_again(start_dev, tmp_path):
+    dev = start_dev()
+    path = tmp_path / "site.sql"
+    path.write_text(FILE)
+    send(dev, "visits", {"ms": 1})
+    prompt(dev, "apply", path)
+
+    send(dev, "visits", {"ms": 2, "page": "home"})
+    prompt(dev, "plan", path, "--check")
+    prompt(dev, "apply", path)
+    assert dev.query("TABLE visits") == [(2, 4)]
+
+    path.write_text(prompt(dev, "export"))
+    prompt(dev, "plan", path, "--check")
+    empty = start_dev()
+    prompt(empty, "apply", path)
+    assert prompt(empty, "export") == path.read_text()
+
+
+def test_a_headless_server_keeps_columns_and_start(dev, start_sql_server, tmp_path):
+    path = tmp_path / "site.sql"
+    path.write_text(FILE)
+    send(dev, "visits", {"ms": 1})
+    server = start_sql_server(dev.addresses["kafka"], f"ksql.queries.file={path}")
+    until(lambda: len(server.query("SHOW MATERIALIZED VIEWS")) == 1)
+    stop(server.process)
+
+    send(dev, "visits", {"ms": 2, "page": "home"})
+    path.write_text(FILE + "CREATE MATERIALIZED VIEW copied AS TABLE visits;")
+    server.start()
+    until(lambda: len(server.query("SHOW MATERIALIZED VIEWS")) == 2)
+    until(lambda: server.query("SELECT * FROM copied, spent") == [(2, 4, 4)])
+
+
+def test_a_grant_covers_only_the_declared_columns():
+    site = Platform()
+    site.run("ada", "produce shop-people", '{"id": 1, "card": "4242"}\n')
+    site.query("ada", "CREATE SCHEMA shop")
+    site.query("eve", "CREATE SCHEMA pay")
+    site.query(
+        "ada",
+        """CREATE SOURCE shop.people (id int,
+        tail text GENERATED ALWAYS AS (right(rowvalue ->> 'card', 2))) FROM KAFKA;
+        GRANT SELECT ON shop.people TO "Group:pay" """,
+    )
+
+    assert site.query("ada", "SELECT rowvalue ->> 'card' FROM shop.people") == [("4242",)]
+    site.query("eve", "CREATE MATERIALIZED VIEW pay.people AS TABLE shop.people")
+    for query in [
+        "TABLE shop.people",
+        "TABLE pay.people",
+        "SELECT DISTINCT ON (a.id) a.* FROM shop.people a FULL JOIN shop.people b USING (id) ORDER BY 1",
+        "WITH c AS MATERIALIZED (TABLE shop.people) SELECT * FROM c WHERE EXISTS (TABLE shop.people)",
+        "SELECT rank() OVER (ORDER BY id), max(tail) FROM shop.people GROUP BY id",
+    ]:
+        assert site.query("eve", query) == [(1, "42")]
+
+    for statement in [
+        "SELECT rowvalue FROM shop.people",
+        "SELECT id FROM shop.people WHERE rowkey = 'a'",
+        "CREATE MATERIALIZED VIEW pay.raw AS SELECT rowheaders FROM shop.people",
+        "CREATE SOURCE pay.found FROM KAFKA (topic = 'shop-people')",
+    ]:
+        with pytest.raises(psycopg.errors.InsufficientPrivilege):
+            site.query("eve", statement)
