@@ -13,7 +13,9 @@ mod clock;
 mod clock_bound;
 mod composition;
 mod decorrelation;
+mod early_aggregation;
 mod event_time;
+mod events;
 mod expiry;
 mod expression;
 mod first_ranks;
@@ -21,11 +23,13 @@ mod frontier;
 mod grouping;
 mod joins;
 mod operation;
+mod origin;
 mod percentile;
 mod planner;
 mod properties;
 mod pruning;
 mod ranking;
+mod row_queries;
 mod scalar;
 mod standalone;
 mod steps;
@@ -43,6 +47,7 @@ pub use crate::{
 };
 pub use clock_bound::ClockBound;
 pub use event_time::AsOf;
+pub use events::translate_events;
 pub use expiry::{Deadline, Expiry, ExpiryScope};
 pub use expression::Expression;
 pub use frontier::Frontier;
@@ -91,8 +96,10 @@ pub struct Source {
 pub enum Rules {
     /// Those of release 0.2.0.
     Original,
-    /// Also drops rows before a window or a join that later steps would drop.
+    /// Those of 0.3.0, which drop rows before a window or a join that later steps would drop.
     EarlyReduction,
+    /// Also aggregates streams before joins, and runs subqueries without tables for each row.
+    SmallState,
 }
 
 /// Parses and binds a query, and translates it. Needs [`STACK_BYTES`](crate::STACK_BYTES).
@@ -103,16 +110,40 @@ pub fn translate(
     is_append_only: &dyn Fn(&Table) -> bool,
     rules: Rules,
 ) -> Result<Graph> {
+    translate_for(Purpose::Table, sql, catalog, options, is_append_only, rules)
+}
+
+/// What becomes of the result.
+#[derive(Clone, Copy, PartialEq)]
+enum Purpose {
+    /// It is kept up to date.
+    Table,
+    /// Each row is written once, and never retracted.
+    Events,
+}
+
+fn translate_for(
+    purpose: Purpose,
+    sql: &str,
+    catalog: &dyn Catalog,
+    options: &Options,
+    is_append_only: &dyn Fn(&Table) -> bool,
+    rules: Rules,
+) -> Result<Graph> {
     let query = syntax::parse_query(sql, catalog)?;
     let (program, description) = bind::bind(&query, &[], catalog, options)?;
 
     let mut planner = Planner::new(&program, catalog, options, is_append_only, rules);
+    planner.purpose = purpose;
     let statement = program.statement();
     let relation = planner.lower(&statement.plan, Vec::new(), None)?;
     let outputs = relation.positions(&statement.outputs);
 
-    let (mut nodes, sources) =
+    let (mut nodes, mut sources) =
         pruning::prune(&planner.nodes[..=relation.node], &planner.sources, &outputs);
+    if rules >= Rules::SmallState {
+        (nodes, sources) = early_aggregation::rewrite(nodes, sources, &mut planner.evaluator);
+    }
     Ok(Graph {
         result_expiry: expiry::plan(&mut nodes, &sources, &options.zone),
         nodes,

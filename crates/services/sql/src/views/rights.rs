@@ -1,6 +1,6 @@
 //! Checks the rights of a view's owner while it runs. A grant on a source counts like Read on its
 //! topic.
-use super::context::ViewContext;
+use super::{context::ViewContext, handover::event_sources};
 use crate::{
     catalog::{
         definition::{Definition, ViewSource, WantedView},
@@ -27,9 +27,11 @@ pub(super) async fn judge(context: &ViewContext, view: &WantedView) -> Judgement
     let sources = &view.definition.sources;
     let mut needed = view.needed.clone();
 
-    if sources
-        .iter()
-        .any(|it| !granted_relations(&engine, it).is_empty())
+    // A dead letter is a whole record, which no grant opens.
+    if view.definition.dead_letter_topic.is_none()
+        && sources
+            .iter()
+            .any(|it| !granted_relations(&engine, it).is_empty())
     {
         let roles = match Box::pin(Roles::of_owner(&owner, owners, &engine)).await {
             Ok(roles) => roles,
@@ -39,6 +41,17 @@ pub(super) async fn judge(context: &ViewContext, view: &WantedView) -> Judgement
         // Two sources can have one topic, so the rights are listed anew.
         needed.retain(|it| it.operation != Operation::Read);
         needed.extend(to_read_sources(&engine, &view.definition, Some(&roles)));
+        if view
+            .definition
+            .output
+            .as_ref()
+            .is_some_and(|it| it.inherits_parts)
+        {
+            needed.extend(
+                event_sources(&view.definition)
+                    .map(|it| Operation::Read.on_topic(sources[it].topic())),
+            );
+        }
     }
     Box::pin(owners.check(&owner, &needed)).await
 }

@@ -12,10 +12,23 @@ use incremental::ViewPlan;
 /// What decides the rows of a new view.
 pub(super) struct Meaning<'a> {
     pub plan: &'a ViewPlan,
-    pub original_plan: &'a ViewPlan,
+    pub earlier_plans: &'a [ViewPlan],
     pub sources: &'a [ViewSource],
     pub options: &'a ViewOptions,
     pub is_frozen: bool,
+}
+
+impl Meaning<'_> {
+    /// Whether it writes the same records to a sink, and has the same dead letter topic.
+    pub(super) fn has_outputs_of(&self, previous: &Definition) -> bool {
+        let layout = self
+            .options
+            .sink
+            .as_ref()
+            .and_then(|it| it.layout(self.plan.columns()).ok());
+        previous.output.as_ref().map(|it| &it.layout) == layout.as_ref()
+            && previous.dead_letter_topic == self.options.dead_letter_topic
+    }
 }
 
 /// How a new view relates to an earlier generation.
@@ -30,13 +43,17 @@ pub(super) enum Difference {
 pub(super) fn difference(previous: &Definition, new: &Meaning<'_>) -> Difference {
     // A view of an earlier release has that release's plan for the same query.
     let from_best = difference_with(previous, new, new.plan);
-    from_best.min(difference_with(previous, new, new.original_plan))
+    new.earlier_plans
+        .iter()
+        .map(|plan| difference_with(previous, new, plan))
+        .fold(from_best, Difference::min)
 }
 
 fn difference_with(previous: &Definition, new: &Meaning<'_>, plan: &ViewPlan) -> Difference {
     let is_alike = !(previous.is_frozen || new.is_frozen)
         && previous.plan.computes_like(plan)
         && previous.formats == new.options.formats()
+        && new.has_outputs_of(previous)
         && previous.skipped_records == new.options.skipped_records
         && previous.skips_errors == new.options.skips_errors;
     if !is_alike {

@@ -140,6 +140,19 @@ pub enum Method {
     First,
     /// The function needs all rows.
     AllRows(Expression),
+    /// The result is the stored form of its totals.
+    Subtotals(Moments),
+    /// Like `Totals`, but the argument is a result of `Subtotals`.
+    MergedTotals(Expression, Moments),
+    /// Like `Totals`, but a last argument says for how many rows each one stands.
+    WeightedTotals(Expression, Moments),
+}
+
+impl Aggregate {
+    /// Whether a group needs nothing but [`Totals`](super::Totals) for it.
+    pub fn needs_only_totals(&self) -> bool {
+        !self.is_distinct && !matches!(self.method, Method::First | Method::AllRows(_))
+    }
 }
 
 /// A column by which rows are ordered.
@@ -167,6 +180,9 @@ pub struct Top {
     pub count: i64,
     /// Whether it returns all other rows instead of the first.
     pub is_offset: bool,
+    /// Whether it passes the first row that arrives, which no later one replaces.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_arrival: bool,
 }
 
 /// Window functions with the same partitions and order.

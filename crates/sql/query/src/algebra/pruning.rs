@@ -78,7 +78,12 @@ pub(super) fn prune(
     for (index, mut reduced) in used.into_iter().rev() {
         if let Operation::Scan(source) = &mut reduced.operation {
             builder.sources.push(Source {
-                columns: reduced.computed.clone(),
+                columns: Vec::from_iter(
+                    reduced
+                        .computed
+                        .iter()
+                        .map(|it| sources[*source].columns[*it]),
+                ),
                 event_time: (sources[*source].event_time)
                     .and_then(|column| reduced.computed.binary_search(&column).ok()),
                 ..sources[*source].clone()
@@ -151,6 +156,7 @@ fn reduce(node: &Node, nodes: &[Node], needed: &Columns) -> Reduced {
         Operation::Top(top)
             if top.count == 1
                 && !top.is_offset
+                && !top.by_arrival
                 && needed.iter().all(|it| top.partition.contains(it)) =>
         {
             read.extend(&top.partition);
@@ -268,9 +274,9 @@ impl Operation {
 }
 
 #[derive(Default)]
-struct Builder {
-    nodes: Vec<Node>,
-    sources: Vec<Source>,
+pub(super) struct Builder {
+    pub nodes: Vec<Node>,
+    pub sources: Vec<Source>,
 }
 
 impl Builder {
@@ -299,7 +305,13 @@ impl Builder {
             let mut distinct = Vec::new();
             positions = expressions
                 .into_iter()
-                .map(|it| intern(&mut distinct, it))
+                .map(|it| {
+                    if !it.0.is_volatile() {
+                        return intern(&mut distinct, it);
+                    }
+                    distinct.push(it);
+                    distinct.len() - 1
+                })
                 .collect();
             node = self.add(Operation::Map(distinct), vec![node]);
         }
@@ -362,7 +374,7 @@ impl Builder {
         self.add(Operation::Map(references(&positions)), vec![input.node])
     }
 
-    fn add(&mut self, operation: Operation, inputs: Vec<usize>) -> usize {
+    pub(super) fn add(&mut self, operation: Operation, inputs: Vec<usize>) -> usize {
         self.nodes
             .push(Node::new(operation, inputs, &self.nodes, &self.sources));
         self.nodes.len() - 1

@@ -34,7 +34,10 @@ impl Planner<'_> {
             Step::Filter => {
                 let mut all = conjuncts(plan.exprs.clone());
                 all.append(&mut conditions);
-                return self.lower(&plan.inputs[0], all, domain);
+
+                // Before a join, `random() < 0.1` would choose among other rows.
+                conditions = extract(&mut all, &|it| self.is_computed_per_event(it));
+                self.lower(&plan.inputs[0], all, domain)?
             }
             Step::Join(JoinKind::Inner) => return self.inner_join(plan, conditions, domain),
             Step::Join(JoinKind::Left | JoinKind::Right) => {
@@ -141,7 +144,12 @@ impl Planner<'_> {
     }
 
     /// Runs functions that return rows. `slots` may have one more for the ordinality.
-    fn expand(&mut self, relation: &mut Relation, calls: Vec<Expr>, slots: &[Slot]) -> Result<()> {
+    pub(super) fn expand(
+        &mut self,
+        relation: &mut Relation,
+        calls: Vec<Expr>,
+        slots: &[Slot],
+    ) -> Result<()> {
         let mut expressions = Vec::new();
         for mut call in calls {
             for operand in &mut call.operands {
@@ -150,7 +158,7 @@ impl Planner<'_> {
             if is_clock(&call) {
                 return Err(misused_clock(&call));
             }
-            check_repeatable(&call, &mut self.user_functions)?;
+            check_repeatable(&call, self.purpose, &mut self.user_functions)?;
 
             // Only the arguments are compiled, because a scalar function must stay a call here.
             let operands = self.compile(call.operands, &relation.slots)?;
@@ -187,7 +195,7 @@ pub(super) fn is_stateless(plan: &Plan) -> bool {
 }
 
 /// Removes and returns the conditions that can be checked before a step with one input.
-fn extract_passing(plan: &Plan, conditions: &mut Vec<Expr>) -> Vec<Expr> {
+pub(super) fn extract_passing(plan: &Plan, conditions: &mut Vec<Expr>) -> Vec<Expr> {
     match &plan.step {
         Step::Project | Step::Expand | Step::Sort(_) => extract_for_input(plan, conditions),
         Step::Aggregate {

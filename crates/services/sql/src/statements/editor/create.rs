@@ -109,17 +109,21 @@ impl Editor<'_> {
 
         // The plan is made at COMMIT, but a mistake belongs to this statement.
         let changed = self.scope.with(&self.objects)?;
+        let mut copies_events = false;
         if view.is_plain() {
             let read = changed
                 .context
                 .prepare(&format!("TABLE {}", view.full_name()), &[]);
             read.map_err(|error| postgres_wire::without_offset(&error))?;
         } else {
-            changed.compile(&view)?;
+            let (compiled, _) = changed.compile(&view)?;
+            copies_events = compiled.plan.copies_events();
         }
         // Without a schema, the same statement makes a table of ksqlDB's, which does follow.
         let note = if view.is_frozen_table() {
             " It keeps its rows, and does not follow its input."
+        } else if copies_events {
+            " It keeps every event. To only pass them on, use CREATE SINK."
         } else {
             ""
         };
@@ -154,7 +158,9 @@ impl Editor<'_> {
     /// gets the default grants.
     pub(super) fn for_team(&self, mut view: Relation) -> Relation {
         let mut options = view.query.options.iter();
-        let topic = match options.find(|(name, _)| name.eq_ignore_ascii_case("kafka_topic")) {
+        let topic = match options
+            .find(|(name, _)| name.eq_ignore_ascii_case("kafka_topic") || name == "topic")
+        {
             Some((_, topic)) => topic.clone(),
             None => self.objects.prefix_of(&view.schema) + &view.name,
         };
@@ -163,7 +169,9 @@ impl Editor<'_> {
         let inputs = self.roles.inputs_for_team(engine, &view, &topic);
         self.roles
             .give_to_team(engine, &mut view.privileges, &topic, &inputs);
-        self.add_default_grants(&mut view);
+        if !view.is_unlisted() {
+            self.add_default_grants(&mut view);
+        }
         view
     }
 
