@@ -2,10 +2,9 @@
 use super::{
     context::{DecoderRequest, MAX_RECORD_BYTES, ViewContext, namespace},
     event_time::{create_late_topics, event_time_job},
-    handover::start_offsets,
     rejected_records::rejection_job,
     sink_job::sink_job,
-    source_starts,
+    source_starts::start_offsets,
     table_source::table_source,
     topic_source::TopicDecoder,
 };
@@ -187,6 +186,7 @@ fn job(
 
     Ok(ViewJob {
         server: context.server_id,
+        start_offsets: start_offsets(view),
         earlier: earlier.transpose()?,
         skipped_records: view.skipped_records.clone(),
         plan: view.plan.clone(),
@@ -254,7 +254,6 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
     for extent in &view.extents {
         settings.read_from_start(&extent.topic);
     }
-    source_starts::apply(view, &mut settings);
     for journal in view.journals() {
         settings.read_from_start(&journal.name);
     }

@@ -1,8 +1,9 @@
 //! Spares a view the records before the `start` of its sources. Their decoders would drop those.
+use super::handover;
 use crate::catalog::definition::{Definition, Extent, ViewSource};
 use client::TopicPartition;
 use query::Result;
-use streams::Settings;
+use std::collections::BTreeMap;
 
 /// Narrows the extents of a new view. Sources of one topic share a reader, which begins at the
 /// earliest of their starts.
@@ -24,8 +25,9 @@ pub(super) fn narrow(sources: &[ViewSource], extents: &mut [Extent]) -> Result<(
     Ok(())
 }
 
-/// Lets the workers begin there, unless they have committed offsets.
-pub(super) fn apply(view: &Definition, settings: &mut Settings) {
+/// Returns where new workers begin, in the partitions that they do not read from the beginning.
+pub(super) fn start_offsets(view: &Definition) -> BTreeMap<TopicPartition, i64> {
+    let mut offsets = BTreeMap::new();
     for (source, extent) in view.sources.iter().zip(&view.extents) {
         if let ViewSource::Topic(source) = source
             && let Some(start) = &source.start
@@ -33,7 +35,7 @@ pub(super) fn apply(view: &Definition, settings: &mut Settings) {
             for (partition, &offset) in (0..).zip(&extent.starts) {
                 // Any other offset is the beginning of the log, which retention may move on.
                 if offset == start.offset(partition) {
-                    settings.start_at(
+                    offsets.insert(
                         TopicPartition::new(extent.topic.as_str(), partition),
                         offset,
                     );
@@ -41,4 +43,8 @@ pub(super) fn apply(view: &Definition, settings: &mut Settings) {
             }
         }
     }
+
+    // The replacement of a sink can begin even later.
+    offsets.extend(handover::start_offsets(view));
+    offsets
 }

@@ -101,7 +101,7 @@ impl Control {
         };
 
         // A new branch has an offset without a report, and can begin anywhere before a snapshot.
-        let reports = task.committed_reports;
+        let reports = job.committed_reports(task);
         if job.is_branch() && control.offsets == 0 && reports.iter().all(String::is_empty) {
             return Ok(control);
         }

@@ -4,12 +4,15 @@ use super::{
     rejections::RejectionJob,
     sink::{Resumption, SinkJob},
 };
-use client::admin::IsolationLevel;
+use client::{TopicPartition, admin::IsolationLevel};
 use incremental::{ChunkCache, Ticks, ViewPlan};
 use parking_lot::Mutex;
 use query::Value;
-use std::sync::{Arc, OnceLock, atomic::AtomicI64};
-use streams::{BoxError, InputRecord, State, WorkerInput};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock, atomic::AtomicI64},
+};
+use streams::{BoxError, InputRecord, State, WorkerContext, WorkerInput};
 use table::{PinnedCodec, TableId};
 
 /// One generation of a materialized view.
@@ -17,6 +20,8 @@ use table::{PinnedCodec, TableId};
 pub struct ViewJob {
     /// Names this server in reports.
     pub server: u64,
+    /// Where a new worker begins in the partitions whose first records it does not need.
+    pub start_offsets: BTreeMap<TopicPartition, i64>,
     /// Its operators.
     pub plan: ViewPlan,
     /// One for each source of the plan. A branch has only the log of its trunk.
@@ -107,6 +112,19 @@ impl ViewJob {
                 .collect()
         };
         inputs.iter().map(readers).collect()
+    }
+
+    /// Returns the reports that were committed with a worker's offsets. Streams also has an empty
+    /// one for each start offset, which is left out unless somebody has set other offsets.
+    pub(super) fn committed_reports<'t>(&self, task: &WorkerContext<'t>) -> &'t [String] {
+        let is_at_start = |input: &&WorkerInput<'_>| {
+            let start = self.start_offsets.get(input.partition());
+            start.is_some_and(|it| input.position() == Some(*it))
+        };
+        let reports = task.committed_reports;
+        let is_new = reports.iter().all(String::is_empty)
+            && reports.len() == task.sources.iter().filter(is_at_start).count();
+        if is_new { &[] } else { reports }
     }
 
     pub(super) fn is_branch(&self) -> bool {

@@ -44,8 +44,8 @@ impl StatelessWorker {
     pub(super) fn open(job: &Arc<ViewJob>, task: &WorkerContext<'_>) -> Result<Self> {
         let stored = task.get(&Area::Control.key(0, &[]))?;
         let offsets = stored.map_or(Ok(0), |it| serde_json::from_slice(&it))?;
-        let reports: Option<Vec<_>> = task
-            .committed_reports
+        let reports: Option<Vec<_>> = job
+            .committed_reports(task)
             .iter()
             .map(|it| Report::parse(it))
             .collect();
