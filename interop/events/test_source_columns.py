@@ -273,6 +273,26 @@ def test_all_readers_begin_at_the_start(dev):
     assert dev.query("TABLE fresh") == [(4,)]
 
 
+def test_a_sink_begins_at_the_start(dev):
+    send(dev, "pages", {"ms": 600})
+    dev.query("CREATE SOURCE pages FROM KAFKA (topic = 'pages', start = 'latest')")
+    dev.query("""CREATE SINK slow FROM (SELECT *, rowkey AS sender FROM pages WHERE ms > 500)
+        INTO KAFKA (topic = 'slow')""")
+    dev.query("FLUSH slow")
+
+    send(dev, "pages", {"ms": 5}, {"ms": 700, "referrer": "ad"}, key="k")
+    dev.query("FLUSH slow")
+    assert dev.query("SELECT rowvalue FROM topics.slow") == [({"ms": 700, "sender": "k"},)]
+    assert "referrer" in doctor(dev)
+
+
+def test_a_script_tests_generated_columns(tmp_path):
+    path = tmp_path / "test.sql"
+    path.write_text("""CREATE SOURCE s (n int, twice int GENERATED ALWAYS AS (2 * n)) FROM KAFKA;
+        INSERT INTO s VALUES (2); ASSERT ROWS (TABLE s) VALUES (2, 4);""")
+    run(MAINSTEM, "sql", "test", path)
+
+
 def test_a_view_says_that_it_ignores_auto_offset_reset(dev):
     dev.query("CREATE SOURCE posted (n int) FROM WEBHOOK")
     statements = "SET 'auto.offset.reset'='latest'; CREATE MATERIALIZED VIEW whole AS TABLE posted"

@@ -125,8 +125,11 @@ class Results(Case):
     def test_the_dialect_is_chosen_or_reported(self) -> None:
         topic("paid", [{"c": 1, "n": 100}, {"n": 100}], "k INT KEY, c INT, n INT")
         groups = "SELECT c, count(*) FROM paid GROUP BY c"
-        self.check(prompt(groups), [(1, 1), (None, 1)])
-        self.check(prompt("SELECT k, count(*) FROM paid GROUP BY k"), [(None, 2)])
+        note = "^note: ksqlDB's dialect answers.*$"
+        self.check(prompt(groups), [(1, 1), (None, 1)], note)
+        self.check(prompt("SELECT k, count(*) FROM paid GROUP BY k"), [(None, 2)], note)
+        self.check(prompt("SELECT n FROM paid WHERE NOT (c = 1)"), [(100,)], note)
+        self.check(prompt("SELECT `N` FROM paid WHERE NOT (c = 1)"), [(100,)])
         self.check(prompt(groups, "--dialect=ksql"), [(1, 1)], "GROUP BY expression is NULL")
 
         query = "SELECT floor(log(n)) FROM paid LIMIT 1"

@@ -70,6 +70,7 @@ impl RowEncoder {
                 FormatEncoder::Json(JsonEncoder::new(columns, JsonStyle::Document))
             }
             (RecordFormat::Avro, _) => registered(Format::Avro)?,
+            (RecordFormat::JsonSchema, _) => unreachable!("only sources have this format"),
             (RecordFormat::Protobuf, _) => registered(Format::Protobuf)?,
             (RecordFormat::Text, [only]) => FormatEncoder::Text(only.kind),
             (RecordFormat::Text, _) => {
