@@ -13,7 +13,8 @@ from health_view import doctor
 from subscriber import Subscriber, ordered, with_warnings
 from team_platform import Platform
 
-from suitekit.processes import run, stop
+from suitekit.ports import free_port
+from suitekit.processes import CommandError, run, stop
 from suitekit.servers import MAINSTEM, until
 from suitekit.web import fetch
 
@@ -207,7 +208,37 @@ def test_the_parts_of_a_record_hide_no_other_name(dev, query):
     assert dev.query(query) == [(1,)]
 
 
-VALUES = [r"0", r"-0", r"-0.0", r"1.50", r"-7", r"2147483648", r"999999999999999999", r"9223372036854775808", r"1e3", r"1e-400", r"1e99999", r"true", r"null", r'""', r'"7"', r'"a\nb"', r'"\u0000"', r'[1,{"a":1e2}]', r'{"a":"\u0000"}', r'{"a":[1e99999]}', r'{"a":1,"a":2}', r'"2024-02-29T23:59:59.5Z"', r'"2026-02-29T00:00:00"', r'"1960-01-01T00:00:00.000001+00:00"', r'"0000-01-01T00:00:00Z"', r'"9999-12-31T23:59:59Z"', r'"2026-01-01T24:00:00"', r'"2026-01-01T00:00:00+02:00"', r'"2026-01-01T00:00:00.1234567Z"']
+VALUES = [
+    r"0",
+    r"-0",
+    r"-0.0",
+    r"1.50",
+    r"-7",
+    r"2147483648",
+    r"999999999999999999",
+    r"9223372036854775808",
+    r"1e3",
+    r"1e-400",
+    r"1e99999",
+    r"true",
+    r"null",
+    r'""',
+    r'"7"',
+    r'"a\nb"',
+    r'"\u0000"',
+    r'[1,{"a":1e2}]',
+    r'{"a":"\u0000"}',
+    r'{"a":[1e99999]}',
+    r'{"a":1,"a":2}',
+    r'"2024-02-29T23:59:59.5Z"',
+    r'"2026-02-29T00:00:00"',
+    r'"1960-01-01T00:00:00.000001+00:00"',
+    r'"0000-01-01T00:00:00Z"',
+    r'"9999-12-31T23:59:59Z"',
+    r'"2026-01-01T24:00:00"',
+    r'"2026-01-01T00:00:00+02:00"',
+    r'"2026-01-01T00:00:00.1234567Z"',
+]
 
 
 @pytest.mark.parametrize("kind", ["int4", "int8", "numeric", "float8", "jsonb", "timestamptz"])
@@ -284,6 +315,40 @@ def test_a_sink_begins_at_the_start(dev):
     dev.query("FLUSH slow")
     assert dev.query("SELECT rowvalue FROM topics.slow") == [({"ms": 700, "sender": "k"},)]
     assert "referrer" in doctor(dev)
+
+
+@pytest.mark.parametrize("way", ["prompt", "file"])
+def test_views_and_sinks_go_on_when_their_source_gets_a_field(dev, tmp_path, way):
+    def deploy(further_columns):
+        statements = [
+            f"""CREATE OR REPLACE SOURCE {name}
+                (*, sender text GENERATED ALWAYS AS (upper(rowkey)){further_columns}) FROM KAFKA;""",
+            f"CREATE OR REPLACE SINK {name}_sink FROM {name} INTO KAFKA (topic = '{name}_out');",
+            f"CREATE OR REPLACE MATERIALIZED VIEW {name}_sum AS SELECT sender, sum(a) FROM {name} GROUP BY 1;",
+        ]
+        path = tmp_path / f"{name}.sql"
+        path.write_text("\n".join(statements))
+        return prompt(dev, "apply" if way == "file" else "-f", path)
+
+    def send_and_flush(event):
+        send(dev, name, event, key="k")
+        dev.query(f"FLUSH {name}_sink; FLUSH {name}_sum")
+
+    name = f"by_{way}"
+    send(dev, name, {"a": 1}, key="k")
+    deploy("")
+    send_and_flush({"a": 2})
+    # From here on, a view that was built anew would have a wrong total.
+    dev.command("topic", "empty", name, "--yes")
+    send_and_flush({"a": 3, "b": "early"})
+
+    response = deploy(", b text" if way == "file" else "")
+    assert way == "file" or "until you replace them too" in response
+    send_and_flush({"a": 4, "b": "late"})
+
+    written = dev.query(f"SELECT a, b FROM topics.{name}_out ORDER BY rowoffset")
+    assert written == [(1, None), (2, None), (3, None), (4, "late")]
+    assert dev.query(f"TABLE {name}_sum") == [("K", 10)]
 
 
 def test_a_script_tests_generated_columns(tmp_path):
@@ -364,6 +429,21 @@ def test_a_headless_server_keeps_columns_and_start(dev, start_sql_server, tmp_pa
     server.start()
     until(lambda: len(server.query("SHOW MATERIALIZED VIEWS")) == 2)
     until(lambda: server.query("SELECT * FROM copied, spent") == [(2, 4, 4)])
+
+
+def test_a_headless_server_says_why_it_finds_no_columns(dev, tmp_path):
+    (tmp_path / "site.sql").write_text("CREATE SOURCE unused FROM KAFKA;")
+    (tmp_path / "settings").write_text(f"""bootstrap.servers={dev.addresses["kafka"]}
+        listeners=http://127.0.0.1:{free_port()}
+        ksql.service.id=early
+        state.dir={tmp_path}/state
+        ksql.queries.file={tmp_path}/site.sql""")
+
+    with pytest.raises(CommandError, match=r"unused does not exist.*needs its columns"):
+        run(MAINSTEM, "sql", "server", tmp_path / "settings")
+    dev.command("topic", "create", "unused")
+    with pytest.raises(CommandError, match="Produce some records first"):
+        run(MAINSTEM, "sql", "server", tmp_path / "settings")
 
 
 def test_a_grant_covers_only_the_declared_columns():

@@ -191,8 +191,9 @@ def test_records_keep_headers_but_no_credentials(dev):
         "CREATE SOURCE kept FROM WEBHOOK (token = SECRET 'env:SQL_SECRET_SHOP', header = 'X-Proof')"
     )
     harmless = {"x-github-event": "push", "idempotency-key": "7", "x-author": "ada"}
+    copies = {"X-Proof": f"Bearer {SECRET}", "X-Copy": f"/?code={SECRET}"}
     private = [
-        "X-Proof",
+        "X-Original-Uri",
         "Authorization",
         "Proxy-Authorization",
         "Cookie",
@@ -201,7 +202,7 @@ def test_records_keep_headers_but_no_credentials(dev):
         "X-Gitlab-Token",
         "__value_schema_id",
     ]
-    assert post(dev, "kept", "{}", {**harmless, **dict.fromkeys(private, SECRET)}) == 200
+    assert post(dev, "kept", "{}", {**harmless, **dict.fromkeys(private, "other"), **copies}) == 200
     assert post(dev, "kept", "{}", {**harmless, "X-Proof": SECRET, "X-Long": "x" * 17_000}) == 200
 
     expected = [(harmless,), ({**harmless, "mainstem.omitted.headers": "1"},)]

@@ -255,6 +255,30 @@ impl TopicSource {
         Some(&generated.expression)
     }
 
+    /// Whether each column that both have is computed in the same way, or in neither. Further columns
+    /// shift the indexes in expressions.
+    pub(crate) fn generates_like(&self, earlier: &Self) -> bool {
+        let old_columns = earlier.record_columns();
+        let new_columns = self.record_columns();
+        let new_index = |old: usize| {
+            new_columns
+                .iter()
+                .position(|it| it.name == old_columns[old].name)
+        };
+        let moved = |it: &SourceExpression| {
+            it.compiled
+                .renumbered(&|old| new_index(old).unwrap_or(usize::MAX))
+        };
+
+        (0..earlier.description.columns.len()).all(|old| {
+            let Some(new) = new_index(old) else {
+                return true;
+            };
+            let expected = earlier.expression_of(old).map(moved);
+            expected.as_ref() == self.expression_of(new).map(|it| &it.compiled)
+        })
+    }
+
     /// Leaves the records before its start out of an extent of its topic.
     pub(crate) fn skip_to_start(&self, extent: &mut Extent) -> Result<()> {
         let Some(start) = &self.start else {

@@ -60,7 +60,7 @@ impl Findings {
             };
             warnings.push(format!(
                 "records of {topic} have fields that their source lacks: {names}. Add them with \
-                 CREATE OR REPLACE SOURCE, or give it new_fields = 'ignore'"
+                 CREATE OR REPLACE SOURCE or list them in its file, or set new_fields = 'ignore'"
             ));
         }
         warnings

@@ -1,7 +1,9 @@
 //! `SHOW REJECTED ROWS FROM name`.
 use super::scope::Scope;
-use crate::{catalog::relation::Relation, views::rights::to_read_sources};
-use query::{Error, Result, SqlState, Type, Value, Zone};
+use crate::{
+    catalog::relation::Relation, relations::record_parts::printable, views::rights::to_read_sources,
+};
+use query::{Error, Result, SqlState};
 use std::collections::BTreeSet;
 use web::Operation;
 
@@ -50,7 +52,7 @@ pub(super) fn list(scope: &Scope<'_>, view: &Relation) -> Result<Vec<Vec<String>
         } else {
             (
                 entry.error,
-                record.value.as_deref().map(readable).or(entry.row),
+                record.value.as_deref().map(printable).or(entry.row),
             )
         };
         rows.push(vec![
@@ -62,12 +64,4 @@ pub(super) fn list(scope: &Scope<'_>, view: &Relation) -> Result<Vec<Vec<String>
         ]);
     }
     Ok(rows)
-}
-
-/// Returns text as it is, and other bytes as a `bytea`.
-fn readable(bytes: &[u8]) -> String {
-    match str::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => text.to_owned(),
-        _ => Value::Bytes(bytes.into()).to_text(Type::Bytea, &Zone::utc()),
-    }
 }

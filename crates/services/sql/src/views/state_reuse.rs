@@ -121,7 +121,8 @@ pub(super) fn continues_source(previous: &Definition, new: &Meaning<'_>, index: 
             let mut with_old_columns = now.clone();
             with_old_columns.description.clone_from(&before.description);
             with_old_columns.warns_of_new_fields = before.warns_of_new_fields;
-            *before == with_old_columns
+            with_old_columns.generated.clone_from(&before.generated);
+            *before == with_old_columns && now.generates_like(before)
         }
         (ViewSource::Records(before), ViewSource::Records(now))
             if have_same_records(before, now) =>

@@ -279,7 +279,7 @@ impl Execution {
         if let Some(source) = self.view_of(table).and_then(|it| it.source()) {
             // A webhook writes the right keys itself.
             if source.webhook().is_none() && source.rows.is_keyed() {
-                self.check_sample(&source.rows)?;
+                self.warn_from_sample(&source.rows)?;
             }
             return Ok(ViewSource::Topic(Box::new(source.rows.clone())));
         }

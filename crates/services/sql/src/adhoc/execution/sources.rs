@@ -111,9 +111,13 @@ impl Execution {
 
         let decoder = sources.decoder(source)?;
         let sample = self.wait_for(self.adhoc.adhoc_tables.inference.sample(&source.topic))?;
-        let checked = sample
-            .map_err(system_error)
-            .and_then(|(records, _)| sample_check::check(&decoder, &records));
+        let checked = sample.map_err(system_error).and_then(|(records, _)| {
+            let warnings = sample_check::check(&decoder, &records)?;
+            if !records.is_empty() {
+                sources.remember_sample(source, &decoder.findings().get());
+            }
+            Ok(warnings)
+        });
         match checked {
             Ok(warnings) => {
                 self.warn_of_source(source, &decoder.findings().get())?;
@@ -123,6 +127,14 @@ impl Execution {
             Err(error) => Ok(vec![format!(
                 "the columns were not compared with records: {error}"
             )]),
+        }
+    }
+
+    /// Gives only the warnings of a reader, from a sample that may be a minute old.
+    pub(super) fn warn_from_sample(&self, source: &TopicSource) -> Result<()> {
+        match self.adhoc.sources.recent_sample(source) {
+            Some(findings) => self.warn_of_source(source, &findings),
+            None => self.check_sample(source).map(drop),
         }
     }
 

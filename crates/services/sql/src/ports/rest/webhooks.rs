@@ -22,7 +22,7 @@ use crate::{
 use axum::{
     Json,
     body::Bytes,
-    extract::{Path, rejection::BytesRejection},
+    extract::Path,
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -45,8 +45,6 @@ pub(super) enum Error {
     Unproven(String),
     #[error("the request does not pass the CHECK of this source")]
     FailedCheck,
-    #[error(transparent)]
-    Unread(BytesRejection),
     #[error(transparent)]
     Gzip(GzipError),
     #[error("this browser does not say which site the form comes from; send JSON")]
@@ -79,7 +77,6 @@ impl Error {
             Self::FailedCheck => "the request does not pass the CHECK",
             Self::OwnerDenied => "the source's owner may not write its topic",
             Self::TopicTaken => "the topic belongs to a table or a view",
-            Self::Unread(_) => "the body is cut short, or too large for the port",
             Self::TooLarge { .. } | Self::Gzip(GzipError::TooLarge(_)) => {
                 "the body is larger than max_body_bytes"
             }
@@ -95,7 +92,6 @@ impl IntoResponse for Error {
     fn into_response(self) -> Response {
         let status = match self {
             Self::Request(failure) => return failure.into_response(),
-            Self::Unread(rejection) => return rejection.into_response(),
             Self::Unknown(_) => StatusCode::NOT_FOUND,
             Self::Unproven(_) | Self::FailedCheck => StatusCode::UNAUTHORIZED,
             Self::OwnerDenied => StatusCode::FORBIDDEN,
@@ -117,7 +113,7 @@ pub(super) async fn receive(
     server: Server,
     Path(name): Path<String>,
     headers: HeaderMap,
-    body: Result<Bytes, BytesRejection>,
+    body: Bytes,
 ) -> Result<Response, Error> {
     let Server { components, access } = &server;
     components.commands.ready().await.map_err(Error::Request)?;
@@ -136,15 +132,15 @@ pub(super) async fn receive(
         return Err(Error::Unknown(name));
     };
 
+    let delivery = Delivery {
+        server: &server,
+        source,
+        webhook,
+        headers,
+        body,
+        content: OnceLock::new(),
+    };
     let delivered = async {
-        let delivery = Delivery {
-            server: &server,
-            source,
-            webhook,
-            headers,
-            body: body.map_err(Error::Unread)?,
-            content: OnceLock::new(),
-        };
         delivery.authorize(view).await?;
         delivery.write().await
     };

@@ -1,6 +1,6 @@
 //! What a server keeps for its sources: their copies, and the producer of webhooks.
 use super::{
-    copy::{SourceCopy, namespace},
+    copy::{SourceCopy, namespace, row_definition},
     decoder::{BadRecords, SourceDecoder},
     webhook::refusals::Refusals,
 };
@@ -29,13 +29,16 @@ use query::{Error, Result, SqlState};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, OnceLock},
-    time::Duration,
+    time::{Duration, Instant},
 };
 use streams::InputRecord;
 use table::copy::{IndexList, Namespace, RowSnapshot};
 use tokio::sync::Mutex as AsyncMutex;
 
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The views of one deployment share a sample of their source for so long.
+const SAMPLE_LIFETIME: Duration = Duration::from_secs(60);
 
 /// No method checks rights.
 pub(crate) struct Sources {
@@ -45,6 +48,8 @@ pub(crate) struct Sources {
     copies: Mutex<BTreeMap<String, Arc<AsyncMutex<Option<SourceCopy>>>>>,
     producer: OnceLock<Producer>,
     flushed: FlushedTopics,
+    /// What recent samples have shown, by [`row_definition`].
+    samples: Mutex<BTreeMap<String, (Instant, Findings)>>,
     pub refusals: Refusals,
 }
 
@@ -66,6 +71,7 @@ impl Sources {
             copies: Mutex::default(),
             producer: OnceLock::new(),
             flushed: FlushedTopics::default(),
+            samples: Mutex::default(),
             refusals: Refusals::default(),
         }
     }
@@ -146,6 +152,18 @@ impl Sources {
             keyed_rows: Some(copy.rows.snapshot()?),
             bad_records: copy.rows.checkpoint().bad_records.clone(),
         })
+    }
+
+    pub(crate) fn remember_sample(&self, source: &TopicSource, findings: &Findings) {
+        let mut samples = self.samples.lock();
+        samples.retain(|_, (taken, _)| taken.elapsed() < SAMPLE_LIFETIME);
+        samples.insert(row_definition(source), (Instant::now(), findings.clone()));
+    }
+
+    pub(crate) fn recent_sample(&self, source: &TopicSource) -> Option<Findings> {
+        let samples = self.samples.lock();
+        let (taken, findings) = samples.get(&row_definition(source))?;
+        (taken.elapsed() < SAMPLE_LIFETIME).then(|| findings.clone())
     }
 
     /// Warns if retention removes the rows of a source with a key.

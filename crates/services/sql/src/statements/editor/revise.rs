@@ -60,7 +60,7 @@ impl Editor<'_> {
         require_kind(&old, Kind::Source)?;
 
         self.objects.relations.remove(&old.id);
-        let details = self.put_source(create, old.source())?;
+        let mut details = self.put_source(create, old.source())?;
         let created = self
             .objects
             .relation(&old.schema, &old.name)
@@ -91,6 +91,12 @@ impl Editor<'_> {
         }
 
         let has_changed = new.source() != old.source();
+        let has_more_columns = new.query.columns.len() > old.query.columns.len();
+        let has_readers = !self.objects.dependents(old.target(), |_| false).is_empty();
+        if create.infers_columns() && has_more_columns && has_readers {
+            details += " Its views and sinks keep their columns until you replace them too.";
+        }
+
         self.objects.put(new);
         for reader in self
             .objects

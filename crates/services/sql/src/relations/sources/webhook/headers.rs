@@ -1,4 +1,8 @@
 //! Pure: chooses the headers of a request that its records keep.
+//!
+//! The rule is wider than that of `connect_api::secrets`. That one judges settings, whose names we
+//! know, and an export needs what it passes. Here strangers choose the names, and a topic keeps a
+//! mistake for ever.
 use crate::catalog::source::Proof;
 use bytes::Bytes;
 use streams::{Header, Headers};
@@ -47,6 +51,12 @@ const HARMLESS_ENDINGS: [&str; 3] = ["idempotency-key", "idempotency-token", "ev
 /// Readers of the topic obey headers such as `__value_schema_id`, so no sender may set them.
 const RESERVED_PREFIXES: [&str; 2] = ["_", "mainstem."];
 
+/// Proxies copy parts of a request into these, such as an address with a token in it.
+const COPIES: [&str; 4] = ["original-", "forwarded-uri", "forwarded-url", "rewrite-url"];
+
+/// A shorter credential would be found in other headers by chance.
+const MIN_SEARCHED_BYTES: usize = 6;
+
 /// With these, the largest row still fits the brokers' default limit for a record.
 const MAX_BYTES_PER_ROW: usize = 16 << 10;
 /// Each row has a copy, so a body of tiny rows would otherwise fill the disk.
@@ -57,19 +67,33 @@ const OMITTED: &str = "mainstem.omitted.headers";
 /// Returns the headers that are neither a login, nor a cookie, nor a signature.
 pub(crate) fn harmless(all: &HeaderMap, proof: Option<&Proof>) -> Headers {
     let is_proof = |name: &str| proof.is_some_and(|it| it.header.eq_ignore_ascii_case(name));
-    chosen(all, |name| is_harmless(name) && !is_proof(name))
+
+    // A copy may lack a scheme such as `Bearer`.
+    let names = [proof.map_or("", |it| &it.header), "authorization", "cookie"];
+    let credentials = Vec::from_iter(names.into_iter().filter_map(|name| {
+        let last_word = all.get(name)?.to_str().ok()?.rsplit(' ').next()?;
+        (last_word.len() >= MIN_SEARCHED_BYTES).then_some(last_word)
+    }));
+    let has_credential = |value: &[u8]| {
+        let text = String::from_utf8_lossy(value);
+        credentials.iter().any(|it| text.contains(it))
+    };
+
+    chosen(all, |name, value| {
+        is_harmless(name) && !is_proof(name) && !has_credential(value)
+    })
 }
 
 /// Returns those that a `CHECK` can read. It may need one such as `x-signature-timestamp`.
 pub(crate) fn checkable(all: &HeaderMap) -> Headers {
-    chosen(all, |name| {
+    chosen(all, |name, _| {
         !name.contains("authorization") && !name.contains("cookie")
     })
 }
 
-fn chosen(all: &HeaderMap, is_wanted: impl Fn(&str) -> bool) -> Headers {
+fn chosen(all: &HeaderMap, is_wanted: impl Fn(&str, &[u8]) -> bool) -> Headers {
     all.iter()
-        .filter(|(name, _)| is_wanted(name.as_str()))
+        .filter(|(name, value)| is_wanted(name.as_str(), value.as_bytes()))
         .map(|(name, value)| {
             (
                 name.to_string(),
@@ -113,6 +137,7 @@ fn is_harmless(name: &str) -> bool {
             .split(['-', '_', '.'])
             .any(|it| CREDENTIAL_WORDS.contains(&it));
     let is_reserved = RESERVED_PREFIXES.iter().any(|it| name.starts_with(it));
+    let is_copy = COPIES.iter().any(|it| name.contains(it));
 
-    !(is_credential || is_reserved || OF_TRANSFER.contains(&name))
+    !(is_credential || is_reserved || is_copy || OF_TRANSFER.contains(&name))
 }
