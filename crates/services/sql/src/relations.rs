@@ -2,6 +2,7 @@
 
 pub(crate) mod encoder;
 pub(crate) mod inference;
+pub(crate) mod record_parts;
 pub(crate) mod sources;
 pub(crate) mod tables;
 

@@ -31,6 +31,7 @@ mod pruning;
 mod ranking;
 mod row_queries;
 mod scalar;
+mod standalone;
 mod steps;
 mod subqueries;
 mod widening;

@@ -9,6 +9,7 @@ mod remove;
 mod revise;
 mod sink;
 pub(crate) mod source;
+mod source_star;
 mod table;
 
 use super::scope::{Scope, missing};
