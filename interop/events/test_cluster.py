@@ -14,6 +14,7 @@ from event_fixtures import (
     FIRST_ROWS,
     JOIN,
     LOOKUP,
+    PAIRS,
     WINDOWS,
     Clicks,
     assert_ordered,
@@ -84,9 +85,7 @@ def test_outputs_equal_their_queries_through_kills(kafka, start_sql_server):
         assert_origins(records)
         assert_ordered(records)
 
-    # The same rows as those of the join, without comparing all pairs.
-    pairs = "SELECT a.id, b.id AS later FROM {0} a, unnest(ARRAY[17, 34]) d, {0} b WHERE b.id = a.id + d"
-    clicks.assert_equal(clicks.output("join"), pairs)
+    clicks.assert_equal(clicks.output("join"), PAIRS)
     clicks.assert_equal(latest(clicks.output("totals")), TOTALS)
     clicks.close_windows()
     clicks.assert_equal(clicks.output("windows"), WINDOWS)

@@ -8,6 +8,7 @@ from decimal import Decimal
 
 import psycopg
 import pytest
+from confluent_kafka.admin import AdminClient, NewTopic
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer
@@ -16,6 +17,7 @@ from event_fixtures import (
     FIRST_ROWS,
     JOIN,
     LOOKUP,
+    PAIRS,
     START_S,
     WINDOWS,
     Clicks,
@@ -296,6 +298,39 @@ def test_bad_records_are_kept_and_counted(dev, clicks, query):
     assert "has rejected 2 rows" in report
 
 
+@pytest.mark.parametrize("on_error", ["skip", "fail"])
+def test_a_result_that_its_topic_refuses_names_its_record(clicks, on_error):
+    admin = AdminClient({"bootstrap.servers": clicks.kafka})
+    topic = f"{clicks.name}_out"
+    settings = {"max.message.bytes": "2000", "cleanup.policy": "compact"}
+    admin.create_topics([NewTopic(topic, 1, config=settings)])[topic].result()
+    clicks.send('{"ms": 5000}', key="large", partition=0)
+    clicks.send('{"ms": 1}', partition=0)
+    clicks.send('{"ms": 1, "at": "2999-01-01"}', key="early", partition=0)
+    clicks.add(100)
+    clicks.sink("SELECT at, repeat('x', ms) FROM {0}", f"timestamp = 'at', on_error = '{on_error}'")
+
+    if on_error == "fail":
+        with pytest.raises(psycopg.Error, match=f"allows 2000, in the record {clicks.name}-0@0"):
+            clicks.output()
+        return
+
+    assert len(clicks.output()) == 100
+    errors = [it[3] for it in clicks.query("SHOW REJECTED ROWS FROM {0}_out")]
+    for error, reason in zip(errors, ["allows 2000", "no key", "in the future"], strict=True):
+        assert reason in error
+
+
+def test_a_row_that_fails_before_a_window_names_its_record(clicks):
+    query = WINDOWS.replace("count(*)", "sum(100 / ms)")
+    clicks.add(300)
+    clicks.close_windows()
+    clicks.sink(query + CLOSE, "dead_letter_topic = '{0}_dead'")
+    clicks.assert_equal(clicks.output(), query.replace("id >= 0", "ms > 0"))
+    letters = values(read(clicks.kafka, f"{clicks.name}_dead"))
+    assert sorted(it["id"] for it in letters) == [0, 100, 200]
+
+
 def test_only_the_final_row_of_a_window_can_fail(clicks):
     clicks.sink(WINDOWS.replace("count(*)", "6 / (count(*) - 1)") + CLOSE)
     clicks.add(17)
@@ -345,7 +380,7 @@ def test_a_sink_can_stop_at_a_bad_record_until_it_is_replaced(clicks, query):
         pytest.param("SELECT id FROM {0}", "", None, id="stateless"),
         pytest.param(LOOKUP, "", None, id="lookup"),
         pytest.param(FIRST_ROWS, "", FIRST_BY_ID, id="first"),
-        pytest.param(JOIN, "", None, id="join"),
+        pytest.param(JOIN, "", PAIRS, id="join"),
         pytest.param(WINDOWS, CLOSE, None, id="windows"),
     ],
 )

@@ -26,6 +26,7 @@ mod launch;
 mod losses;
 mod metrics;
 pub(crate) mod options;
+mod output_limits;
 mod placement;
 mod progress;
 mod rejected_records;

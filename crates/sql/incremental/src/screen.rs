@@ -10,6 +10,8 @@ use query::{
 #[derive(Debug)]
 pub struct Screen {
     steps: Vec<Operation>,
+    /// The number of the last of them in the plan.
+    last_step: usize,
     evaluator: RowEvaluator,
 }
 
@@ -46,16 +48,19 @@ impl Screen {
         };
 
         let mut steps = Vec::new();
+        let mut numbers = Vec::new();
         while let [only] = readers(last)[..]
             && let StepKind::Compute(step @ (Operation::Map(_) | Operation::Filter(_))) =
                 &all[only].kind
         {
             steps.push(step.clone());
+            numbers.push(only);
             last = only;
         }
 
         steps.truncate(steps.iter().rposition(can_fail)? + 1);
         Some(Self {
+            last_step: numbers[steps.len() - 1],
             steps,
             evaluator: plan.evaluator(max_memory_bytes),
         })
@@ -66,6 +71,29 @@ impl Screen {
         self.evaluate(row)
             .err()
             .filter(|it| it.code() != SqlState::OUT_OF_MEMORY)
+    }
+
+    /// Takes a row through the steps, for [`Task::push_screened`](crate::Task::push_screened).
+    /// Returns `None` if a filter drops it.
+    pub fn apply(&mut self, mut row: Vec<Value>) -> query::Result<Option<Vec<Value>>> {
+        for step in &self.steps {
+            match step {
+                Operation::Map(expressions) => {
+                    row = self.evaluator.values(expressions, &mut row)?
+                }
+                Operation::Filter(conditions)
+                    if !self.evaluator.satisfies(conditions, &mut row)? =>
+                {
+                    return Ok(None);
+                }
+                _ => {}
+            }
+        }
+        Ok(Some(row))
+    }
+
+    pub(crate) fn last_step(&self) -> usize {
+        self.last_step
     }
 
     fn evaluate(&mut self, first: &mut Vec<Value>) -> query::Result<()> {

@@ -11,7 +11,7 @@ mod withdrawal;
 pub use refill::KeptRows;
 
 use crate::{
-    ViewPlan, Watermarks,
+    Screen, ViewPlan, Watermarks,
     change::{BUFFER_BYTES, Change, consolidate, decode_row},
     host::{Error, Output, Progress, Result, Sink, State},
     operators::{self, Context, FAILURES, Operator, split_address},
@@ -160,6 +160,26 @@ impl Task {
     /// [`Source::columns`](crate::Source::columns). A retraction goes to the task that got the row.
     pub fn push_source(&mut self, row: Vec<Value>, weight: i64) {
         self.backlog.queues[0].push_back(Change::new(row, weight));
+    }
+
+    /// Queues the results of [`Screen::apply`], which need not take those steps again.
+    pub fn push_screened(&mut self, screen: &Screen, rows: Vec<Vec<Value>>) {
+        let writer = self
+            .nodes
+            .iter()
+            .find(|node| node.step == Some(screen.last_step()));
+        let readers = writer
+            .expect("a screen ends in the stage of its source")
+            .readers
+            .clone();
+        for (reader, rows) in readers.iter().zip(repeat_n(rows, readers.len())) {
+            let addressed = |row| Change {
+                port: reader.index,
+                ..Change::new(row, 1)
+            };
+            self.backlog.queues[reader.node].extend(rows.into_iter().map(addressed));
+            self.nodes[reader.node].has_new_batch = true;
+        }
     }
 
     /// Queues the content of an [`Output::Shared`](crate::Output::Shared) in a branch. Its epoch may

@@ -140,7 +140,10 @@ pub(crate) fn parse(mut whole: Tokens<'_>) -> Result<(Command, Option<Body>)> {
     let refuse = |what: &str| Err(unsupported(&what.to_uppercase()).at(whole.offset));
     let command = match first.as_str() {
         "" => Command::Empty,
-        "show" if tokens.is_any("create late schemas materialized sink sinks source sources") => {
+        "show"
+            if tokens
+                .is_any("create late rejected schemas materialized sink sinks source sources") =>
+        {
             Command::Run
         }
         "explain"

@@ -39,6 +39,7 @@ mod event_time;
 mod exchange;
 mod growth;
 mod job;
+mod limits;
 mod marker;
 mod moments;
 mod origin;
@@ -69,6 +70,7 @@ pub use job::{
     MakeDecoder, RowDecoder, SharedTicks, SourceFormat, SourceRow, TableHorizon, TableSource,
     ViewJob,
 };
+pub use limits::{OutputLimits, TopicLimits};
 pub use marker::CoveringMarker;
 pub use public::{PublicCodec, PublicLayout};
 pub use rejections::{ProvideTopic, RejectedRecord, RejectionJob};

@@ -324,12 +324,17 @@ async fn owned_work(platform: &Platform, name: &str) -> Vec<String> {
     let views = work.views.iter().map(|name| {
         format!("view `{name}`; run `ALTER MATERIALIZED VIEW {name} OWNER TO \"Group:NAME\";`")
     });
+    let sinks = work
+        .sinks
+        .iter()
+        .map(|name| format!("sink `{name}`; run `ALTER SINK {name} OWNER TO \"Group:NAME\";`"));
     let grants = work.granted.iter().map(|name| {
         format!("grants on `{name}`; run `ALTER TABLE {name} OWNER TO \"Group:NAME\";`")
     });
     connectors
         .chain(queries)
         .chain(views)
+        .chain(sinks)
         .chain(grants)
         .collect()
 }

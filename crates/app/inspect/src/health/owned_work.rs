@@ -13,6 +13,8 @@ pub struct OwnedWork {
     pub queries: BTreeSet<String>,
     /// The names of materialized views.
     pub views: BTreeSet<String>,
+    /// Those of the sinks that run a query.
+    pub sinks: BTreeSet<String>,
     /// The relations that it has granted to others.
     pub granted: BTreeSet<String>,
     /// Why there may be more.
@@ -73,7 +75,12 @@ impl OwnedWork {
 
             let listing = json_of(&server.get("/views").await?)?;
             for view in listing["views"].as_array().into_iter().flatten() {
-                self.views.extend(name_if_owned(view, "name"));
+                let names = if view["kind"] == "sink" {
+                    &mut self.sinks
+                } else {
+                    &mut self.views
+                };
+                names.extend(name_if_owned(view, "name"));
             }
 
             let listing = json_of(&server.get("/grants").await?)?;

@@ -35,8 +35,9 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
     if kind == SINK
         && let Some(count @ 1..) = view["rejectedRows"].as_i64()
     {
+        let is_recent = view["lastRejectionAgeMs"].as_i64() < Some(DAY_MS);
         found.push(Diagnosis::new(
-            Warning,
+            if is_recent { Warning } else { Note },
             format!("has rejected {count} rows"),
             list_rejected,
         ));

@@ -329,8 +329,8 @@ pub(crate) struct WantedView {
     pub name: String,
     pub definition: Arc<Definition>,
     pub role: ViewRole,
-    /// What statements call its relation.
-    pub noun: &'static str,
+    /// A materialized view or a sink.
+    pub kind: query::definition::Kind,
     /// Whether it must stop emitting, because its replacement goes on from there.
     pub is_draining: bool,
     /// In its stored form.

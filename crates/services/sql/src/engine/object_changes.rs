@@ -16,7 +16,7 @@ use crate::{
     text::{self, ViewStatement},
 };
 use postgres_wire::{PUBLIC, codes};
-use query::{Error, Result, SqlState};
+use query::{Error, Result, SqlState, definition::Kind};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -461,12 +461,8 @@ impl Engine {
             self.catalogue.apply_view(refused)?;
         }
 
-        for view in changes
-            .views
-            .values()
-            .flatten()
-            .filter(|it| !it.is_unlisted())
-        {
+        let changed = changes.views.values().flatten();
+        for view in changed.filter(|it| !it.is_unlisted()) {
             if let Some(definition) = view.definition() {
                 self.catalogue
                     .publish(definition.public_table(&view.ksql_name()))?;
@@ -514,10 +510,10 @@ fn wanted(view: &Relation, definition: &Definition, role: ViewRole) -> WantedVie
         name: view.full_name().to_string(),
         definition: Arc::new(definition.clone()),
         role,
-        noun: if view.is_unlisted() {
-            "sink"
+        kind: if view.is_unlisted() {
+            Kind::Sink
         } else {
-            "materialized view"
+            Kind::MaterializedView
         },
         is_draining: view.emits() && view.replacement().is_some(),
         owner: view.privileges.owner.clone(),

@@ -167,10 +167,7 @@ pub(crate) fn define(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 format!("a replacement keeps the topic {old}"),
             );
-            return Err(error.with_hint(format!(
-                "To move the {} to {new}, drop it first.",
-                view.noun().trim_start_matches("materialized ")
-            )));
+            return Err(error.with_hint(format!("To move it to {new}, drop it first.")));
         }
         (Some(old), _) => old.to_owned(),
         (None, chosen) => {
@@ -199,7 +196,7 @@ pub(crate) fn define(
         .engine()
         .setting(&scope.client.session, PROTECT_HISTORY);
     let new = NewView {
-        inherits_parts: sink_topics::may_inherit_parts(scope, &compiled)?,
+        inherits_parts: sink_topics::may_inherit_parts(scope, &compiled, previous)?,
         repeats_statement: previous.is_some_and(|it| {
             it.keyword() == view.keyword()
                 && it.query.text == view.query.text

@@ -154,11 +154,9 @@ fn relations(scope: &Scope<'_>, is_wanted: impl Fn(&Relation) -> bool) -> Result
     let mut in_ksql = ksql::relations(scope.engine(), &visible, &topics);
 
     let mut in_postgres = Vec::new();
-    for view in objects
-        .relations
-        .values()
-        .filter(|it| !it.is_temporary() && (!it.is_unlisted() || it.is_kafka_sink()))
-    {
+    let has_statement =
+        |view: &Relation| !view.is_temporary() && (!view.is_unlisted() || view.is_kafka_sink());
+    for view in objects.relations.values().filter(|it| has_statement(it)) {
         // A view in both dialects gets PostgreSQL's, unless a statement of ksqlDB's reads it.
         let name = view.ksql_name();
         let stays_in_ksql = view.is_in_both_dialects

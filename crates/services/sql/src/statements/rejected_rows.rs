@@ -31,12 +31,11 @@ pub(super) fn list(scope: &Scope<'_>, view: &Relation) -> Result<Vec<Vec<String>
 
     // A record can have more than a grant shows, or come from a source of an earlier query.
     let mut hidden = BTreeSet::new();
-    for topic in BTreeSet::from_iter(
-        rejected
-            .records
-            .iter()
-            .filter_map(|(it, _)| it.topic.clone()),
-    ) {
+    let topics = rejected
+        .records
+        .iter()
+        .filter_map(|(it, _)| it.topic.clone());
+    for topic in BTreeSet::from_iter(topics) {
         if scope.execution.has(&[Operation::Read.on_topic(&topic)])? == [true] {
             client.access.caller.audit_read(&topic);
         } else {

@@ -1,8 +1,10 @@
 //! Checks that a sink may write its topic, and that a sink or a view may write its dead letters.
 use super::scope::Scope;
 use crate::{
-    adhoc::execution::planning::CompiledView, catalog::definition::ViewSource,
-    rights::read_only::check_topic, views::options::ViewOptions,
+    adhoc::execution::planning::CompiledView,
+    catalog::{definition::ViewSource, relation::Relation},
+    rights::read_only::check_topic,
+    views::options::ViewOptions,
 };
 use incremental::ViewPlan;
 use postgres_wire::codes;
@@ -57,9 +59,24 @@ pub(super) fn check_outputs(
 }
 
 /// Whether events keep the keys and headers of their records. A grant opens only the columns.
-pub(super) fn may_inherit_parts(scope: &Scope<'_>, view: &CompiledView) -> Result<bool> {
+pub(super) fn may_inherit_parts(
+    scope: &Scope<'_>,
+    view: &CompiledView,
+    replaced: Option<&Relation>,
+) -> Result<bool> {
     if !view.plan.emits() {
         return Ok(false);
+    }
+
+    // The rights of somebody who only changes what it reads say nothing about its owner's.
+    if let Some(old) = replaced
+        && let Some(output) = old.definition().and_then(|it| it.output.as_ref())
+        && !scope
+            .execution
+            .roles()?
+            .is_or_belongs_to_owner(&old.privileges)
+    {
+        return Ok(output.inherits_parts);
     }
 
     for (index, source) in view.sources.iter().enumerate() {
@@ -68,7 +85,10 @@ pub(super) fn may_inherit_parts(scope: &Scope<'_>, view: &CompiledView) -> Resul
             && view.plan.is_driven_by(index)
             && scope.execution.has(&[Operation::Read.on_topic(topic)])? != [true]
         {
-            scope.client.warn(format!("the events lose their own keys and headers, because those need Read on the topic {topic}"));
+            scope.client.warn(format!(
+                "the events lose their own keys and headers, because those need Read on the \
+                 topic {topic}"
+            ));
             return Ok(false);
         }
     }

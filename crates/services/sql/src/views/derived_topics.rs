@@ -4,6 +4,7 @@ use crate::{
     engine::{DEAD_LETTER_TOPIC, Engine, find_setting},
     rights::required::sink_topic,
 };
+use query::definition::Kind;
 use std::collections::BTreeMap;
 
 /// A query or a generation of a view.
@@ -50,11 +51,10 @@ fn flows(engine: &Engine, service_prefix: &str) -> Vec<Flow> {
             .into_iter()
             .chain([definition.topic.as_str()]);
         flows.push(Flow {
-            title: format!(
-                "the {} {}",
-                view.noun.trim_start_matches("materialized "),
-                view.name
-            ),
+            title: match view.kind {
+                Kind::Sink => format!("the sink {}", view.name),
+                _ => format!("the view {}", view.name),
+            },
             inputs: inputs.map(str::to_owned).collect(),
             outputs: definition.written_topics().map(str::to_owned).collect(),
             prefix: view_prefix(service_prefix, &definition.id),

@@ -63,22 +63,22 @@ fn list_ends(cluster: Cluster) -> ListEnds {
 }
 
 /// Whether an internal topic of a view has late or rejected records.
-pub(super) fn is_late_topic(name: &str) -> bool {
+pub(super) fn is_kept_topic(name: &str) -> bool {
     is_rejected_topic(name)
         || name
             .rsplit_once("-late-")
             .is_some_and(|(_, source)| source.parse::<usize>().is_ok())
 }
 
-/// Returns the topics of late records of all generations of a view, the oldest first.
-pub(super) async fn all_late_topics(
+/// Returns the topics of late and rejected records of all generations of a view, the oldest first.
+pub(super) async fn all_kept_topics(
     context: &ViewContext,
     view: &Definition,
 ) -> Result<Vec<String>> {
     let prefix = context.prefix(&view.id);
     let listed = context.admin().list_topics().await.map_err(system_error)?;
     let mut names = Vec::from_iter(listed.into_iter().map(|it| it.name.to_string()));
-    names.retain(|it| it.starts_with(&prefix) && is_late_topic(it));
+    names.retain(|it| it.starts_with(&prefix) && is_kept_topic(it));
     names.sort_unstable();
     Ok(names)
 }
@@ -90,7 +90,7 @@ pub(super) async fn earlier_late_topics(
 ) -> Result<Vec<String>> {
     // Generations are times, so their names have the same length.
     let own_prefix = context.application_id(view);
-    let mut topics = all_late_topics(context, view).await?;
+    let mut topics = all_kept_topics(context, view).await?;
     topics.retain(|it| *it < own_prefix && !is_rejected_topic(it));
     Ok(topics)
 }
@@ -106,7 +106,7 @@ pub(super) async fn create_late_topics(context: &ViewContext, view: &Definition)
             .map(|(index, ..)| late_topic(context, view, index)),
     );
     for name in names {
-        let topic = new_late_topic(context, name);
+        let topic = new_kept_topic(context, name);
         context
             .environment
             .cluster
@@ -119,7 +119,7 @@ pub(super) async fn create_late_topics(context: &ViewContext, view: &Definition)
 }
 
 /// Returns a topic that keeps records for a person to look at.
-pub(super) fn new_late_topic(context: &ViewContext, name: String) -> NewTopic {
+pub(super) fn new_kept_topic(context: &ViewContext, name: String) -> NewTopic {
     let replicas = find_setting(
         &context.environment.settings,
         "ksql.internal.topic.replicas",

@@ -152,7 +152,7 @@ pub(crate) fn trunks_and_views(engine: &Engine) -> Vec<WantedView> {
                 name: format!("family {}", family.trunk.id),
                 definition: Arc::new(family.trunk.clone()),
                 role: ViewRole::Suspended,
-                noun: member.noun,
+                kind: member.kind,
                 is_draining: false,
                 owner: family.owner.clone(),
                 needed: family

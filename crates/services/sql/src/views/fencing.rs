@@ -5,7 +5,7 @@
 use super::{
     context::ViewContext,
     copy::Content,
-    event_time::{all_late_topics, is_late_topic},
+    event_time::{all_kept_topics, is_kept_topic},
     progress::Progress,
 };
 use crate::{
@@ -64,7 +64,7 @@ pub(super) async fn take_over(context: &ViewContext, view: &Definition) -> Resul
 }
 
 /// Waits until no server runs a generation, and deletes its group and its internal topics, except
-/// those that have late records.
+/// those that have late or rejected records.
 pub(super) async fn retire(context: &ViewContext, application_id: &str) -> Result<()> {
     let admin = context.admin();
     let began = Instant::now();
@@ -78,7 +78,7 @@ pub(super) async fn retire(context: &ViewContext, application_id: &str) -> Resul
 
     let prefix = format!("{application_id}-");
     for topic in admin.list_topics().await.map_err(system_error)? {
-        if topic.name.starts_with(&prefix) && !has_late_records(context, &topic.name).await {
+        if topic.name.starts_with(&prefix) && !has_kept_records(context, &topic.name).await {
             delete_topic(context, &topic.name).await;
         }
     }
@@ -86,16 +86,16 @@ pub(super) async fn retire(context: &ViewContext, application_id: &str) -> Resul
 }
 
 /// In doubt it has.
-async fn has_late_records(context: &ViewContext, topic: &str) -> bool {
-    is_late_topic(topic)
+async fn has_kept_records(context: &ViewContext, topic: &str) -> bool {
+    is_kept_topic(topic)
         && !extent(context.cluster(), topic)
             .await
             .is_ok_and(|it| it.starts == it.ends)
 }
 
-/// Deletes the late records of a view that is gone for good.
-pub(super) async fn delete_late_topics(context: &ViewContext, view: &Definition) {
-    match all_late_topics(context, view).await {
+/// Deletes the late and rejected records of a view that is gone for good.
+pub(super) async fn delete_kept_topics(context: &ViewContext, view: &Definition) {
+    match all_kept_topics(context, view).await {
         Ok(topics) => {
             for topic in topics {
                 delete_topic(context, &topic).await;

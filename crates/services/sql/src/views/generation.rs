@@ -2,10 +2,10 @@
 use super::{
     awaited_moment::AwaitedMoment,
     context::{SUSPENSION_MS, ViewContext, namespace},
-    fencing::{delete_late_topics, delete_topics, retire, take_over},
+    fencing::{delete_kept_topics, delete_topics, retire, take_over},
     handover::until_drained_is,
     launch::launch,
-    losses,
+    losses, output_limits,
     progress::Progress,
     revised_log::provide_log,
     rights, sink_retention,
@@ -146,10 +146,10 @@ impl Generation {
         running.get(&self.application_id).map(Handle::health)
     }
 
-    fn fail(&self, WantedView { noun, name, .. }: &WantedView, reason: &str) {
+    fn fail(&self, WantedView { kind, name, .. }: &WantedView, reason: &str) {
         let known = self.error.lock().replace(reason.to_owned());
         if known.as_deref() != Some(reason) {
-            tracing::error!("{noun} {name} does not run: {reason}");
+            tracing::error!("{} {name} does not run: {reason}", kind.noun());
         }
     }
 
@@ -197,6 +197,7 @@ impl Generation {
         let wait = self.registry_wait(Arc::downgrade(&may_wait));
         let gate = Gate::default();
         let horizon = LatestHorizon::default();
+        let limits = Box::pin(output_limits::look_up(&self.context, &wanted.definition)).await?;
         let start = launch(
             &self.context,
             wanted,
@@ -204,6 +205,7 @@ impl Generation {
             &horizon,
             &wait,
             &self.latest_branch_start,
+            limits,
         );
         let application = Box::pin(start).await?;
         let handle = application.handle();
@@ -219,6 +221,7 @@ impl Generation {
                 () = Box::pin(rights::until_lost(&self.context, wanted)) => {}
                 () = Box::pin(provide_log(&self.context, &wanted.definition, &gate)) => {}
                 () = Box::pin(sink_retention::keep_removing(&self.context, wanted)) => {}
+                () = Box::pin(output_limits::until_changed(&self.context, &wanted.definition, limits)) => {}
                 () = self.report_recovery(&handle) => {}
                 () = Box::pin(keep_current(&self.context, &self.view, &horizon)) => {}
                 ended = Box::pin(self.publish(wanted, targets.clone(), &gate)) => outcome = ended,
@@ -248,7 +251,7 @@ impl Generation {
             ))
             .await;
             self.delete_state().await;
-            Box::pin(delete_late_topics(&self.context, &self.view)).await;
+            Box::pin(delete_kept_topics(&self.context, &self.view)).await;
             return pending().await;
         }
         if wanted.is_draining {
@@ -352,7 +355,7 @@ impl Generation {
     async fn forget(&self, is_last: bool) {
         self.delete_state().await;
         if is_last {
-            Box::pin(delete_late_topics(&self.context, &self.view)).await;
+            Box::pin(delete_kept_topics(&self.context, &self.view)).await;
         }
         let log = if self.view.plan.emits() {
             sink_retention::checkpoint_topic(&self.context, &self.view)

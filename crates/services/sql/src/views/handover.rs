@@ -111,11 +111,8 @@ fn handover(view: &Definition, progress: &Progress) -> Handover {
         }
 
         // A generation that was still building its state is behind its own handover.
-        for (at, offset) in progress
-            .offsets
-            .iter()
-            .filter(|(at, _)| *at.topic == *extent.topic)
-        {
+        let committed = progress.offsets.iter();
+        for (at, offset) in committed.filter(|(at, _)| *at.topic == *extent.topic) {
             let partition = at.partition as usize;
             prefix
                 .offsets

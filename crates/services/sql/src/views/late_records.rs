@@ -77,16 +77,16 @@ impl MaterializedViews {
                 && listed.insert((it.partition, it.offset))
         };
         for topic in self.earlier_late_topics(view).await? {
-            self.read_late_topic(&topic, &mut is_only_copy, &mut late)
+            self.read_kept_topic(&topic, &mut is_only_copy, &mut late)
                 .await?;
         }
 
-        self.read_late_topic(&self.late_topic(view, source), |_| true, &mut late)
+        self.read_kept_topic(&self.late_topic(view, source), |_| true, &mut late)
             .await?;
         Ok(late)
     }
 
-    pub(super) async fn read_late_topic<T: serde::de::DeserializeOwned>(
+    pub(super) async fn read_kept_topic<T: serde::de::DeserializeOwned>(
         &self,
         topic: &str,
         mut is_wanted: impl FnMut(&T) -> bool,

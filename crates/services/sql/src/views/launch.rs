@@ -19,7 +19,8 @@ use client::TopicPartition;
 use incremental::ChunkCache;
 use query::Result;
 use sql_topology::view::{
-    self, Destination, Gate, JobSource, LatestHorizon, PublicCodec, SourceFormat, ViewJob,
+    self, Destination, Gate, JobSource, LatestHorizon, OutputLimits, PublicCodec, SourceFormat,
+    ViewJob,
 };
 use std::sync::{Arc, atomic::AtomicI64};
 use streams::{Application, Config, Settings};
@@ -54,6 +55,7 @@ pub(super) async fn launch(
     horizon: &LatestHorizon,
     wait: &Arc<RegistryWait>,
     latest_branch_start: &Arc<AtomicI64>,
+    limits: OutputLimits,
 ) -> Result<Application> {
     let view = &*wanted.definition;
     Box::pin(create_late_topics(context, view)).await?;
@@ -68,6 +70,7 @@ pub(super) async fn launch(
         Box::pin(super::budget::allowance(context, view)).await?,
     )?;
     job.latest_branch_start = Arc::clone(latest_branch_start);
+    job.limits = limits;
     if let Destination::Sink(sink) = &mut job.destination {
         sink.is_draining = wanted.is_draining;
     }
@@ -201,6 +204,7 @@ fn job(
         horizon: Arc::clone(horizon),
         event_time: event_time_job(context, view),
         latest_branch_start: Arc::default(),
+        limits: OutputLimits::default(),
         is_frozen: view.is_frozen,
         skips_errors: view.skips_errors,
         max_state_bytes: view.max_state_bytes,

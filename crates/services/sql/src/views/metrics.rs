@@ -1,6 +1,7 @@
 //! The metrics of materialized views. They come from the brokers, so all servers have the same.
 use super::{service::MaterializedViews, status::ViewStatus};
 use crate::catalog::definition::ViewRole;
+use query::definition;
 use telemetry::{Encoder, Kind};
 
 type Figure = fn(&ViewStatus) -> f64;
@@ -66,7 +67,12 @@ impl MaterializedViews {
         for (name, help, figure) in GAUGES {
             let mut family = page.family(name, Kind::Gauge, help);
             for (wanted, status) in &views {
-                family.sample(&[("view", wanted.name.as_str())], figure(status));
+                // A sink and a view can have the same name.
+                let label = match wanted.kind {
+                    definition::Kind::Sink => format!("sink {}", wanted.name),
+                    _ => wanted.name.clone(),
+                };
+                family.sample(&[("view", label.as_str())], figure(status));
             }
         }
         page.into_text()

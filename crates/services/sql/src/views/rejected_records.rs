@@ -2,7 +2,7 @@
 //! late records do, but exists only once it has any.
 use super::{
     context::ViewContext,
-    event_time::{all_late_topics, new_late_topic},
+    event_time::{all_kept_topics, new_kept_topic},
     late_records::KeptRecords,
     service::MaterializedViews,
 };
@@ -24,7 +24,8 @@ const SUFFIX: &str = "-rejected";
 /// A wrong declaration rejects a whole topic, whose copy must not fill the disk.
 const RETENTION_BYTES: i64 = 128 << 20;
 
-const CREATION_TIMEOUT: Duration = Duration::from_secs(30);
+/// The worker's transaction is open meanwhile.
+const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn is_rejected_topic(name: &str) -> bool {
     name.ends_with(SUFFIX)
@@ -37,7 +38,7 @@ fn rejected_topic(context: &ViewContext, view: &Definition) -> String {
 /// Must be called on the server's runtime.
 pub(super) fn rejection_job(context: &ViewContext, view: &Definition) -> RejectionJob {
     let name = rejected_topic(context, view);
-    let mut topic = new_late_topic(context, name.clone());
+    let mut topic = new_kept_topic(context, name.clone());
     for (setting, bytes) in [
         ("retention.bytes", RETENTION_BYTES),
         ("segment.bytes", RETENTION_BYTES / 2),
@@ -82,7 +83,7 @@ impl MaterializedViews {
     ) -> Result<KeptRecords<RejectedRecord>> {
         // A view has judged all records again at its last rebuild, and a sink of events has not.
         let topics = if view.plan.emits() {
-            all_late_topics(&self.context, view).await?
+            all_kept_topics(&self.context, view).await?
         } else {
             view.trunk()
                 .into_iter()
@@ -94,7 +95,7 @@ impl MaterializedViews {
         let mut rejected = KeptRecords::new();
         for topic in topics {
             if is_rejected_topic(&topic) {
-                self.read_late_topic(&topic, |_| true, &mut rejected)
+                self.read_kept_topic(&topic, |_| true, &mut rejected)
                     .await?;
             }
         }

@@ -93,13 +93,13 @@ pub(super) fn parse_kafka_sink(with: &[(String, String)]) -> Result<ViewOptions>
     }
 
     if view.topic.is_none() {
-        return Err(invalid("the option topic is missing".to_owned())
-            .with_hint("Write INTO KAFKA (topic = 'name')."));
+        return Err(
+            invalid("the option topic is missing").with_hint("Write INTO KAFKA (topic = 'name').")
+        );
     }
     if view.dead_letter_topic.is_some() && !view.skips_errors {
         return Err(invalid(
-            "a sink with on_error = 'fail' stops at a bad record, and writes no dead letter"
-                .to_owned(),
+            "a sink with on_error = 'fail' stops at a bad record, and writes no dead letter",
         )
         .with_hint("Leave one of the two options out."));
     }
@@ -160,10 +160,15 @@ impl SinkOptions {
     /// Refuses the options that would have no effect with a plan.
     pub(crate) fn check_use(&self, plan: &incremental::ViewPlan) -> Result<()> {
         if plan.emits() && self.key.is_empty() && self.key_format.is_some() {
-            return Err(invalid("key_format needs the option key, because an event otherwise keeps the bytes of its key".to_owned()));
+            return Err(invalid(
+                "key_format needs the option key, because an event otherwise keeps its own",
+            ));
         }
         if !plan.emits() && (self.timestamp.is_some() || self.headers.is_some()) {
-            return Err(invalid("the options timestamp and headers are only for events, and this sink writes upserts".to_owned()).with_hint("With envelope = 'append', the error says why."));
+            return Err(invalid(
+                "timestamp and headers are only for events, and this sink writes upserts",
+            )
+            .with_hint("With envelope = 'append', the error says why."));
         }
         Ok(())
     }
@@ -184,6 +189,6 @@ fn find_column(option: &str, name: &str, columns: &[Column]) -> Result<usize> {
         })
 }
 
-fn invalid(message: String) -> Error {
+fn invalid(message: impl std::fmt::Display) -> Error {
     Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
 }

@@ -43,6 +43,8 @@ pub(crate) struct ViewStatus {
     pub skipped_records: i64,
     /// What `SHOW REJECTED ROWS` has got from this generation.
     pub rejected_rows: i64,
+    /// How long ago the last of those came.
+    pub last_rejection_age_ms: Option<i64>,
     pub written_events: i64,
     /// The values that its topic has as NULL, because their type there cannot hold them.
     pub unfit_values: i64,
@@ -204,6 +206,9 @@ impl MaterializedViews {
             failing_rows: progress.sum(|report| report.failing_rows),
             skipped_records: progress.sum(|report| report.skipped_records),
             rejected_rows: progress.sum(|report| report.rejected_rows),
+            last_rejection_age_ms: progress
+                .max(|report| report.last_rejection_ms)
+                .map(|time| self.context.environment.now() - time),
             written_events: progress.sum(|report| report.written_events),
             unfit_values: progress.sum(|report| report.unfit_values),
         })
@@ -280,7 +285,7 @@ impl MaterializedViews {
 
             let mut entry = json!(status);
             entry["name"] = json!(wanted.name);
-            entry["kind"] = json!(wanted.noun);
+            entry["kind"] = json!(wanted.kind.noun());
             entry["topic"] = json!(view.topic);
             entry["sources"] = json!(view.source_topics());
             entry["group"] = json!(self.context.application_id(view));

@@ -26,9 +26,17 @@ pub(super) enum Error {
     #[error("its state or one of its internal topics is damaged")]
     Damaged,
     #[error(
-        "{0}; it has on_error = 'fail', so replace it with a query that can handle that, or with on_error = 'skip'"
+        "{0}; it has on_error = 'fail', so remove the cause, or replace it with on_error = 'skip'"
     )]
     BadRecord(String),
+    #[error(
+        "{rejection}; its dead letter cannot be written until the settings of that topic change"
+    )]
+    RefusedDeadLetter {
+        rejection: String,
+        #[source]
+        violation: super::limits::Violation,
+    },
     #[error("{FOREIGN_OFFSETS}, so one of them was reset, was deleted or has expired")]
     ForeignOffsets,
     #[error("it was changed in place, and this server has yet to read that command")]

@@ -36,6 +36,8 @@ pub struct ViewJob {
     pub destination: Destination,
     /// What becomes of the records that it cannot use.
     pub rejections: RejectionJob,
+    /// Which records its topics take.
+    pub limits: super::OutputLimits,
     /// The topic of its [result log](super::results).
     pub result_log: Arc<str>,
     /// Lets it publish for the first time.

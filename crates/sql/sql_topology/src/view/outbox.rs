@@ -4,10 +4,11 @@
 use super::{
     error::{Error, Result},
     job::ViewJob,
+    limits::RecordShape,
     origin::{Origin, Place},
     rejections::{FailedStep, Rejection},
     report::Report,
-    sink::{RowWriter, SinkJob, WriteError},
+    sink::{RowWriter, WriteError},
 };
 use bytes::Bytes;
 use query::{SqlState, Type, Value, Zone};
@@ -17,6 +18,7 @@ use streams::{Headers, OutputRecord, Partitioning, WorkerContext};
 type WriteResult<T> = std::result::Result<T, WriteError>;
 
 const DAY_MS: i64 = 86_400_000;
+const CREATION_RETRY_MS: i64 = 60_000;
 
 pub(super) struct Outbox {
     job: Arc<ViewJob>,
@@ -26,10 +28,16 @@ pub(super) struct Outbox {
     pub now_ms: i64,
     batch: Batch,
     rejected: Vec<OutputRecord>,
-    has_rejected_topic: bool,
+    dead_letters: Vec<OutputRecord>,
+    rejected_topic: RejectedTopic,
     /// What it has written since the last report.
     written_events: i64,
     rejected_rows: i64,
+}
+
+enum RejectedTopic {
+    Missing { next_attempt_ms: i64 },
+    Exists,
 }
 
 impl Outbox {
@@ -40,7 +48,8 @@ impl Outbox {
             now_ms: 0,
             batch: Batch::default(),
             rejected: Vec::new(),
-            has_rejected_topic: false,
+            dead_letters: Vec::new(),
+            rejected_topic: RejectedTopic::Missing { next_attempt_ms: 0 },
             written_events: 0,
             rejected_rows: 0,
         }
@@ -53,10 +62,12 @@ impl Outbox {
 
     /// Writes all rows of a record or none, so that a replay of its dead letter repeats nothing.
     pub(super) fn emit_all(&mut self, place: Place<'_>, rows: &[Vec<Value>]) -> Result<()> {
-        let sink = self.job.sink().expect("only a sink emits");
         let count_before = self.batch.events.len();
         for row in rows {
-            if let Err(error) = self.batch.add(sink, Some(place), None, row) {
+            if let Err(error) = self
+                .batch
+                .add(&self.job, self.now_ms, Some(place), None, row)
+            {
                 self.batch.events.truncate(count_before);
                 return self.reject_unwritable(error, Some(place), row);
             }
@@ -69,12 +80,12 @@ impl Outbox {
         if self.is_silent {
             return Ok(());
         }
-        let sink = self.job.sink().expect("only a sink emits");
+
         let event = event_of(origin)?;
         let place = event.as_ref().map(Origin::place);
         let closing_time = event.is_none().then_some(origin);
         self.batch
-            .add(sink, place, closing_time, row)
+            .add(&self.job, self.now_ms, place, closing_time, row)
             .or_else(|error| self.reject_unwritable(error, place, row))
     }
 
@@ -125,21 +136,33 @@ impl Outbox {
         }
 
         self.rejected.push(rejection.entry(job, self.now_ms));
-        self.rejected
-            .extend(rejection.dead_letter(job, self.now_ms));
+        if let Some(letter) = rejection.dead_letter(job, self.now_ms) {
+            let shape = RecordShape {
+                key_bytes: letter.key.as_ref().map(Bytes::len),
+                value_bytes: letter.value.as_ref().map_or(0, Bytes::len),
+                headers: &letter.headers,
+                ahead_ms: letter.timestamp - self.now_ms,
+            };
+            job.limits
+                .dead_letters
+                .check(shape)
+                .map_err(|violation| Error::RefusedDeadLetter {
+                    rejection: rejection.describe(job),
+                    violation,
+                })?;
+            self.dead_letters.push(letter);
+        }
         self.rejected_rows += 1;
         Ok(())
     }
 
     /// Adds all records to the worker's transaction.
     pub(super) fn deliver(&mut self, task: &mut WorkerContext<'_>) -> Result<()> {
-        if !self.rejected.is_empty() {
-            if !self.has_rejected_topic {
-                (self.job.rejections.provide_topic)().map_err(Error::Host)?;
-                self.has_rejected_topic = true;
-            }
-            task.write_records(take(&mut self.rejected));
+        let rejected = take(&mut self.rejected);
+        if !rejected.is_empty() && self.provide_rejected_topic()? {
+            task.write_records(rejected);
         }
+        task.write_records(take(&mut self.dead_letters));
 
         let buffer = Bytes::copy_from_slice(&self.batch.buffer);
         self.batch.buffer.clear();
@@ -150,7 +173,7 @@ impl Outbox {
                 Some(_) => Partitioning::ByKey,
                 None => Partitioning::To(event.keyless_partition),
             },
-            timestamp: event.timestamp.unwrap_or(self.now_ms),
+            timestamp: event.timestamp,
             key: event.key.map(|range| buffer.slice(range)),
             value: event.value.map(|range| buffer.slice(range)),
             headers: event.headers,
@@ -158,7 +181,30 @@ impl Outbox {
         Ok(())
     }
 
+    /// Returns whether it exists. A view can do without, because it also warns its readers.
+    fn provide_rejected_topic(&mut self) -> Result<bool> {
+        if let RejectedTopic::Missing { next_attempt_ms } = &mut self.rejected_topic
+            && *next_attempt_ms <= self.now_ms
+        {
+            match (self.job.rejections.provide_topic)() {
+                Ok(()) => self.rejected_topic = RejectedTopic::Exists,
+                Err(error) if self.job.sink().is_some() => return Err(Error::Host(error)),
+                Err(error) => {
+                    tracing::warn!(
+                        "the view of {} only counts its rejected rows: {error}",
+                        self.job.topic
+                    );
+                    *next_attempt_ms = self.now_ms + CREATION_RETRY_MS;
+                }
+            }
+        }
+        Ok(matches!(self.rejected_topic, RejectedTopic::Exists))
+    }
+
     pub(super) fn add_to(&mut self, report: &mut Report) {
+        if self.rejected_rows > 0 {
+            report.last_rejection_ms = Some(self.now_ms);
+        }
         report.written_events += take(&mut self.written_events);
         report.rejected_rows += take(&mut self.rejected_rows);
     }
@@ -182,18 +228,20 @@ struct Event {
     key: Option<Range<usize>>,
     value: Option<Range<usize>>,
     keyless_partition: i32,
-    timestamp: Option<i64>,
+    timestamp: i64,
     headers: Headers,
 }
 
 impl Batch {
     fn add(
         &mut self,
-        sink: &SinkJob,
+        job: &ViewJob,
+        now_ms: i64,
         place: Option<Place<'_>>,
         closing_time: Option<&Value>,
         row: &[Value],
     ) -> WriteResult<()> {
+        let sink = job.sink().expect("only a sink emits");
         let record = place.map(|it| it.record);
         let chosen_time = sink.timestamp.map(|column| &row[column]);
         let timestamp = match chosen_time
@@ -201,8 +249,11 @@ impl Batch {
             .chain(closing_time)
             .find(|it| !it.is_null())
         {
-            Some(time) => Some(timestamp_of(time)?),
-            None => record.map(|it| it.timestamp).filter(|it| *it >= 0),
+            Some(time) => timestamp_of(time)?,
+            None => record
+                .map(|it| it.timestamp)
+                .filter(|it| *it >= 0)
+                .unwrap_or(now_ms),
         };
 
         let record = record.filter(|_| sink.inherits_parts);
@@ -220,12 +271,20 @@ impl Batch {
         };
         let value = self.write(&*sink.value, row)?;
         let inherited = record.filter(|_| sink.key.is_none()).map(|it| &it.headers);
+        let headers = with_valid_schema_ids(headers, inherited);
+
+        job.limits.results.check(RecordShape {
+            key_bytes: key.as_ref().map(Range::len),
+            value_bytes: value.as_ref().map_or(0, Range::len),
+            headers: &headers,
+            ahead_ms: timestamp - now_ms,
+        })?;
         self.events.push(Event {
             key,
             value,
             keyless_partition: place.map_or(0, |it| it.partition % sink.partitions),
             timestamp,
-            headers: with_valid_schema_ids(headers, inherited),
+            headers,
         });
         Ok(())
     }

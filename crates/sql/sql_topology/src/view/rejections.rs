@@ -7,6 +7,9 @@ use streams::{BoxError, OutputRecord, Partitioning};
 /// An error can quote a whole value, and must fit into a record beside that.
 const MAX_MESSAGE_BYTES: usize = 1000;
 
+/// The list has only the start of a larger value, so that no entry is too large to be written.
+const MAX_VALUE_BYTES: usize = 64 << 10;
+
 /// Blocks until a topic exists.
 pub type ProvideTopic = Box<dyn Fn() -> Result<(), BoxError> + Send + Sync>;
 
@@ -90,13 +93,14 @@ impl<'a> Rejection<'a> {
             error: self.short_message().to_owned(),
             row: self.row.clone(),
         };
+        let value = self.place.and_then(|it| it.record.value.as_ref());
         let key = serde_json::to_vec(&key).expect("it has only texts and numbers");
         OutputRecord {
             topic: Arc::clone(&job.rejections.topic),
             partition: Partitioning::To(0),
             timestamp: now_ms,
             key: Some(key.into()),
-            value: self.place.and_then(|it| it.record.value.clone()),
+            value: value.map(|it| it.slice(..it.len().min(MAX_VALUE_BYTES))),
             headers: <_>::default(),
         }
     }

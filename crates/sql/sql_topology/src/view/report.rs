@@ -38,6 +38,9 @@ pub struct Report {
     /// The records and rows that it has kept as rejected.
     #[serde(skip_serializing_if = "is_zero")]
     pub rejected_rows: i64,
+    /// When it has kept the last one, in milliseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_rejection_ms: Option<i64>,
     /// The events that it has written to the topic of a sink.
     #[serde(skip_serializing_if = "is_zero")]
     pub written_events: i64,

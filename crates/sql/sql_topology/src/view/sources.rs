@@ -281,12 +281,14 @@ impl Sources {
         for source in self.readers[index].clone() {
             self.event_time.look_for_writers(source);
             let mut rows = self.read(source, partition, &records, exchange)?;
-            stages[source]
-                .task
-                .push_all(&mut rows, context, |row, task, _| {
+            let task = &mut stages[source].task;
+            match &self.screens[source] {
+                Some(screen) if self.job.sink().is_some() => task.push_screened(screen, rows),
+                _ => task.push_all(&mut rows, context, |row, task, _| {
                     task.push_source(std::mem::take(row), 1);
                     Ok(())
-                })?;
+                })?,
+            }
             self.event_time
                 .keep_late_rows(source, context.task, exchange);
             stages[source].run(context, exchange)?;

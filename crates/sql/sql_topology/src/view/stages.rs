@@ -5,6 +5,7 @@ use super::{
     error::Result,
     exchange::Exchange,
     job::{Destination, ViewJob},
+    limits::{RecordShape, TopicLimits},
     results::{
         DetailedFailure, Failure, FailureOrigin, LoggedRow, ROW, ResultChange, failure_change,
         record_key, row_key,
@@ -288,23 +289,26 @@ impl StageSink<'_> {
         key: &[Value],
         row: Option<&[Value]>,
     ) -> Result<Option<PublicRecord>> {
-        let mut write =
-            |writer: &dyn RowWriter, values: &[Value]| match (upsert_part(writer, values), row) {
-                (Ok(bytes), _) => Ok(Some(bytes)),
-                // The row was rejected when it came, so there is nothing to delete.
-                (Err(WriteError::Row(_)), None) => Ok(None),
-                (Err(error), _) => self
-                    .exchange
-                    .outbox
-                    .reject_unwritable(error, None, row.unwrap_or_default())
-                    .map(|()| None),
-            };
+        let limits = self.job.limits.results;
+        let mut write = |writer: &dyn RowWriter, values: &[Value], key: &[u8]| match (
+            upsert_part(writer, values, key, &limits),
+            row,
+        ) {
+            (Ok(bytes), _) => Ok(Some(bytes)),
+            // The row was rejected when it came, so there is nothing to delete.
+            (Err(WriteError::Row(_)), None) => Ok(None),
+            (Err(error), _) => self
+                .exchange
+                .outbox
+                .reject_unwritable(error, None, row.unwrap_or_default())
+                .map(|()| None),
+        };
 
-        let Some(key) = write(sink.key.as_deref().expect("upserts have a key"), key)? else {
+        let Some(key) = write(sink.key.as_deref().expect("upserts have a key"), key, &[])? else {
             return Ok(None);
         };
         let value = row
-            .map(|row| write(&*sink.value, row))
+            .map(|row| write(&*sink.value, row, &key))
             .transpose()?
             .flatten();
         Ok(Some(PublicRecord { key, value }))
@@ -317,15 +321,25 @@ struct PublicRecord {
     value: Option<Vec<u8>>,
 }
 
+/// Writes a key, or the value that goes with `key`.
 fn upsert_part(
     writer: &dyn RowWriter,
     values: &[Value],
+    key: &[u8],
+    limits: &TopicLimits,
 ) -> std::result::Result<Vec<u8>, WriteError> {
     let mut bytes = Vec::new();
     if !writer.write(values, &mut bytes)? || bytes.is_empty() {
         let message = "an upsert in the format text cannot have a NULL or empty key or value";
         return Err(query::Error::new(SqlState::DATA_EXCEPTION, message).into());
     }
+
+    limits.check(RecordShape {
+        key_bytes: Some(key.len()),
+        value_bytes: bytes.len(),
+        headers: &<_>::default(),
+        ahead_ms: 0,
+    })?;
     Ok(bytes)
 }
 

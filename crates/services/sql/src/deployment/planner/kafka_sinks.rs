@@ -56,13 +56,8 @@ impl Planner<'_> {
                 );
             }
         }
-        for change in self
-            .plan
-            .report
-            .changes
-            .iter_mut()
-            .filter(|it| it.object == label)
-        {
+        let changes = self.plan.report.changes.iter_mut();
+        for change in changes.filter(|it| it.object == label) {
             change.is_loss_accepted |= accepts_loss;
         }
 

@@ -185,7 +185,7 @@ impl MaterializedViews {
         if setting("cleanup.policy").contains("compact") {
             warnings.push(format!(
                 "the topic {topic} is compacted, so it keeps only the last event of each key, and \
-                 an event without a key stops the sink"
+                 an event without a key is rejected"
             ));
         } else if setting(RETENTION) == LEFT_TO_QUERY {
             warnings.extend((!has_other_sink).then(|| {

@@ -21,25 +21,33 @@ pub(super) fn screens(job: &ViewJob) -> Vec<Option<Screen>> {
 }
 
 impl Sources {
-    /// Returns the row, unless it has reported its error.
+    /// Returns the row, unless it has reported its error. For a sink, it has passed the screen's steps.
     pub(super) fn screen(
         &mut self,
         place: Place<'_>,
         mut row: Vec<Value>,
         exchange: &mut Exchange,
     ) -> Result<Option<Vec<Value>>> {
-        let screen = self.screens[place.source].as_mut();
-        let Some(error) = screen.and_then(|it| it.error_of(&mut row)) else {
+        let Some(screen) = &mut self.screens[place.source] else {
             return Ok(Some(row));
         };
-        exchange.outbox.reject(&Rejection::of_record(
-            FailedStep::Computing,
-            error.message(),
-            place,
-        ))?;
+        let mut reject = |error: &query::Error| {
+            exchange.outbox.reject(&Rejection::of_record(
+                FailedStep::Computing,
+                error.message(),
+                place,
+            ))
+        };
         if self.job.sink().is_some() {
-            return Ok(None);
+            return screen
+                .apply(row)
+                .or_else(|error| reject(&error).map(|()| None));
         }
+
+        let Some(error) = screen.error_of(&mut row) else {
+            return Ok(Some(row));
+        };
+        reject(&error)?;
 
         // The operators count the errors that get no name.
         let named = &mut self.states[place.source].named_errors;
