@@ -1,5 +1,5 @@
 //! Expressions that belong to no query, such as a generated column or the check of a webhook.
-use super::{Expression, clock::is_clock, scalar::check_repeatable};
+use super::{Expression, Purpose, clock::is_clock, scalar::check_repeatable};
 use crate::{
     Catalog, Column, Options, Result, Table,
     bind::write::bind_over_row,
@@ -50,7 +50,7 @@ fn check(expr: &Expr, depth: usize) -> Result<()> {
             "this expression is nested more than {MAX_DEPTH} levels deep"
         );
     }
-    if check_repeatable(expr, &mut BTreeSet::new()).is_err() {
+    if check_repeatable(expr, Purpose::Table, &mut BTreeSet::new()).is_err() {
         fail!(
             FEATURE_NOT_SUPPORTED,
             "this expression must not depend on chance, the session or the catalog"
