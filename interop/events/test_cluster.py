@@ -14,7 +14,6 @@ from event_fixtures import (
     FIRST_ROWS,
     JOIN,
     LOOKUP,
-    PAIRS,
     WINDOWS,
     Clicks,
     assert_ordered,
@@ -58,7 +57,7 @@ def test_outputs_equal_their_queries_through_kills(kafka, start_sql_server):
     is_done = Event()
 
     def keep_clicking():
-        while not is_done.wait(0.05):
+        while not is_done.wait(0.1):
             clicks.add(5)
 
     with ThreadPoolExecutor() as threads:
@@ -85,7 +84,7 @@ def test_outputs_equal_their_queries_through_kills(kafka, start_sql_server):
         assert_origins(records)
         assert_ordered(records)
 
-    clicks.assert_equal(clicks.output("join"), PAIRS)
+    clicks.assert_equal(clicks.output("join"), JOIN)
     clicks.assert_equal(latest(clicks.output("totals")), TOTALS)
     clicks.close_windows()
     clicks.assert_equal(clicks.output("windows"), WINDOWS)

@@ -17,7 +17,6 @@ from event_fixtures import (
     FIRST_ROWS,
     JOIN,
     LOOKUP,
-    PAIRS,
     START_S,
     WINDOWS,
     Clicks,
@@ -380,7 +379,7 @@ def test_a_sink_can_stop_at_a_bad_record_until_it_is_replaced(clicks, query):
         pytest.param("SELECT id FROM {0}", "", None, id="stateless"),
         pytest.param(LOOKUP, "", None, id="lookup"),
         pytest.param(FIRST_ROWS, "", FIRST_BY_ID, id="first"),
-        pytest.param(JOIN, "", PAIRS, id="join"),
+        pytest.param(JOIN, "", None, id="join"),
         pytest.param(WINDOWS, CLOSE, None, id="windows"),
     ],
 )
