@@ -2,12 +2,13 @@
 
 import json
 import os
+import re
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
 
 import psycopg
 import pytest
-from confluent_kafka import OFFSET_END, ConsumerGroupTopicPartitions, TopicPartition
+from confluent_kafka import OFFSET_END, Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from event_fixtures import (
     COLUMNS,
@@ -40,6 +41,16 @@ def kafka(start_dev):
 def group_of(server, sink):
     views = json.loads(fetch(f"{server.http}/views"))["views"]
     return next(it["group"] for it in views if it["name"] == f"public.{sink}")
+
+
+def server_of(committed):
+    """Returns the server that a worker's report names."""
+    # The client reads beyond the end of the metadata.
+    try:
+        report = committed.metadata.encode()
+    except UnicodeDecodeError as error:
+        report = error.object
+    return re.search(rb'"server":(\d+)', report)[1]
 
 
 def test_outputs_equal_their_queries_through_kills(kafka, start_sql_server):
@@ -106,15 +117,14 @@ def test_headless_servers_share_a_filter(kafka, start_sql_server, tmp_path):
     ]
     eventually(servers[1].query, "FLUSH slow")
 
-    admin = AdminClient({"bootstrap.servers": kafka})
     group = group_of(servers[1], "slow")
 
     def working_servers():
         clicks.add(17)
-        (listing,) = admin.list_consumer_group_offsets(
-            [ConsumerGroupTopicPartitions(group)]
-        ).values()
-        return {json.loads(it.metadata)["server"] for it in listing.result().topic_partitions}
+        observer = Consumer({"bootstrap.servers": kafka, "group.id": group})
+        committed = observer.committed([TopicPartition(name, it) for it in range(3)], 120)
+        observer.close()
+        return {server_of(it) for it in committed}
 
     until(lambda: len(working_servers()) == 2)
     for server in servers:

@@ -13,7 +13,7 @@ def test_a_sink_needs_the_rights_of_its_owner():
     platform = Platform()
     query = platform.query
 
-    def refuse(user, statement, reason="denied|must be owner|does not exist|uthoriz"):
+    def refuse(user, statement, reason="needs the right|must be owner|does not exist"):
         with pytest.raises(psycopg.Error, match=reason):
             query(user, statement)
 

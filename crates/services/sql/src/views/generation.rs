@@ -215,13 +215,14 @@ impl Generation {
             .insert(self.application_id.clone(), handle.clone());
 
         let mut outcome = Ok(());
+        let new_limits = output_limits::until_changed(&self.context, &wanted.definition, limits);
         let end = async {
             tokio::select! {
                 () = until_outdated(targets.clone(), wanted) => {}
                 () = Box::pin(rights::until_lost(&self.context, wanted)) => {}
                 () = Box::pin(provide_log(&self.context, &wanted.definition, &gate)) => {}
                 () = Box::pin(sink_retention::keep_removing(&self.context, wanted)) => {}
-                () = Box::pin(output_limits::until_changed(&self.context, &wanted.definition, limits)) => {}
+                () = Box::pin(new_limits) => {}
                 () = self.report_recovery(&handle) => {}
                 () = Box::pin(keep_current(&self.context, &self.view, &horizon)) => {}
                 ended = Box::pin(self.publish(wanted, targets.clone(), &gate)) => outcome = ended,

@@ -132,7 +132,9 @@ impl Editor<'_> {
         let mut dropped = self.objects.dropped.values().map(|(view, _)| view);
         dropped
             .find(|it| {
-                it.schema == schema && it.name == name.name && self.roles.manages(&self.objects, it)
+                it.schema == schema
+                    && it.full_name().name == name.name
+                    && self.roles.manages(&self.objects, it)
             })
             .map(|it| Relation::clone(it))
     }

@@ -48,7 +48,10 @@ impl MaterializedViews {
                     .as_ref()
                     .is_some_and(|it| it.inherits_parts == new.inherits_parts)
                 && !new.options.accepts_loss;
-            if is_unchanged && self.is_intact(previous).await? {
+            if is_unchanged
+                && !self.has_foreign_offsets(previous)
+                && self.is_intact(previous).await?
+            {
                 return Ok(Definition {
                     max_state_bytes: new.options.max_state_bytes,
                     ..Definition::clone(previous)
