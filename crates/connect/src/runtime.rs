@@ -25,6 +25,8 @@ pub mod preview;
 pub(crate) mod requests;
 pub(crate) mod sink;
 pub(crate) mod source;
+mod sql_events;
+mod sql_types;
 mod table_sink;
 pub(crate) mod task;
 pub(crate) mod topics;

@@ -16,6 +16,8 @@ use tokio::sync::mpsc;
 
 /// The topic in which SQL lists the tables of its sinks. With it, a connector delivers tables.
 pub const MANIFEST: &str = "mainstem.table.manifest";
+/// With it, a connector delivers the events that SQL writes to its topic, under this name.
+pub const EVENT_TARGET: &str = "mainstem.table.event.target";
 /// The first tables as a JSON array of names, for [`check`](crate::connector::Connector::check).
 pub const TARGETS: &str = "mainstem.table.targets";
 /// The schema or the namespace of the tables in the target.
@@ -24,7 +26,7 @@ pub const NAMESPACE: &str = "mainstem.table.namespace";
 pub const INTERVAL: &str = "mainstem.table.interval.ms";
 /// The records for a sink without a [`TableTarget`]: `documents`, `events` or `alerts`.
 pub const RECORDS: &str = "mainstem.table.records";
-/// The values in those records: `json`, `bson` or `columnar`.
+/// The values in those records: `json`, `bson`, `columnar` or `relational`.
 pub const VALUES: &str = "mainstem.table.values";
 /// If it is set, the key of those records is a struct with this one field.
 pub const KEY_FIELD: &str = "mainstem.table.key.field";

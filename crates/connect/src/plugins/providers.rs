@@ -204,13 +204,15 @@ impl Provider {
 }
 
 /// Whether these are settings that `CREATE SOURCE` or `CREATE SINK` can have made. SQL sends them
-/// with its caller's login, so the mark alone proves nothing. Such a connector moves only tables,
+/// with its caller's login, so the mark alone proves nothing. Such a connector moves only rows,
 /// and has nothing that could put a variable into a record.
 fn is_like_a_statement(settings: &Settings) -> bool {
     let setting = |key: &str| settings.get(key).map_or("", String::as_str);
     let class = setting("connector.class");
     let is_source = CAPTURE_CLASSES.contains(&class) && !setting("mainstem.source.name").is_empty();
-    let is_sink = class.ends_with("SinkConnector") && is_of_service(setting(table_sink::MANIFEST));
+    let is_sink = class.ends_with("SinkConnector")
+        && (is_of_service(setting(table_sink::MANIFEST))
+            || settings.contains_key(table_sink::EVENT_TARGET));
     let changes_records = [
         "transforms",
         "predicates",

@@ -1,7 +1,10 @@
 //! What happens to a record between a connector and a topic: transformations and converters, as the
 //! connector's settings name them. Only what somebody looks at is converted; see [`payload`].
 
-use super::failures::{Failure, Stage};
+use super::{
+    failures::{Failure, Stage},
+    sql_events::EventConverter,
+};
 use crate::{
     Result,
     catalogue::Catalogue,
@@ -34,6 +37,8 @@ pub(crate) struct Chain {
     key: PluginInstance<dyn Converter>,
     value: PluginInstance<dyn Converter>,
     header: PluginInstance<dyn HeaderConverter>,
+    /// Replaces these three in a sink of SQL's events.
+    events: Option<EventConverter>,
     /// Fields that the first records do not have, until somebody asks for them.
     warnings: Vec<Finding>,
     /// Fields to hide that records no longer have, until somebody asks for them.
@@ -295,6 +300,7 @@ impl Chain {
             key,
             value,
             header,
+            events: EventConverter::of(settings),
             has_exact_numbers: false,
             warnings: Vec::new(),
             lost: Vec::new(),
@@ -472,6 +478,12 @@ impl Chain {
 
     /// Converts what the steps or the reader look at.
     pub(crate) fn decode(&self, raw: &ConsumedRecord, reader: Parts) -> Result<Record, Failure> {
+        if let Some(events) = &self.events {
+            return events
+                .decode(raw)
+                .map_err(self.value.failed(Stage::ValueConverter));
+        }
+
         let topic = &raw.at.topic;
         let wanted = self.looks_at | reader;
         let key = self

@@ -7,6 +7,7 @@ pub(super) mod evolve;
 pub(super) mod scalar;
 
 use super::spec::column::Column;
+use connect_api::table_sink::{INSTANT_MICROS, LOCAL_MICROS};
 use schema::data::{Kind, Text, Value, View};
 
 /// What becomes of `+02:00` in a time whose column has no zone.
@@ -81,9 +82,15 @@ pub(super) fn lookup<'a>(view: View<'a>, path: &str) -> Option<View<'a>> {
         .or_else(|| path.split('.').try_fold(view, View::get))
 }
 
-/// Returns the name of one of Debezium's types, such as `time.MicroTimestamp`.
+/// Returns the name of one of Debezium's types, such as `time.MicroTimestamp`, or that of one of
+/// SQL's timestamps.
 fn debezium_name(view: View<'_>) -> &str {
-    view.schema
-        .and_then(|schema| schema.name()?.strip_prefix("io.debezium."))
+    match view
+        .schema
+        .and_then(|schema| schema.name())
         .unwrap_or_default()
+    {
+        name @ (INSTANT_MICROS | LOCAL_MICROS) => name,
+        name => name.strip_prefix("io.debezium.").unwrap_or_default(),
+    }
 }

@@ -30,6 +30,7 @@ mod description;
 mod directory;
 mod draft;
 mod error;
+pub mod events;
 pub mod feed;
 mod follower;
 pub mod journal;

@@ -13,13 +13,14 @@ mod pinned;
 mod texts;
 
 pub use cells::EncodedRow;
+pub(crate) use cells::parse_cell;
+pub(crate) use members::Members;
 pub use pinned::PinnedCodec;
 pub use texts::{Cell, canonical_text};
 
 use crate::{Description, Error, Loss, Result, Versions, results::ROW};
 use bytes::Bytes;
 use client::consumer::ConsumedRecord;
-use members::Members;
 use sql_values::{Type, Value, Zone, canonical_number, encode_key};
 use std::collections::BTreeMap;
 

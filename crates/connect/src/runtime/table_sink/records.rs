@@ -1,13 +1,10 @@
 //! Pure: turns the changes of a table into records, for the sinks that keep no tables.
 
-use crate::{Error, Result, config_def::Settings, record::Record};
-use connect_api::table_sink::{self, RowOperation, TableLayout, TargetColumn, TextRow};
-use schema::data::{Data, Logical, Schema, Value};
+use crate::{Error, Result, config_def::Settings, record::Record, runtime::sql_types::Types};
+use connect_api::table_sink::{self, RowOperation, TableLayout, TextRow};
+use schema::data::{Data, Schema, Value};
 use sql_values::{Type, Zone};
 use std::sync::Arc;
-
-/// What a column with a fixed scale gets for a `numeric` that declares none. It holds a quotient.
-const DEFAULT_DIGITS: (i32, i32) = (38, 20);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum RecordKind {
@@ -29,17 +26,6 @@ impl RecordKind {
     }
 }
 
-/// The types that a target has.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Types {
-    /// Times are text.
-    Json,
-    /// Times have milliseconds.
-    Bson,
-    /// Times have microseconds, and a column of decimals has one scale.
-    Columnar,
-}
-
 pub(super) struct RecordFormat {
     pub layout: TableLayout,
     /// The first column whose time has lost its microseconds.
@@ -56,11 +42,7 @@ pub(super) struct RecordFormat {
 
 impl RecordFormat {
     pub(super) fn new(layout: &TableLayout, kind: RecordKind, settings: &Settings) -> Result<Self> {
-        let types = match settings.get(table_sink::VALUES).map(String::as_str) {
-            Some("bson") => Types::Bson,
-            Some("columnar") => Types::Columnar,
-            _ => Types::Json,
-        };
+        let types = Types::of(settings);
         // Sinks put the topic of a record into paths and URLs.
         if layout.name.contains(['/', '\\']) || layout.name.trim_matches('.').is_empty() {
             return Err(Error::new(
@@ -179,93 +161,13 @@ impl RecordFormat {
             self.cut_column.get_or_insert_with(|| name.clone());
         }
 
-        match parsed.and_then(|value| self.convert(&value, *kind, schema)) {
+        match parsed.and_then(|value| self.types.convert(&value, *kind, schema)) {
             Some(value) => Ok(value),
-            // Such values as NaN, infinity and nested arrays keep their text where a field can have
-            // any type.
-            None if self.types != Types::Columnar => Ok(Value::string(text)),
-            None => Err(Error::new(format!(
-                "the value {text:.100} of {name} does not fit its \
-                 column in the file; cast it in a view"
-            ))),
+            None => self.types.as_text(name, text),
         }
-    }
-
-    fn convert(&self, value: &sql_values::Value, kind: Type, schema: &Schema) -> Option<Value> {
-        use sql_values::Value as Sql;
-        Some(match (value, kind, self.types) {
-            (Sql::Null, ..) => Value::Null,
-            (Sql::Bool(truth), ..) => Value::Boolean(*truth),
-            (Sql::Int(number), Type::Int2 | Type::Int4, _) => {
-                Value::Int32((*number).try_into().ok()?)
-            }
-            (Sql::Int(number), Type::Int8, _) => Value::Int64(*number),
-            (Sql::Float(number), _, Types::Json) if !number.is_finite() => return None,
-            (Sql::Float(number), Type::Float4, _) => Value::Float32(*number as f32),
-            (Sql::Float(number), ..) => Value::Float64(*number),
-            (Sql::Numeric(number), ..) => match schema.logical() {
-                Some(Logical::Decimal { scale }) if self.types == Types::Columnar => {
-                    number.with_scale(scale)?.into()
-                }
-                _ => (**number).clone().into(),
-            },
-            (Sql::Bytes(bytes), ..) => Value::Bytes(bytes.clone()),
-            (Sql::Date(i32::MIN | i32::MAX) | Sql::Timestamp(i64::MIN | i64::MAX), ..) => {
-                return None;
-            }
-            (Sql::Date(days), _, Types::Bson | Types::Columnar) => Value::Date(*days),
-            (Sql::Timestamp(micros), _, Types::Bson) => Value::Timestamp(micros.div_euclid(1000)),
-            (Sql::Timestamp(micros), _, Types::Columnar) => Value::Int64(*micros),
-            (Sql::Timestamp(_), _, Types::Json) => value
-                .to_text(kind, &self.utc)
-                .replacen(' ', "T", 1)
-                .replace("+00", "Z")
-                .into(),
-            (Sql::Array(items), Type::Array(element), _) => {
-                let schema::data::Kind::Array(of_items) = schema.kind() else {
-                    return None;
-                };
-                Value::Array(
-                    items
-                        .iter()
-                        .map(|item| self.convert(item, *element, of_items))
-                        .collect::<Option<_>>()?,
-                )
-            }
-            _ => value.to_text(kind, &self.utc).into(),
-        })
     }
 }
 
 fn has_micros(value: &sql_values::Value) -> bool {
     matches!(value, sql_values::Value::Timestamp(micros) if micros % 1000 != 0)
-}
-
-impl Types {
-    fn schema(self, kind: Type, column: &TargetColumn) -> Schema {
-        let schema = match (kind, self) {
-            (Type::Bool, _) => Schema::boolean(),
-            (Type::Int2 | Type::Int4, _) => Schema::int32(),
-            (Type::Int8, _) => Schema::int64(),
-            (Type::Float4, _) => Schema::float32(),
-            (Type::Float8, _) => Schema::float64(),
-            (Type::Numeric, _) => {
-                let (precision, scale) = column.digits().unwrap_or(DEFAULT_DIGITS);
-                Schema::decimal(scale)
-                    .with_parameter("connect.decimal.precision", precision.to_string())
-            }
-            (Type::Bytea, _) => Schema::bytes(),
-            (Type::Date, Self::Bson | Self::Columnar) => Schema::date(),
-            (Type::Timestamp | Type::TimestampTz, Self::Bson) => Schema::timestamp(),
-            (Type::Timestamp, Self::Columnar) => {
-                Schema::int64().with_name(table_sink::LOCAL_MICROS)
-            }
-            (Type::TimestampTz, Self::Columnar) => {
-                Schema::int64().with_name(table_sink::INSTANT_MICROS)
-            }
-            (Type::Array(element), _) => Schema::array(self.schema(*element, column)),
-            _ => Schema::string(),
-        };
-        schema.optional()
-    }
 }

@@ -72,6 +72,8 @@ pub(crate) struct Rules {
     /// Whether the connector has the class of Debezium's sink. Its records are change events, whole
     /// or flattened.
     pub(crate) is_debezium: bool,
+    /// Whether all schemas name their types as in change events, which those of SQL's events do.
+    pub(crate) has_named_types: bool,
     pub(crate) truncate: bool,
     /// `field.include.list` and `field.exclude.list`. A field without a topic counts for all.
     pub(crate) included: Vec<(Option<String>, String)>,
@@ -604,7 +606,7 @@ impl<'a> Row<'a> {
                 schema: field.value.schema?,
                 key,
                 is_epoch,
-                is_event: self.is_event,
+                is_event: self.is_event || self.rules.has_named_types,
             })
         };
         let keys = self.keys.iter().map(|field| column(field, true));

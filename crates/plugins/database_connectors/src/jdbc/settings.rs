@@ -15,6 +15,7 @@ use crate::database::{
 use connect_api::{
     config_def::{Config, Settings, with_prefix},
     connector::Finding,
+    table_sink::{EVENT_TARGET, MANIFEST},
 };
 pub(crate) use definitions::{sink_definition, source_definition};
 use jiff::tz::TimeZone;
@@ -26,7 +27,7 @@ pub(crate) use vendors::Vendor;
 /// Returns `connection.url`. A sink of SQL needs no `jdbc:` before it.
 fn url_of(settings: &connect_api::config_def::Settings) -> String {
     let url = settings.get("connection.url").map_or("", String::as_str);
-    if settings.contains_key(connect_api::table_sink::MANIFEST) {
+    if settings.contains_key(MANIFEST) || settings.contains_key(EVENT_TARGET) {
         with_jdbc_scheme(url)
     } else {
         url.to_owned()

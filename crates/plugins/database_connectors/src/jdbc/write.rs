@@ -411,6 +411,8 @@ pub(super) fn type_name(
                 )?;
                 return Ok(format!("{items}[]"));
             }
+            (Kind::Array(_), Mysql) if column.is_event => "JSON",
+            (Kind::Array(_), Sqlite) if column.is_event => "TEXT",
             (Kind::Array(_) | Kind::Map(..) | Kind::Struct(_), _) => return Err(no_type()),
         },
     };

@@ -3,6 +3,7 @@
 
 use super::{Rules, debezium_name, members, part, scalar};
 use crate::spec::column::{Column, MAX_PRECISION, Type};
+use connect_api::table_sink::{INSTANT_MICROS, LOCAL_MICROS};
 use file_io::format::{DECIMAL_PRECISION, excerpt};
 use schema::data::{Kind, Logical, Text, Value, View};
 use std::collections::BTreeMap;
@@ -266,8 +267,10 @@ fn primitive(view: View<'_>) -> Option<Type> {
             (Some(Logical::Decimal { scale }), ..) => decimal(scale),
             (Some(Logical::Date), ..) | (_, "time.Date", _) => Type::Date,
             (Some(Logical::Time), ..) | (_, "time.Time" | "time.MicroTime", _) => Type::Time,
-            (Some(Logical::Timestamp), ..) | (_, "time.ZonedTimestamp", _) => Type::TimestampTz,
-            (_, "time.Timestamp" | "time.MicroTimestamp", _) => Type::Timestamp,
+            (Some(Logical::Timestamp), ..) | (_, "time.ZonedTimestamp" | INSTANT_MICROS, _) => {
+                Type::TimestampTz
+            }
+            (_, "time.Timestamp" | "time.MicroTimestamp" | LOCAL_MICROS, _) => Type::Timestamp,
             (.., Kind::String) if schema.name() == Some("uuid") => Type::Uuid,
             (_, scalar::VARIABLE_SCALE, _) | (.., Kind::String) => Type::String,
             (.., Kind::Boolean) => Type::Boolean,

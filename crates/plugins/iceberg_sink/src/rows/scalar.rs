@@ -6,6 +6,7 @@ use crate::spec::{
     partition::MICROS_PER_DAY,
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
+use connect_api::table_sink::{INSTANT_MICROS, LOCAL_MICROS};
 use file_io::format::json::to_text;
 use jiff::{civil, fmt::temporal::Pieces, tz::Offset};
 use schema::{
@@ -242,7 +243,7 @@ fn timestamp(view: View<'_>) -> Option<i128> {
 fn nanos(view: View<'_>) -> Option<i128> {
     let number = view.value.as_i64()?;
     let unit = match debezium_name(view) {
-        "time.MicroTime" | "time.MicroTimestamp" => 1000,
+        "time.MicroTime" | "time.MicroTimestamp" | INSTANT_MICROS | LOCAL_MICROS => 1000,
         "time.NanoTime" | "time.NanoTimestamp" => 1,
         "time.Date" => MICROS_PER_DAY * 1000,
         name if name == "time.Timestamp" || number.unsigned_abs() < MAX_PLAIN_MILLIS => 1_000_000,

@@ -1,7 +1,7 @@
 //! Pure: makes the record of a row from the JSON of its cells, mostly by copying them.
 use super::RowCodec;
 use serde_json::value::RawValue;
-use sql_values::{Error, Result, SqlState, Type, Value};
+use sql_values::{Error, Result, SqlState, Type, Value, Zone};
 
 /// Any integer of this length has at most 64 bits.
 const MAX_PLAIN_NUMBER_LENGTH: usize = 18;
@@ -71,20 +71,24 @@ impl RowCodec {
     }
 
     pub(super) fn parse_json(&self, json: &str, column: usize) -> Result<Value> {
-        let parse = |text: &str| Value::parse(text, self.fields[column].1, &self.utc);
-        match json {
-            "null" => Ok(Value::Null),
-            bare if !bare.starts_with('"') => parse(bare),
-            quoted if !quoted.contains('\\') => parse(&quoted[1..quoted.len() - 1]),
-            escaped => match serde_json::from_str::<String>(escaped) {
-                Ok(text) => parse(&text),
-                Err(error) => Err(Error::new(SqlState::INVALID_TEXT_REPRESENTATION, error)),
-            },
-        }
+        parse_cell(json, self.fields[column].1, &self.utc)
     }
 
     fn primary_key(&self) -> &[usize] {
         &self.key[..self.versions.current().key.len()]
+    }
+}
+
+pub(crate) fn parse_cell(json: &str, kind: Type, utc: &Zone) -> Result<Value> {
+    let parse = |text: &str| Value::parse(text, kind, utc);
+    match json {
+        "null" => Ok(Value::Null),
+        bare if !bare.starts_with('"') => parse(bare),
+        quoted if !quoted.contains('\\') => parse(&quoted[1..quoted.len() - 1]),
+        escaped => match serde_json::from_str::<String>(escaped) {
+            Ok(text) => parse(&text),
+            Err(error) => Err(Error::new(SqlState::INVALID_TEXT_REPRESENTATION, error)),
+        },
     }
 }
 

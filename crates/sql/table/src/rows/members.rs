@@ -13,16 +13,20 @@ const USUAL_WIDTH: usize = 24;
 #[derive(Deserialize)]
 struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 
-pub(super) struct Members<'a>(Vec<(Name<'a>, &'a RawValue)>);
+pub(crate) struct Members<'a>(Vec<(Name<'a>, &'a RawValue)>);
 
 impl<'a> Members<'a> {
-    pub(super) fn read(json: &'a [u8]) -> Result<Self, Loss> {
+    pub(crate) fn read(json: &'a [u8]) -> Result<Self, Loss> {
         let text = str::from_utf8(json).map_err(|_| Loss::Unreadable)?;
         serde_json::from_str(text).map_err(|_| Loss::Unreadable)
     }
 
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(name, _)| &*name.0)
+    }
+
     /// Returns the JSON of each value, in their order.
-    pub(super) fn values(self) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn values(self) -> impl Iterator<Item = &'a str> {
         self.0.into_iter().map(|(_, value)| value.get())
     }
 

@@ -22,6 +22,7 @@ fn rules() -> Rules {
         plain_column: None,
         delete: false,
         is_debezium: false,
+        has_named_types: false,
         truncate: false,
         included: Vec::new(),
         excluded: Vec::new(),

@@ -5,7 +5,7 @@ use crate::{
     database::address::Dialect,
     jdbc::plan::{EpochFields, InsertMode, KeyMode, Rules},
 };
-use connect_api::{config_def::Config, connector::Finding};
+use connect_api::{config_def::Config, connector::Finding, table_sink::EVENT_TARGET};
 use std::{sync::Arc, time::Duration};
 
 #[derive(Clone, Debug)]
@@ -89,6 +89,7 @@ impl Sink {
                     },
                 },
                 is_debezium: false,
+                has_named_types: config.settings().contains_key(EVENT_TARGET),
                 truncate: false,
                 included: Vec::new(),
                 excluded: Vec::new(),

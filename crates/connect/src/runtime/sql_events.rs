@@ -1,0 +1,139 @@
+//! Pure: turns the events of SQL's `CREATE SINK` into records for a plain sink connector.
+//!
+//! It takes the place of the converters, which see neither the header with the types nor the offset.
+
+use super::sql_types::Types;
+use crate::{Error, Result, config_def::Settings, record::Record};
+use client::consumer::ConsumedRecord;
+use connect_api::table_sink::{EVENT_TARGET, KEY_FIELD, RECORDS, TargetColumn};
+use schema::data::{Data, Schema, Value};
+use std::sync::{Arc, Mutex, PoisonError};
+use table::events::{EventCodec, TYPES_HEADER};
+
+pub(super) struct EventConverter {
+    /// Connectors name a table, an index or a folder after the topic of a record.
+    target: Arc<str>,
+    types: Types,
+    key: EventKey,
+    /// That of the last event.
+    layout: Mutex<Option<Layout>>,
+}
+
+/// How a record carries its place in the topic, by which a repeated document replaces itself.
+enum EventKey {
+    None,
+    Text,
+    /// As the only field of a struct, with this name.
+    Field(String),
+}
+
+struct Layout {
+    codec: EventCodec,
+    schema: Arc<Schema>,
+}
+
+impl EventConverter {
+    /// Returns `None` for any other connector.
+    pub(super) fn of(settings: &Settings) -> Option<Self> {
+        let key = match (
+            settings.get(RECORDS).map(String::as_str),
+            settings.get(KEY_FIELD),
+        ) {
+            (_, Some(name)) => EventKey::Field(name.clone()),
+            (Some("documents"), None) => EventKey::Text,
+            _ => EventKey::None,
+        };
+        Some(Self {
+            target: settings.get(EVENT_TARGET)?.as_str().into(),
+            types: Types::of(settings),
+            key,
+            layout: Mutex::default(),
+        })
+    }
+
+    pub(super) fn decode(&self, raw: &ConsumedRecord) -> Result<Record> {
+        let header = raw.headers.iter().rfind(|it| it.key == TYPES_HEADER);
+        let (Some(types), Some(json)) = (header.and_then(|it| it.value.as_ref()), &raw.value)
+        else {
+            return Err(Error::new(
+                "the record is no event of this sink; nobody else may write its topic",
+            ));
+        };
+
+        let place = || {
+            Value::string(format!(
+                "{}+{}+{}",
+                raw.at.topic, raw.at.partition, raw.offset
+            ))
+        };
+        let key = match &self.key {
+            EventKey::None => Value::Null,
+            EventKey::Text => place(),
+            EventKey::Field(name) => {
+                Value::Map(vec![(Value::string(name.as_str()), place())].into())
+            }
+        };
+        Ok(Record {
+            topic: Arc::clone(&self.target),
+            partition: Some(raw.at.partition),
+            offset: Some(raw.offset),
+            timestamp: (raw.timestamp >= 0).then_some(raw.timestamp),
+            key: Data::schemaless(key),
+            value: self.value(types, json)?,
+            headers: Vec::new(),
+        })
+    }
+
+    fn value(&self, types: &[u8], json: &[u8]) -> Result<Data> {
+        let unreadable =
+            |error: table::Error| Error::new("the event cannot be read").because(error);
+        let mut last = self.layout.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(layout) = &*last
+            && let Some(row) = layout.codec.decode(types, json).map_err(unreadable)?
+        {
+            return layout.convert(&row, self.types);
+        }
+
+        let codec = EventCodec::of(types, json).map_err(unreadable)?;
+        let row = codec.decode(types, json).map_err(unreadable)?;
+        let row = row.expect("a codec reads the record that it was made from");
+        last.insert(Layout::new(codec, self.types)?)
+            .convert(&row, self.types)
+    }
+}
+
+impl Layout {
+    fn new(codec: EventCodec, types: Types) -> Result<Self> {
+        let mut fields = Schema::structure();
+        for column in codec.columns() {
+            let target = TargetColumn {
+                type_name: column.kind.name(),
+                modifier: column.modifier,
+                ..TargetColumn::default()
+            };
+            fields = fields.field(&column.name, types.schema(column.kind, &target));
+        }
+        Ok(Self {
+            schema: Arc::new(fields.build()?),
+            codec,
+        })
+    }
+
+    fn convert(&self, row: &[sql_values::Value], types: Types) -> Result<Data> {
+        let fields = self.schema.fields().into_iter().flatten();
+        let mut values = Vec::with_capacity(row.len());
+        for ((value, column), field) in row.iter().zip(self.codec.columns()).zip(fields) {
+            values.push(match types.convert(value, column.kind, &field.schema) {
+                Some(converted) => converted,
+                None => types.as_text(
+                    &column.name,
+                    &value.to_text(column.kind, &sql_values::Zone::utc()),
+                )?,
+            });
+        }
+        Ok(Data::new(
+            Arc::clone(&self.schema),
+            Value::Struct(values.into()),
+        ))
+    }
+}

@@ -1,0 +1,142 @@
+//! Pure: the schemas and values of Connect that a sink of SQL makes of PostgreSQL's types.
+
+use crate::{Error, Result, config_def::Settings};
+use connect_api::table_sink::{self, TargetColumn};
+use schema::data::{Logical, Schema, Value};
+use sql_values::{Type, Zone};
+
+/// What a column with a fixed scale gets for a `numeric` that declares none. It holds a quotient.
+const DEFAULT_DIGITS: (i32, i32) = (38, 20);
+
+/// The same in a database. Only MySQL has such a limit.
+const DATABASE_DIGITS: (i32, i32) = (65, 30);
+
+/// The types that a target has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Types {
+    /// Times are text.
+    Json,
+    /// Times have milliseconds.
+    Bson,
+    /// Times have microseconds, and a column of decimals has one scale.
+    Columnar,
+    /// Times are text, and schemas name the types of their columns.
+    Relational,
+}
+
+impl Types {
+    pub(super) fn of(settings: &Settings) -> Self {
+        match settings.get(table_sink::VALUES).map(String::as_str) {
+            Some("bson") => Self::Bson,
+            Some("columnar") => Self::Columnar,
+            Some("relational") => Self::Relational,
+            _ => Self::Json,
+        }
+    }
+
+    pub(super) fn schema(self, kind: Type, column: &TargetColumn) -> Schema {
+        let schema = match (kind, self) {
+            (Type::Bool, _) => Schema::boolean(),
+            (Type::Int2 | Type::Int4, _) => Schema::int32(),
+            (Type::Int8, _) => Schema::int64(),
+            (Type::Float4, _) => Schema::float32(),
+            (Type::Float8, _) => Schema::float64(),
+            (Type::Numeric, _) => {
+                let default = if self == Self::Relational {
+                    DATABASE_DIGITS
+                } else {
+                    DEFAULT_DIGITS
+                };
+                let (precision, scale) = column.digits().unwrap_or(default);
+                Schema::decimal(scale)
+                    .with_parameter("connect.decimal.precision", precision.to_string())
+            }
+            (Type::Bytea, _) => Schema::bytes(),
+            (Type::Date, Self::Bson | Self::Columnar) => Schema::date(),
+            (Type::Timestamp | Type::TimestampTz, Self::Bson) => Schema::timestamp(),
+            (Type::Timestamp, Self::Columnar) => {
+                Schema::int64().with_name(table_sink::LOCAL_MICROS)
+            }
+            (Type::TimestampTz, Self::Columnar) => {
+                Schema::int64().with_name(table_sink::INSTANT_MICROS)
+            }
+            (Type::Date, Self::Relational) => debezium_text("time.IsoDate"),
+            (Type::Time, Self::Relational) => debezium_text("time.IsoTime"),
+            (Type::Timestamp, Self::Relational) => debezium_text("time.IsoTimestamp"),
+            (Type::TimestampTz, Self::Relational) => debezium_text("time.ZonedTimestamp"),
+            (Type::Interval, Self::Relational) => debezium_text("time.Interval"),
+            (Type::Uuid, Self::Relational) => debezium_text("data.Uuid"),
+            (Type::Json | Type::Jsonb, Self::Relational) => debezium_text("data.Json"),
+            (Type::Array(element), _) => Schema::array(self.schema(*element, column)),
+            _ => Schema::string(),
+        };
+        schema.optional()
+    }
+
+    /// Returns `None` for a value that its schema cannot hold.
+    pub(super) fn convert(
+        self,
+        value: &sql_values::Value,
+        kind: Type,
+        schema: &Schema,
+    ) -> Option<Value> {
+        use sql_values::Value as Sql;
+        Some(match (value, kind, self) {
+            (Sql::Null, ..) => Value::Null,
+            (Sql::Bool(truth), ..) => Value::Boolean(*truth),
+            (Sql::Int(number), Type::Int2 | Type::Int4, _) => {
+                Value::Int32((*number).try_into().ok()?)
+            }
+            (Sql::Int(number), Type::Int8, _) => Value::Int64(*number),
+            (Sql::Float(number), _, Self::Json) if !number.is_finite() => return None,
+            (Sql::Float(number), Type::Float4, _) => Value::Float32(*number as f32),
+            (Sql::Float(number), ..) => Value::Float64(*number),
+            (Sql::Numeric(number), ..) => match schema.logical() {
+                Some(Logical::Decimal { scale }) if self == Self::Columnar => {
+                    number.with_scale(scale)?.into()
+                }
+                _ => (**number).clone().into(),
+            },
+            (Sql::Text(text), ..) => Value::String(text.clone()),
+            (Sql::Bytes(bytes), ..) => Value::Bytes(bytes.clone()),
+            (Sql::Date(i32::MIN | i32::MAX) | Sql::Timestamp(i64::MIN | i64::MAX), ..) => {
+                return None;
+            }
+            (Sql::Date(days), _, Self::Bson | Self::Columnar) => Value::Date(*days),
+            (Sql::Timestamp(micros), _, Self::Bson) => Value::Timestamp(micros.div_euclid(1000)),
+            (Sql::Timestamp(micros), _, Self::Columnar) => Value::Int64(*micros),
+            (Sql::Timestamp(_), _, Self::Json | Self::Relational) => value
+                .to_text(kind, &Zone::utc())
+                .replacen(' ', "T", 1)
+                .replace("+00", "Z")
+                .into(),
+            (Sql::Array(items), Type::Array(element), _) => {
+                let schema::data::Kind::Array(of_items) = schema.kind() else {
+                    return None;
+                };
+                Value::Array(
+                    items
+                        .iter()
+                        .map(|item| self.convert(item, *element, of_items))
+                        .collect::<Option<_>>()?,
+                )
+            }
+            _ => value.to_text(kind, &Zone::utc()).into(),
+        })
+    }
+
+    /// Such values as NaN, infinity and nested arrays keep their text where a field can have any type.
+    pub(super) fn as_text(self, column: &str, text: &str) -> Result<Value> {
+        if self != Self::Columnar {
+            return Ok(Value::string(text));
+        }
+        Err(Error::new(format!(
+            "the value {text:.100} of {column} does not fit its column in the file; cast it in a view"
+        )))
+    }
+}
+
+/// Returns a string with the name by which the JDBC sink chooses the type of a new column.
+fn debezium_text(name: &str) -> Schema {
+    Schema::string().with_name(format!("io.debezium.{name}"))
+}
