@@ -141,6 +141,7 @@ fn reduce(node: &Node, nodes: &[Node], needed: &Columns) -> Reduced {
         Operation::Top(top)
             if top.count == 1
                 && !top.is_offset
+                && !top.by_arrival
                 && needed.iter().all(|it| top.partition.contains(it)) =>
         {
             read.extend(&top.partition);
@@ -289,7 +290,13 @@ impl Builder {
             let mut distinct = Vec::new();
             positions = expressions
                 .into_iter()
-                .map(|it| intern(&mut distinct, it))
+                .map(|it| {
+                    if !it.0.is_volatile() {
+                        return intern(&mut distinct, it);
+                    }
+                    distinct.push(it);
+                    distinct.len() - 1
+                })
                 .collect();
             node = self.add(Operation::Map(distinct), vec![node]);
         }
