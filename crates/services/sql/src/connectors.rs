@@ -6,6 +6,7 @@
 //! creates the connector, or `REFRESH` does if that needs a login.
 pub(crate) mod clause;
 pub(crate) mod connect;
+pub(crate) mod event_settings;
 mod event_warnings;
 pub(crate) mod options;
 pub(crate) mod service;

@@ -8,6 +8,7 @@ mod awaited_moment;
 mod balancing;
 mod budget;
 pub(crate) mod common_moment;
+pub(crate) mod connector_feed;
 pub(crate) mod context;
 pub(crate) mod copy;
 pub(crate) mod creation;

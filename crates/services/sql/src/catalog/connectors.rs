@@ -3,6 +3,7 @@ use super::{
     objects::{Objects, Privileges},
     relation::{Relation, RelationId},
 };
+use connect_api::table_sink::EVENT_TARGET;
 use postgres_wire::{PUBLIC, codes};
 use query::{Error, Result, definition::Name, quote_identifier};
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,11 @@ pub(crate) enum Role {
     SchemaSink {
         input: String,
     },
+    /// It delivers the events or the result of its own unlisted view.
+    QuerySink {
+        view: RelationId,
+        target: String,
+    },
 }
 
 /// What a transaction does to a connector.
@@ -61,6 +67,30 @@ impl ConnectorChange {
 impl ManagedConnector {
     pub(crate) fn is_source(&self) -> bool {
         self.role == Role::Source
+    }
+
+    /// Whether it is a plain connector that reads a topic, and so knows no tables.
+    pub(crate) fn delivers_events(&self) -> bool {
+        self.settings.contains_key(EVENT_TARGET)
+    }
+
+    pub(crate) fn delivers_tables(&self) -> bool {
+        !self.is_source() && !self.delivers_events()
+    }
+
+    pub(crate) fn own_view(&self) -> Option<RelationId> {
+        match self.role {
+            Role::QuerySink { view, .. } => Some(view),
+            Role::Source | Role::RelationSink { .. } | Role::SchemaSink { .. } => None,
+        }
+    }
+
+    /// Returns the name that its only relation has in the target.
+    pub(crate) fn target(&self) -> Option<&str> {
+        match &self.role {
+            Role::RelationSink { target, .. } | Role::QuerySink { target, .. } => Some(target),
+            Role::Source | Role::SchemaSink { .. } => None,
+        }
     }
 
     pub(crate) fn noun(&self) -> &'static str {
@@ -120,6 +150,11 @@ impl Objects {
 
     /// Returns the relations of a sink by their names in the target.
     pub(crate) fn delivered_by<'a>(&'a self, role: &'a Role) -> BTreeMap<&'a str, &'a Relation> {
+        if let Role::QuerySink { view, target } = role {
+            let own = self.relations.get(view);
+            return BTreeMap::from_iter(own.map(|it| (target.as_str(), &**it)));
+        }
+
         let views = self.relations.values().filter(|it| it.is_deliverable());
         let named = views.filter_map(|view| match role {
             Role::RelationSink { input, target } if *input == view.id => {
@@ -137,7 +172,9 @@ impl Objects {
     pub(crate) fn is_orphan(&self, connector: &ManagedConnector) -> bool {
         let has_input = match &connector.role {
             Role::Source => true,
-            Role::RelationSink { input, .. } => self.relations.contains_key(input),
+            Role::RelationSink { input, .. } | Role::QuerySink { view: input, .. } => {
+                self.relations.contains_key(input)
+            }
             Role::SchemaSink { input } => self.has_schema(input),
         };
         !has_input || !self.has_schema(&connector.schema)

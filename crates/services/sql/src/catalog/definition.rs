@@ -47,6 +47,9 @@ pub(crate) struct Definition {
     pub output: Option<Box<SinkOutput>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dead_letter_topic: Option<String>,
+    /// If set, its topic is only for the connector of this name, and is deleted with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connector: Option<String>,
 }
 
 /// How a generation shares the work on its tables with other views.

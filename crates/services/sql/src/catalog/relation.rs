@@ -391,6 +391,16 @@ pub(crate) struct ViewQuery {
     pub options: Vec<(String, String)>,
 }
 
+impl ViewQuery {
+    pub(crate) fn option(&self, name: &str) -> Option<&str> {
+        let (_, value) = self
+            .options
+            .iter()
+            .find(|(it, _)| it.eq_ignore_ascii_case(name))?;
+        Some(value)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ViewColumn {

@@ -64,6 +64,12 @@ pub(crate) enum ValueEncoding {
     Format(RecordFormat),
     /// The format of stored tables, which keeps all types.
     TableRows,
+    /// The same with the types in a header, and without a key. See [`table::events`].
+    #[serde(rename_all = "camelCase")]
+    ConnectorRows {
+        /// Whether a row is rejected unless it fits the columns of Parquet.
+        is_columnar: bool,
+    },
 }
 
 /// How far earlier generations have emitted the events of each topic.
@@ -93,6 +99,11 @@ impl Relation {
     /// Whether it is a whole sink, which has no connector.
     pub(crate) fn is_kafka_sink(&self) -> bool {
         self.sink().is_some_and(|it| it.system == KAFKA)
+    }
+
+    /// Whether it is the part of a sink whose rows a connector delivers.
+    pub(crate) fn feeds_connector(&self) -> bool {
+        self.is_unlisted() && !self.is_kafka_sink()
     }
 
     /// Whether its workers append events to a topic, and keep no result.

@@ -46,7 +46,7 @@ impl ConnectorClient<'_> {
     /// Lets the connector try its settings on the other system. `targets` are a sink's tables.
     pub(crate) async fn validate(&self, targets: &[&str]) -> Result<()> {
         let mut settings = self.settings();
-        if !self.connector.is_source() {
+        if self.connector.delivers_tables() {
             settings.insert(table_sink::TARGETS.to_owned(), json!(targets).to_string());
         }
         let path = format!(
@@ -148,7 +148,12 @@ impl ConnectorClient<'_> {
 
     pub(crate) async fn status(&self) -> Result<ManagedStatus> {
         // Only the worker of the task knows its tables, and there may be none.
-        let response = match self.send(Method::GET, &self.path("/tables"), None).await? {
+        let path = if self.connector.delivers_events() {
+            "/status"
+        } else {
+            "/tables"
+        };
+        let response = match self.send(Method::GET, &self.path(path), None).await? {
             (409 | 500, _) => self.send(Method::GET, &self.path("/status"), None).await?,
             response => response,
         };
@@ -228,7 +233,7 @@ impl ConnectorClient<'_> {
         settings.insert("name".to_owned(), self.connector.connector_name());
         settings.insert(managed::ID.to_owned(), self.connector.id_text());
         settings.insert(managed::NAME.to_owned(), self.connector.full_name());
-        if !self.connector.is_source() {
+        if self.connector.delivers_tables() {
             settings.insert(table_sink::MANIFEST.to_owned(), self.manifest_topic.clone());
         }
         settings
@@ -276,7 +281,10 @@ impl ConnectorClient<'_> {
 
 impl ManagedStatus {
     fn new(status: ConnectorStatus) -> Self {
-        let task = status.tasks.into_iter().next().unwrap_or_default();
+        let tasks = status.tasks.into_iter();
+        let task = tasks
+            .min_by_key(|it| (it.trace.is_none(), it.is_running(), !it.is_unhealthy()))
+            .unwrap_or_default();
         let part = if status.connector.is_running() {
             &task
         } else {

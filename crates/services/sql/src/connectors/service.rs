@@ -97,7 +97,7 @@ impl ManagedConnectors {
         let mut published = self.published.lock().await;
         let engine = self.engine.current();
         let mut wanted = BTreeMap::new();
-        for sink in engine.objects().sinks() {
+        for sink in engine.objects().sinks().filter(|it| it.delivers_tables()) {
             let views = engine.objects().delivered_by(&sink.role);
             let grants = views
                 .values()
@@ -175,9 +175,10 @@ impl ManagedConnectors {
 
     fn relation(&self, name: &str, view: &Relation) -> Option<table::manifest::Relation> {
         let origin = match &view.kind {
-            RelationKind::MaterializedView(generations)
-            | RelationKind::FrozenTable(generations) => {
-                let definition = generations.current.as_ref()?;
+            RelationKind::MaterializedView(_)
+            | RelationKind::FrozenTable(_)
+            | RelationKind::Sink(_) => {
+                let definition = view.definition()?;
                 let columns =
                     (1..)
                         .zip(definition.plan.columns())
@@ -198,7 +199,7 @@ impl ManagedConnectors {
                 journal: table.topics.as_ref()?.journal.clone(),
                 id: table.id.clone(),
             },
-            RelationKind::View | RelationKind::Source(_) | RelationKind::Sink(_) => return None,
+            RelationKind::View | RelationKind::Source(_) => return None,
         };
         Some(table::manifest::Relation {
             name: name.to_owned(),

@@ -301,6 +301,12 @@ impl<'a> Planner<'a> {
         });
     }
 
+    fn accept_loss_of(&mut self, object: &str) {
+        for change in &mut self.plan.report.changes {
+            change.is_loss_accepted |= change.object == object;
+        }
+    }
+
     /// Leaves the rest of the file to the next round.
     fn defer(mut self) -> Plan {
         self.note(

@@ -305,8 +305,12 @@ impl Engine {
         self.check_objects()?;
         self.objects.check_connectors()?;
 
-        // The topic of a stored table goes with it.
-        for view in old_views.iter().filter(|it| !it.is_stored_table()) {
+        // The topic of a stored table goes with it, and so does one that only a connector reads.
+        let keeps_topic = |view: &Relation| {
+            let is_dropped = changes.views[&view.id].is_none();
+            !(view.is_stored_table() || (is_dropped && view.feeds_connector()))
+        };
+        for view in old_views.iter().filter(|it| keeps_topic(it)) {
             if let Some(topic) = view.topic() {
                 self.objects
                     .dropped

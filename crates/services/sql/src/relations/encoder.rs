@@ -7,6 +7,7 @@ mod json;
 mod registered;
 
 use crate::{catalog::source::RecordFormat, cluster::brokers::system_error, format::Topic};
+use field_type::FieldType;
 use json::{JsonEncoder, JsonStyle};
 use query::{Column, Error, SqlState, Type, Value, Zone, algebra::canonical_number};
 use registered::RegistryEncoder;
@@ -22,6 +23,8 @@ pub(crate) struct RowEncoder {
 #[derive(Debug)]
 enum FormatEncoder {
     Json(JsonEncoder),
+    /// The same, for rows whose values fit these types.
+    CheckedJson(JsonEncoder, Vec<(Column, FieldType)>),
     Text(Type),
     Registered(Box<RegistryEncoder>),
 }
@@ -96,11 +99,27 @@ impl RowEncoder {
         }
     }
 
+    /// Like [`Self::table_rows`], but fails for a row that Parquet or Iceberg cannot hold.
+    pub(crate) fn columnar_rows(columns: &[Column]) -> Self {
+        let fields = columns
+            .iter()
+            .map(|it| (it.clone(), FieldType::of(it.kind, it.modifier)));
+        Self {
+            format: FormatEncoder::CheckedJson(
+                JsonEncoder::new(columns, JsonStyle::TableRow),
+                fields.collect(),
+            ),
+            is_key: false,
+        }
+    }
+
     /// Registers the schema, if the format has one. Otherwise the first row does. It blocks.
     pub(crate) fn register(&self) -> Result<(), EncodeError> {
         match &self.format {
             FormatEncoder::Registered(encoder) => encoder.schema_id().map(drop),
-            FormatEncoder::Json(_) | FormatEncoder::Text(_) => Ok(()),
+            FormatEncoder::Json(_) | FormatEncoder::CheckedJson(..) | FormatEncoder::Text(_) => {
+                Ok(())
+            }
         }
     }
 
@@ -128,6 +147,15 @@ impl FormatEncoder {
     ) -> Result<Encoded, EncodeError> {
         match self {
             Self::Json(encoder) => encoder.encode(values, out),
+            Self::CheckedJson(encoder, fields) => {
+                let row = Vec::from_iter(values);
+                for ((column, field), value) in fields.iter().zip(&row) {
+                    field
+                        .convert(value, Format::Avro)
+                        .map_err(|misfit| misfit.in_column(column, value))?;
+                }
+                encoder.encode(row.into_iter(), out);
+            }
             Self::Registered(encoder) => encoder.encode(values, out)?,
             Self::Text(kind) => match values.next() {
                 None | Some(Value::Null) => return Ok(Encoded::Null),

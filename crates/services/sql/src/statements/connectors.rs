@@ -1,5 +1,8 @@
 //! SHOW, CHECK and REFRESH for sinks and database sources, and their connectors at COMMIT.
-use super::scope::{Client, Scope};
+use super::{
+    kafka_sinks::{add_view_status, inputs_of},
+    scope::{Client, Scope},
+};
 use crate::{
     catalog::connectors::{ConnectorChange, ManagedConnector, Role},
     connectors::connect::{ConnectorClient, ManagedStatus},
@@ -57,10 +60,17 @@ pub(super) fn ask(
         .wait(reach(client, connector)?.ask(&request))?
 }
 
-/// Deletes the connectors that a transaction drops, and hands over those with a new owner.
+/// Deletes the connectors that a transaction drops, and passes on new settings and owners.
 pub(super) fn release_changed(client: &Client, changes: &[ConnectorChange]) -> Result<()> {
     for change in changes {
         let Some(old) = &change.before else { continue };
+        if let Some(new) = &change.after
+            && new.delivers_events()
+            && new.settings != old.settings
+        {
+            client.control.wait(reach(client, new)?.update())??;
+        }
+
         match &change.after {
             None => client.control.wait(reach(client, old)?.delete())??,
             Some(new) if new.privileges == old.privileges => {}
@@ -106,6 +116,7 @@ pub(super) fn sinks(scope: &Scope<'_>) -> Result<Rows> {
                 scope.objects().relations[input].full_name().to_string()
             }
             Role::SchemaSink { input } => format!("SCHEMA {input}"),
+            Role::QuerySink { view, .. } => inputs_of(scope, &scope.objects().relations[view]),
         };
 
         let ManagedStatus {
@@ -191,6 +202,9 @@ pub(super) fn tables(scope: &Scope<'_>, subject: &Subject) -> Result<Rows> {
 pub(super) fn check(scope: &Scope<'_>, subject: &Subject) -> Result<Rows> {
     let (connector, table) = find(scope, subject)?;
     require_operator(scope, &connector)?;
+    if connector.delivers_events() {
+        return Err(has_no_table("checked"));
+    }
 
     let mut rows = Vec::new();
     for found in ask(scope.client, &connector, TableAction::Check, table)? {
@@ -215,14 +229,20 @@ pub(super) fn refresh(scope: &Scope<'_>, subject: &Subject) -> Result<String> {
     require_operator(scope, &connector)?;
 
     let client = scope.client;
-    let is_missing = status(client, &connector)?.state == "missing";
-    if is_missing {
+    let state = status(client, &connector)?.state;
+    if state == "missing" {
         require_creator(scope, &connector)?;
         start(client, &connector)?;
     }
     client
         .control
         .wait(reach(client, &connector)?.restart_if_failed())??;
+    if connector.delivers_events() {
+        return match state.as_str() {
+            "missing" | "failed" => Ok(format!("Started {} again.", connector.full_name())),
+            _ => Err(has_no_table("refreshed while it runs")),
+        };
+    }
 
     let tables = ask(client, &connector, TableAction::Refresh, table)?;
     if connector.is_source() {
@@ -244,6 +264,11 @@ pub(super) fn refresh(scope: &Scope<'_>, subject: &Subject) -> Result<String> {
     Ok(format!("Refreshed {}.", connector.full_name()))
 }
 
+fn has_no_table(action: &str) -> Error {
+    let message = format!("a sink of events keeps no rows to compare, so it cannot be {action}");
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint("SHOW SINKS shows its state.")
+}
+
 /// Connect gives a connector the rights of whoever creates it, so nobody does that for another.
 pub(crate) fn require_creator(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {
     if scope
@@ -254,7 +279,7 @@ pub(crate) fn require_creator(scope: &Scope<'_>, connector: &ManagedConnector) -
         return Ok(());
     }
     let message = format!(
-        "only the owner of {} can create its missing connector",
+        "only the owner of {} can create its missing connector or replace it",
         connector.full_name()
     );
     Err(Error::new(codes::INSUFFICIENT_PRIVILEGE, message).with_hint("Ask the owner, or drop it."))
@@ -360,6 +385,9 @@ fn visible_status(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<Man
         error: Some(error.message().to_owned()),
         tables: Vec::new(),
     });
+    if let Some(view) = connector.own_view() {
+        add_view_status(scope, &scope.objects().relations[&view], &mut status)?;
+    }
 
     if !scope.execution.roles()?.owns(&connector.privileges) {
         let of_tables = status

@@ -5,6 +5,7 @@ mod create;
 mod file;
 mod function;
 mod grant;
+mod query_sink;
 mod remove;
 mod revise;
 mod sink;

@@ -342,16 +342,18 @@ fn sink_view(scope: &Scope<'_>, name: &Name) -> Result<Relation> {
 }
 
 fn new_sink_plan(scope: &Scope<'_>, create: &CreateSink) -> Result<Vec<String>> {
-    if create.system != KAFKA {
+    let editor = Editor::new(scope)?;
+    let view = if create.system == KAFKA {
+        editor.new_sink_view(create, plain_options(create)?)?
+    } else if editor.needs_view(create) {
+        editor.new_query_sink(create)?.view
+    } else {
         return Err(Error::new(
             SqlState::FEATURE_NOT_SUPPORTED,
-            "EXPLAIN CREATE SINK needs INTO KAFKA",
+            "this sink delivers stored rows, so it has no plan",
         ));
-    }
-    new_plan(
-        scope,
-        Editor::new(scope)?.new_sink_view(create, plain_options(create)?)?,
-    )
+    };
+    new_plan(scope, view)
 }
 
 fn new_plan(scope: &Scope<'_>, mut view: Relation) -> Result<Vec<String>> {

@@ -5,6 +5,7 @@ use super::{
 };
 use crate::{
     catalog::{relation::Relation, sink::KAFKA},
+    connectors::connect::ManagedStatus,
     views::status::ViewStatus,
 };
 use postgres_wire::PUBLIC;
@@ -24,17 +25,11 @@ pub(super) fn list(scope: &Scope<'_>) -> Result<Vec<Vec<String>>> {
     for view in scope.materialized()?.iter().filter(|it| it.is_kafka_sink()) {
         let mut name = view.full_name();
         name.schema.take_if(|it| it == PUBLIC);
-        let inputs = view.query.inputs.iter().map(|input| {
-            scope
-                .objects()
-                .by_target(&input.target)
-                .map_or_else(|| input.name.clone(), |it| it.full_name().to_string())
-        });
 
         let status = status_of(scope, view)?;
         rows.push(vec![
             name.to_string(),
-            Vec::from_iter(inputs).join(", "),
+            inputs_of(scope, view),
             KAFKA.to_owned(),
             state(&status),
             owner(&view.privileges),
@@ -56,6 +51,31 @@ pub(super) fn topic_row(scope: &Scope<'_>, view: &Relation) -> Result<Vec<String
         status.delay_ms.to_string(),
         message(status),
     ])
+}
+
+pub(super) fn inputs_of(scope: &Scope<'_>, view: &Relation) -> String {
+    let names = view.query.inputs.iter().map(|input| {
+        scope
+            .objects()
+            .by_target(&input.target)
+            .map_or_else(|| input.name.clone(), |it| it.full_name().to_string())
+    });
+    Vec::from_iter(names).join(", ")
+}
+
+/// Adds the status of a sink's own view to that of its connector.
+pub(super) fn add_view_status(
+    scope: &Scope<'_>,
+    view: &Relation,
+    whole: &mut ManagedStatus,
+) -> Result<()> {
+    let status = status_of(scope, view)?;
+    if whole.state == "running" && view.definition().is_some() {
+        whole.state = state(&status);
+    }
+    let message = Some(message(status)).filter(|it| !it.is_empty());
+    whole.error = whole.error.take().or(message);
+    Ok(())
 }
 
 fn status_of(scope: &Scope<'_>, view: &Relation) -> Result<ViewStatus> {

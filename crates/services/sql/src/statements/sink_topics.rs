@@ -26,7 +26,7 @@ pub(super) fn check_outputs(
         )
     };
 
-    if options.sink.is_some() {
+    if options.sink.is_some() || options.connector.is_some() {
         require("sinks of queries and of events")?;
         scope.engine().check_no_cycle(sources.clone(), topic)?;
     }
@@ -86,6 +86,14 @@ fn check_appendable(scope: &Scope<'_>, topic: &str) -> Result<()> {
             format!("the topic {topic} holds the rows of a table, a view or a sink of upserts"),
         )
         .with_hint("Choose another topic."));
+    }
+    if let Some(owner) = objects.writers_of(topic).find(|it| !it.is_kafka_sink()) {
+        let message = format!(
+            "the topic {topic} belongs to the {} {}",
+            owner.noun(),
+            owner.full_name()
+        );
+        return Err(Error::new(codes::DUPLICATE_TABLE, message).with_hint("Choose another topic."));
     }
     Ok(())
 }

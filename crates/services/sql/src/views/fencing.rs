@@ -115,7 +115,7 @@ pub(super) async fn delete_topics(context: &ViewContext, prefix: &str) -> Result
 }
 
 /// Another server may have been faster, or the brokers may delete no topics at all.
-async fn delete_topic(context: &ViewContext, topic: &str) {
+pub(super) async fn delete_topic(context: &ViewContext, topic: &str) {
     if let Err(error) = context.admin().delete_topic(topic).await {
         tracing::info!("topic {topic} was not deleted: {error}");
     }

@@ -1,6 +1,7 @@
 //! Keeps one generation of a view running on this server, for as long as the catalog wants it.
 use super::{
     awaited_moment::AwaitedMoment,
+    connector_feed,
     context::{SUSPENSION_MS, ViewContext, namespace},
     fencing::{delete_late_topics, delete_topics, retire, take_over},
     handover::until_drained_is,
@@ -219,6 +220,7 @@ impl Generation {
                 () = Box::pin(rights::until_lost(&self.context, wanted)) => {}
                 () = Box::pin(provide_log(&self.context, &wanted.definition, &gate)) => {}
                 () = Box::pin(sink_retention::keep_removing(&self.context, wanted)) => {}
+                () = Box::pin(connector_feed::keep_trimming(&self.context, &self.view)) => {}
                 () = self.report_recovery(&handle) => {}
                 () = Box::pin(keep_current(&self.context, &self.view, &horizon)) => {}
                 ended = Box::pin(self.publish(wanted, targets.clone(), &gate)) => outcome = ended,
@@ -353,6 +355,7 @@ impl Generation {
         self.delete_state().await;
         if is_last {
             Box::pin(delete_late_topics(&self.context, &self.view)).await;
+            Box::pin(connector_feed::remove_topic(&self.context, &self.view)).await;
         }
         let log = if self.view.plan.emits() {
             sink_retention::checkpoint_topic(&self.context, &self.view)

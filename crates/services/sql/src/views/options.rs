@@ -1,5 +1,8 @@
 //! Pure: the options after `WITH` in `CREATE MATERIALIZED VIEW`.
-use super::sink_options::{SinkOptions, parse_kafka_sink};
+use super::{
+    connector_feed,
+    sink_options::{SinkOptions, parse_kafka_sink},
+};
 use crate::{
     catalog::relation::Relation,
     catalogue::{Format, FormatInfo, Formats},
@@ -30,6 +33,8 @@ pub(crate) struct ViewOptions {
     pub dead_letter_topic: Option<String>,
     /// If set, the topic gets the records of a sink.
     pub sink: Option<SinkOptions>,
+    /// The connector that delivers its rows, if it is a part of a sink.
+    pub connector: Option<String>,
 }
 
 impl Default for ViewOptions {
@@ -48,6 +53,7 @@ impl Default for ViewOptions {
             max_state_bytes: None,
             dead_letter_topic: None,
             sink: None,
+            connector: None,
         }
     }
 }
@@ -58,6 +64,9 @@ impl ViewOptions {
         Self::check_unique(with)?;
         if view.is_kafka_sink() {
             return parse_kafka_sink(with);
+        }
+        if view.feeds_connector() {
+            return connector_feed::parse_options(with);
         }
 
         let mut options = Self::default();

@@ -8,11 +8,13 @@ use crate::{
     format::Topic,
     relations::encoder::{EncodeError, Encoded, RowEncoder},
 };
+use bytes::Bytes;
 use incremental::ViewPlan;
 use query::{Result, Value};
 use schema::registry::Registry;
 use sql_topology::view::{RowWriter, SinkJob, WriteError};
 use std::sync::Arc;
+use table::events::{TYPES_HEADER, types_header};
 
 pub(super) fn sink_job(
     view: &Definition,
@@ -20,15 +22,36 @@ pub(super) fn sink_job(
     registry: Option<&Arc<dyn Registry>>,
 ) -> Result<SinkJob> {
     let Encoders { key, value } = Encoders::new(&view.plan, &view.topic, &output.layout, registry)?;
-    Ok(SinkJob {
+    let mut job = SinkJob {
         value: Box::new(value),
         key: key.map(|it| Box::new(it) as Box<dyn RowWriter>),
         timestamp: output.layout.timestamp,
         headers: output.layout.headers,
+        fixed_headers: None,
         partitions: output.partitions,
         resumptions: resumptions(view),
         is_draining: false,
-    })
+    };
+
+    if let ValueEncoding::ConnectorRows { .. } = output.layout.encoding {
+        let types = Bytes::from(types_header(view.plan.columns()));
+        job.fixed_headers = Some(
+            [(TYPES_HEADER.to_owned(), Some(types))]
+                .into_iter()
+                .collect(),
+        );
+        job.key = Some(Box::new(NoKey));
+    }
+    Ok(job)
+}
+
+/// Keeps the events of a source's partition together, and in their order.
+struct NoKey;
+
+impl RowWriter for NoKey {
+    fn write(&self, _: &[Value], _: &mut Vec<u8>) -> std::result::Result<bool, WriteError> {
+        Ok(false)
+    }
 }
 
 pub(super) struct Encoders {
@@ -56,7 +79,12 @@ impl Encoders {
         };
         let value = match layout.encoding {
             ValueEncoding::Format(format) => RowEncoder::new(plan.columns(), format, part(false))?,
-            ValueEncoding::TableRows => RowEncoder::table_rows(plan.columns()),
+            ValueEncoding::TableRows | ValueEncoding::ConnectorRows { is_columnar: false } => {
+                RowEncoder::table_rows(plan.columns())
+            }
+            ValueEncoding::ConnectorRows { is_columnar: true } => {
+                RowEncoder::columnar_rows(plan.columns())
+            }
         };
 
         let (columns, fields): (Vec<_>, Vec<_>) = if plan.emits() {

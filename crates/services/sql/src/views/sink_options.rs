@@ -135,7 +135,7 @@ impl SinkOptions {
         };
         let format = match self.encoding {
             ValueEncoding::Format(format) => format,
-            ValueEncoding::TableRows => RecordFormat::Json,
+            ValueEncoding::TableRows | ValueEncoding::ConnectorRows { .. } => RecordFormat::Json,
         };
         Ok(RecordLayout {
             encoding: self.encoding,

@@ -205,6 +205,7 @@ impl Batch {
             None => record.map(|it| it.timestamp).filter(|it| *it >= 0),
         };
         let headers = match (sink.headers, record) {
+            _ if let Some(fixed) = &sink.fixed_headers => fixed.clone(),
             (Some(column), _) => headers_of(&row[column])?,
             (None, Some(record)) => record.headers.clone(),
             (None, None) => Headers::default(),

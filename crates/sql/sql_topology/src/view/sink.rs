@@ -1,7 +1,7 @@
 //! What the server gives to the workers of a sink, beyond what those of a view get.
 use query::Value;
 use std::collections::BTreeMap;
-use streams::BoxError;
+use streams::{BoxError, Headers};
 
 /// How the rows of a sink become records.
 #[expect(missing_debug_implementations, reason = "functions cannot be printed")]
@@ -14,6 +14,8 @@ pub struct SinkJob {
     pub timestamp: Option<usize>,
     /// The column that replaces its headers.
     pub headers: Option<usize>,
+    /// The headers of every event, in the place of its own.
+    pub fixed_headers: Option<Headers>,
     /// The number of the topic's partitions.
     pub partitions: i32,
     /// Where it takes over from an earlier generation, for each source that causes events.

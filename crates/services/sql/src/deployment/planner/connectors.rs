@@ -1,5 +1,9 @@
 //! Plans what Kafka Connect runs: database sources, sinks and plain connectors.
-use super::{Action, Planner, Verb, objects::qualified};
+use super::{
+    Action, Planner, Verb,
+    kafka_sinks::{LOST_OFFSETS, take_accepted_loss},
+    objects::qualified,
+};
 use crate::{
     catalog::{
         connectors::{ManagedConnector, Role},
@@ -11,12 +15,15 @@ use crate::{
     },
     deployment::file::digest,
     rights::required::are_checked_by_connect,
-    statements::connectors::{require_creator, require_operator, require_owner, status},
+    statements::{
+        connectors::{require_creator, require_operator, require_owner, status},
+        editor::Editor,
+    },
     text::{ParsedStatement, Property, quoted},
 };
 use query::{
     Result,
-    definition::{Change, CreateDatabaseSource, CreateSink, Kind, Name, SinkInput},
+    definition::{Change, CreateDatabaseSource, CreateSink, Existing, Kind, Name, SinkInput},
     quote_identifier,
 };
 use serde_json::{Map, Value};
@@ -78,18 +85,64 @@ impl Planner<'_> {
                 self.provide(&label, &old)?;
                 return self.restore_sink_owner(&name, &label);
             }
-            self.edit_by(&format!("DROP SINK {name}"))?;
-            self.displaced
-                .sinks
-                .entry(label.clone())
-                .or_insert_with(|| old.privileges.clone());
-            self.record_displaced();
+            self.displace_sink(&old, &name, &label)?;
         }
 
         let running = self.committed.objects().find_sink(&name, &[]).cloned();
         let verb = running.as_ref().map_or(Verb::Create, |_| Verb::Rebuild);
         self.edit_as(verb, &label, text, Change::CreateSink(create.clone()))?;
         self.restore_sink_owner(&name, &label)
+    }
+
+    /// Plans a sink with a view of its own. A changed one is replaced, and so repeats no event.
+    pub(super) fn query_sink(&mut self, text: &str, mut create: CreateSink) -> Result<()> {
+        let name = qualified(&create.name);
+        let label = self.declare_object(Kind::Sink, &name.to_string())?;
+        let mut new = Editor::new(&self.scope()?)?.new_query_sink(&create)?;
+        let accepts_loss = take_accepted_loss(&mut new.view.query.options);
+
+        let old_view = self.engine.objects().find_sink_view(&name, &[]).cloned();
+        if let Some(old) = self.engine.objects().find_sink(&name, &[]).cloned() {
+            require_owner(&self.scope()?, &old)?;
+            let has_same_target =
+                old.settings == new.connector.settings && old.target() == new.connector.target();
+            match &old_view {
+                Some(view) if has_same_target && self.is_unchanged(view, &new.view.query)? => {
+                    self.finish_swap(view, &label);
+                    self.provide(&label, &old)?;
+                    return self.restore_sink_owner(&name, &label);
+                }
+                Some(_) => {}
+                None => self.displace_sink(&old, &name, &label)?,
+            }
+        }
+
+        self.swap_inputs(&new.view.query);
+        create.existing = Existing::Replace;
+        self.edit(text, Change::CreateSink(create))?;
+        if self.displaced.sinks.contains_key(&label) {
+            let repeats = new.connector.delivers_events();
+            self.displaced.views.remove(&label);
+            self.note(
+                Verb::Rebuild,
+                &label,
+                repeats.then(|| LOST_OFFSETS.to_owned()),
+            );
+        }
+        if accepts_loss {
+            self.accept_loss_of(&label);
+        }
+        self.restore_sink_owner(&name, &label)
+    }
+
+    fn displace_sink(&mut self, old: &ManagedConnector, name: &Name, label: &str) -> Result<()> {
+        self.edit_by(&format!("DROP SINK {name}"))?;
+        self.displaced
+            .sinks
+            .entry(label.to_owned())
+            .or_insert_with(|| old.privileges.clone());
+        self.record_displaced();
+        Ok(())
     }
 
     /// Gives a sink that was created again the owner that it had before.

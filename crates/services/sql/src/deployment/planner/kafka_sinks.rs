@@ -7,16 +7,15 @@ use query::{
 };
 use std::sync::Arc;
 
+pub(super) const LOST_OFFSETS: &str = "it loses its offsets, and writes all events again";
+
 impl Planner<'_> {
     pub(super) fn kafka_sink(&mut self, text: &str, mut create: CreateSink) -> Result<()> {
         let name = qualified(&create.name);
         let label = self.declare_object(Kind::Sink, &name.to_string())?;
 
-        // No view stores that option, so it is no difference.
         let mut options = plain_options(&create)?;
-        let accepts_loss = options
-            .extract_if(.., |(name, _)| name == "accept_loss")
-            .any(|(_, value)| value.eq_ignore_ascii_case("true"));
+        let accepts_loss = take_accepted_loss(&mut options);
         let query = Editor::new(&self.scope()?)?
             .new_sink_view(&create, options)?
             .query;
@@ -49,21 +48,11 @@ impl Planner<'_> {
                 .find_sink_view(&name, &[])
                 .is_some_and(|it| it.emits())
             {
-                self.note(
-                    Verb::Rebuild,
-                    &label,
-                    Some("it loses its offsets, and writes all events again".to_owned()),
-                );
+                self.note(Verb::Rebuild, &label, Some(LOST_OFFSETS.to_owned()));
             }
         }
-        for change in self
-            .plan
-            .report
-            .changes
-            .iter_mut()
-            .filter(|it| it.object == label)
-        {
-            change.is_loss_accepted |= accepts_loss;
+        if accepts_loss {
+            self.accept_loss_of(&label);
         }
 
         // A later source would otherwise create the topic, with other partitions and settings.
@@ -72,4 +61,11 @@ impl Planner<'_> {
         }
         Ok(())
     }
+}
+
+/// No view stores that option, so it is no difference.
+pub(super) fn take_accepted_loss(options: &mut Vec<(String, String)>) -> bool {
+    options
+        .extract_if(.., |(name, _)| name == "accept_loss")
+        .any(|(_, value)| value.eq_ignore_ascii_case("true"))
 }

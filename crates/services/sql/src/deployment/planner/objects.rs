@@ -36,6 +36,9 @@ impl Planner<'_> {
             Change::CreateSink(create) if create.system == KAFKA => {
                 self.kafka_sink(text, create.clone())
             }
+            Change::CreateSink(create) if Editor::new(&self.scope()?)?.needs_view(create) => {
+                self.query_sink(text, create.clone())
+            }
             Change::CreateSink(create) => self.sink(text, create),
             Change::CreateFunction(create) => self.function(text, &create.function),
             Change::CreateIndex(create) => self.index(text, create),

@@ -161,12 +161,13 @@ impl Planner<'_> {
         let mut vanished = Vec::new();
         for view in before.relations.values().filter(|it| !it.is_captured()) {
             if after.relation(&view.schema, &view.name).is_none()
+                && !(view.is_unlisted() && after.find_sink(&view.full_name(), &[]).is_some())
                 && !self.engine.is_declared(&view.ksql_name())
             {
                 vanished.push((label_of(view), self.loss_of(view)?));
             }
         }
-        for sink in before.sinks() {
+        for sink in before.sinks().filter(|it| it.own_view().is_none()) {
             let name = Name {
                 schema: Some(sink.schema.clone()),
                 name: sink.name.clone(),

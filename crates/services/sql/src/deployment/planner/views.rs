@@ -35,14 +35,8 @@ impl Planner<'_> {
             }
         }
 
-        for change in self
-            .plan
-            .report
-            .changes
-            .iter_mut()
-            .filter(|it| it.object == label)
-        {
-            change.is_loss_accepted |= accepts_loss;
+        if accepts_loss {
+            self.accept_loss_of(&label);
         }
         Ok(())
     }

@@ -116,9 +116,14 @@ fn sinks_of(engine: &Engine, topics: &BTreeSet<String>) -> Vec<String> {
     let mut names = Vec::new();
     for sink in engine.objects().sinks() {
         let inputs = engine.objects().delivered_by(&sink.role);
+        let own = inputs.values().filter(|it| it.is_unlisted());
+        let read = own
+            .filter_map(|it| it.definition())
+            .flat_map(|it| it.source_topics());
         if inputs
             .values()
             .filter_map(|it| it.topic())
+            .chain(read)
             .any(|it| topics.contains(it))
         {
             names.push(sink.full_name());

@@ -1,6 +1,7 @@
 //! Pure: the types that columns have in Avro and Protobuf.
+use super::EncodeError;
 use crate::text::SqlType;
-use query::{Type, Value, Zone};
+use query::{Column, Error, SqlState, Type, Value, Zone};
 use schema::{
     data::{Schema, Value as Datum},
     registry::Format,
@@ -160,6 +161,14 @@ pub(super) enum Misfit {
     NullElement,
     #[error("is out of the format's range; cast it to text")]
     Range,
+}
+
+impl Misfit {
+    pub(super) fn in_column(&self, column: &Column, value: &Value) -> EncodeError {
+        let text = value.to_text(column.kind, &Zone::utc());
+        let message = format!("the value {text:.80} of \"{}\" {self}", column.name);
+        EncodeError::Row(Error::new(SqlState::DATA_EXCEPTION, message))
+    }
 }
 
 /// Returns the fields of a `google.protobuf.Timestamp`.

@@ -1,7 +1,7 @@
 //! Writes rows in Avro or Protobuf, after the id that their schema has in the registry.
 use super::{EncodeError, field_type::FieldType};
 use crate::{cluster::brokers::NOT_READY, format::Topic};
-use query::{Column, Error, SqlState, Value, Zone};
+use query::{Column, Error, SqlState, Value};
 use schema::{
     Mapping, TypedCodec,
     data::{Schema, Value as Datum},
@@ -75,11 +75,7 @@ impl RegistryEncoder {
         for ((column, field), value) in self.fields.iter().zip(values) {
             let datum = field
                 .convert(value, self.definition.format)
-                .map_err(|misfit| {
-                    let text = value.to_text(column.kind, &Zone::utc());
-                    let message = format!("the value {text:.80} of \"{}\" {misfit}", column.name);
-                    EncodeError::Row(Error::new(SqlState::DATA_EXCEPTION, message))
-                })?;
+                .map_err(|misfit| misfit.in_column(column, value))?;
             record.push(datum);
         }
 

@@ -18,6 +18,7 @@ use crate::{
     statements::connectors::{reach, require_owner},
     topology::random_seed,
 };
+use connect_api::config_def::Settings;
 use postgres_wire::codes;
 use query::{
     Error, Result, SqlState,
@@ -70,12 +71,19 @@ impl Editor<'_> {
             .objects
             .find_sink(&create.name, std::slice::from_ref(&schema))
         {
-            if create.existing == Existing::Replace {
+            let sink = Arc::clone(sink);
+            if create.existing != Existing::Replace {
+                return exists_already(&sink, create.existing);
+            }
+            if sink.own_view().is_none()
+                || sink.system != create.system
+                || matches!(create.input, SinkInput::Schema(_))
+            {
                 return Err(unsupported(
-                    "a sink cannot be replaced; drop it first, which keeps its target",
+                    "this sink cannot be replaced; drop it first, which keeps its target",
                 ));
             }
-            return exists_already(sink, create.existing);
+            return self.put_query_sink(create, Some(&sink));
         }
         self.require_lasting_schema(&schema)?;
         if !self.roles.may_create_in(&self.objects, &schema) {
@@ -90,6 +98,9 @@ impl Editor<'_> {
         {
             return self.create_kafka_sink(create);
         }
+        if self.needs_view(create) {
+            return self.put_query_sink(create, None);
+        }
 
         let (settings, role) = match &create.input {
             SinkInput::Relation(name) => {
@@ -103,10 +114,7 @@ impl Editor<'_> {
                     },
                 )
             }
-            SinkInput::Query { .. } => {
-                return Err(unsupported("only a sink INTO KAFKA takes a query")
-                    .with_hint("Create a materialized view of it."));
-            }
+            SinkInput::Query { .. } => unreachable!("a query needs a view"),
             SinkInput::Schema(input) => {
                 self.require_lasting_schema(input)?;
                 let (settings, None) = sink_settings(create, input)? else {
@@ -132,9 +140,19 @@ impl Editor<'_> {
             }
         };
 
+        self.warnings.extend(plain_secrets(&create.options));
+        self.add_connector(self.new_sink(create, settings, role))
+    }
+
+    pub(super) fn new_sink(
+        &self,
+        create: &CreateSink,
+        settings: Settings,
+        role: Role,
+    ) -> ManagedConnector {
         let mut sink = ManagedConnector {
             id: random_seed(),
-            schema,
+            schema: self.schema_for(&create.name),
             name: create.name.name.clone(),
             system: create.system.clone(),
             clause: options_clause(&create.name.name, &create.options),
@@ -154,8 +172,7 @@ impl Editor<'_> {
             &prefix,
             &<_>::default(),
         );
-        self.warnings.extend(plain_secrets(&create.options));
-        self.add_connector(sink)
+        sink
     }
 
     /// Returns the sink or the database source that a statement means, if it means one.
@@ -185,6 +202,15 @@ impl Editor<'_> {
 
         let mut changed = connector.clone();
         changed.privileges.owner = self.new_owner(role)?;
+        if let Some(view) = changed
+            .own_view()
+            .and_then(|id| self.objects.relations.get_mut(&id))
+        {
+            Arc::make_mut(view)
+                .privileges
+                .owner
+                .clone_from(&changed.privileges.owner);
+        }
         if changed.is_source() {
             let owner = &changed.privileges.owner;
             if let Some(schema) = self.objects.schemas.get_mut(&changed.schema) {
@@ -251,10 +277,20 @@ impl Editor<'_> {
             .execution
             .require(vec![connector.right(Operation::Delete)])?;
         self.objects.connectors.remove(&connector.id);
+        if let Some(view) = connector.own_view() {
+            self.objects.relations.remove(&view);
+        }
+        if connector.delivers_events() {
+            self.warnings.push(format!(
+                "a new sink in the place of {} starts anew, and repeats events in its target; \
+                 only CREATE OR REPLACE SINK goes on where one has ended",
+                connector.full_name()
+            ));
+        }
         Ok(())
     }
 
-    fn add_connector(&mut self, connector: ManagedConnector) -> Result<String> {
+    pub(super) fn add_connector(&mut self, connector: ManagedConnector) -> Result<String> {
         let inputs = self.objects.delivered_by(&connector.role);
         let mut rights = Vec::new();
         for input in inputs.values().filter(|it| it.topic().is_some()) {
@@ -308,7 +344,7 @@ impl Editor<'_> {
 
     fn deliverable(&self, name: &Name) -> Result<Relation> {
         let is_schema = name.schema.is_none() && self.objects.has_schema(&name.name);
-        let view = self.scope.visible(name).map_err(|error| {
+        self.scope.visible(name).map_err(|error| {
             if is_schema && error.code() == SqlState::UNDEFINED_TABLE {
                 error.with_hint(format!(
                     "To deliver all its tables, write FROM SCHEMA {name}."
@@ -316,19 +352,7 @@ impl Editor<'_> {
             } else {
                 error
             }
-        })?;
-        if view.is_deliverable() {
-            return Ok(view);
-        }
-        let message = format!(
-            "{name} is a {}, and a sink needs a table or a materialized view",
-            view.noun()
-        );
-        Err(
-            Error::new(SqlState::WRONG_OBJECT_TYPE, message).with_hint(format!(
-                "Create a materialized view AS SELECT * FROM {name}."
-            )),
-        )
+        })
     }
 
     fn warn_of_undeliverable(&mut self, schema: &str) {

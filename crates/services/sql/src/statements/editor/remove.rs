@@ -71,7 +71,10 @@ impl Editor<'_> {
                 );
                 return Err(error.with_hint("Add CASCADE to drop the dependent objects too."));
             }
-            self.warnings.push(format!("drop cascades to {dependent}"));
+            // A sink with a connector is named when that goes.
+            if !view.feeds_connector() {
+                self.warnings.push(format!("drop cascades to {dependent}"));
+            }
         }
         if cascades {
             self.remove_orphans()?;

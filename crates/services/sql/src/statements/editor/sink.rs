@@ -129,7 +129,7 @@ impl Editor<'_> {
             .map(|it| Relation::clone(it))
     }
 
-    fn replaced_sink_view(&self, create: &CreateSink) -> Option<Relation> {
+    pub(super) fn replaced_sink_view(&self, create: &CreateSink) -> Option<Relation> {
         let schema = [self.schema_for(&create.name)];
         self.objects
             .find_sink_view(&create.name, &schema)

@@ -15,6 +15,7 @@ use crate::{
     rights::roles::spelled_role,
     statements::scope::Scope,
 };
+use connect_api::table_sink::NAMESPACE;
 use postgres_wire::PUBLIC;
 use query::{
     definition::{Kind, OptionValue, SqlFunction},
@@ -129,11 +130,7 @@ pub(super) fn relation(scope: &Scope<'_>, view: &Relation) -> Item {
         }
     };
 
-    let mut statements = vec![create];
-    if !["", DEFAULT_ZONE].contains(&zone) {
-        statements.insert(0, format!("SET TIME ZONE {};", literal(zone)));
-        statements.push(format!("SET TIME ZONE '{DEFAULT_ZONE}';"));
-    }
+    let mut statements = in_zone(zone, create);
     statements.extend(notes(view));
     statements.extend(privileges(
         view.keyword(),
@@ -145,6 +142,15 @@ pub(super) fn relation(scope: &Scope<'_>, view: &Relation) -> Item {
         needs: needs(scope.objects(), view, query),
         statements,
     }
+}
+
+fn in_zone(zone: &str, statement: String) -> Vec<String> {
+    let mut statements = vec![statement];
+    if !["", DEFAULT_ZONE].contains(&zone) {
+        statements.insert(0, format!("SET TIME ZONE {};", literal(zone)));
+        statements.push(format!("SET TIME ZONE '{DEFAULT_ZONE}';"));
+    }
+    statements
 }
 
 /// Returns the options of a sink into Kafka, none of which is a secret.
@@ -394,12 +400,27 @@ pub(super) fn connector(objects: &Objects, connector: &ManagedConnector, clause:
                 quote_identifier(input)
             ),
         ),
+        Role::QuerySink { view, target } => {
+            // After `FROM relation`, these two have come from that relation.
+            if *target != connector.name {
+                add_option(&mut system, "table", target);
+            }
+            if let Some(namespace) =
+                iceberg_namespace(connector).filter(|it| *it != connector.schema)
+            {
+                add_option(&mut system, "namespace", namespace);
+            }
+            let query = present_text(objects, objects.relations[view].latest_query());
+            (
+                Kind::Sink,
+                format!("CREATE SINK {name} FROM (\n  {query}\n) INTO {system};"),
+            )
+        }
         Role::RelationSink { input, target } => {
             // The target keeps its name when the relation is renamed.
             let input = &objects.relations[input];
-            let option = format!("{} = {}", quote_identifier("table"), literal(target));
-            if *target != input.name && !system.contains(&option) {
-                system = system.replacen('(', &format!("({option}, "), 1);
+            if *target != input.name {
+                add_option(&mut system, "table", target);
             }
             (
                 Kind::Sink,
@@ -411,21 +432,43 @@ pub(super) fn connector(objects: &Objects, connector: &ManagedConnector, clause:
         }
     };
 
-    let mut statements = vec![create];
+    let own_view = connector.own_view().map(|id| &objects.relations[&id]);
+    let mut statements = in_zone(own_view.map_or("", |it| &it.latest_query().zone), create);
     statements.extend(privileges(kind, &name, &connector.privileges));
     let schema = if connector.is_source() {
         PUBLIC
     } else {
         &connector.schema
     };
-    let needs = objects
-        .delivered_by(&connector.role)
-        .values()
-        .map(|it| it.ksql_name())
-        .collect();
+    let needs = match own_view {
+        Some(view) => needs(objects, view, view.latest_query()),
+        None => objects
+            .delivered_by(&connector.role)
+            .values()
+            .map(|it| it.ksql_name())
+            .collect(),
+    };
     Item {
         name: ksql_name(schema, &connector.name),
         needs,
         statements,
+    }
+}
+
+/// Adds an option to what follows `INTO`, unless that has it.
+fn add_option(system: &mut String, name: &str, value: &str) {
+    let option = format!("{} = {}", quote_identifier(name), literal(value));
+    if !system.contains('(') {
+        *system += &format!(" ({option})");
+    } else if !system.contains(&option) {
+        *system = system.replacen('(', &format!("({option}, "), 1);
+    }
+}
+
+fn iceberg_namespace(sink: &ManagedConnector) -> Option<&str> {
+    match sink.settings.get("iceberg.tables") {
+        _ if sink.system != "iceberg" => None,
+        Some(table) => Some(table.rsplit_once('.')?.0),
+        None => sink.settings.get(NAMESPACE).map(String::as_str),
     }
 }

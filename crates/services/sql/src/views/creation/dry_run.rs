@@ -109,5 +109,6 @@ pub(super) fn sketch(new: NewView) -> Definition {
         family: None,
         output: None,
         dead_letter_topic: new.options.dead_letter_topic,
+        connector: new.options.connector,
     }
 }

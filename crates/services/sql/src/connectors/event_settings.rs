@@ -1,0 +1,123 @@
+//! Pure: turns the settings of a sink of tables into those of a plain connector that reads events.
+use super::options::invalid;
+use connect_api::{
+    config_def::Settings,
+    table_sink::{EVENT_TARGET, INTERVAL, NAMESPACE, VALUES},
+};
+use query::{Column, Result, Type};
+
+/// The prefixes of the settings that only a sink of events may choose.
+const OWN_SETTINGS: [&str; 5] = [
+    "behavior.on.error",
+    "behavior.on.malformed.documents",
+    "errors.deadletterqueue.",
+    "errors.tolerance",
+    "tasks.max",
+];
+/// The columns by which a repeated event replaces itself in a database.
+const JDBC_KEY: [&str; 3] = ["_topic", "_partition", "_offset"];
+const GROUP: &str = "consumer.override.group.id";
+
+pub(crate) fn is_event_setting(name: &str) -> bool {
+    OWN_SETTINGS.iter().any(|it| name.starts_with(it))
+}
+
+/// `target` is the name of the table, the index or the folder.
+pub(crate) fn event_settings(
+    mut settings: Settings,
+    system: &str,
+    topic: &str,
+    target: &str,
+) -> Result<Settings> {
+    if settings.contains_key(GROUP) {
+        return Err(invalid(format!("the sink sets {GROUP} itself")).with_hint("Leave it out."));
+    }
+    let namespace = settings.remove(NAMESPACE);
+    let interval = settings.remove(INTERVAL);
+
+    let mut set = |key: &str, value: &str| {
+        settings
+            .entry(key.to_owned())
+            .or_insert_with(|| value.to_owned());
+    };
+    set("topics", topic);
+    set(EVENT_TARGET, target);
+    set("errors.deleted.records", "fail");
+    // A worker of an earlier release then fails, and writes no row without its types.
+    for converter in ["key.converter", "value.converter"] {
+        set(converter, "org.apache.kafka.connect.json.JsonConverter");
+        set(&format!("{converter}.schemas.enable"), "true");
+    }
+
+    match (system, interval) {
+        ("iceberg", Some(interval)) => {
+            let table = target.replace(|it: char| !it.is_alphanumeric() && it != '-', "_");
+            set(VALUES, "columnar");
+            set(
+                "iceberg.tables",
+                &format!("{}.{table}", namespace.unwrap_or_default()),
+            );
+            set("iceberg.tables.auto-create-enabled", "true");
+            set("iceberg.tables.evolve-schema-enabled", "true");
+            set("iceberg.control.commit.interval-ms", &interval);
+        }
+        // For that connector, 0 means never.
+        ("files", Some(interval)) if interval.parse() == Ok(0) => {
+            set("rotate.schedule.interval.ms", "1")
+        }
+        ("files", Some(interval)) => set("rotate.schedule.interval.ms", &interval),
+        (_, Some(_)) => {
+            return Err(invalid(
+                "this sink delivers events as they come, and has no interval_ms".to_owned(),
+            )
+            .with_hint("Leave it out."));
+        }
+        ("jdbc", None) => {
+            let names = namespace.as_deref().into_iter().chain([target]);
+            let quoted = names.map(|it| format!("\"{}\"", it.replace('"', "\"\"")));
+            set(VALUES, "relational");
+            set("table.name.format", &Vec::from_iter(quoted).join("."));
+            set("auto.create", "true");
+            set("auto.evolve", "true");
+            set("insert.mode", "upsert");
+            set("pk.mode", "kafka");
+            set("pk.fields", &JDBC_KEY.join(","));
+        }
+        _ => {}
+    }
+    Ok(settings)
+}
+
+/// Whether a column of decimals has one scale in the target.
+pub(crate) fn is_columnar(settings: &Settings) -> bool {
+    settings.get(VALUES).is_some_and(|it| it == "columnar")
+}
+
+/// Refuses a column that the key of an event would overwrite.
+pub(crate) fn check_columns(system: &str, columns: &[Column]) -> Result<()> {
+    let taken: &[&str] = match system {
+        "jdbc" => &JDBC_KEY,
+        "mongodb" | "elasticsearch" | "opensearch" => &["_id"],
+        _ => &[],
+    };
+    match columns.iter().find(|it| taken.contains(&it.name.as_str())) {
+        Some(column) => Err(invalid(format!(
+            "the sink needs the name {} for the key of an event",
+            column.name
+        ))
+        .with_hint("Give the column another name with AS.")),
+        None => Ok(()),
+    }
+}
+
+pub(crate) fn precision_warning(settings: &Settings, columns: &[Column]) -> Option<String> {
+    let time = columns
+        .iter()
+        .find(|it| matches!(it.kind, Type::Timestamp | Type::TimestampTz))?;
+    (settings.get(VALUES)? == "bson").then(|| {
+        format!(
+            "the target keeps only the milliseconds of times such as {}",
+            time.name
+        )
+    })
+}

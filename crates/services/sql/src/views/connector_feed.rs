@@ -1,0 +1,144 @@
+//! The unlisted view of a sink that has a connector, and the topic between the two.
+use super::{
+    context::ViewContext,
+    fencing::delete_topic,
+    options::{Given, ViewOptions},
+    progress::Progress,
+    sink_options::parse_kafka_sink,
+};
+use crate::{
+    catalog::{definition::Definition, sink::ValueEncoding, source::Envelope},
+    cluster::brokers::{Offsets, system_error, topic_id},
+    runtime::result_retention::RETENTION,
+};
+use query::Result;
+use std::time::Duration;
+
+/// The options of `CREATE SINK` that belong to the view. All others belong to the connector.
+pub(crate) const VIEW_OPTIONS: [&str; 8] = [
+    "accept_loss",
+    "dead_letter_topic",
+    "envelope",
+    "max_state_bytes",
+    "on_error",
+    "partitions",
+    "replicas",
+    "workers",
+];
+
+const TRIM_INTERVAL: Duration = Duration::from_secs(15);
+
+/// What a connector gets from its view.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Delivery {
+    /// The rows of a result log, as from a materialized view.
+    Table,
+    Events,
+    /// Events whose values must fit the columns of Parquet.
+    ColumnarEvents,
+}
+
+impl Delivery {
+    const ALL: [Self; 3] = [Self::Table, Self::Events, Self::ColumnarEvents];
+
+    /// Returns the options that the view stores beside those of the statement.
+    pub(crate) fn options(self, connector: &str, topic: &str) -> [(String, String); 3] {
+        [
+            ("delivery", self.name()),
+            ("connector", connector),
+            ("topic", topic),
+        ]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Table => "table",
+            Self::Events => "events",
+            Self::ColumnarEvents => "columnar",
+        }
+    }
+}
+
+pub(super) fn parse_options(with: &[(String, String)]) -> Result<ViewOptions> {
+    let mut delivery = Delivery::Table;
+    let mut connector = None;
+    let mut others = Vec::new();
+    for (name, value) in with {
+        match name.as_str() {
+            "delivery" => {
+                delivery = Given { name, value }.one_of(&Delivery::ALL.map(|it| (it.name(), it)))?
+            }
+            "connector" => connector = Some(value.clone()),
+            _ => others.push((name.clone(), value.clone())),
+        }
+    }
+
+    let mut view = parse_kafka_sink(&others)?;
+    view.connector = connector;
+    let mut sink = view.sink.take().unwrap_or_default();
+    if delivery == Delivery::Table {
+        view.family = Some(false);
+        return Ok(view);
+    }
+
+    sink.envelope = Some(Envelope::Append);
+    sink.encoding = ValueEncoding::ConnectorRows {
+        is_columnar: delivery == Delivery::ColumnarEvents,
+    };
+    sink.topic_settings = [
+        (RETENTION, "-1"),
+        ("cleanup.policy", "delete"),
+        ("retention.bytes", "-1"),
+    ]
+    .map(|(name, value)| (name.to_owned(), value.to_owned()))
+    .into();
+    view.sink = Some(sink);
+    Ok(view)
+}
+
+/// Deletes the events that the connector has delivered. Never returns.
+pub(super) async fn keep_trimming(context: &ViewContext, view: &Definition) {
+    let Some(connector) = view.connector.as_ref().filter(|_| view.plan.emits()) else {
+        return std::future::pending().await;
+    };
+    let group = format!("connect-{connector}");
+
+    // It stays one look behind, for a task that is just taking over from an earlier offset.
+    let mut delivered = Offsets::new();
+    let mut trimmed = Offsets::new();
+    loop {
+        tokio::time::sleep(TRIM_INTERVAL).await;
+        if delivered != trimmed {
+            match trim(context, &delivered).await {
+                Ok(()) => trimmed.clone_from(&delivered),
+                Err(error) => tracing::warn!("the topic {} was not trimmed: {error}", view.topic),
+            }
+        }
+
+        match Progress::of_group(context, &group).await {
+            Ok(progress) => delivered = progress.offsets,
+            Err(error) => tracing::warn!("cannot read the offsets of {group}: {error}"),
+        }
+        delivered.retain(|at, _| *at.topic == *view.topic);
+    }
+}
+
+async fn trim(context: &ViewContext, before: &Offsets) -> Result<()> {
+    for (_, deleted) in context.admin().delete_records(before).await {
+        deleted.map_err(system_error)?;
+    }
+    Ok(())
+}
+
+/// Deletes the topic of a dropped sink that had a connector.
+pub(super) async fn remove_topic(context: &ViewContext, view: &Definition) {
+    if view.connector.is_none() {
+        return;
+    }
+    match topic_id(context.cluster(), &view.topic).await {
+        Ok(Some(id)) if id == view.topic_id => delete_topic(context, &view.topic).await,
+        Ok(_) => {}
+        Err(error) => tracing::warn!("the topic {} is still there: {error}", view.topic),
+    }
+}
