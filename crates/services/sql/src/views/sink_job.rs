@@ -29,6 +29,7 @@ pub(super) fn sink_job(
         headers: output.layout.headers,
         fixed_headers: None,
         partitions: output.partitions,
+        inherits_parts: output.inherits_parts,
         resumptions: resumptions(view),
         is_draining: false,
     };

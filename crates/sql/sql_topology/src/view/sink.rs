@@ -16,6 +16,8 @@ pub struct SinkJob {
     pub headers: Option<usize>,
     /// The headers of every event, in the place of its own.
     pub fixed_headers: Option<Headers>,
+    /// Whether an event may keep the key and the headers of its record.
+    pub inherits_parts: bool,
     /// The number of the topic's partitions.
     pub partitions: i32,
     /// Where it takes over from an earlier generation, for each source that causes events.
