@@ -30,6 +30,7 @@ pub(crate) mod options;
 mod placement;
 mod progress;
 mod rejected_records;
+pub(crate) mod retention;
 mod revised_log;
 pub(crate) mod rights;
 pub(crate) mod service;

@@ -15,7 +15,7 @@ mod succession;
 
 pub use graft::{Refill, RefillOrigin};
 pub use sharing::SharedPart;
-pub use sink::{SinkRequest, compile_sink};
+pub use sink::{NOT_APPEND_ONLY, SinkRequest, compile_sink};
 
 use crate::{
     host::{Error, Result},
@@ -23,7 +23,9 @@ use crate::{
 };
 use query::{
     Catalog, Column, Options, SqlState, Table, Type, Value, Zone,
-    algebra::{self, Expiry, Graph, Operation, RowEvaluator, Rules, Source, has_one_form},
+    algebra::{
+        self, Expiry, Graph, Operation, ResultTime, RowEvaluator, Rules, Source, has_one_form,
+    },
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fmt, sync::Arc};
@@ -34,7 +36,7 @@ const VERSION: u32 = 1;
 /// Only grafts and plans with event time have it. An earlier release would ignore their new fields.
 const EVENT_TIME_VERSION: u32 = 2;
 
-/// Only the plans of sinks have it.
+/// Only the plans of sinks have it, and those that [`Rules::SmallState`] has changed.
 const SINK_VERSION: u32 = 3;
 
 /// What a plan depends on, besides its query.
@@ -78,8 +80,12 @@ pub fn compile(
         _ => Ok(known.clone()),
     };
     let reduced = improved(&original, Rules::EarlyReduction)?;
+    let mut best = improved(&reduced, Rules::SmallState)?;
+    if !best.runs_like(&reduced) {
+        Arc::make_mut(&mut best.0).version = SINK_VERSION;
+    }
     Ok(Plans {
-        best: improved(&reduced, Rules::SmallState)?,
+        best,
         earlier: vec![reduced, original],
     })
 }
@@ -120,6 +126,8 @@ pub(crate) struct Content {
     /// The steps whose output begins with an origin.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     origin_steps: BTreeSet<usize>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    result_time: Option<ResultTime>,
 }
 
 impl Content {
@@ -141,6 +149,7 @@ impl Content {
             partitions,
             layout,
             graft: None,
+            result_time: graph.result_time,
             origin_steps: BTreeSet::new(),
         }
     }

@@ -58,6 +58,14 @@ impl TimeSpread {
         fastest: None,
     };
 
+    /// Returns that of partitions that all have one time.
+    pub fn at(time: Option<i64>) -> Self {
+        Self {
+            slowest: time,
+            fastest: time,
+        }
+    }
+
     /// Adds further partitions.
     pub fn merge(&mut self, other: Self) {
         self.slowest = self.slowest.min(other.slowest);

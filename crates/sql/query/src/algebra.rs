@@ -47,7 +47,7 @@ pub use crate::{
 pub use clock_bound::ClockBound;
 pub use event_time::AsOf;
 pub use events::translate_events;
-pub use expiry::{Deadline, Expiry, ExpiryScope};
+pub use expiry::{Deadline, Expiry, ExpiryScope, ResultTime};
 pub use expression::Expression;
 pub use frontier::Frontier;
 pub use operation::{
@@ -73,6 +73,8 @@ pub struct Graph {
     pub user_functions: Vec<String>,
     /// When a row of the result can no longer change.
     pub result_expiry: Option<Expiry>,
+    /// The watermark that it passes on to the readers of its events.
+    pub result_time: Option<ResultTime>,
 }
 
 /// A table that a query reads.
@@ -144,6 +146,7 @@ fn translate_for(
         (nodes, sources) = early_aggregation::rewrite(nodes, sources, &mut planner.evaluator);
     }
     Ok(Graph {
+        result_time: None,
         result_expiry: expiry::plan(&mut nodes, &sources, &options.zone),
         nodes,
         sources,

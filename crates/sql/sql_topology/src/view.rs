@@ -73,7 +73,7 @@ pub use marker::CoveringMarker;
 pub use public::{PublicCodec, PublicLayout};
 pub use rejections::{ProvideTopic, RejectedRecord, RejectionJob};
 pub use report::Report;
-pub use settling::{HasCaughtUp, SourceWriters};
+pub use settling::{SettledTime, SourceWriters};
 pub use sink::{Resumption, RowWriter, SinkJob, WriteError};
 
 use std::{collections::BTreeSet, sync::Arc};

@@ -637,7 +637,10 @@ impl Database for Execution {
     fn scan(self: Arc<Self>, request: &ScanRequest) -> Result<Box<dyn Scan>> {
         if let Some(relation) = self.view_of(&request.table).filter(|it| !it.is_inlined()) {
             return match relation.source().filter(|_| !relation.has_copy()) {
-                Some(source) => self.scan_records(relation.id, &source.rows),
+                Some(source) => {
+                    self.prepare_events(relation)?;
+                    self.scan_records(relation.id, &source.rows)
+                }
                 None => Ok(self.rows_of(relation)?.scan_for(request)),
             };
         }

@@ -1,5 +1,10 @@
 //! What a command stores about a materialized view, so that it runs without being planned again.
-use super::{relation::Relation, sink::SinkOutput, source::TopicSource, stored_table::TableTopics};
+use super::{
+    relation::Relation,
+    sink::SinkOutput,
+    source::{DeclaredSource, TopicSource},
+    stored_table::TableTopics,
+};
 use crate::{
     catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
     text::{ColumnRole, SourceKind},
@@ -50,6 +55,9 @@ pub(crate) struct Definition {
     /// If set, its topic is only for the connector of this name, and is deleted with it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connector: Option<String>,
+    /// How readers see the topic of a view with `retention`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retained: Option<Box<DeclaredSource>>,
 }
 
 /// How a generation shares the work on its tables with other views.

@@ -130,6 +130,11 @@ impl Relation {
         matches!(self.kind, RelationKind::MaterializedView(_))
     }
 
+    /// Whether it is a materialized view that keeps events for some time.
+    pub(crate) fn has_retention(&self) -> bool {
+        self.is_materialized_view() && self.query.option("retention").is_some()
+    }
+
     pub(crate) fn is_frozen_table(&self) -> bool {
         matches!(self.kind, RelationKind::FrozenTable(_))
     }
@@ -160,9 +165,8 @@ impl Relation {
     /// Whether a log of its own has its rows by key, or will have them after COMMIT.
     pub(crate) fn is_deliverable(&self) -> bool {
         match self.kind {
-            RelationKind::Table(_)
-            | RelationKind::MaterializedView(_)
-            | RelationKind::FrozenTable(_) => true,
+            RelationKind::Table(_) | RelationKind::FrozenTable(_) => true,
+            RelationKind::MaterializedView(_) => !self.has_retention(),
             RelationKind::Source(_) | RelationKind::View | RelationKind::Sink(_) => false,
         }
     }
@@ -179,9 +183,10 @@ impl Relation {
         Some(table)
     }
 
+    /// Returns how records become its rows. Readers also see a view with retention as a source.
     pub(crate) fn source(&self) -> Option<&DeclaredSource> {
         let RelationKind::Source(source) = &self.kind else {
-            return None;
+            return self.definition()?.retained.as_deref();
         };
         Some(source)
     }
@@ -224,6 +229,9 @@ impl Relation {
             }
             RelationKind::Source(DeclaredSource { rows, .. }) => {
                 (rows.columns(), rows.description.key_positions())
+            }
+            RelationKind::MaterializedView(_) if let Some(source) = self.source() => {
+                (source.rows.columns(), Vec::new())
             }
             RelationKind::View
             | RelationKind::MaterializedView(_)

@@ -60,6 +60,8 @@ pub(crate) enum RecordFormat {
     Avro,
     /// All bytes are the text of one column.
     Text,
+    /// JSON with PostgreSQL's text for each value, as a view with `retention` writes it.
+    TableRows,
     Protobuf,
 }
 
@@ -139,6 +141,7 @@ impl Objects {
     pub(crate) fn sources(&self) -> impl Iterator<Item = (&Relation, &DeclaredSource)> {
         self.relations
             .values()
+            .filter(|it| it.is_source())
             .filter_map(|it| Some((&**it, it.source()?)))
     }
 }

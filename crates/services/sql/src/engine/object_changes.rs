@@ -63,6 +63,7 @@ impl Changes {
         views.any(|it| {
             !it.has_query()
                 || it.is_unlisted()
+                || it.has_retention()
                 || it.definition().is_some_and(|it| it.revision.is_some())
                 || it.families().next().is_some()
         }) || !self.functions.is_empty()
@@ -449,7 +450,7 @@ impl Engine {
                     if_exists: true,
                 });
             } else if !old.is_plain()
-                && new.is_none_or(|it| it.is_plain())
+                && new.is_none_or(|it| it.is_plain() || it.has_retention())
                 && self.is_declared(&name)
             {
                 self.catalogue
@@ -469,7 +470,7 @@ impl Engine {
             .views
             .values()
             .flatten()
-            .filter(|it| !it.is_unlisted())
+            .filter(|it| !it.is_unlisted() && !it.has_retention())
         {
             if let Some(definition) = view.definition() {
                 self.catalogue

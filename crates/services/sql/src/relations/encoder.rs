@@ -72,6 +72,7 @@ impl RowEncoder {
             (RecordFormat::Json, _) => {
                 FormatEncoder::Json(JsonEncoder::new(columns, JsonStyle::Document))
             }
+            (RecordFormat::TableRows, _) => return Ok(Self::table_rows(columns)),
             (RecordFormat::Avro, _) => registered(Format::Avro)?,
             (RecordFormat::Protobuf, _) => registered(Format::Protobuf)?,
             (RecordFormat::Text, [only]) => FormatEncoder::Text(only.kind),

@@ -7,6 +7,7 @@ use super::{
     sink_topics, source_flush,
 };
 use crate::{
+    adhoc::execution::planning::CompiledView,
     catalog::{
         definition::Definition,
         objects::Objects,
@@ -21,6 +22,7 @@ use crate::{
     views::{
         creation::{NewView, PROTECT_HISTORY},
         family_choice::Relatives,
+        retention,
         service::Goal,
     },
 };
@@ -159,7 +161,8 @@ pub(crate) fn define(
     mut view: Relation,
     make: impl FnOnce(NewView) -> Result<(Definition, Vec<String>)>,
 ) -> Result<Relation> {
-    let (compiled, options) = scope.compile(&view)?;
+    let (mut compiled, options) = scope.compile(&view)?;
+    suit_all_servers(scope.client, &mut compiled);
     let replaced = committed.relations.get(&view.id);
     let topic = match (replaced.and_then(|it| it.read_topic()), &options.topic) {
         (Some(old), Some(new)) if old != new => {
@@ -175,13 +178,18 @@ pub(crate) fn define(
         (Some(old), _) => old.to_owned(),
         (None, chosen) => {
             check_limit(scope, &view)?;
-            chosen
-                .clone()
-                .unwrap_or_else(|| default_topic(scope.objects(), &view))
+            match chosen {
+                Some(topic) => topic.clone(),
+                None if view.has_retention() => unused_topic(scope, &view)?,
+                None => default_topic(scope.objects(), &view),
+            }
         }
     };
 
     if let Some(old) = replaced.and_then(|it| it.definition()) {
+        if view.has_retention() || old.retained.is_some() {
+            retention::check_replacement(&old.plan, &compiled.plan)?;
+        }
         sink_topics::check_envelope_stays(&old.plan, &compiled.plan)?;
     }
     sink_topics::check_outputs(scope, &compiled, &options, &topic)?;
@@ -199,7 +207,7 @@ pub(crate) fn define(
         .engine()
         .setting(&scope.client.session, PROTECT_HISTORY);
     let new = NewView {
-        inherits_parts: sink_topics::may_inherit_parts(scope, &compiled)?,
+        inherits_parts: view.is_kafka_sink() && sink_topics::may_inherit_parts(scope, &compiled)?,
         repeats_statement: previous.is_some_and(|it| {
             it.keyword() == view.keyword()
                 && it.query.text == view.query.text
@@ -261,6 +269,27 @@ pub(crate) fn define(
     Ok(view)
 }
 
+/// Takes the plan of release 0.3.0 while a server may run that, which cannot read a later one.
+fn suit_all_servers(client: &Client, view: &mut CompiledView) {
+    let Some(earlier) = view
+        .earlier_plans
+        .first_mut()
+        .filter(|_| view.plan.needs_events_release())
+    else {
+        return;
+    };
+    let check = client
+        .adhoc
+        .features
+        .require_events(&client.access, "a plan with less state");
+    if let Err(error) = client.wait(check) {
+        client.warn(format!(
+            "a new view gets the plan of release 0.3.0: {error}"
+        ));
+        std::mem::swap(&mut view.plan, earlier);
+    }
+}
+
 /// Refuses to give a view other columns or another key in place, while a plan relies on them.
 fn require_no_reader(committed: &Objects, objects: &Objects, view: &Relation) -> Result<()> {
     let readers = objects.dependents(view.target(), Relation::is_plain);
@@ -299,8 +328,29 @@ fn running_query(old: &Relation, committed: &Objects, edited: &Objects) -> ViewQ
 /// Returns `NAME` or `SCHEMA-NAME`, with a number if a view that was renamed still has that topic.
 fn default_topic(objects: &Objects, view: &Relation) -> String {
     topic_names(objects, &view.schema, &view.name)
-        .find(|topic| objects.by_topic(topic).is_none())
+        .find(|topic| {
+            objects.by_topic(topic).is_none()
+                && !objects.writers_of(topic).any(|it| it.has_retention())
+        })
         .expect("some name is free")
+}
+
+/// The same for a view with retention, which takes no topic over.
+fn unused_topic(scope: &Scope<'_>, view: &Relation) -> Result<String> {
+    let client = scope.client;
+    let listed = client
+        .control
+        .wait(client.adhoc.environment.cluster.topics())?;
+    let topics = listed.map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
+
+    let (attempt, topic) = topic_names(scope.objects(), &view.schema, &view.name)
+        .enumerate()
+        .find(|(_, topic)| !topics.contains_key(topic))
+        .expect("some name is free");
+    if attempt > 0 {
+        client.warn(format!("a topic with the name of {} exists already, so the view starts anew in the topic {topic}", view.full_name()));
+    }
+    Ok(topic)
 }
 
 /// Returns the usual name for the topic of a relation, and then that name with each number.
@@ -409,6 +459,14 @@ pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
     let Some(definition) = next.or(view.definition()).filter(|_| !view.is_unlisted()) else {
         return Ok(());
     };
+    if let Some(text) = view.latest_query().option("retention") {
+        let retention_ms = retention::parse_retention_ms(text)?;
+        control.wait(
+            adhoc
+                .materialized
+                .set_retention(&definition.topic, retention_ms),
+        )??;
+    }
     control.wait(adhoc.materialized.wait(definition, Goal::Published))??;
 
     // A table keeps its errors for ever, while a view heals when its rows are corrected.

@@ -227,6 +227,12 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
 
     if let Some(definition) = view.definition() {
         properties.push(("topic", definition.topic.clone()));
+        properties.extend(
+            definition
+                .plan
+                .watermarked_column()
+                .map(|it| ("watermark for", it.name.clone())),
+        );
         for (index, ..) in definition.timed_sources() {
             properties.push((
                 "late rows",

@@ -391,7 +391,7 @@ impl<'a> Router<'a> {
             ));
         };
 
-        if statement.has_progress || view.definition().is_none() {
+        if statement.has_progress || view.definition().is_none() || view.emits() {
             return Ok(SubscriptionRoute::Moments(Arc::clone(view)));
         }
         let has_snapshot = statement.start == SubscriptionStart::Snapshot;

@@ -27,11 +27,22 @@ pub(super) fn check_outputs(
     };
 
     if options.sink.is_some() || options.connector.is_some() {
-        require("sinks of queries and of events")?;
+        require(
+            options
+                .retention_ms
+                .map_or("sinks of queries and of events", |_| "the option retention"),
+        )?;
         scope.engine().check_no_way_back(sources.clone(), topic)?;
     }
     if view.plan.emits() {
         check_appendable(scope, topic)?;
+    }
+    if options.retention_ms.is_some() && scope.objects().writers_of(topic).next().is_some() {
+        return Err(Error::new(
+            codes::DUPLICATE_TABLE,
+            format!("a sink writes the topic {topic}"),
+        )
+        .with_hint("Choose another kafka_topic."));
     }
 
     let Some(dead_letters) = &options.dead_letter_topic else {

@@ -159,7 +159,9 @@ pub(crate) async fn granted_pull_query(
         [name] if query.sources() == names => engine.postgres_view(name),
         _ => None,
     };
-    match view.filter(|it| it.definition().is_some() && !it.privileges.grantees.is_empty()) {
+    match view
+        .filter(|it| it.definition().is_some() && !it.emits() && !it.privileges.grantees.is_empty())
+    {
         Some(view) => {
             Box::pin(ViewSubscription::new(view, true).granted_access(adhoc, access)).await
         }

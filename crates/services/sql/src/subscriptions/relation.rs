@@ -79,7 +79,7 @@ impl Snapshot {
             decoder,
         ) {
             (Some((table, topics)), ..) => Self::of_table(subscriber, &view, table, topics)?,
-            (_, Some(definition), _) => Self::of_view(subscriber, definition)?,
+            (_, Some(definition), None) => Self::of_view(subscriber, definition)?,
             (.., Some(decoder)) => Self::of_source(subscriber, &view, decoder)?,
             _ => unreachable!("the router admits only relations with a topic"),
         };

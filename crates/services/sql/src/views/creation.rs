@@ -364,6 +364,7 @@ impl MaterializedViews {
             plan: new.plan.clone(),
             output: new.output(public.partitions)?,
             dead_letter_topic: new.options.dead_letter_topic.clone(),
+            retained: None,
             connector: new.options.connector.clone(),
             sources: new.sources.clone(),
             extents,

@@ -5,7 +5,7 @@ use super::{
     source_writers::TopicWriters,
 };
 use crate::{
-    catalog::definition::Definition,
+    catalog::{definition::Definition, source::RecordFormat},
     cluster::brokers::{ends, system_error, until_known},
     engine::{NewTopic, find_setting},
 };
@@ -29,6 +29,7 @@ pub(super) fn event_time_job(context: &ViewContext, view: &Definition) -> EventT
             TimedSource {
                 rules: watermark.rules,
                 has_schema_ids: source.format.is_registered(),
+                is_inherited: source.format == RecordFormat::TableRows,
                 late_topic,
                 writers: Box::new(TopicWriters::new(
                     &context.writers,

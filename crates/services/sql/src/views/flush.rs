@@ -213,6 +213,20 @@ impl WriterDirectory for MaterializedViews {
             || !self.queries_into(topic).is_empty()
     }
 
+    fn watermark<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Option<i64>>> {
+        Box::pin(async move {
+            let engine = self.context.engine.current();
+            let view = engine
+                .objects()
+                .writers_of(topic)
+                .find_map(|it| it.definition());
+            match view {
+                Some(view) => self.watermark_of(view).await,
+                None => Ok(None),
+            }
+        })
+    }
+
     fn until_written<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let topics = [topic];

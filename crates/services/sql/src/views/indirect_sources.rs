@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 
 /// It names no topic, because the caller may have no right to those behind a view.
 const WARNING: &str = "the view reads the same records in two ways, and one leads through a \
-    persistent query, so it can briefly have rows that were never true; use a materialized view in \
-    the place of that query";
+    persistent query, a sink or a view with retention, so it can briefly have rows that were never \
+    true; use an ordinary materialized view in its place";
 
 /// Returns the warnings that apply only to a view that keeps running.
 pub(crate) fn running_warnings(
@@ -27,7 +27,7 @@ pub(crate) fn running_warnings(
             warnings.push(format!(
                 "The state grows with every event behind {name}, because a view keeps the rows that \
                  it reads from a materialized view. To bound it, make {name} a plain view, which \
-                 also passes a watermark on."
+                 also passes a watermark on, or give it the option retention."
             ));
         }
     }
@@ -62,7 +62,17 @@ fn indirect_source_warning(engine: &Engine, sources: &[ViewSource]) -> Option<St
     let of_any_writer = |topic: &str| {
         let plans = engine.queries().map(|(_, query)| &query.plan.physical_plan);
         let writers = plans.filter(|plan| sink_topic(plan) == Some(topic));
-        Vec::from_iter(writers.flat_map(|plan| plan.topics()).chain(of_view(topic)))
+        let views = engine
+            .objects()
+            .relations
+            .values()
+            .filter_map(|it| it.definition());
+        let views = views.filter(|it| it.topic == topic && !it.is_frozen);
+        Vec::from_iter(
+            writers
+                .flat_map(|plan| plan.topics())
+                .chain(views.flat_map(Definition::source_topics)),
+        )
     };
 
     let covered = with_origins(sources.iter().map(ViewSource::topic).collect(), of_view);

@@ -1,6 +1,6 @@
 //! Pure: the options after `WITH` in `CREATE MATERIALIZED VIEW`.
 use super::{
-    connector_feed,
+    connector_feed, retention,
     sink_options::{SinkOptions, parse_kafka_sink},
 };
 use crate::{
@@ -13,7 +13,7 @@ use std::ops::RangeInclusive;
 /// Each stage of an epoch costs a message from every worker to every other one.
 pub(super) const MAX_PARTITIONS: i64 = 64;
 const NAMES: &str = "kafka_topic, partitions, replicas, format, key_format, value_format, \
-    on_error, dead_letter_topic, skip_records, accept_loss, family and max_state_bytes";
+    on_error, dead_letter_topic, skip_records, accept_loss, family, retention and max_state_bytes";
 
 #[derive(Clone, Debug)]
 pub(crate) struct ViewOptions {
@@ -30,6 +30,7 @@ pub(crate) struct ViewOptions {
     /// Whether it must share a trunk, or must not. `None` leaves that to the server.
     pub(super) family: Option<bool>,
     pub(super) max_state_bytes: Option<i64>,
+    pub retention_ms: Option<i64>,
     pub dead_letter_topic: Option<String>,
     /// If set, the topic gets the records of a sink.
     pub sink: Option<SinkOptions>,
@@ -51,6 +52,7 @@ impl Default for ViewOptions {
             accepts_loss: false,
             family: None,
             max_state_bytes: None,
+            retention_ms: None,
             dead_letter_topic: None,
             sink: None,
             connector: None,
@@ -73,7 +75,10 @@ impl ViewOptions {
         for (name, value) in with {
             options.set(Given { name, value })?;
         }
-        Ok(options)
+        match options.retention_ms {
+            Some(retention_ms) => retention::with_sink(options, view, retention_ms),
+            None => Ok(options),
+        }
     }
 
     fn check_unique(with: &[(String, String)]) -> Result<()> {
@@ -103,6 +108,7 @@ impl ViewOptions {
             "accept_loss" => {
                 self.accepts_loss = given.one_of(&[("false", false), ("true", true)])?;
             }
+            "retention" => self.retention_ms = Some(retention::parse_retention_ms(given.value)?),
             "family" => self.family = Some(given.one_of(&[("false", false), ("true", true)])?),
             "max_state_bytes" => self.max_state_bytes = Some(given.number(1..=i64::MAX)?),
             name => {

@@ -14,6 +14,7 @@ use query::{Result, Value};
 use schema::registry::Registry;
 use sql_topology::view::{RowWriter, SinkJob, WriteError};
 use std::sync::Arc;
+use streams::Headers;
 use table::events::{TYPES_HEADER, types_header};
 
 pub(super) fn sink_job(
@@ -22,37 +23,25 @@ pub(super) fn sink_job(
     registry: Option<&Arc<dyn Registry>>,
 ) -> Result<SinkJob> {
     let Encoders { key, value } = Encoders::new(&view.plan, &view.topic, &output.layout, registry)?;
-    let mut job = SinkJob {
+    Ok(SinkJob {
         value: Box::new(value),
         key: key.map(|it| Box::new(it) as Box<dyn RowWriter>),
         timestamp: output.layout.timestamp,
         headers: output.layout.headers,
-        fixed_headers: None,
+        fixed_headers: view.connector.is_some().then(|| type_headers(&view.plan)),
         partitions: output.partitions,
         inherits_parts: output.inherits_parts,
         resumptions: resumptions(view),
         is_draining: false,
-    };
-
-    if let ValueEncoding::ConnectorRows { .. } = output.layout.encoding {
-        let types = Bytes::from(types_header(view.plan.columns()));
-        job.fixed_headers = Some(
-            [(TYPES_HEADER.to_owned(), Some(types))]
-                .into_iter()
-                .collect(),
-        );
-        job.key = Some(Box::new(NoKey));
-    }
-    Ok(job)
+    })
 }
 
-/// Keeps the events of a source's partition together, and in their order.
-struct NoKey;
-
-impl RowWriter for NoKey {
-    fn write(&self, _: &[Value], _: &mut Vec<u8>) -> std::result::Result<bool, WriteError> {
-        Ok(false)
-    }
+/// Tells a connector the types of the columns.
+fn type_headers(plan: &ViewPlan) -> Headers {
+    let types = Bytes::from(types_header(plan.columns()));
+    [(TYPES_HEADER.to_owned(), Some(types))]
+        .into_iter()
+        .collect()
 }
 
 pub(super) struct Encoders {

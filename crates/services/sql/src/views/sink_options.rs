@@ -154,6 +154,7 @@ impl SinkOptions {
         SinkRequest {
             appends: self.envelope.map(|it| it == Envelope::Append),
             key: &layout.key,
+            passes_watermark: self.encoding == ValueEncoding::TableRows,
         }
     }
 

@@ -2,13 +2,17 @@
 use crate::cluster::{brokers::system_error, interface::BoxFuture};
 use incremental::WatermarkRules;
 use query::Result;
-use sql_topology::view::{HasCaughtUp, SourceWriters};
-use std::{sync::Weak, time::Duration};
+use sql_topology::view::{SettledTime, SourceWriters};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 use tokio::{runtime::Handle, sync::watch, time::sleep};
 
 /// The head start for a source that is never idle.
 const DEFAULT_HEAD_START: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const WATERMARK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Knows the persistent queries and the views of a service.
 pub(crate) trait WriterDirectory: Send + Sync {
@@ -17,6 +21,10 @@ pub(crate) trait WriterDirectory: Send + Sync {
 
     /// Waits until a topic has the results of all their present input.
     fn until_written<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<()>>;
+
+    /// Returns the watermark of the view that keeps its events in a topic. Earlier events may still
+    /// be on their way.
+    fn watermark<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Option<i64>>>;
 }
 
 #[derive(Clone)]
@@ -46,7 +54,6 @@ impl TopicWriters {
 
     /// A writer that is paused or has failed holds the watermark for as long as that lasts.
     async fn until_caught_up(&self) {
-        sleep(self.head_start).await;
         while let Err(error) = Box::pin(self.follow()).await {
             tracing::debug!("the watermark of {} waits: {error}", self.topic);
             sleep(RETRY_INTERVAL).await;
@@ -54,11 +61,43 @@ impl TopicWriters {
     }
 
     async fn follow(&self) -> Result<()> {
-        let directory = self
-            .directory
+        self.directory()?.until_written(&self.topic).await
+    }
+
+    async fn until_watermark_passes(&self, last: Option<i64>) -> i64 {
+        loop {
+            let lookup = async { self.directory()?.watermark(&self.topic).await };
+            match lookup.await {
+                Ok(Some(time)) if Some(time) > last => return time,
+                Ok(_) => {}
+                Err(error) => tracing::debug!("the watermark of {} waits: {error}", self.topic),
+            }
+            sleep(WATERMARK_INTERVAL).await;
+        }
+    }
+
+    fn directory(&self) -> Result<Arc<dyn WriterDirectory>> {
+        self.directory
             .upgrade()
-            .ok_or_else(|| system_error("the server stops".to_owned()))?;
-        directory.until_written(&self.topic).await
+            .ok_or_else(|| system_error("the server stops".to_owned()))
+    }
+
+    /// Waits in the background for a time, and then for the writers.
+    fn settle(&self, time: impl Future<Output = i64> + Send + 'static) -> SettledTime {
+        let (sender, settled) = watch::channel(None);
+        let writers = self.clone();
+        self.runtime.spawn(async move {
+            let wait = async {
+                let time = time.await;
+                writers.until_caught_up().await;
+                sender.send_replace(Some(time));
+            };
+            tokio::select! {
+                () = wait => {}
+                () = sender.closed() => {}
+            }
+        });
+        Box::new(move || *settled.borrow())
     }
 }
 
@@ -69,17 +108,16 @@ impl SourceWriters for TopicWriters {
             .is_some_and(|it| it.has_writers(&self.topic))
     }
 
-    fn catch_up(&self) -> HasCaughtUp {
-        let (sender, has_caught_up) = watch::channel(false);
+    fn catch_up(&self, time_micros: i64) -> SettledTime {
+        let head_start = self.head_start;
+        self.settle(async move {
+            sleep(head_start).await;
+            time_micros
+        })
+    }
+
+    fn next_watermark(&self, last: Option<i64>) -> SettledTime {
         let writers = self.clone();
-        self.runtime.spawn(async move {
-            tokio::select! {
-                () = writers.until_caught_up() => {
-                    sender.send_replace(true);
-                }
-                () = sender.closed() => {}
-            }
-        });
-        Box::new(move || *has_caught_up.borrow())
+        self.settle(async move { writers.until_watermark_passes(last).await })
     }
 }

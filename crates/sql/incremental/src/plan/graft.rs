@@ -80,7 +80,9 @@ impl ViewPlan {
 
         let declared = Content::clone(&Self::from_stored(&self.to_stored()).ok()?.0);
         Some(Self(Arc::new(Content {
-            version: EVENT_TIME_VERSION,
+            version: EVENT_TIME_VERSION
+                .max(self.0.version)
+                .max(earlier.0.version),
             sources,
             layout,
             graft: Some(Box::new(Graft { declared, refill })),

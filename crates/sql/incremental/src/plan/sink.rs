@@ -3,10 +3,13 @@ use super::{
     Content, PlanOptions, ResultKey, SINK_VERSION, StepKind, ViewPlan, choose_key, placement,
 };
 use query::{
-    Catalog, Error, Options, Result, SqlState,
+    Catalog, Column, Error, Options, Result, SqlState,
     algebra::{self, Graph, JoinTiming, JoinType, Operation, Rules},
 };
 use std::{collections::BTreeSet, sync::Arc};
+
+/// Begins the error for a query that must only append, and does not.
+pub const NOT_APPEND_ONLY: &str = "the sink cannot only append, because ";
 
 /// What a statement says about the records of its sink.
 #[derive(Clone, Copy, Debug)]
@@ -15,6 +18,8 @@ pub struct SinkRequest<'a> {
     pub appends: Option<bool>,
     /// The columns of their key, if it names any.
     pub key: &'a [usize],
+    /// Whether their readers get a watermark, if a column has one. Late rows are then left out.
+    pub passes_watermark: bool,
 }
 
 /// Like [`compile`](super::compile), for a sink.
@@ -26,15 +31,19 @@ pub fn compile_sink(
     request: SinkRequest<'_>,
 ) -> Result<ViewPlan> {
     let partitions = plan.partitions.max(1);
-    let events = algebra::translate_events(sql, catalog, options, plan.is_append_only)?;
+    let events = algebra::translate_events(
+        sql,
+        catalog,
+        options,
+        plan.is_append_only,
+        request.passes_watermark,
+    )?;
 
     let content = match (request.appends, Update::first_in(&events)) {
         (None | Some(true), None) => emitting(events, options, request.key, partitions)?,
         (Some(true), Some(Update { cause, remedy })) => {
-            return Err(
-                refusal(format!("the sink cannot only append, because {cause}"))
-                    .with_hint(format!("{remedy} Or use envelope = 'upsert'.")),
-            );
+            return Err(refusal(format!("{NOT_APPEND_ONLY}{cause}"))
+                .with_hint(format!("{remedy} Or use envelope = 'upsert'.")));
         }
         (_, update) => {
             let graph = algebra::translate(
@@ -198,6 +207,25 @@ impl ViewPlan {
     pub fn closes_windows(&self) -> bool {
         self.operations()
             .any(|it| matches!(it, Operation::Close(_)))
+    }
+
+    /// Returns the column of its events for which it passes a watermark on.
+    pub fn watermarked_column(&self) -> Option<&Column> {
+        Some(&self.columns()[self.0.result_time.as_ref()?.column])
+    }
+
+    /// Returns that watermark, given the one of each source.
+    pub fn result_watermark(&self, times: &[Option<i64>]) -> Option<i64> {
+        self.0
+            .result_time
+            .as_ref()?
+            .frontier
+            .at(times, &mut self.evaluator(usize::MAX))
+    }
+
+    /// Whether release 0.3.0 cannot read it.
+    pub fn needs_events_release(&self) -> bool {
+        self.0.version >= SINK_VERSION
     }
 
     /// Returns a stateless plan for another number of tasks.

@@ -3,8 +3,8 @@
 //! No retraction has to match such a row. So the steps after the last stateful one may call
 //! `now()`, `random()` and WebAssembly, and `DISTINCT ON` may keep whichever row comes first.
 use super::{
-    Expression, Graph, Operation, Purpose, Rules, clock::is_clock, origin, planner::Planner,
-    translate_for,
+    Expression, Graph, Operation, Purpose, Rules, clock::is_clock, expiry, origin,
+    planner::Planner, translate_for,
 };
 use crate::{
     Catalog, Options, Result, Table,
@@ -21,6 +21,7 @@ pub fn translate_events(
     catalog: &dyn Catalog,
     options: &Options,
     is_append_only: &dyn Fn(&Table) -> bool,
+    passes_watermark: bool,
 ) -> Result<Graph> {
     let rules = Rules::SmallState;
     let mut graph = translate_for(
@@ -36,8 +37,11 @@ pub fn translate_events(
     }
     check_unrepeatable_calls(&graph)?;
 
-    // A row is late only for state that a watermark has freed.
-    if graph.nodes.iter().all(|node| node.expiries.is_empty()) {
+    if passes_watermark {
+        graph.result_time = expiry::result_time(&graph, &options.zone);
+    }
+    // A row is late only for state that a watermark has freed, here or in a reader.
+    if graph.result_time.is_none() && graph.nodes.iter().all(|node| node.expiries.is_empty()) {
         for source in &mut graph.sources {
             source.event_time = None;
         }
@@ -55,9 +59,9 @@ impl Graph {
         &self.nodes[self.nodes.len() - 1]
     }
 
-    /// Whether each row of the result follows from one row of one source.
+    /// Whether each row of the result follows from one row of one source, without a watermark.
     pub fn is_stateless(&self) -> bool {
-        self.nodes.iter().all(|node| node.operation.is_stateless())
+        self.result_time.is_none() && self.nodes.iter().all(|node| node.operation.is_stateless())
     }
 }
 

@@ -7,13 +7,13 @@
 mod joins;
 
 use super::{
-    Expression, Frontier, Node, Operation, Source, Window,
+    Expression, Frontier, Graph, Node, Operation, Source, Window,
     frontier::{Monotone, interval_of},
     ranking::distances,
     scalar::column,
 };
 use crate::{
-    Zone,
+    Type, Zone,
     functions::{Body, WindowFunction},
     plan::{Expr, Op},
     syntax::tree::{FrameBound, FrameUnit},
@@ -44,6 +44,15 @@ pub struct Deadline {
     /// A timestamp or a date of the row.
     pub time: Expression,
     /// A bound of the same type.
+    pub frontier: Frontier,
+}
+
+/// A timestamp of the result that is never NULL, and its frontier.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ResultTime {
+    /// Its index.
+    pub column: usize,
+    /// No later row is before it.
     pub frontier: Frontier,
 }
 
@@ -101,6 +110,19 @@ pub(super) fn closing_column(nodes: &[Node], sources: &[Source], zone: &Zone) ->
 
     // The selected columns come last, and later operations can only make use of those.
     candidates.max().map(|(_, index)| index)
+}
+
+/// Returns the first column of a result that can have a watermark.
+pub(super) fn result_time(graph: &Graph, zone: &Zone) -> Option<ResultTime> {
+    let columns = infer_all(&graph.nodes, &graph.sources, zone).pop()?.columns;
+    columns.into_iter().enumerate().find_map(|(column, time)| {
+        let is_timestamp = matches!(
+            graph.columns[column].kind,
+            Type::Timestamp | Type::TimestampTz
+        );
+        let frontier = time.filter(|it| is_timestamp && !it.is_nullable)?.frontier;
+        Some(ResultTime { column, frontier })
+    })
 }
 
 fn infer_all(nodes: &[Node], sources: &[Source], zone: &Zone) -> Vec<Inferred> {

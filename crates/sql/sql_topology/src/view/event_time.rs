@@ -46,6 +46,8 @@ pub struct TimedSource {
     pub rules: WatermarkRules,
     /// Whether its records name a schema in the registry.
     pub has_schema_ids: bool,
+    /// Whether its watermark is that of the view that writes it, whatever times its rows have.
+    pub is_inherited: bool,
     /// Gets the value of each late record, with a [`LateRecord`] as its key.
     pub late_topic: Arc<str>,
     /// Those whose backlog holds its watermark.
@@ -281,8 +283,12 @@ impl EventTime {
             if let Some(settling) = self.settling.get_mut(&source)
                 && settling.is_read(own_ends.clone(), position, task.wall_time())
             {
-                clock.settled = Some(settling.time_micros);
+                clock.settled = settling.time_micros;
                 self.settling.remove(&source);
+            }
+            if timed.is_inherited {
+                spread.merge(TimeSpread::at(clock.settled));
+                continue;
             }
             for (at, end) in &own_ends {
                 spread.merge(clock.observe(at.partition, position(at) >= *end, task.wall_time()));
@@ -325,8 +331,12 @@ impl EventTime {
             }
             clock.watch_quiet_partitions(&timed.rules, now_ms);
 
-            if let Some(time) = clock.unsettled() {
-                let begin = || Settling::begin(time, &*timed.writers);
+            if timed.is_inherited {
+                clock.is_derived = true;
+                let begin = || Settling::begin(timed.writers.next_watermark(clock.settled));
+                self.settling.entry(*source).or_insert_with(begin);
+            } else if let Some(time) = clock.unsettled() {
+                let begin = || Settling::begin(timed.writers.catch_up(time));
                 self.settling.entry(*source).or_insert_with(begin);
             }
         }

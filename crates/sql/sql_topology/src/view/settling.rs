@@ -11,20 +11,24 @@ pub trait SourceWriters: Send + Sync {
     fn exist(&self) -> bool;
 
     /// Begins to wait until they have written the results of all their present input.
-    fn catch_up(&self) -> HasCaughtUp;
+    fn catch_up(&self, time_micros: i64) -> SettledTime;
+
+    /// Begins to wait until the only writer has a later watermark, and has written all before it.
+    fn next_watermark(&self, last: Option<i64>) -> SettledTime;
 }
 
-/// Tells whether the writers have caught up. Dropping it ends the wait.
-pub type HasCaughtUp = Box<dyn Fn() -> bool + Send + Sync>;
+/// Returns the time once the writers have caught up. Dropping it ends the wait.
+pub type SettledTime = Box<dyn Fn() -> Option<i64> + Send + Sync>;
 
 /// A time on its way to being settled. After a restart, it begins again.
 pub(super) struct Settling {
-    pub time_micros: i64,
+    /// It is known once the writers have caught up.
+    pub time_micros: Option<i64>,
     phase: Phase,
 }
 
 enum Phase {
-    AwaitingWriters(HasCaughtUp),
+    AwaitingWriters(SettledTime),
     /// The next listing of the topic's ends covers their results.
     Listing,
     Reading {
@@ -34,16 +38,19 @@ enum Phase {
 }
 
 impl Settling {
-    pub(super) fn begin(time_micros: i64, writers: &dyn SourceWriters) -> Self {
+    pub(super) fn begin(time: SettledTime) -> Self {
         Self {
-            time_micros,
-            phase: Phase::AwaitingWriters(writers.catch_up()),
+            time_micros: None,
+            phase: Phase::AwaitingWriters(time),
         }
     }
 
     /// Must be called before the ends for [`Self::is_read`] are listed.
     pub(super) fn check_writers(&mut self) {
-        if matches!(&self.phase, Phase::AwaitingWriters(has_caught_up) if has_caught_up()) {
+        if let Phase::AwaitingWriters(settled) = &self.phase
+            && let Some(time) = settled()
+        {
+            self.time_micros = Some(time);
             self.phase = Phase::Listing;
         }
     }
@@ -72,7 +79,7 @@ impl Settling {
     /// Returns when it needs an epoch, or when that must be decided again.
     pub(super) fn next_due_ms(&self, now_ms: i64) -> i64 {
         match &self.phase {
-            Phase::AwaitingWriters(has_caught_up) if !has_caught_up() => now_ms + CHECK_INTERVAL_MS,
+            Phase::AwaitingWriters(settled) if settled().is_none() => now_ms + CHECK_INTERVAL_MS,
             Phase::AwaitingWriters(_) | Phase::Listing => now_ms,
             // The last offsets may be only transaction markers, which start no epoch.
             Phase::Reading { checked_ms, .. } => checked_ms + CHECK_INTERVAL_MS,

@@ -22,7 +22,7 @@ impl Execution {
         let views: Vec<&Relation> = named
             .iter()
             .copied()
-            .filter(|it| it.definition().is_some())
+            .filter(|it| it.definition().is_some() && !it.emits())
             .collect();
         if views.is_empty() || views.len() == named.len() {
             return;

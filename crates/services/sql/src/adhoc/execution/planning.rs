@@ -173,7 +173,7 @@ impl Execution {
         // `CREATE TABLE AS` reads a finite input, as a query does, so no row is late for it.
         let event_time = |table: &Table| {
             let input = self.view_of(table)?;
-            if input.is_materialized_view() {
+            if input.is_materialized_view() && !input.has_retention() {
                 materialized_input.replace(Some(input.full_name()));
             }
             let source = input.source()?;
@@ -300,6 +300,18 @@ impl Execution {
 
 /// The planner words its refusals for materialized views.
 fn about_relation(error: Error, view: &Relation) -> Error {
+    if let Some(cause) = error
+        .message()
+        .strip_prefix(incremental::NOT_APPEND_ONLY)
+        .filter(|_| view.has_retention())
+    {
+        let message =
+            format!("a view with retention needs a query that only appends, and here {cause}");
+        let hint = error.hint().unwrap_or_default();
+        return Error::new(error.code(), message)
+            .with_hint(hint.replace("use envelope = 'upsert'", "leave retention out"));
+    }
+
     let Some(action) = error
         .message()
         .strip_prefix("a materialized view cannot")
@@ -323,7 +335,7 @@ fn with_watermark_hint(error: Error, materialized_input: Option<Name>) -> Error 
     };
     error.with_hint(format!(
         "The materialized view {name} passes no watermark on. Make it a plain view. If its rows \
-         never change, you can also declare a source with WATERMARK FOR over its topic."
+         never change, you can also give it the option retention."
     ))
 }
 

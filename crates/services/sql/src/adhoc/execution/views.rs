@@ -258,7 +258,7 @@ impl Execution {
         let mut reads = Vec::new();
         for id in named {
             let view = &self.engine.objects().relations[&id];
-            let Some(definition) = view.definition() else {
+            let Some(definition) = view.definition().filter(|_| !view.emits()) else {
                 continue;
             };
 
@@ -287,6 +287,24 @@ impl Execution {
         let mut snapshots = self.views.snapshots.lock();
         for (id, snapshot) in ids.into_iter().zip(taken) {
             snapshots.entry(id).or_insert(snapshot);
+        }
+        Ok(())
+    }
+
+    /// Does for a view with retention what a snapshot does for any other.
+    pub(super) fn prepare_events(&self, view: &Relation) -> Result<()> {
+        let Some(definition) = view
+            .definition()
+            .filter(|_| self.views.warned.lock().insert(view.id))
+        else {
+            return Ok(());
+        };
+        self.await_own_writes(view.id, definition)?;
+        for warning in self
+            .control
+            .wait(Box::pin(self.adhoc.materialized.gaps_in(view)))?
+        {
+            self.control.warnings.push(warning);
         }
         Ok(())
     }

@@ -48,7 +48,7 @@ impl From<Relation> for StoredRelation {
             definition: relation.definition().cloned(),
             replacement: relation.replacement().cloned(),
             stored: relation.stored().cloned(),
-            source: relation.source().cloned(),
+            source: relation.source().filter(|_| relation.is_source()).cloned(),
             sink: relation.sink().cloned(),
             id: relation.id,
             schema: relation.schema,

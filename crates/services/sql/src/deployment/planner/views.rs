@@ -118,6 +118,11 @@ impl Planner<'_> {
                 label,
                 Some("its rows are replaced".to_owned()),
             ),
+            (_, Some(running)) if running.has_retention() && old.is_none() => self.note(
+                Verb::Rebuild,
+                label,
+                Some("it starts anew, with the events that its sources still have".to_owned()),
+            ),
             _ => {}
         }
         Ok(())

@@ -340,6 +340,7 @@ impl SourceDecoder {
         };
 
         let conventions = match self.source.envelope {
+            _ if format == RecordFormat::TableRows => Conventions::TableRows,
             Envelope::Debezium if has_schema => Conventions::Debezium,
             Envelope::Debezium => Conventions::DebeziumWithoutSchema,
             Envelope::Append | Envelope::Upsert => Conventions::Plain,

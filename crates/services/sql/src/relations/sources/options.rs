@@ -165,7 +165,7 @@ fn check_watermark(source: &TopicSource) -> Result<()> {
 }
 
 /// Reads an interval as microseconds.
-fn duration(name: &str, text: &str) -> Result<i64> {
+pub(crate) fn duration(name: &str, text: &str) -> Result<i64> {
     const MAX_MICROS: i64 = 100_000 * 86_400_000_000;
 
     if let Ok(Value::Interval(interval)) = Value::parse(text, Type::Interval, &Zone::utc())

@@ -18,6 +18,8 @@ pub(super) const DAYS: RangeInclusive<i64> = -719_162..=2_932_896;
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Conventions {
     Plain,
+    /// A string has PostgreSQL's text of any type, also of `jsonb`.
+    TableRows,
     /// Its names are in `lowerCamelCase`.
     Protobuf,
     /// A schema has turned its decimals into numbers and its times into text.
@@ -39,6 +41,9 @@ pub(super) fn value_of(json: &Json<'_>, kind: Type, conventions: Conventions) ->
     }
 
     match (json, kind) {
+        (Json::String(text), _) if conventions == Conventions::TableRows => {
+            Value::parse(text, kind, &Zone::utc())
+        }
         (Json::Null, _) => Ok(Value::Null),
         (Json::String(text), Type::Json | Type::Jsonb) if is_debezium => parse(text),
         (_, Type::Json | Type::Jsonb) => parse(&json.to_string()),

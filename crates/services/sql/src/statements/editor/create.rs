@@ -246,6 +246,14 @@ impl Editor<'_> {
     pub(super) fn create_index(&mut self, create: &CreateIndex) -> Result<String> {
         let mut view = self.scope.visible(&create.relation)?;
         self.require_manager(&view)?;
+        if view.has_retention() {
+            return Err(unsupported(
+                "a view with retention has no indexes, because queries scan its topic",
+            )
+            .with_hint(
+                "For an index on recent events, use a view that compares their time with now().",
+            ));
+        }
         if view.is_source() && !view.has_copy() {
             return Err(unsupported(
                 "a source without a key has no indexes; create a materialized view of it",

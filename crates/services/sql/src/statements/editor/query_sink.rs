@@ -158,7 +158,7 @@ impl Editor<'_> {
         objects.put(view.clone());
         match self.scope.with(&objects)?.compile(&view) {
             Ok(_) => Ok(true),
-            Err(error) if error.message().starts_with(incremental::UPDATES) => Ok(false),
+            Err(error) if error.message().starts_with(incremental::NOT_APPEND_ONLY) => Ok(false),
             Err(error) => Err(error),
         }
     }

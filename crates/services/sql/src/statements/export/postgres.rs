@@ -164,7 +164,7 @@ fn stored_options(query: &ViewQuery) -> String {
 
 fn needs(objects: &Objects, view: &Relation, query: &ViewQuery) -> Vec<String> {
     // A sink creates its topic with the right partitions and settings, so it comes first.
-    if let Some(source) = view.source() {
+    if let RelationKind::Source(source) = &view.kind {
         return objects
             .writers_of(&source.rows.topic)
             .filter(|it| it.is_kafka_sink())

@@ -3,7 +3,7 @@ use super::{NewView, lost_history, lost_lookups};
 use crate::{
     catalog::definition::{Definition, Extent},
     cluster::brokers::{extent, topic_id},
-    views::service::MaterializedViews,
+    views::{retention::source_over, service::MaterializedViews},
 };
 use query::Result;
 
@@ -94,6 +94,10 @@ pub(super) fn sketch(new: NewView) -> Definition {
         id: previous.map_or_else(|| new.topic.clone(), |it| it.id.clone()),
         generation: 0,
         layout: 0,
+        retained: new
+            .options
+            .retention_ms
+            .map(|_| Box::new(source_over(&new.topic, &new.plan))),
         plan: new.plan,
         sources: new.sources,
         extents: Vec::new(),

@@ -40,6 +40,16 @@ impl MaterializedViews {
                 .with_partitions(partitions.min(MAX_PARTITIONS as usize) as u32);
         }
 
+        let has_topic = topic_id(self.context.cluster(), &new.topic)
+            .await?
+            .is_some();
+        if let Some(retention_ms) = new.options.retention_ms.filter(|_| has_topic) {
+            match new.previous {
+                Some(_) => self.extend_retention(&new.topic, retention_ms).await?,
+                None => self.check_unused(&new.topic, retention_ms).await?,
+            }
+        }
+
         let previous = new.previous.clone();
         if let Some(previous) = &previous {
             let is_unchanged = difference(previous, &new.meaning()) == Difference::None
@@ -56,13 +66,13 @@ impl MaterializedViews {
             }
             warnings.extend(self.check_succession(previous, &new).await?);
             warnings.extend(state_warning(&new, &extents));
+            if previous.retained.is_some() {
+                warnings.push("a view with retention keeps its events, so the new query applies only to later ones".to_owned());
+            }
         }
 
         self.register_schemas(&new).await?;
-        let retention_ms = if topic_id(self.context.cluster(), &new.topic)
-            .await?
-            .is_some()
-        {
+        let retention_ms = if has_topic {
             warnings.extend(self.check_existing_topic(&new).await?);
             previous
                 .as_ref()
