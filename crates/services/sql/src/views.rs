@@ -37,6 +37,7 @@ pub(crate) mod service;
 mod sink_job;
 pub(crate) mod sink_options;
 mod sink_retention;
+mod source_starts;
 mod source_writers;
 mod state_reuse;
 pub(crate) mod status;

@@ -15,6 +15,7 @@ use super::{
     options::ViewOptions,
     service::MaterializedViews,
     sink_job::Encoders,
+    source_starts,
     state_reuse::{Difference, Meaning, difference},
 };
 use crate::{
@@ -325,6 +326,7 @@ impl MaterializedViews {
             };
             extents.push(extent(self.context.cluster(), &topic).await?);
         }
+        source_starts::narrow(&new.sources, &mut extents)?;
         Ok(extents)
     }
 

@@ -2,9 +2,9 @@
 use super::{
     context::{DecoderRequest, MAX_RECORD_BYTES, ViewContext, namespace},
     event_time::{create_late_topics, event_time_job},
-    handover::start_offsets,
     rejected_records::rejection_job,
     sink_job::sink_job,
+    source_starts::start_offsets,
     table_source::table_source,
     topic_source::TopicDecoder,
 };
@@ -119,9 +119,14 @@ fn job(
             }
             ViewSource::Topic(source) => {
                 let registry = context.environment.host.registry.as_ref();
+                let columns = &view.plan.sources()[source_index].columns;
+                let decoder = SourceDecoder::new(source, registry, wait)?.reading(columns);
+                context
+                    .services
+                    .source_findings
+                    .watch(source, decoder.findings());
                 let decoder = TopicDecoder {
-                    decoder: Arc::new(SourceDecoder::new(source, registry, wait)?),
-                    columns: view.plan.sources()[source_index].columns.clone(),
+                    decoder: Arc::new(decoder),
                     partitions: extent.ends.len().max(1),
                 };
                 SourceFormat::Records(Box::new(move || Ok(Box::new(decoder.clone()))))
@@ -181,6 +186,7 @@ fn job(
 
     Ok(ViewJob {
         server: context.server_id,
+        start_offsets: start_offsets(view),
         earlier: earlier.transpose()?,
         skipped_records: view.skipped_records.clone(),
         plan: view.plan.clone(),

@@ -125,6 +125,9 @@ pub(super) fn source_over(topic: &str, plan: &ViewPlan) -> DeclaredSource {
             envelope: Envelope::Append,
             watermark,
             timestamp_unit: None,
+            start: None,
+            generated: Vec::new(),
+            warns_of_new_fields: false,
         },
         writer: SourceWriter::Kafka,
     }
