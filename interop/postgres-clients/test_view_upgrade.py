@@ -72,3 +72,36 @@ def test_views_convert_after_a_rolling_upgrade_without_their_sources(
     second.binary = MAINSTEM
     second.start()
     change_and_compare(second, 4)
+
+
+def test_an_aggregate_over_a_join_keeps_the_plan_of_the_last_release(
+    start_sql_server: Callable[..., SqlServer],
+) -> None:
+    old = start_sql_server(kafka(), service="plans", binary=os.environ["MAINSTEM_OLD_BINARY"])
+    new = start_sql_server(kafka(), service="plans")
+    accounts(old, "buyers", 10)
+    old.query(
+        """CREATE STREAM sales (buyer INT, sizes ARRAY<INT>, price INT)
+        WITH (KAFKA_TOPIC='sales', FORMAT='JSON', PARTITIONS=1)"""
+    )
+    view = """CREATE OR REPLACE MATERIALIZED VIEW {} AS SELECT sum(price) FROM sales
+        JOIN buyers ON buyer = id WHERE EXISTS (SELECT FROM unnest(sizes) it WHERE it > 0)"""
+    creators = {"by_old": old, "by_new": new}
+
+    def sell_and_compare(server: SqlServer, total: int) -> None:
+        server.query("INSERT INTO sales VALUES (1, ARRAY[1], 5)")
+        server.query("FLUSH")
+        assert [server.query(f"TABLE {name}") for name in creators] == [[(total,)]] * 2
+
+    for name, server in creators.items():
+        server.query(view.format(name))
+    new.stop()
+    sell_and_compare(old, 5)
+
+    # A rebuild would lose the first sale.
+    old.stop()
+    command("topic", "empty", "sales", "--yes")
+    new.start()
+    for name in creators:
+        new.query(view.format(name))
+    sell_and_compare(new, 10)

@@ -173,7 +173,7 @@ pub(crate) fn check_replacement(old: &ViewPlan, new: &ViewPlan) -> Result<()> {
 
 impl MaterializedViews {
     /// Any record of the topic would become a row, and its settings may be somebody else's.
-    pub(super) async fn check_unused(&self, topic: &str, retention_ms: i64) -> Result<()> {
+    pub(super) async fn check_new_topic(&self, topic: &str, retention_ms: i64) -> Result<()> {
         let present = extent(self.context.cluster(), topic).await?;
         let problem = if present.starts != present.ends {
             "has records"

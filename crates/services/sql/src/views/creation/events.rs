@@ -46,7 +46,7 @@ impl MaterializedViews {
         if let Some(retention_ms) = new.options.retention_ms.filter(|_| has_topic) {
             match new.previous {
                 Some(_) => self.extend_retention(&new.topic, retention_ms).await?,
-                None => self.check_unused(&new.topic, retention_ms).await?,
+                None => self.check_new_topic(&new.topic, retention_ms).await?,
             }
         }
 
