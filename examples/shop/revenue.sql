@@ -1,7 +1,6 @@
-CREATE SOURCE orders (id int, item text, city text, price numeric) FROM KAFKA (topic = 'orders');
+CREATE SOURCE orders FROM KAFKA (topic = 'orders');
 
 CREATE MATERIALIZED VIEW revenue AS
-  SELECT country, sum(amount) AS total
-  FROM (SELECT city, sum(price) AS amount FROM orders GROUP BY city) AS by_city
-  JOIN cities USING (city)
+  SELECT country, sum(price) AS total
+  FROM orders JOIN cities USING (city)
   GROUP BY country;

@@ -52,7 +52,9 @@ def await_ids(read: Callable[[], Iterable[Record]], expected: Iterable[int]) -> 
 
 
 def read_json(folder: Path) -> list[Record]:
-    return [json.loads(line) for it in folder.rglob("*.json") for line in it.read_text().splitlines()]
+    return [
+        json.loads(line) for it in folder.rglob("*.json") for line in it.read_text().splitlines()
+    ]
 
 
 def own_topics(dev: Dev, sink: str) -> list[str]:
@@ -108,7 +110,9 @@ def test_http_gets_plain_rows_after_an_outage(dev: Dev, clicks: str) -> None:
 def test_equal_events_are_different_documents(dev: Dev, clicks: str) -> None:
     with Realtime() as tree, Firestore() as store:
         dev.query(f"CREATE SINK tree FROM {clicks} INTO FIREBASE (url = '{tree.url}')")
-        dev.query(f"CREATE SINK store FROM {clicks} INTO FIRESTORE (project = 'p', url = '{store.url}')")
+        dev.query(
+            f"CREATE SINK store FROM {clicks} INTO FIRESTORE (project = 'p', url = '{store.url}')"
+        )
         await_ids(lambda: tree.documents.values(), [1, 2, 2])
         until_matches(lambda: sum(f"/{clicks}/" in path for path in store.documents), 3)
 
@@ -141,7 +145,9 @@ def test_a_replacement_adds_a_column_and_repeats_nothing(dev: Dev, clicks: str) 
     assert [row["n"] for row in rows] == [None, None, None, -3]
 
     with pytest.raises(psycopg.Error, match=r"[Dd]rop"):
-        dev.query(f"CREATE OR REPLACE SINK {clicks} FROM (SELECT count(*) FROM {clicks}) INTO {into}")
+        dev.query(
+            f"CREATE OR REPLACE SINK {clicks} FROM (SELECT count(*) FROM {clicks}) INTO {into}"
+        )
     for statement in ["CHECK", "REFRESH"]:
         with pytest.raises(psycopg.errors.FeatureNotSupported, match="events"):
             dev.query(f"{statement} SINK {clicks}")
@@ -200,9 +206,13 @@ def test_each_event_arrives_once_through_kills(postgres: Server, tmp_path: Path)
     dev.stop()
 
 
-def test_a_sink_that_is_created_again_overwrites_no_file(dev: Dev, clicks: str, tmp_path: Path) -> None:
+def test_a_sink_that_is_created_again_overwrites_no_file(
+    dev: Dev, clicks: str, tmp_path: Path
+) -> None:
     for copies in [1, 2]:
-        dev.query(f"CREATE SINK again FROM {clicks} INTO FILES (url = '{tmp_path}', interval_ms = 0)")
+        dev.query(
+            f"CREATE SINK again FROM {clicks} INTO FILES (url = '{tmp_path}', interval_ms = 0)"
+        )
         await_ids(lambda: read_json(tmp_path / clicks), [1, 2, 2] * copies)
         dev.query("DROP SINK again")
 

@@ -117,7 +117,9 @@ def test_refusals(dev: Dev) -> None:
             dev.query(statement)
 
 
-def test_watermarks_pass_through_two_views_and_a_kill(postgres: Server, dice: random.Random) -> None:
+def test_watermarks_pass_through_two_views_and_a_kill(
+    postgres: Server, dice: random.Random
+) -> None:
     start = datetime.now(UTC).replace(minute=0, second=0, microsecond=0) - timedelta(days=1)
 
     def write(seconds: Iterable[int], partition: int, n: int) -> None:
