@@ -250,6 +250,19 @@ def test_a_body_is_json_or_a_form_and_may_be_compressed(dev, body, headers, expe
     assert dev.query("TABLE bodies") == (before if is_refused else [*before, (expected,)])
 
 
+def test_a_sink_passes_each_delivery_on_once(dev):
+    dev.query("CREATE SOURCE repeated (n int) FROM WEBHOOK")
+    dev.query("""CREATE SINK firsts
+        FROM (SELECT DISTINCT ON (rowheaders ->> 'webhook-id') n FROM repeated)
+        INTO KAFKA (topic = 'firsts')""")
+    for number, delivery in enumerate("aba"):
+        assert post(dev, "repeated", json.dumps({"n": number}), {"Webhook-Id": delivery}) == 200
+
+    dev.query("FLUSH firsts")
+    written = dev.query("SELECT n, rowheaders ->> 'webhook-id' FROM topics.firsts ORDER BY n")
+    assert written == [(0, "a"), (1, "b")]
+
+
 def signed(body):
     return {"X-Hub-Signature-256": hmac.digest(SECRET.encode(), body, "sha256").hex()}
 
