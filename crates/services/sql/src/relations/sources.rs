@@ -5,6 +5,7 @@
 //! bad. A source with a key has a `copy` on each server that is asked for its rows.
 pub(crate) mod avro;
 pub(crate) mod copy;
+mod decimals;
 pub(crate) mod decoder;
 mod expressions;
 mod field_names;

@@ -1,5 +1,8 @@
 //! Pure: writes a value of Avro as plain JSON, with all digits of its decimals and times.
-use super::values::{DAYS, misfit};
+use super::{
+    decimals::decimal,
+    values::{DAYS, misfit},
+};
 use crate::format::json::write_text;
 use query::{Result, Type, Value, Zone};
 use schema::{
@@ -9,9 +12,6 @@ use schema::{
 };
 
 const DAY_MICROS: i64 = 86_400_000_000;
-
-/// Limits the bytes and the scale of a decimal, because printing takes quadratic time.
-const MAX_DECIMAL_SIZE: usize = 1000;
 
 const VARIABLE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
 
@@ -143,11 +143,4 @@ fn variable_decimal(parts: &[Datum]) -> Option<Decimal> {
         return None;
     };
     decimal(digits.as_bytes()?, *scale)
-}
-
-/// Returns `None` if the number is too long.
-pub(super) fn decimal(bytes: &[u8], scale: i32) -> Option<Decimal> {
-    let fits = (1..=MAX_DECIMAL_SIZE).contains(&bytes.len())
-        && scale.unsigned_abs() as usize <= MAX_DECIMAL_SIZE;
-    fits.then(|| Decimal::from_signed_bytes(bytes, scale))
 }

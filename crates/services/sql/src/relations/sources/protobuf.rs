@@ -1,5 +1,5 @@
 //! Pure: reads the messages that Confluent's serializers write for decimals, dates and times.
-use super::avro::decimal;
+use super::decimals::decimal;
 use crate::format::json::Json;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use query::Type;
