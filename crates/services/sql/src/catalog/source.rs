@@ -144,6 +144,8 @@ pub(crate) enum RecordFormat {
     Avro,
     /// All bytes are the text of one column.
     Text,
+    /// JSON with PostgreSQL's text for each value, as a view with `retention` writes it.
+    TableRows,
     Protobuf,
     /// JSON after the id of its schema, which a reader does not need.
     JsonSchema,
@@ -340,6 +342,7 @@ impl Objects {
     pub(crate) fn sources(&self) -> impl Iterator<Item = (&Relation, &DeclaredSource)> {
         self.relations
             .values()
+            .filter(|it| it.is_source())
             .filter_map(|it| Some((&**it, it.source()?)))
     }
 }

@@ -63,6 +63,7 @@ impl Changes {
         views.any(|it| {
             !it.has_query()
                 || it.is_unlisted()
+                || it.has_retention()
                 || it.definition().is_some_and(|it| it.revision.is_some())
                 || it.families().next().is_some()
         }) || !self.functions.is_empty()
@@ -305,8 +306,12 @@ impl Engine {
         self.check_objects()?;
         self.objects.check_connectors()?;
 
-        // The topic of a stored table goes with it.
-        for view in old_views.iter().filter(|it| !it.is_stored_table()) {
+        // The topic of a stored table goes with it, and so does one that only a connector reads.
+        let keeps_topic = |view: &Relation| {
+            let is_dropped = changes.views[&view.id].is_none();
+            !(view.is_stored_table() || (is_dropped && view.feeds_connector()))
+        };
+        for view in old_views.iter().filter(|it| keeps_topic(it)) {
             if let Some(topic) = view.topic() {
                 self.objects
                     .dropped
@@ -445,7 +450,7 @@ impl Engine {
                     if_exists: true,
                 });
             } else if !old.is_plain()
-                && new.is_none_or(|it| it.is_plain())
+                && new.is_none_or(|it| it.is_plain() || it.has_retention())
                 && self.is_declared(&name)
             {
                 self.catalogue
@@ -462,7 +467,7 @@ impl Engine {
         }
 
         let changed = changes.views.values().flatten();
-        for view in changed.filter(|it| !it.is_unlisted()) {
+        for view in changed.filter(|it| !it.is_unlisted() && !it.has_retention()) {
             if let Some(definition) = view.definition() {
                 self.catalogue
                     .publish(definition.public_table(&view.ksql_name()))?;

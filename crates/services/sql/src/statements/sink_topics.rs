@@ -28,12 +28,23 @@ pub(super) fn check_outputs(
         )
     };
 
-    if options.sink.is_some() {
-        require("sinks of queries and of events")?;
+    if options.sink.is_some() || options.connector.is_some() {
+        require(
+            options
+                .retention_ms
+                .map_or("sinks of queries and of events", |_| "the option retention"),
+        )?;
         scope.engine().check_no_way_back(sources.clone(), topic)?;
     }
     if view.plan.emits() {
         check_appendable(scope, topic)?;
+    }
+    if options.retention_ms.is_some() && scope.objects().writers_of(topic).next().is_some() {
+        return Err(Error::new(
+            codes::DUPLICATE_TABLE,
+            format!("a sink writes the topic {topic}"),
+        )
+        .with_hint("Choose another kafka_topic."));
     }
 
     let Some(dead_letters) = &options.dead_letter_topic else {
@@ -125,6 +136,14 @@ fn check_appendable(scope: &Scope<'_>, topic: &str) -> Result<()> {
             format!("the topic {topic} holds the rows of a table, a view or a sink of upserts"),
         )
         .with_hint("Choose another topic."));
+    }
+    if let Some(owner) = objects.writers_of(topic).find(|it| !it.is_kafka_sink()) {
+        let message = format!(
+            "the topic {topic} belongs to the {} {}",
+            owner.noun(),
+            owner.full_name()
+        );
+        return Err(Error::new(codes::DUPLICATE_TABLE, message).with_hint("Choose another topic."));
     }
     Ok(())
 }

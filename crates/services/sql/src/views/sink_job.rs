@@ -8,11 +8,14 @@ use crate::{
     format::Topic,
     relations::encoder::{EncodeError, Encoded, RowEncoder},
 };
+use bytes::Bytes;
 use incremental::ViewPlan;
 use query::{Result, Value};
 use schema::registry::Registry;
 use sql_topology::view::{RowWriter, SinkJob, WriteError};
 use std::sync::Arc;
+use streams::Headers;
+use table::events::{TYPES_HEADER, types_header};
 
 pub(super) fn sink_job(
     view: &Definition,
@@ -25,11 +28,20 @@ pub(super) fn sink_job(
         key: key.map(|it| Box::new(it) as Box<dyn RowWriter>),
         timestamp: output.layout.timestamp,
         headers: output.layout.headers,
+        fixed_headers: view.connector.is_some().then(|| type_headers(&view.plan)),
         partitions: output.partitions,
         inherits_parts: output.inherits_parts,
         resumptions: resumptions(view),
         is_draining: false,
     })
+}
+
+/// Tells a connector the types of the columns.
+fn type_headers(plan: &ViewPlan) -> Headers {
+    let types = Bytes::from(types_header(plan.columns()));
+    [(TYPES_HEADER.to_owned(), Some(types))]
+        .into_iter()
+        .collect()
 }
 
 pub(super) struct Encoders {
@@ -57,7 +69,12 @@ impl Encoders {
         };
         let value = match layout.encoding {
             ValueEncoding::Format(format) => RowEncoder::new(plan.columns(), format, part(false))?,
-            ValueEncoding::TableRows => RowEncoder::table_rows(plan.columns()),
+            ValueEncoding::TableRows | ValueEncoding::ConnectorRows { is_columnar: false } => {
+                RowEncoder::table_rows(plan.columns())
+            }
+            ValueEncoding::ConnectorRows { is_columnar: true } => {
+                RowEncoder::columnar_rows(plan.columns())
+            }
         };
 
         let (columns, fields): (Vec<_>, Vec<_>) = if plan.emits() {

@@ -135,7 +135,7 @@ impl SinkOptions {
         };
         let format = match self.encoding {
             ValueEncoding::Format(format) => format,
-            ValueEncoding::TableRows => RecordFormat::Json,
+            ValueEncoding::TableRows | ValueEncoding::ConnectorRows { .. } => RecordFormat::Json,
         };
         Ok(RecordLayout {
             encoding: self.encoding,
@@ -154,6 +154,7 @@ impl SinkOptions {
         SinkRequest {
             appends: self.envelope.map(|it| it == Envelope::Append),
             key: &layout.key,
+            passes_watermark: self.encoding == ValueEncoding::TableRows,
         }
     }
 

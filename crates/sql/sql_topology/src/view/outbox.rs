@@ -258,6 +258,7 @@ impl Batch {
 
         let record = record.filter(|_| sink.inherits_parts);
         let headers = match (sink.headers, record) {
+            _ if let Some(fixed) = &sink.fixed_headers => fixed.clone(),
             (Some(column), _) => headers_of(&row[column])?,
             (None, Some(record)) => record.headers.clone(),
             (None, None) => Headers::default(),

@@ -35,14 +35,8 @@ impl Planner<'_> {
             }
         }
 
-        for change in self
-            .plan
-            .report
-            .changes
-            .iter_mut()
-            .filter(|it| it.object == label)
-        {
-            change.is_loss_accepted |= accepts_loss;
+        if accepts_loss {
+            self.accept_loss_of(&label);
         }
         Ok(())
     }
@@ -123,6 +117,11 @@ impl Planner<'_> {
                 Verb::Rebuild,
                 label,
                 Some("its rows are replaced".to_owned()),
+            ),
+            (_, Some(running)) if running.has_retention() && old.is_none() => self.note(
+                Verb::Rebuild,
+                label,
+                Some("it starts anew, with the events that its sources still have".to_owned()),
             ),
             _ => {}
         }
