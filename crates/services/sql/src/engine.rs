@@ -14,7 +14,7 @@ mod apply;
 mod command;
 mod describe;
 mod error;
-mod flows;
+pub(crate) mod flows;
 mod functions;
 mod insert;
 mod memory;

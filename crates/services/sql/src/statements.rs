@@ -24,4 +24,5 @@ mod sink_topics;
 pub(crate) mod source_flush;
 pub(crate) mod subscription;
 mod table_commit;
+mod view_status;
 mod writes;

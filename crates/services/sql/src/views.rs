@@ -31,6 +31,8 @@ mod output_limits;
 mod placement;
 mod progress;
 mod rejected_records;
+mod relation_options;
+mod replacement;
 pub(crate) mod retention;
 mod revised_log;
 pub(crate) mod rights;

@@ -1,6 +1,6 @@
 //! Keeps the events of a sink from coming back to it, where they would circle without end.
 use super::Engine;
-use crate::{catalog::definition::Definition, rights::required::sink_topic};
+use crate::{catalog::definition::Definition, plan::Step};
 use query::{Error, Result, SqlState};
 use std::collections::BTreeSet;
 
@@ -52,5 +52,13 @@ impl Engine {
             .flat_map(Definition::source_topics)
             .chain(queries.flat_map(|plan| plan.topics()))
             .collect()
+    }
+}
+
+/// Returns the topic that a persistent query writes.
+pub(crate) fn sink_topic(plan: &Step) -> Option<&str> {
+    match plan {
+        Step::StreamSink(sink) | Step::TableSink(sink) => Some(&sink.topic_name),
+        _ => None,
     }
 }

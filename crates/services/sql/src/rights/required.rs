@@ -9,7 +9,7 @@ use crate::{
     engine::{
         DEAD_LETTER_TOPIC, Engine, ExternalRequest, Outcome, Ownership, QueryDescription,
         QuerySummary, Response, Selection, Session, SourceDescription, Write, find_setting,
-        to_text,
+        flows::sink_topic, to_text,
     },
     plan::{DdlCommand, Step},
     text::{
@@ -568,12 +568,4 @@ fn of_external(engine: &Engine, request: &ExternalRequest) -> Vec<Right> {
 
 fn on_connector(operation: Operation, name: &str) -> Right {
     operation.on_group(format!("connect-{name}"))
-}
-
-/// Returns the topic that a persistent query writes.
-pub(crate) fn sink_topic(plan: &Step) -> Option<&str> {
-    match plan {
-        Step::StreamSink(sink) | Step::TableSink(sink) => Some(&sink.topic_name),
-        _ => None,
-    }
 }

@@ -2,9 +2,9 @@
 //! queue, or skip.
 use super::processing_log::Problem;
 use crate::{
-    engine::{DEAD_LETTER_TOPIC, find_setting},
+    engine::{DEAD_LETTER_TOPIC, find_setting, flows::sink_topic},
     plan::Step,
-    rights::{owner::ProtectedQueue, required::sink_topic},
+    rights::owner::ProtectedQueue,
 };
 use std::{collections::BTreeMap, sync::Arc};
 use streams::Decision;

@@ -22,6 +22,7 @@ use crate::{
     views::{
         creation::{NewView, PROTECT_HISTORY},
         family_choice::Relatives,
+        options::parse_retention_ms,
         retention,
         service::Goal,
     },
@@ -458,7 +459,7 @@ pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
         return Ok(());
     };
     if let Some(text) = view.latest_query().option("retention") {
-        let retention_ms = retention::parse_retention_ms(text)?;
+        let retention_ms = parse_retention_ms(text)?;
         control.wait(
             adhoc
                 .materialized

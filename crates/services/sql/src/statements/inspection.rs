@@ -1,8 +1,13 @@
 //! SHOW, DESCRIBE and EXPLAIN for schemas and views. All cells are text.
-use super::{connectors, editor::Editor, kafka_sinks, late_rows, rejected_rows, scope::Scope};
+use super::{
+    connectors,
+    editor::Editor,
+    kafka_sinks, late_rows, rejected_rows,
+    scope::Scope,
+    view_status::{owner, status},
+};
 use crate::{
     catalog::{
-        definition::Definition,
         objects::Privileges,
         relation::{Relation, RelationKind},
         sink::KAFKA,
@@ -11,10 +16,7 @@ use crate::{
     },
     relations::sources::options::{ENVELOPES, SOURCE_FORMATS, name_in},
     rights::roles::role_of,
-    views::{
-        indirect_sources::running_warnings, rights::to_read_sources, sink_options::plain_options,
-        status::ViewStatus,
-    },
+    views::{indirect_sources::running_warnings, sink_options::plain_options},
 };
 use postgres_wire::PUBLIC;
 use query::{
@@ -391,32 +393,6 @@ fn new_plan(scope: &Scope<'_>, mut view: Relation) -> Result<Vec<String>> {
         scope.client.warn(warning);
     }
     Ok(compiled.plan.explain())
-}
-
-/// An error can quote a record, so only the readers of all sources see it.
-pub(super) fn status(
-    scope: &Scope<'_>,
-    view: &Relation,
-    definition: &Definition,
-) -> Result<ViewStatus> {
-    let client = scope.client;
-    let mut status = client
-        .control
-        .wait(client.adhoc.materialized.status(definition))?;
-
-    let owner = scope.execution.roles_as_owner(view)?;
-    let rights = to_read_sources(scope.engine(), definition, owner);
-    if status.has_private_error(owner) && scope.execution.has(&rights)?.contains(&false) {
-        status.error = Some("[hidden]".to_owned());
-    }
-    Ok(status)
-}
-
-pub(super) fn owner(privileges: &Privileges) -> String {
-    privileges
-        .owner()
-        .map(|it| role_of(it.principal()))
-        .unwrap_or_default()
 }
 
 fn grantees(privileges: &Privileges) -> String {

@@ -1,7 +1,7 @@
 //! `SHOW SINKS` and `SHOW SINK` for the sinks that write a topic, and so have no connector.
 use super::{
-    inspection::{owner, status},
     scope::Scope,
+    view_status::{owner, status},
 };
 use crate::{
     catalog::{relation::Relation, sink::KAFKA},

@@ -1,7 +1,6 @@
 //! Gives the workers of a view what they need for watermarks and lookups.
 use super::{
     context::{MAX_RECORD_BYTES, ViewContext},
-    rejected_records::is_rejected_topic,
     source_writers::TopicWriters,
 };
 use crate::{
@@ -18,6 +17,7 @@ use tokio::{runtime::Handle, time::timeout};
 /// Other queries share the worker's thread. After this time, the worker asks again later.
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
+const REJECTED_SUFFIX: &str = "-rejected";
 const LATE_RETENTION_MS: i64 = 30 * 86_400_000;
 
 /// Must be called on the server's runtime.
@@ -136,4 +136,12 @@ pub(super) fn new_kept_topic(context: &ViewContext, name: String) -> NewTopic {
         replicas: replicas.and_then(|it| it.parse().ok()),
         configs: configs.map(|(name, value)| (name.to_owned(), value)).into(),
     }
+}
+
+pub(super) fn is_rejected_topic(name: &str) -> bool {
+    name.ends_with(REJECTED_SUFFIX)
+}
+
+pub(super) fn rejected_topic(context: &ViewContext, view: &Definition) -> String {
+    context.application_id(view) + REJECTED_SUFFIX
 }

@@ -13,9 +13,8 @@ use crate::{
         brokers::{NOT_READY, ends, lag, pause, system_error, until_stable},
         interface::BoxFuture,
     },
-    engine::QueryState,
+    engine::{QueryState, flows::sink_topic},
     plan::QueryPlan,
-    rights::required::sink_topic,
     runtime::applications::Instance,
 };
 use client::admin::IsolationLevel::{ReadCommitted, ReadUncommitted};

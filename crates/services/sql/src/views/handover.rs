@@ -5,66 +5,20 @@
 //! 1. The old generation *drains*: it emits what it has read, and leaves its group.
 //! 2. The command that swaps them stores its last offsets and watermarks.
 //! 3. The new one builds its state from the records before those offsets, and emits from there on.
-use super::{
-    context::ViewContext,
-    progress::Progress,
-    service::{Goal, MaterializedViews},
-};
+use super::{context::ViewContext, progress::Progress};
 use crate::{
     catalog::{
         definition::Definition,
         sink::{EmittedPrefix, Handover},
     },
-    cluster::brokers::{NOT_READY, pause, system_error},
+    cluster::brokers::pause,
 };
-use client::{ErrorCode, TopicPartition};
-use query::{Error, Result};
+use client::TopicPartition;
+use query::Result;
 use sql_topology::view::Resumption;
 use std::collections::BTreeMap;
 use table::log_id::is_same_topic;
 use tokio::time::Instant;
-
-impl MaterializedViews {
-    /// Waits until a replacement can take the place of its view, and returns it as it then runs.
-    pub(crate) async fn until_ready(&self, next: &Definition) -> Result<Definition> {
-        if !next.plan.emits() {
-            Box::pin(self.wait(next, Goal::Built)).await?;
-            return Ok(next.clone());
-        }
-
-        let began = Instant::now();
-        loop {
-            let engine = self.context.engine.current();
-            let mut writers = engine.objects().writers_of(&next.topic);
-            let view = writers.find(|it| it.definitions().any(|it| it.is_same_generation(next)));
-            let Some(running) = view.and_then(|it| it.definition()) else {
-                return Err(Error::new(
-                    NOT_READY,
-                    "the sink was dropped or replaced meanwhile",
-                ));
-            };
-            if running.is_same_generation(next) {
-                return Ok(running.clone());
-            }
-
-            // The offsets come last, because a member could still commit further ones.
-            let has_stopped = has_no_members(&self.context, running).await?;
-            let progress = Progress::stable(&self.context, running).await?;
-            if !progress.is_drained(running) {
-                self.current(running)?.check()?;
-            } else if has_stopped {
-                let mut ready = next.clone();
-                let output = ready
-                    .output
-                    .as_mut()
-                    .expect("a plan that emits has an output");
-                output.handover = handover(running, &progress);
-                return Ok(ready);
-            }
-            pause(began).await;
-        }
-    }
-}
 
 /// Waits until a generation has emitted all that it has read, or until it has not.
 pub(super) async fn until_drained_is(
@@ -79,20 +33,8 @@ pub(super) async fn until_drained_is(
     Ok(())
 }
 
-async fn has_no_members(context: &ViewContext, view: &Definition) -> Result<bool> {
-    match context
-        .admin()
-        .describe_group(&context.application_id(view))
-        .await
-    {
-        Ok(group) => Ok(group.members.is_empty()),
-        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => Ok(true),
-        Err(error) => Err(system_error(error)),
-    }
-}
-
 /// Returns how far a drained generation and those before it have emitted.
-fn handover(view: &Definition, progress: &Progress) -> Handover {
+pub(super) fn handover(view: &Definition, progress: &Progress) -> Handover {
     let mut handover = view
         .output
         .as_ref()

@@ -3,8 +3,7 @@
 //! A persistent query does not say which records its rows cover, and a view passes no watermark on.
 use crate::{
     catalog::definition::{Definition, ViewSource},
-    engine::Engine,
-    rights::required::sink_topic,
+    engine::{Engine, flows::sink_topic},
 };
 use incremental::ViewPlan;
 use std::collections::BTreeSet;

@@ -1,6 +1,8 @@
-//! Reads the late records that the workers of a view have kept.
+//! Reads the late and the rejected records that the workers of a view have kept.
 use super::{
-    event_time::{earlier_late_topics, late_topic},
+    event_time::{
+        all_kept_topics, earlier_late_topics, is_rejected_topic, late_topic, rejected_topic,
+    },
     service::MaterializedViews,
 };
 use crate::{
@@ -11,7 +13,7 @@ use crate::{
     },
 };
 use query::Result;
-use sql_topology::view::LateRecord;
+use sql_topology::view::{LateRecord, RejectedRecord};
 use std::collections::{BTreeSet, VecDeque};
 use streams::InputRecord;
 
@@ -28,7 +30,7 @@ pub(crate) struct KeptRecords<T> {
 }
 
 impl<T> KeptRecords<T> {
-    pub(super) fn new() -> Self {
+    fn new() -> Self {
         Self {
             records: VecDeque::new(),
             is_cut: false,
@@ -86,7 +88,32 @@ impl MaterializedViews {
         Ok(late)
     }
 
-    pub(super) async fn read_kept_topic<T: serde::de::DeserializeOwned>(
+    pub(crate) async fn rejected_records(
+        &self,
+        view: &Definition,
+    ) -> Result<KeptRecords<RejectedRecord>> {
+        // A view has judged all records again at its last rebuild, and a sink of events has not.
+        let topics = if view.plan.emits() {
+            all_kept_topics(&self.context, view).await?
+        } else {
+            view.trunk()
+                .into_iter()
+                .chain([view])
+                .map(|it| rejected_topic(&self.context, it))
+                .collect()
+        };
+
+        let mut rejected = KeptRecords::new();
+        for topic in topics {
+            if is_rejected_topic(&topic) {
+                self.read_kept_topic(&topic, |_| true, &mut rejected)
+                    .await?;
+            }
+        }
+        Ok(rejected)
+    }
+
+    async fn read_kept_topic<T: serde::de::DeserializeOwned>(
         &self,
         topic: &str,
         mut is_wanted: impl FnMut(&T) -> bool,

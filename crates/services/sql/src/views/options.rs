@@ -1,17 +1,18 @@
 //! Pure: the options after `WITH` in `CREATE MATERIALIZED VIEW`.
-use super::{
-    connector_feed, retention,
-    sink_options::{SinkOptions, parse_kafka_sink},
-};
 use crate::{
-    catalog::relation::Relation,
+    catalog::{
+        sink::ValueEncoding,
+        source::{Envelope, RecordFormat},
+    },
     catalogue::{Format, FormatInfo, Formats},
+    relations::sources::options::duration,
 };
 use query::{Error, Result, SqlState};
-use std::ops::RangeInclusive;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 /// Each stage of an epoch costs a message from every worker to every other one.
 pub(super) const MAX_PARTITIONS: i64 = 64;
+const MIN_RETENTION_MS: i64 = 1000;
 const NAMES: &str = "kafka_topic, partitions, replicas, format, key_format, value_format, \
     on_error, dead_letter_topic, skip_records, accept_loss, family, retention and max_state_bytes";
 
@@ -60,28 +61,41 @@ impl Default for ViewOptions {
     }
 }
 
-impl ViewOptions {
-    pub(crate) fn of(view: &Relation) -> Result<Self> {
-        let with = &view.query.options;
-        Self::check_unique(with)?;
-        if view.is_kafka_sink() {
-            return parse_kafka_sink(with);
-        }
-        if view.feeds_connector() {
-            return connector_feed::parse_options(with);
-        }
+/// What a sink has beyond the options of a view.
+#[derive(Clone, Debug)]
+pub(crate) struct SinkOptions {
+    /// `None` leaves it to the plan.
+    pub envelope: Option<Envelope>,
+    pub encoding: ValueEncoding,
+    pub key_format: Option<RecordFormat>,
+    pub key: Vec<String>,
+    pub timestamp: Option<String>,
+    pub headers: Option<String>,
+    /// Those of a new topic.
+    pub partitions: Option<i32>,
+    pub workers: Option<u32>,
+    /// The settings of a new topic of events.
+    pub topic_settings: BTreeMap<String, String>,
+}
 
-        let mut options = Self::default();
-        for (name, value) in with {
-            options.set(Given { name, value })?;
-        }
-        match options.retention_ms {
-            Some(retention_ms) => retention::with_sink(options, view, retention_ms),
-            None => Ok(options),
+impl Default for SinkOptions {
+    fn default() -> Self {
+        Self {
+            envelope: None,
+            encoding: ValueEncoding::Format(RecordFormat::Json),
+            key_format: None,
+            key: Vec::new(),
+            timestamp: None,
+            headers: None,
+            partitions: None,
+            workers: None,
+            topic_settings: BTreeMap::new(),
         }
     }
+}
 
-    fn check_unique(with: &[(String, String)]) -> Result<()> {
+impl ViewOptions {
+    pub(super) fn check_unique(with: &[(String, String)]) -> Result<()> {
         for (index, (name, _)) in with.iter().enumerate() {
             if with[..index]
                 .iter()
@@ -108,7 +122,7 @@ impl ViewOptions {
             "accept_loss" => {
                 self.accepts_loss = given.one_of(&[("false", false), ("true", true)])?;
             }
-            "retention" => self.retention_ms = Some(retention::parse_retention_ms(given.value)?),
+            "retention" => self.retention_ms = Some(parse_retention_ms(given.value)?),
             "family" => self.family = Some(given.one_of(&[("false", false), ("true", true)])?),
             "max_state_bytes" => self.max_state_bytes = Some(given.number(1..=i64::MAX)?),
             name => {
@@ -200,5 +214,15 @@ impl Given<'_> {
             self.name, self.value
         );
         Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_hint(hint)
+    }
+}
+
+pub(crate) fn parse_retention_ms(value: &str) -> Result<i64> {
+    let name = "retention";
+    match duration(name, value)? / 1000 {
+        ..MIN_RETENTION_MS => {
+            Err(Given { name, value }.invalid("Give at least one second.".to_owned()))
+        }
+        retention_ms => Ok(retention_ms),
     }
 }

@@ -2,38 +2,25 @@
 //! late records do, but exists only once it has any.
 use super::{
     context::ViewContext,
-    event_time::{all_kept_topics, new_kept_topic},
-    late_records::KeptRecords,
-    service::MaterializedViews,
+    event_time::{new_kept_topic, rejected_topic},
 };
 use crate::{
     catalog::definition::Definition,
     cluster::brokers::{system_error, until_known},
     context::blocking::blocking,
 };
-use query::Result;
-use sql_topology::view::{RejectedRecord, RejectionJob};
+use sql_topology::view::RejectionJob;
 use std::{
     sync::{Arc, mpsc},
     time::Duration,
 };
 use tokio::runtime::Handle;
 
-const SUFFIX: &str = "-rejected";
-
 /// A wrong declaration rejects a whole topic, whose copy must not fill the disk.
 const RETENTION_BYTES: i64 = 128 << 20;
 
 /// The worker's transaction is open meanwhile.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
-
-pub(super) fn is_rejected_topic(name: &str) -> bool {
-    name.ends_with(SUFFIX)
-}
-
-fn rejected_topic(context: &ViewContext, view: &Definition) -> String {
-    context.application_id(view) + SUFFIX
-}
 
 /// Must be called on the server's runtime.
 pub(super) fn rejection_job(context: &ViewContext, view: &Definition) -> RejectionJob {
@@ -73,32 +60,5 @@ pub(super) fn rejection_job(context: &ViewContext, view: &Definition) -> Rejecti
         topic: name.into(),
         provide_topic: Box::new(provide_topic),
         dead_letter_topic: view.dead_letter_topic.as_deref().map(Arc::from),
-    }
-}
-
-impl MaterializedViews {
-    pub(crate) async fn rejected_records(
-        &self,
-        view: &Definition,
-    ) -> Result<KeptRecords<RejectedRecord>> {
-        // A view has judged all records again at its last rebuild, and a sink of events has not.
-        let topics = if view.plan.emits() {
-            all_kept_topics(&self.context, view).await?
-        } else {
-            view.trunk()
-                .into_iter()
-                .chain([view])
-                .map(|it| rejected_topic(&self.context, it))
-                .collect()
-        };
-
-        let mut rejected = KeptRecords::new();
-        for topic in topics {
-            if is_rejected_topic(&topic) {
-                self.read_kept_topic(&topic, |_| true, &mut rejected)
-                    .await?;
-            }
-        }
-        Ok(rejected)
     }
 }

@@ -1,9 +1,8 @@
 //! Materialized views with the option `retention`. Each is a sink and a source over one topic.
 use super::{
-    options::{Given, ViewOptions},
+    options::{SinkOptions, ViewOptions},
     progress::Progress,
     service::MaterializedViews,
-    sink_options::SinkOptions,
 };
 use crate::{
     catalog::{
@@ -17,7 +16,6 @@ use crate::{
         brokers::{extent, system_error},
         topic_settings::topic_settings,
     },
-    relations::sources::options::duration,
     runtime::result_retention::RETENTION,
 };
 use client::admin::{ConfigChange, Resource};
@@ -36,20 +34,9 @@ const UNUSABLE_OPTIONS: [&str; 5] = [
     "value_format",
 ];
 
-const MIN_RETENTION_MS: i64 = 1000;
 /// Brokers delete whole segments. Some services allow no shorter ones.
 const MIN_SEGMENT_MS: i64 = 600_000;
 const MAX_SEGMENT_MS: i64 = 7 * 86_400_000;
-
-pub(crate) fn parse_retention_ms(value: &str) -> Result<i64> {
-    let name = "retention";
-    match duration(name, value)? / 1000 {
-        ..MIN_RETENTION_MS => {
-            Err(Given { name, value }.invalid("Give at least one second.".to_owned()))
-        }
-        retention_ms => Ok(retention_ms),
-    }
-}
 
 /// Adds the sink that a view with `retention` is.
 pub(super) fn with_sink(

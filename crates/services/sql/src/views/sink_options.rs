@@ -1,5 +1,5 @@
 //! Pure: the options after `INTO KAFKA`.
-use super::options::{Given, MAX_PARTITIONS, ViewOptions};
+use super::options::{Given, MAX_PARTITIONS, SinkOptions, ViewOptions};
 use crate::{
     catalog::{
         sink::{RecordLayout, ValueEncoding},
@@ -12,45 +12,11 @@ use query::{
     Column, Error, Result, SqlState, Type,
     definition::{CreateSink, OptionValue},
 };
-use std::collections::BTreeMap;
 
 const NAMES: &str = "topic, partitions, replicas, format, key, key_format, timestamp, headers, \
     envelope, workers, on_error, dead_letter_topic, max_state_bytes and accept_loss";
 
 const MAX_TOPIC_PARTITIONS: i64 = 10_000;
-
-/// What a sink has beyond the options of a view.
-#[derive(Clone, Debug)]
-pub(crate) struct SinkOptions {
-    /// `None` leaves it to the plan.
-    pub envelope: Option<Envelope>,
-    pub encoding: ValueEncoding,
-    pub key_format: Option<RecordFormat>,
-    pub key: Vec<String>,
-    pub timestamp: Option<String>,
-    pub headers: Option<String>,
-    /// Those of a new topic.
-    pub partitions: Option<i32>,
-    pub workers: Option<u32>,
-    /// The settings of a new topic of events.
-    pub topic_settings: BTreeMap<String, String>,
-}
-
-impl Default for SinkOptions {
-    fn default() -> Self {
-        Self {
-            envelope: None,
-            encoding: ValueEncoding::Format(RecordFormat::Json),
-            key_format: None,
-            key: Vec::new(),
-            timestamp: None,
-            headers: None,
-            partitions: None,
-            workers: None,
-            topic_settings: BTreeMap::new(),
-        }
-    }
-}
 
 /// Returns the options of a statement as its unlisted view stores them.
 pub(crate) fn plain_options(create: &CreateSink) -> Result<Vec<(String, String)>> {

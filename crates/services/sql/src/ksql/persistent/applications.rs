@@ -18,10 +18,11 @@ use crate::{
     catalogue::DeclaredTiming,
     cluster::interface::BoxFuture,
     context::blocking::blocking,
-    engine::{KEEPS_HISTORIES, is_exactly_once, rebuild::Role, streams_settings},
+    engine::{
+        KEEPS_HISTORIES, flows::sink_topic, is_exactly_once, rebuild::Role, streams_settings,
+    },
     plan::QueryPlan,
     registry::delete_subjects,
-    rights::required::sink_topic,
     runtime::{
         applications::{ApplicationHost, DEFAULT_SESSION_TIMEOUT, Instance},
         observer::Observer,

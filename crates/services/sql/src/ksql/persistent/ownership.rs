@@ -5,7 +5,10 @@
 use super::applications::Queries;
 use crate::{
     context::shared_engine::SharedEngine,
-    engine::{DEAD_LETTER_TOPIC, Ownership, Session, SinkOrigin, Write, find_setting, to_text},
+    engine::{
+        DEAD_LETTER_TOPIC, Ownership, Session, SinkOrigin, Write, find_setting, flows::sink_topic,
+        to_text,
+    },
     request::failure::Failure,
     rights::{access::Access, required},
     runtime::{applications::ApplicationHost, failure_policy::FailurePolicy},
@@ -112,7 +115,7 @@ impl QueryOwners {
             return Ok(Some(owner));
         }
 
-        match required::sink_topic(&query.physical_plan) {
+        match sink_topic(&query.physical_plan) {
             Some(sink) if engine.gives_work_to_teams() && !is_administrator => {
                 needed.push(Operation::Alter.on_topic(sink));
                 Ok(rules.team_of(user, &needed).or(caller))

@@ -2,9 +2,9 @@
 use super::retention::CHECK_INTERVAL;
 use crate::{
     cluster::{interface::ClusterError, topic_settings::topic_settings},
-    engine::{RESULT_RETENTION, Write, find_setting},
+    engine::{RESULT_RETENTION, Write, find_setting, flows::sink_topic},
     plan::{QueryPlan, Step},
-    rights::{owner::OwnerRights, required::sink_topic},
+    rights::owner::OwnerRights,
     runtime::result_retention::{LEFT_TO_QUERY, RETENTION, ResultRetention, protect_topic},
     topology::Host,
 };

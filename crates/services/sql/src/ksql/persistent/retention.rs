@@ -10,9 +10,9 @@
 //! records.
 use crate::{
     cluster::kafka::committed_reader,
-    engine::SinkOrigin,
+    engine::{SinkOrigin, flows::sink_topic},
     plan::Step,
-    rights::{owner::OwnerRights, required::sink_topic},
+    rights::owner::OwnerRights,
 };
 use base::CollectOrdered;
 use client::{

@@ -2,9 +2,11 @@
 use super::{NEAR_OFFSETS, POLL_INTERVAL, Rebuilder, Result, difference::Difference};
 use crate::{
     cluster::{interface::ClusterError, kafka::committed_reader},
-    engine::rebuild::{Phase, Rebuild},
+    engine::{
+        flows::sink_topic,
+        rebuild::{Phase, Rebuild},
+    },
     ksql::persistent::applications::staging_topic,
-    rights::required::sink_topic,
 };
 use client::{
     Producer, TopicPartition,

@@ -10,6 +10,7 @@ use crate::{
     engine::{
         AWAITS_ALL_SOURCES, KEEPS_HISTORIES, NewTopic, Ownership, WATERMARK_MODE,
         aggregate_options, find_setting,
+        flows::sink_topic,
         rebuild::{REPLACED_QUERY, Role},
     },
     ksql::{
@@ -22,10 +23,7 @@ use crate::{
         watermarks::{only_repartitions, retimes_results},
     },
     plan::QueryPlan,
-    rights::{
-        owner::OwnerRights,
-        required::{of_running, sink_topic},
-    },
+    rights::{owner::OwnerRights, required::of_running},
     runtime::{
         applications::Instance, failure_policy::FailurePolicy, observer::Observer,
         outage::RegistryWait, result_retention::ResultRetention,

@@ -1,0 +1,34 @@
+//! The status and the owner of a view or a sink, as a caller may see them.
+use super::scope::Scope;
+use crate::{
+    catalog::{definition::Definition, objects::Privileges, relation::Relation},
+    rights::roles::role_of,
+    views::{rights::to_read_sources, status::ViewStatus},
+};
+use query::Result;
+
+/// An error can quote a record, so only the readers of all sources see it.
+pub(super) fn status(
+    scope: &Scope<'_>,
+    view: &Relation,
+    definition: &Definition,
+) -> Result<ViewStatus> {
+    let client = scope.client;
+    let mut status = client
+        .control
+        .wait(client.adhoc.materialized.status(definition))?;
+
+    let owner = scope.execution.roles_as_owner(view)?;
+    let rights = to_read_sources(scope.engine(), definition, owner);
+    if status.has_private_error(owner) && scope.execution.has(&rights)?.contains(&false) {
+        status.error = Some("[hidden]".to_owned());
+    }
+    Ok(status)
+}
+
+pub(super) fn owner(privileges: &Privileges) -> String {
+    privileges
+        .owner()
+        .map(|it| role_of(it.principal()))
+        .unwrap_or_default()
+}
