@@ -313,7 +313,8 @@ def relations(dev: Dev, declare: Declare) -> None:
 @pytest.mark.parametrize(
     ("query", "remedy"),
     [
-        ("SELECT name, sum(n) FROM timed JOIN users USING (k) GROUP BY 1", "PROCTIME()"),
+        ("SELECT name, sum(9 / n) FROM timed JOIN users USING (k) GROUP BY 1", "PROCTIME()"),
+        ("SELECT name, sum(n) FROM timed JOIN users USING (k) GROUP BY 1", None),
         (f"SELECT a.n FROM untimed a JOIN timed b ON {NEAR}", "WATERMARK FOR"),
         ("SELECT a.n FROM timed a JOIN timed b ON a.k = b.k AND a.ts < b.ts", "interval"),
         ("SELECT count(DISTINCT n) FROM untimed GROUP BY date_trunc('hour', ts)", "WATERMARK FOR"),

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from view_fixtures import accounts, command, difference, kafka, records, statuses
 
 from suitekit.processes import kill
-from suitekit.servers import MAINSTEM, SqlServer, until
+from suitekit.servers import MAINSTEM, SqlServer, http, until
 
 ROWS = 12_000
 QUERIES = {
@@ -95,6 +95,8 @@ def test_an_aggregate_over_a_join_keeps_the_plan_of_the_last_release(
 
     for name, server in creators.items():
         server.query(view.format(name))
+        # Servers know each other once they share a view.
+        until(lambda: http("GET", f"{new.http}/clusterStatus")[1].count(b"hostAlive") == 2)
     new.stop()
     sell_and_compare(old, 5)
 

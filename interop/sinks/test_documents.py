@@ -12,6 +12,7 @@ from sinks import Record, await_status, check_totals, execute
 from suitekit.ports import free_port
 from suitekit.processes import running
 from suitekit.servers import Dev
+from suitekit.waiting import until_matches
 from suitekit.web import fetch
 
 
@@ -46,6 +47,12 @@ def test_mongodb(dev: Dev, name: str, tmp_path: Path) -> None:
         await_status(dev, name, "REFRESH SINK")
         dev.query(f"REFRESH SINK {name}")
         assert list(client.shop[f"{name}_types"].find()) == [found]
+
+        dev.produce("taps", ['{"n": 1}'] * 2)
+        dev.query("CREATE SOURCE taps (n int) FROM KAFKA (topic = 'taps')")
+        dev.query(f"CREATE SINK taps FROM taps INTO {into}")
+        until_matches(lambda: [it["n"] for it in client.shop.taps.find()], [1, 1])
+        dev.query("DROP SINK taps")
 
 
 def test_opensearch(dev: Dev, name: str) -> None:

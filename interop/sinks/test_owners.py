@@ -87,6 +87,27 @@ def test_a_sink_uses_only_what_its_team_may(site: Site, rest: str, reason: str) 
     assert len(site.query("ada", "SHOW SINKS")) == 1
 
 
+def test_a_team_delivers_events_and_queries(site: Site) -> None:
+    site.query("ada", "CREATE SOURCE shop.taps (id int) FROM WEBHOOK")
+    site.run("ada", """produce shop-taps '{"id":7}'""")
+    site.query("ada", f"CREATE SINK shop.taps FROM shop.taps {INTO}")
+    site.query("ada", f"CREATE SINK shop.sums FROM (SELECT sum(id) FROM shop.taps) {INTO}")
+    await_rows(site.copy, "SELECT id, sum FROM taps, sums", [(7, 7)])
+
+    replace = f"CREATE OR REPLACE SINK shop.taps FROM (SELECT -id id FROM shop.taps) {INTO}"
+    for user, statement in [
+        ("eve", replace),
+        ("eve", "DROP SINK shop.taps"),
+        ("ada", f"CREATE SINK shop.more FROM (TABLE pay.notes) {INTO}"),
+    ]:
+        with pytest.raises(REFUSALS):
+            site.query(user, statement)
+    site.query("bob", replace)
+    site.run("ada", """produce shop-taps '{"id":1}'""")
+    await_rows(site.copy, "SELECT sum(id) FROM taps", [(6,)])
+    site.query("bob", "DROP SOURCE shop.taps CASCADE")
+
+
 def test_a_team_follows_a_database(site: Site) -> None:
     execute(site.origin, "CREATE TABLE loans (id int PRIMARY KEY)", "INSERT INTO loans VALUES (1)")
     site.query("ada", """CREATE SOURCE "shop-db" FROM POSTGRES (url = SECRET 'env:SHOP_ORIGIN')""")

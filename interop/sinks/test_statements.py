@@ -29,7 +29,7 @@ def tables(dev: Dev, postgres: Server) -> None:
     ("rest", "reason"),
     [
         ("absent INTO JDBC (url = '{url}')", "does not exist"),
-        ("plain INTO JDBC (url = '{url}')", "(?i)materialized"),
+        ("plain INTO JDBC (url = '{url}', envelope = 'append')", "cannot only append"),
         ("t INTO NOWHERE (url = '{url}')", "JDBC, ICEBERG"),
         ("t INTO JDBC (user = 'ada')", "url is missing"),
         ("t INTO JDBC (url = '{url}', tabel = 'x')", "no option tabel"),

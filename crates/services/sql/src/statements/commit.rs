@@ -347,7 +347,10 @@ fn unused_topic(scope: &Scope<'_>, view: &Relation) -> Result<String> {
         .find(|(_, topic)| !topics.contains_key(topic))
         .expect("some name is free");
     if attempt > 0 {
-        client.warn(format!("a topic with the name of {} exists already, so the view starts anew in the topic {topic}", view.full_name()));
+        client.warn(format!(
+            "the usual topic of {} exists already, so it starts anew in {topic}",
+            view.full_name()
+        ));
     }
     Ok(topic)
 }

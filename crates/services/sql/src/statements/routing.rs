@@ -129,6 +129,13 @@ impl<'a> Router<'a> {
                 return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                     .with_hint("Send the rows to its topic or its webhook."));
             }
+            Some(target)
+                if let Some(view) = self.engine.find_relation(&target.table, &self.search_path)
+                    && view.has_retention() =>
+            {
+                let message = format!("cannot change the materialized view {}", target.table);
+                return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message));
+            }
             Some(target) => self
                 .takes_write(&target)
                 .then_some(PostgresStatement::Write {

@@ -429,7 +429,10 @@ impl SourceDecoder {
         conventions: Conventions,
     ) -> Result<Value> {
         let column = &self.columns[index];
+        let is_quoted_document =
+            conventions == Conventions::TableRows && column.kind == Type::Jsonb;
         if !conventions.is_debezium()
+            && !is_quoted_document
             && let Some(value) = shortcuts::convert(json, column.kind)
         {
             let is_final = column.modifier < 0 && !value.is_null();

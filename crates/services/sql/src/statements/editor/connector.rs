@@ -363,7 +363,8 @@ impl Editor<'_> {
             .any(|it| it.schema == schema && !it.is_deliverable() && !it.is_unlisted())
         {
             self.warnings.push(format!(
-                "the sink leaves out the plain views and the sources in {schema}, and any view with retention"
+                "the sink leaves out the plain views and the sources in {schema}, and any view \
+                 with retention"
             ));
         }
     }

@@ -70,7 +70,9 @@ impl MaterializedViews {
             warnings.extend(self.check_succession(previous, &new).await?);
             warnings.extend(state_warning(&new, &extents));
             if previous.retained.is_some() {
-                warnings.push("a view with retention keeps its events, so the new query applies only to later ones".to_owned());
+                warnings.push(
+                    "a view with retention applies its new query only to later events".to_owned(),
+                );
             }
         }
 
