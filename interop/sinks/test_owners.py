@@ -89,7 +89,7 @@ def test_a_sink_uses_only_what_its_team_may(site: Site, rest: str, reason: str) 
 
 def test_a_team_delivers_events_and_queries(site: Site) -> None:
     site.query("ada", "CREATE SOURCE shop.taps (id int) FROM WEBHOOK")
-    site.run("ada", """produce shop-taps '{"id":7}'""")
+    site.run("ada", 'produce shop-taps {"id":7}')
     site.query("ada", f"CREATE SINK shop.taps FROM shop.taps {INTO}")
     site.query("ada", f"CREATE SINK shop.sums FROM (SELECT sum(id) FROM shop.taps) {INTO}")
     await_rows(site.copy, "SELECT id, sum FROM taps, sums", [(7, 7)])
@@ -103,7 +103,7 @@ def test_a_team_delivers_events_and_queries(site: Site) -> None:
         with pytest.raises(REFUSALS):
             site.query(user, statement)
     site.query("bob", replace)
-    site.run("ada", """produce shop-taps '{"id":1}'""")
+    site.run("ada", 'produce shop-taps {"id":1}')
     await_rows(site.copy, "SELECT sum(id) FROM taps", [(6,)])
     site.query("bob", "DROP SOURCE shop.taps CASCADE")
 
