@@ -344,7 +344,7 @@ fn a_plan_keeps_its_time_zone_and_a_newer_one_is_refused() {
             midnight(&options.zone)
         );
 
-        let newer = stored.replace("\"version\":1", "\"version\":3");
+        let newer = stored.replace("\"version\":1", "\"version\":4");
         assert!(matches!(
             ViewPlan::from_stored(&newer),
             Err(Error::UnreadablePlan(_))
