@@ -26,6 +26,7 @@ mod databases;
 mod deployment;
 mod disks;
 mod dist;
+mod events;
 mod files;
 mod folder;
 mod functions;

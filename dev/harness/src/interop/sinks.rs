@@ -6,7 +6,7 @@ use super::{
 };
 use crate::workspace;
 use anyhow::Result;
-use std::process::Command;
+use std::{path::PathBuf, process::Command};
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     pytest::check(session, &mut python(session.tools), "test_example.py");
@@ -49,13 +49,13 @@ pub(super) fn run_documents(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
-fn python(tools: &Tools) -> Command {
+pub(super) fn python(tools: &Tools) -> Command {
     python_with(tools, "interop/postgres-clients")
 }
 
 /// Two folders of helpers have a module `servers`, so a test gets only one of them.
-fn python_with(tools: &Tools, helpers: &str) -> Command {
-    let libraries = process::python_path([
+pub(super) fn libraries(tools: &Tools, helpers: &str) -> Vec<PathBuf> {
+    vec![
         postgres_clients::packages(tools).join("python"),
         pytest::packages(tools),
         iceberg::libraries(tools),
@@ -66,8 +66,11 @@ fn python_with(tools: &Tools, helpers: &str) -> Command {
         workspace::root().join("interop/connect/iceberg"),
         workspace::root().join("interop/undo"),
         workspace::root().join(helpers),
-    ]);
+    ]
+}
 
+fn python_with(tools: &Tools, helpers: &str) -> Command {
+    let libraries = process::python_path(libraries(tools, helpers));
     let mut python = postgres_clients::python(tools);
     python
         .current_dir(workspace::root().join("interop/sinks"))

@@ -100,6 +100,8 @@ pub(crate) enum Need {
     /// Connectors of third parties, as their makers publish them.
     PublishedPlugins,
     Dbt,
+    /// The Python libraries of services that sign their webhooks.
+    WebhookLibraries,
     /// CSV files that others have published.
     PublicFiles,
     Superset,
@@ -154,6 +156,7 @@ impl Need {
             | Self::SampleDatabase
             | Self::Mongodb
             | Self::Dbt
+            | Self::WebhookLibraries
             | Self::Superset => &[("/usr/bin/pip3", "python3-pip")],
             Self::SecurityClients | Self::CloudEmulators => {
                 &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")]
@@ -279,6 +282,7 @@ impl Need {
             Self::JavaPlugins => interop::java_worker::install(tools),
             Self::PublicFiles => interop::views::install_public_files(tools),
             Self::ConfluentRust => interop::confluent_rust::install(tools),
+            Self::WebhookLibraries => interop::events::install_webhook_libraries(tools),
             Self::Dbt => interop::views::install_dbt(tools),
             Self::Superset => interop::postgres_clients::install_superset(tools),
             Self::Tpch => interop::views::install_tpch(tools),

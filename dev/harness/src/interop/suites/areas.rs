@@ -335,7 +335,13 @@ const AREAS: &[Area] = &[
         reads: &["interop/sources", "interop/undo"],
     },
     Area {
-        suites: &["sinks", "sinks-documents", "sinks-long"],
+        suites: &[
+            "events",
+            "events-kafka",
+            "sinks",
+            "sinks-documents",
+            "sinks-long",
+        ],
         covers: &[
             "crates/connect",
             "crates/connect_api",
@@ -351,6 +357,11 @@ const AREAS: &[Area] = &[
             "interop/sinks",
             "interop/undo",
         ],
+    },
+    Area {
+        suites: &["events", "events-kafka"],
+        covers: &[],
+        reads: &["docs/sql", "interop/events"],
     },
     Area {
         suites: &["streams", "streams-crashes"],

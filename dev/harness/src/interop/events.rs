@@ -1,0 +1,59 @@
+//! Events on their way from sources and webhooks to topics and other sinks. The tests are in
+//! `interop/events`.
+
+use super::{
+    broker::Kind,
+    process,
+    provision::{self, Tools},
+    pytest,
+    session::Session,
+    sinks,
+};
+use crate::workspace;
+use anyhow::Result;
+use std::{path::PathBuf, process::Command};
+
+/// These judge the signatures of webhooks.
+const WEBHOOK_LIBRARIES: [&str; 3] = [
+    "slack-sdk==3.53.0",
+    "standardwebhooks==1.4.2",
+    "stripe==17.2.0",
+];
+
+pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
+    pytest::check(session, &mut python(session.tools), ".");
+    Ok(())
+}
+
+pub(super) fn run_on_kafka(session: &mut Session<'_>) -> Result<()> {
+    let settings = [("group.initial.rebalance.delay.ms", "0")];
+    let kafka = session.broker_of(Kind::Kafka, "kafka", &settings)?;
+
+    let mut python = python(session.tools);
+    python.env("KAFKA", &kafka.address);
+    pytest::check(session, &mut python, "test_cluster.py");
+    Ok(())
+}
+
+pub(super) fn install_webhook_libraries(tools: &Tools) -> Result<()> {
+    provision::python_packages(&webhook_libraries(tools), &WEBHOOK_LIBRARIES)
+}
+
+fn webhook_libraries(tools: &Tools) -> PathBuf {
+    tools.root.join("webhook-libraries")
+}
+
+fn python(tools: &Tools) -> Command {
+    let mut libraries = sinks::libraries(tools, "interop/postgres-clients");
+    libraries.extend([
+        tools.registry_clients().join("python"),
+        webhook_libraries(tools),
+        workspace::root().join("interop/sinks"),
+    ]);
+
+    let mut python = sinks::python(tools);
+    python
+        .current_dir(workspace::root().join("interop/events"))
+        .env("PYTHONPATH", process::python_path(libraries));
+    python
+}
