@@ -52,6 +52,8 @@ pub fn run(arguments: &[String]) -> Result<()> {
     match name.as_str() {
         "adhoc" => adhoc::run(rest),
         "views" => views::run(rest),
+        "large-tables" => views::run_large_tables(rest),
+        "event-delay" => views::run_event_delay(rest),
         "large-views" => views::run_large(rest),
         "sources" => sources::run(rest),
         "all" => all::run(&all::Options::parse(rest)?),

@@ -73,11 +73,13 @@ cargo xtask COMMAND
           --records N  --seconds N  --tpch-scale N  --only scans|tpch|large
   bench views            materialized views: cost of a change, delay, large state, TPC-H beside Flink
   bench large-views      the backfill of a large join and reads by index, beside PostgreSQL
+  bench large-tables     a scan of a large table and its room on disk, beside PostgreSQL
+  bench event-delay      the delay of a filter and a lookup from topic to topic
   bench rust-clients     our client for Rust beside Confluent's
   bench sources          a database as a source: memory, room, delay, and cost beside a plain connector
   bench sql-queries      SQL queries beside Apache Flink and DuckDB, and idle queries
           --runs N  --events N  --commit-ms N  --idle N  --idle-seconds N  --only TEXT,TEXT  --peers yes|no
-          --format json|avro|protobuf  --bids narrow|wide
+          --format json|avro|protobuf  --bids narrow|wide  --dialect ksql|postgres
   bench report           a table and a chart of the last run of each single benchmark
           --docs                    put them into docs/performance.md
   bench trickle          the tutorial's example at 100 orders a second: processor time, writes, delay and memory

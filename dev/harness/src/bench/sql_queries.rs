@@ -15,8 +15,11 @@
 //!
 //! With `--format avro` or `protobuf`, Mainstem alone reads and writes that format, with schemas in
 //! a registry.
+//!
+//! With `--dialect postgres`, Mainstem runs sinks in place of ksqlDB's persistent queries.
 
 mod format;
+mod sinks;
 mod width;
 mod workload;
 
@@ -61,8 +64,15 @@ const CHECKPOINT_MS: u32 = 2000;
 /// How long idle queries rest before they are measured.
 const SETTLING: Duration = Duration::from_secs(10);
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Dialect {
+    Ksql,
+    Postgres,
+}
+
 #[derive(Debug)]
 pub(crate) struct Options {
+    dialect: Dialect,
     runs: u32,
     events: u64,
     /// The interval of commits and of Flink's checkpoints, if not the default.
@@ -79,6 +89,7 @@ impl Options {
     pub(crate) fn parse(arguments: &[String]) -> Result<Self> {
         let sides = vec![Side::Mainstem, Side::Peer, Side::Limit];
         let mut options = Self {
+            dialect: Dialect::Ksql,
             runs: 2,
             events: 1_000_000,
             commit_ms: None,
@@ -102,6 +113,8 @@ impl Options {
                 ("--format", "json") => options.format = Format::Json,
                 ("--format", "avro") => options.format = Format::Avro,
                 ("--format", "protobuf") => options.format = Format::Protobuf,
+                ("--dialect", "ksql") => options.dialect = Dialect::Ksql,
+                ("--dialect", "postgres") => options.dialect = Dialect::Postgres,
                 ("--bids", "narrow") => options.width = Width::Narrow,
                 ("--bids", "wide") => options.width = Width::Wide,
                 ("--idle", _) => options.idle = value.parse()?,
@@ -113,6 +126,13 @@ impl Options {
             }
         }
 
+        if options.dialect == Dialect::Postgres {
+            options.idle = 0;
+            ensure!(
+                options.commit_ms.is_none(),
+                "`--commit-ms` needs `--dialect ksql`"
+            );
+        }
         if options.format != Format::Json {
             (options.sides, options.idle) = (vec![Side::Mainstem], 0);
         }
@@ -143,6 +163,9 @@ impl Options {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let queries: Vec<usize> = (0..QUERIES.len())
         .filter(|index| options.wants(QUERIES[*index].name))
+        .filter(|index| {
+            options.dialect == Dialect::Ksql || sinks::text_of(&QUERIES[*index]).is_some()
+        })
         .collect();
     let has_idle = options.idle > 0 && options.wants("idle");
     ensure!(has_idle || !queries.is_empty(), "`--only` matches no query");
@@ -160,7 +183,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let peer = format!("Flink {FLINK}");
     let limit = format!("DuckDB {DUCKDB}");
     let mut results = Results::new(Part {
-        name: "sql",
+        name: match options.dialect {
+            Dialect::Ksql => "sql",
+            Dialect::Postgres => "events",
+        },
         peer: &peer,
         limit: &limit,
     });
@@ -170,6 +196,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         || registry::start_server(&broker.address, &[], &folder.join("registry.log"));
     let registry = (format != Format::Json).then(start_registry).transpose()?;
     let mut bench = Bench {
+        dialect: options.dialect,
         tools,
         registry,
         broker,
@@ -196,6 +223,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 struct Bench {
+    dialect: Dialect,
     tools: Tools,
     /// Its process and its URL, if the format needs one.
     registry: Option<(Process, String)>,
@@ -415,6 +443,17 @@ impl Bench {
         settings.extend(registry.as_deref());
 
         let server = start_server(&self.broker, port, &self.folder, &settings)?;
+        let declarations = match self.dialect {
+            Dialect::Ksql => self.streams_and_table(input),
+            Dialect::Postgres => sinks::sources(input, self.format, self.width),
+        };
+        for statement in declarations {
+            execute(port, &statement)?;
+        }
+        Ok((server, port))
+    }
+
+    fn streams_and_table(&self, input: &str) -> [String; 3] {
         let format = self.format.name();
         let with = |topic| {
             format!(
@@ -422,29 +461,21 @@ impl Bench {
                  timestamp='ts');"
             )
         };
-        execute(
-            port,
-            &format!(
+        [
+            format!(
                 "CREATE STREAM bids (auction STRING KEY, {}) {}",
                 self.width.bid_columns(),
                 with("bids")
             ),
-        )?;
-        execute(
-            port,
-            &format!(
+            format!(
                 "CREATE TABLE auctions (id STRING PRIMARY KEY, {AUCTION_COLUMNS}) {}",
                 with("auctions")
             ),
-        )?;
-        execute(
-            port,
-            &format!(
+            format!(
                 "CREATE STREAM openings (id STRING KEY, {AUCTION_COLUMNS}) {}",
                 with("auctions")
             ),
-        )?;
-        Ok((server, port))
+        ]
     }
 
     fn broker_seconds(&self) -> Result<f64> {
@@ -458,10 +489,15 @@ impl Bench {
         let kind = if query.is_table { "TABLE" } else { "STREAM" };
         let before = processor_seconds(server.pid())?;
         let mut broker_before = self.broker_seconds()?;
-        let create = format!(
-            "CREATE {kind} result WITH (kafka_topic='{output}') AS {};",
-            input.text_of(query.mainstem)
-        );
+        let create = match (self.dialect, sinks::text_of(query)) {
+            (Dialect::Postgres, Some(select)) => {
+                sinks::create(&input.text_of(select), &output, self.format)
+            }
+            _ => format!(
+                "CREATE {kind} result WITH (kafka_topic='{output}') AS {};",
+                input.text_of(query.mainstem)
+            ),
+        };
         let set = self
             .commit_ms
             .map(|interval| format!("SET 'commit.interval.ms' = '{interval}'; "));

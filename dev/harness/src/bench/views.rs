@@ -1,17 +1,19 @@
-//! Materialized views, beside Flink SQL and PostgreSQL. The measurements are in
-//! `interop/postgres-clients/bench_views.py` and `bench_large_views.py`.
+//! Materialized views, tables and sinks, beside Flink SQL and PostgreSQL. The measurements are the
+//! scripts `interop/postgres-clients/bench_*.py`.
 
 use super::{
     results::{Part, Results},
     script,
 };
 use crate::interop::{
-    broker, postgres_clients,
+    broker, postgres_clients, process,
     provision::{self, Need},
     sql_peers::{self, FLINK},
     views::install_tpch,
 };
 use anyhow::Result;
+
+const POSTGRES: &str = "PostgreSQL 15";
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let tools = provision::provision(&[Need::PostgresClients, Need::SqlPeers])?;
@@ -34,15 +36,34 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
 }
 
 pub(crate) fn run_large(arguments: &[String]) -> Result<()> {
-    let tools = provision::provision(&[Need::PostgresClients])?;
+    run_script("large-views", "bench_large_views.py", POSTGRES, arguments)
+}
+
+pub(crate) fn run_large_tables(arguments: &[String]) -> Result<()> {
+    run_script("large-tables", "bench_large_tables.py", POSTGRES, arguments)
+}
+
+pub(crate) fn run_event_delay(arguments: &[String]) -> Result<()> {
+    run_script("event-delay", "bench_event_delay.py", "", arguments)
+}
+
+fn run_script(name: &str, file: &str, peer: &str, arguments: &[String]) -> Result<()> {
+    let tools = provision::provision(&[Need::PostgresClients, Need::PythonClient])?;
     broker::build()?;
 
+    let libraries = process::python_path([
+        postgres_clients::packages(&tools).join("python"),
+        tools.python_packages(),
+    ]);
     let mut python = postgres_clients::python(&tools);
-    python.arg("bench_large_views.py").args(arguments);
+    python
+        .env("PYTHONPATH", libraries)
+        .arg(file)
+        .args(arguments);
 
     let mut results = Results::new(Part {
-        name: "large-views",
-        peer: "PostgreSQL 15",
+        name,
+        peer,
         limit: "",
     });
     script::run(&mut python, &mut results)?;

@@ -15,6 +15,22 @@ pub(super) struct Group {
 
 pub(super) const GROUPS: &[Group] = &[
     Group {
+        name: "events",
+        title: "Sinks from topic to topic",
+        command: "sql-queries --dialect postgres",
+        size: "--runs 2",
+        smoke_size: "--runs 1 --events 10000",
+        seconds: 200,
+    },
+    Group {
+        name: "event-delay",
+        title: "The delay of those sinks",
+        command: "event-delay",
+        size: "--seconds 15",
+        smoke_size: "--seconds 1",
+        seconds: 45,
+    },
+    Group {
         name: "views",
         title: "Materialized views",
         command: "views queries change panels cores servers load",
@@ -29,6 +45,14 @@ pub(super) const GROUPS: &[Group] = &[
         size: "--rows 1000000",
         smoke_size: "--rows 2000",
         seconds: 600,
+    },
+    Group {
+        name: "large-tables",
+        title: "A large table",
+        command: "large-tables",
+        size: "--rows 5000000",
+        smoke_size: "--rows 2000",
+        seconds: 180,
     },
     Group {
         name: "sql",

@@ -258,9 +258,11 @@ impl Digest {
     /// be in quotes.
     fn add_row(&mut self, price: u64, row: impl FnOnce() -> String) {
         let checksum = price.is_multiple_of(SAMPLE).then(|| {
-            let row = row().to_ascii_lowercase().replace('"', "");
-            let mut members: Vec<_> = row.trim_matches([' ', '{', '}']).split(',').collect();
+            let row = row().to_ascii_lowercase().replace(['"', ' '], "");
+            let mut members: Vec<_> = row.trim_matches(['{', '}']).split(',').collect();
             members.sort_unstable();
+            // A sink has the auction in both key and value.
+            members.dedup();
             hash(&members.join(","))
         });
         self.add(price, checksum.unwrap_or(0));
@@ -305,7 +307,7 @@ impl Query {
                 .nth(1)?;
             rest.split([',', '}'])
                 .next()?
-                .trim_matches('"')
+                .trim_matches([' ', '"'])
                 .parse()
                 .ok()
         };
