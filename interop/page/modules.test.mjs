@@ -1,7 +1,9 @@
 // The page's modules that need no browser.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { described, typeText } from "../../crates/services/sql/page/sql/entities.js";
+import { mayHaveSecret } from "../../crates/services/sql/page/sql/history.js";
 import { LiveRows } from "../../crates/services/sql/page/sql/live-rows.js";
 import { indented } from "../../crates/services/sql/page/sql/row.js";
 import { Rows, cells, readable } from "../../crates/services/sql/page/sql/rows.js";
@@ -22,6 +24,28 @@ test("only the padding of an undeclared scale is hidden", () => {
     (json) => readable(json, { name: "N", type: "DECIMAL" }).text,
   );
   assert.deepEqual(texts, ["10", "10.5", "10.50"]);
+});
+
+test("the history keeps nothing that the server takes for a secret", () => {
+  const file = new URL("../../crates/connect_api/src/secrets/names.rs", import.meta.url);
+  const [lists] = readFileSync(file, "utf8").split(" fn ");
+  const names = [...lists.matchAll(/"(.+)",/g)].map(([, name]) => name);
+  assert.ok(names.includes("token"));
+
+  const sink = (option) => `CREATE SINK s FROM t INTO HTTP (${option});`;
+  for (const option of [
+    ...names.flatMap((name) => [`${name} = 'x'`, `'a.${name}'='x'`]),
+    "headers = 'Authorization: Bearer x'",
+    "url = 'postgres://ada:x@h/shop'",
+    "url = 'https://h/hooks/k3j9x0qpw7zmd1ab'",
+    "url = 'https://h/run?code=x'",
+  ]) {
+    assert.ok(mayHaveSecret(sink(option)), option);
+  }
+  for (const option of ["key = 'id'", "password = SECRET 'env:A'", "url = 'https://h:80/orders'"]) {
+    assert.ok(!mayHaveSecret(sink(option)), option);
+  }
+  assert.ok(!mayHaveSecret("SELECT * FROM trades WHERE token = 'ETH'"));
 });
 
 test("times are readable", () => {

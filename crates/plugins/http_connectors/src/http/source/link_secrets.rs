@@ -7,6 +7,8 @@ use connect_api::record::SourceOffset;
 use serde_json::Value;
 
 const PLACEHOLDER: &str = "${configured}";
+/// This differs from `connect_api::secrets`, and can never lose a word: stored positions have
+/// placeholders for these parameters.
 const SECRET_WORDS: [&str; 9] = [
     "key",
     "token",
