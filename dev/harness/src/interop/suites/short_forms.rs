@@ -51,6 +51,20 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
         ],
     },
     ShortForm {
+        name: "events-quick",
+        checks: &[
+            "are_upserts",
+            "bad_records_are_kept",
+            "closed_windows",
+            "keep_key_order",
+            "life_of_a_sink",
+            "test_all_types_come_back_as_postgres_has_them",
+            "test_iceberg_and_parquet_have_the_types",
+            "test_source_columns.py::",
+            "test_webhooks.py::",
+        ],
+    },
+    ShortForm {
         name: "health-quick",
         checks: &[
             "console/health.test.mjs::a new platform raises no alert",
