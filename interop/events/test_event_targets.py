@@ -153,6 +153,20 @@ def test_a_replacement_adds_a_column_and_repeats_nothing(dev: Dev, clicks: str) 
             dev.query(f"{statement} SINK {clicks}")
 
 
+def test_a_new_filter_does_not_move_events_to_another_table(dev: Dev, clicks: str) -> None:
+    lake = Iceberg()
+    dev.query(f"CREATE SINK lake FROM {clicks} INTO {lake.into}")
+    await_ids(lambda: lake.read(clicks), [1, 2, 2])
+
+    replace = f"CREATE OR REPLACE SINK lake FROM (SELECT * FROM {clicks} WHERE id > 3) INTO "
+    with pytest.raises(psycopg.Error, match=f"table = '{clicks}'"):
+        dev.query(replace + lake.into)
+    dev.query(replace + lake.into.replace("(", f"(table = '{clicks}', ", 1))
+    send(dev, clicks, [3, 4])
+    await_ids(lambda: lake.read(clicks), [1, 2, 2, 4])
+    dev.query("DROP SINK lake")
+
+
 def test_a_query_that_updates_keeps_a_table_equal(dev: Dev, postgres: Server, clicks: str) -> None:
     sink = f"""SINK {clicks} FROM (SELECT id, count(*) n FROM {clicks} GROUP BY id)
         INTO JDBC (url = '{postgres.url}')"""

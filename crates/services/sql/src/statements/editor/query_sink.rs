@@ -71,6 +71,7 @@ impl Editor<'_> {
         }
         if let Some(old) = old {
             succeed(old, &mut connector)?;
+            check_target_stays(create, old, &connector)?;
         }
 
         self.warnings.extend(plain_secrets(&create.options));
@@ -175,6 +176,27 @@ fn succeed(old: &ManagedConnector, new: &mut ManagedConnector) -> Result<()> {
     new.privileges = old.privileges.clone();
     if old.delivers_events() || (&old.settings, &old.role) == (&new.settings, &new.role) {
         new.id = old.id;
+    }
+    Ok(())
+}
+
+/// The default target is named after the relation, or for a query after the sink. So a new filter
+/// would send later events to another table than the earlier ones.
+fn check_target_stays(
+    create: &CreateSink,
+    old: &ManagedConnector,
+    new: &ManagedConnector,
+) -> Result<()> {
+    let is_named = create.options.iter().any(|(name, _)| name == "table");
+    if let Role::QuerySink { target: before, .. } = &old.role
+        && let Role::QuerySink { target: now, .. } = &new.role
+        && before != now
+        && !is_named
+    {
+        let message = format!("the replacement would write to {now}, and no longer to {before}");
+        return Err(
+            unsupported(message).with_hint(format!("Name its target, as in table = '{before}'."))
+        );
     }
     Ok(())
 }
