@@ -248,6 +248,11 @@ impl Clients {
         }
         warn(properties.apply_to_consumer(&mut config, &mut own))?;
         own.auto_commit_interval = None;
+        if connector.contains_key(connect_api::table_sink::EVENT_TARGET) {
+            // SQL's sinks deliver each event once, whatever the worker's other sinks do.
+            own.isolation = IsolationLevel::ReadCommitted;
+            own.on_out_of_range = consumer::OnOutOfRange::Earliest;
+        }
 
         let cluster = self
             .connect(

@@ -67,7 +67,8 @@ pub(super) fn parse_options(with: &[(String, String)]) -> Result<ViewOptions> {
     for (name, value) in with {
         match name.as_str() {
             "delivery" => {
-                delivery = Given { name, value }.one_of(&Delivery::ALL.map(|it| (it.name(), it)))?
+                delivery =
+                    Given { name, value }.one_of(&Delivery::ALL.map(|it| (it.name(), it)))?;
             }
             "connector" => connector = Some(value.clone()),
             _ => others.push((name.clone(), value.clone())),
@@ -86,10 +87,14 @@ pub(super) fn parse_options(with: &[(String, String)]) -> Result<ViewOptions> {
     sink.encoding = ValueEncoding::ConnectorRows {
         is_columnar: delivery == Delivery::ColumnarEvents,
     };
+    // Events keep the timestamps that their source has accepted.
+    let any_distance = i64::MAX.to_string();
     sink.topic_settings = [
         (RETENTION, "-1"),
         ("cleanup.policy", "delete"),
         ("retention.bytes", "-1"),
+        ("message.timestamp.before.max.ms", any_distance.as_str()),
+        ("message.timestamp.after.max.ms", any_distance.as_str()),
     ]
     .map(|(name, value)| (name.to_owned(), value.to_owned()))
     .into();

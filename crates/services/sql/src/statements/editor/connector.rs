@@ -283,7 +283,8 @@ impl Editor<'_> {
         if connector.delivers_events() {
             self.warnings.push(format!(
                 "a new sink in the place of {} starts anew, and repeats events in its target; \
-                 only CREATE OR REPLACE SINK goes on where one has ended",
+                 only CREATE OR REPLACE SINK goes on where one has ended, and keeps the events \
+                 that are not delivered yet",
                 connector.full_name()
             ));
         }
