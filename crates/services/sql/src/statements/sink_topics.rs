@@ -39,6 +39,11 @@ pub(super) fn check_outputs(
     if view.plan.emits() {
         check_appendable(scope, topic)?;
     }
+    if options.retention_ms.is_some() {
+        // The view changes its topic's settings, and shows all its records.
+        let rights = [Operation::Create, Operation::Read].map(|it| it.on_topic(topic));
+        scope.execution.require(rights.into())?;
+    }
     if options.retention_ms.is_some() && scope.objects().writers_of(topic).next().is_some() {
         return Err(Error::new(
             codes::DUPLICATE_TABLE,

@@ -97,8 +97,12 @@ impl Planner<'_> {
         if let Some(old) = old {
             self.edit_below_readers(old, text, Change::CreateView(create))?;
         } else {
-            // A view that an earlier step has dropped finds its state by its topic.
-            if let Some(topic) = running.as_deref().and_then(topic_of)
+            // A view that an earlier step has dropped finds its state by its topic. One with a
+            // retention starts anew, and so needs another.
+            if let Some(topic) = running
+                .as_deref()
+                .filter(|it| !it.has_retention())
+                .and_then(topic_of)
                 && create.options.iter().all(|(name, _)| name != TOPIC)
             {
                 create.options.push((TOPIC.to_owned(), topic.to_owned()));
