@@ -79,7 +79,7 @@ impl Screen {
         for step in &self.steps {
             match step {
                 Operation::Map(expressions) => {
-                    row = self.evaluator.values(expressions, &mut row)?
+                    row = self.evaluator.values(expressions, &mut row)?;
                 }
                 Operation::Filter(conditions)
                     if !self.evaluator.satisfies(conditions, &mut row)? =>

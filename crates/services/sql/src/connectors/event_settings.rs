@@ -63,7 +63,7 @@ pub(crate) fn event_settings(
         }
         // For that connector, 0 means never.
         ("files", Some(interval)) if interval.parse() == Ok(0) => {
-            set("rotate.schedule.interval.ms", "1")
+            set("rotate.schedule.interval.ms", "1");
         }
         ("files", Some(interval)) => set("rotate.schedule.interval.ms", &interval),
         (_, Some(_)) => {

@@ -46,10 +46,10 @@ pub(super) fn parse_kafka_sink(with: &[(String, String)]) -> Result<ViewOptions>
             "envelope" => {
                 sink.envelope = Some(
                     given.one_of(&[("append", Envelope::Append), ("upsert", Envelope::Upsert)])?,
-                )
+                );
             }
             "replicas" | "on_error" | "dead_letter_topic" | "max_state_bytes" | "accept_loss" => {
-                view.set(given)?
+                view.set(given)?;
             }
             _ => {
                 return Err(invalid(format!("there is no option {name}"))

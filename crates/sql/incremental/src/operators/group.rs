@@ -161,10 +161,10 @@ pub(super) fn add_to_totals(
 ) -> Result<()> {
     match (method, arguments) {
         (Method::Totals(_, moments) | Method::Subtotals(moments), _) => {
-            totals.add(*moments, arguments, weight)
+            totals.add(*moments, arguments, weight);
         }
         (Method::MergedTotals(..), [subtotals]) => {
-            totals.merge(subtotals, weight).ok_or(DAMAGED)?
+            totals.merge(subtotals, weight).ok_or(DAMAGED)?;
         }
         (Method::WeightedTotals(_, moments), [arguments @ .., rows]) => {
             totals.add(*moments, arguments, multiply(rows.as_int(), weight)?);

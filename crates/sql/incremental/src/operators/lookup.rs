@@ -244,7 +244,7 @@ impl Operator for Lookup {
             };
             match self.waiting {
                 WaitingRows::ByOrigin(_) if self.join.is_unique[1] => {
-                    self.pair_with_cache(row, copies, context)?
+                    self.pair_with_cache(row, copies, context)?;
                 }
                 _ => self.pair(Change::new(row, copies), context)?,
             }

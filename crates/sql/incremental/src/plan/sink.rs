@@ -118,6 +118,7 @@ fn refusal(message: String) -> Error {
 }
 
 /// Why a result can change, and how to get events instead.
+#[derive(Clone, Copy)]
 struct Update {
     cause: &'static str,
     remedy: &'static str,

@@ -108,7 +108,7 @@ impl Planner<'_> {
             let operation = &self.nodes[node].operation;
             match operation {
                 Operation::Map(values) if let Some(input) = values[column].as_column() => {
-                    column = input
+                    column = input;
                 }
                 Operation::Filter(_) => {}
                 _ => break,

@@ -67,7 +67,7 @@ impl Layout {
             };
             match source.expression_of(column) {
                 Some(expression) => {
-                    generated.push((target, expression.compiled.renumbered(&input_position)))
+                    generated.push((target, expression.compiled.renumbered(&input_position)));
                 }
                 None => fields.push(target),
             }
