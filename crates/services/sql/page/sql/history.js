@@ -7,14 +7,14 @@ const MOST = 200;
 const OPTION = /(?<![\w.-])([\w.-]+)['"`]?\s*=(?!\s*SECRET\b)/gi;
 /** Parts of the names of secrets, without their dots, hyphens and underscores. */
 const SECRET_NAME =
-  /pass(word|phrase)|pwd|secret|credential|jaas|token|private|authorization|header|userinfo|connectionstring|(access|account|api|keystore|ssl)key|keyfile/i;
+  /passw|passphrase|pwd|cookie|signature|secret|credential|jaas|token|private|authorization|header|userinfo|connectionstring|(access|account|api|keystore|ssl)key|keyfile/i;
 /** An address with a login, with parameters, or with a long word in its path. */
 const SECRET_ADDRESS = /:\/\/[^\s']*?(:[^\s':]*@|\?|\/\w{16}|\/[\da-f-]{32}|\/hooks\/catch\/)/i;
 const DEFINITION = /\b(CREATE|ALTER|SET|DEFINE)\b/i;
 
 /**
  * Text that may have a secret is never kept. A draft has not reached the server, whose rule is in
- * `connect_api::secrets`. So this one is coarser, and a test holds it to all names of that rule.
+ * `connect_api::secrets`. So this one is coarser, and a test holds it to that rule's settings.
  */
 export function mayHaveSecret(text) {
   if (!DEFINITION.test(text)) return false;
