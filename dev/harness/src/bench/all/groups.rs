@@ -24,7 +24,7 @@ pub(super) const GROUPS: &[Group] = &[
     },
     Group {
         name: "event-delay",
-        title: "The delay of those sinks",
+        title: "The delay of sinks",
         command: "event-delay",
         size: "--seconds 15",
         smoke_size: "--seconds 1",
