@@ -139,16 +139,19 @@ impl Control {
         self.alignment_timeout.due_ms()
     }
 
-    pub(super) fn has_read_enough(&self, job: &ViewJob, now_ms: i64) -> bool {
-        let is_backfill = self.report.completed == 0;
-        let is_overdue = self.records > 0 && now_ms - self.report.began_ms >= MAX_READING_MS;
+    pub(super) fn max_records(job: &ViewJob) -> usize {
         // Each epoch costs several workers some transactions.
         let has_cheap_epochs = job.plan.partitions() == 1 && job.plan.takes_origins(0);
-        let max_records = if has_cheap_epochs {
+        if has_cheap_epochs {
             MAX_EPOCH_EVENTS
         } else {
             MAX_EPOCH_RECORDS
-        };
+        }
+    }
+
+    pub(super) fn has_read_enough(&self, max_records: usize, now_ms: i64) -> bool {
+        let is_backfill = self.report.completed == 0;
+        let is_overdue = self.records > 0 && now_ms - self.report.began_ms >= MAX_READING_MS;
         self.records >= max_records || (is_overdue && !is_backfill)
     }
 }
@@ -169,7 +172,7 @@ mod tests {
                 report,
                 ..Control::default()
             };
-            control.has_read_enough(now_ms)
+            control.has_read_enough(MAX_EPOCH_RECORDS, now_ms)
         };
 
         assert!(has_read_enough(1, 1, MAX_READING_MS));

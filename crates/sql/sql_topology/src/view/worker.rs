@@ -463,7 +463,7 @@ impl Epochs {
     fn read(&mut self, context: &mut Context<'_, '_>) -> Result<Turn> {
         if !self
             .control
-            .has_read_enough(&self.job, context.task.wall_time())
+            .has_read_enough(Control::max_records(&self.job), context.task.wall_time())
             && !self.is_frozen()
         {
             let is_completing = self.control.is_completing;
