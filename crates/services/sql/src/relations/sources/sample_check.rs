@@ -3,7 +3,10 @@ use super::decoder::{BadRecords, SourceDecoder};
 use crate::catalog::source::RecordFormat;
 use query::{Result, quote_identifier};
 use schema::SchemaId;
-use std::collections::BTreeSet;
+use std::{
+    collections::BTreeSet,
+    panic::{AssertUnwindSafe, catch_unwind},
+};
 use streams::InputRecord;
 
 /// A warning lists so many fields.
@@ -11,6 +14,14 @@ const MAX_LISTED_FIELDS: usize = 20;
 
 /// Returns the warnings beside the decoder's findings. It blocks on the registry.
 pub(crate) fn check(decoder: &SourceDecoder, sample: &[(i32, InputRecord)]) -> Result<Vec<String>> {
+    // The comparison only advises, so a bug in a decoder must not refuse the declaration.
+    catch_unwind(AssertUnwindSafe(|| compare(decoder, sample))).unwrap_or_else(|_| {
+        let warning = "the columns were not compared with records, because of a bug in the server";
+        Ok(vec![warning.to_owned()])
+    })
+}
+
+fn compare(decoder: &SourceDecoder, sample: &[(i32, InputRecord)]) -> Result<Vec<String>> {
     let mut warnings = Vec::from_iter(bad_records(decoder, sample)?);
     warnings.extend(absent_columns(decoder, sample));
     Ok(warnings)
