@@ -5,6 +5,8 @@
 //!
 //! - Replicas that are in sync have the same records.
 //! - A record survives the first cut if one disk has it, and its broker reaches the others in time.
+//!
+//! With flushed logs, nothing may be lost, and two brokers must go on without the third.
 use crate::{
     clients::{Operator, Shared, TOPIC},
     layout::{BROKERS, Layout},
@@ -33,29 +35,61 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 #[error("the operator has waited {TIMEOUT:?} for {0}")]
 struct Timeout(&'static str);
 
-/// With an odd seed, one broker reaches the others only when they have gone on without it.
+/// The seeds take turns among these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Case {
+    /// The checkpoints of the high watermarks tell each broker what it has lost.
+    KnownLosses,
+    /// The same, and one broker reaches the others only when they have gone on without it.
+    LateBroker,
+    /// The power fails before those checkpoints, so only a comparison shows the longest log.
+    UnknownLosses,
+    /// Logs are flushed, the brokers are the controllers, and one machine stays off.
+    TwoReturn,
+    /// The same, and one of the two starts from an earlier copy of its disk.
+    OldDisk,
+}
+
+impl Case {
+    const ALL: [Self; 5] = [
+        Self::KnownLosses,
+        Self::LateBroker,
+        Self::UnknownLosses,
+        Self::TwoReturn,
+        Self::OldDisk,
+    ];
+
+    fn is_flushed(self) -> bool {
+        matches!(self, Self::TwoReturn | Self::OldDisk)
+    }
+}
+
 pub(crate) fn run(seed: u64) -> Outcomes {
     run::record_panics();
     system::simulate(seed);
     let mut random = Random::new(seed);
     let network = World::network(&mut random, SLOWEST_PACKET);
-    let layout = Layout::choose(&mut random, Scenario::Power);
-    let mut world = World::with_layout(&mut random, network, layout, false);
+    let case = Case::ALL[seed as usize % Case::ALL.len()];
+    let mut layout = Layout::choose(&mut random, Scenario::Power);
+    if case.is_flushed() {
+        layout.controllers = BROKERS.into();
+    }
+    let mut world = World::with_layout(&mut random, network, layout, case.is_flushed());
 
-    let late = (!seed.is_multiple_of(2)).then_some(VICTIM);
-    let mut violations = play(&mut world, late).unwrap_or_else(|error| vec![error.to_string()]);
+    let mut violations =
+        play(&mut world, case, &mut random).unwrap_or_else(|error| vec![error.to_string()]);
     violations.extend(run::take_panics());
 
     Outcomes {
         violations,
         trace: world.network.trace(),
-        summary: format!("{PARTITIONS} partitions have lost power on all brokers"),
+        summary: format!("{PARTITIONS} partitions have lost power on all brokers: {case:?}"),
         log: vec![(Duration::ZERO, world.layout.to_string())],
     }
 }
 
 /// Returns the promises that were broken.
-fn play(world: &mut World, late: Option<i32>) -> Result<Vec<String>, Timeout> {
+fn play(world: &mut World, case: Case, random: &mut Random) -> Result<Vec<String>, Timeout> {
     wait_until_whole(world)?;
     let creation = operator(world).create(TOPIC, PARTITIONS);
     finish(world, "the topic", creation)?;
@@ -63,7 +97,12 @@ fn play(world: &mut World, late: Option<i32>) -> Result<Vec<String>, Timeout> {
     // It gives each record another value.
     let shared = Shared::default();
     write_records(world, &shared)?;
-    cut_power(world);
+    if case.is_flushed() {
+        return return_without_one(world, case, &shared, random);
+    }
+
+    let late = (case == Case::LateBroker).then_some(VICTIM);
+    cut_power(world, case);
     let survivors: Vec<_> = (0..PARTITIONS)
         .map(|partition| longest_log(world, partition, late))
         .collect();
@@ -73,15 +112,52 @@ fn play(world: &mut World, late: Option<i32>) -> Result<Vec<String>, Timeout> {
     // The second cut meets logs with gaps. A leader can now lose whole leader epochs, whose records
     // its followers must then truncate. So no record is sure to survive.
     write_records(world, &shared)?;
-    cut_power(world);
+    cut_power(world, case);
     recover(world, late)?;
     violations.extend(check(world, &[0; PARTITIONS as usize]));
     Ok(violations)
 }
 
-fn cut_power(world: &mut World) {
-    // The checkpoints of the high watermarks later tell each broker what it has lost.
-    world.run_for(3 * SECOND);
+/// Two machines must take writes after all records from before the cut.
+fn return_without_one(
+    world: &mut World,
+    case: Case,
+    shared: &Shared,
+    random: &mut Random,
+) -> Result<Vec<String>, Timeout> {
+    let off = random.pick(&[0, 1, 2]);
+    let restored = (off + random.pick(&[1, 2])) % BROKERS.len();
+    world.run_for(SECOND);
+    let copy = world.machines[restored].disk.crash(random.number());
+
+    write_records(world, shared)?;
+    cut_power(world, case);
+    let survivors: Vec<_> = (0..PARTITIONS)
+        .map(|partition| longest_log(world, partition, None))
+        .collect();
+    world.machines[off].stay_down(&world.network);
+    if case == Case::OldDisk {
+        world.machines[restored].disk = copy;
+    }
+
+    world.run_for(OUTAGE);
+    restore_power(world, None);
+    write_records(world, shared)?;
+
+    world.machines[off].turn_off(&world.network, world.now + OUTAGE);
+    recover(world, None)?;
+    let expected: Vec<_> = survivors
+        .iter()
+        .map(|count| count + RECORDS_PER_PARTITION)
+        .collect();
+    Ok(check(world, &expected))
+}
+
+fn cut_power(world: &mut World, case: Case) {
+    // Time for the checkpoints of the high watermarks.
+    if matches!(case, Case::KnownLosses | Case::LateBroker) {
+        world.run_for(3 * SECOND);
+    }
 
     for machine in &mut world.machines[..BROKERS.len()] {
         machine.turn_off(&world.network, world.now + OUTAGE);

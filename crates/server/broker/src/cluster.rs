@@ -18,6 +18,8 @@ pub(crate) mod keepalives;
 pub(crate) mod leader_epochs;
 pub(crate) mod lease;
 pub(crate) mod lifecycle;
+pub(crate) mod log_report_message;
+pub(crate) mod log_reports;
 pub(crate) mod metadata_source;
 pub(crate) mod offsets_replicas;
 pub(crate) mod old_disk;

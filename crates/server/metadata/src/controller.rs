@@ -18,6 +18,8 @@ mod elections;
 mod features;
 mod invariants;
 mod leader_epochs;
+mod log_elections;
+mod log_summary;
 mod partition_change;
 mod partitions;
 mod placement;
@@ -35,7 +37,7 @@ mod witness;
 
 pub use brokers::{
     Heartbeat, HeartbeatReply, RegisterBroker, RegisteredBroker, fence_broker, heartbeat,
-    register_broker, register_controller, unregister_broker,
+    register_broker, register_broker_with_logs, register_controller, unregister_broker,
 };
 pub use configs::{
     ConfigAlteration, ConfigOperation, alter_configs, config_operation, incremental_alter_configs,
@@ -46,6 +48,10 @@ pub use features::{
     FeatureUpdate, UpgradeType, bootstrap, cluster_min_in_sync_replicas, update_features,
 };
 pub use invariants::breach;
+pub use log_elections::{
+    FLUSHED_LOGS_MARK, LOG_REPORTS_MARK, LeaderlessLog, LogReport, UncleanStart, awaits_log_reports,
+};
+pub use log_summary::LogSummary;
 pub use partition_change::ElectionType;
 pub use partitions::{
     AlterPartition, AlteredPartition, ElectedPartition, InSyncReplica, alter_partition,

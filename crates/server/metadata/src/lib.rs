@@ -38,6 +38,9 @@ pub use image::{
 pub use protocol::MetadataRecord as Record;
 pub use topic::{DirectoryId, LeaderRecoveryState, Partition, Topic};
 
+/// The id of a topic, and the index of one of its partitions.
+pub type PartitionKey = (base::TopicId, i32);
+
 /// Names of the finalized features that decisions look at.
 pub mod feature {
     /// The format of metadata records.

@@ -11,6 +11,7 @@ use crate::{
     checkpoint::{self, Offsets},
     cleaner::CleanedOffsets,
     damaged_places::report,
+    flushed_logs::FlushedLogs,
     fs::{self, FileSystem},
     last_run::LastRun,
     names,
@@ -56,6 +57,7 @@ pub(crate) struct Directory {
     listener: Mutex<Option<Listener>>,
     flush_listener: OnceLock<FlushListener>,
     pub(crate) last_run: LastRun,
+    pub(crate) flushed_logs: Mutex<FlushedLogs>,
     /// A log has lost records since the last run.
     has_lost: AtomicBool,
     /// Whether logs keep their removed records for an undo.
@@ -124,6 +126,7 @@ impl Directory {
             listener: Mutex::default(),
             flush_listener: OnceLock::new(),
             last_run: LastRun::default(),
+            flushed_logs: Mutex::default(),
             has_lost: AtomicBool::new(false),
             keeps_removed: AtomicBool::new(false),
             wal,

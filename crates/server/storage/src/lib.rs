@@ -52,6 +52,7 @@ mod directory;
 mod epochs;
 mod error;
 mod file_records;
+mod flushed_logs;
 mod flusher;
 mod former_names;
 pub use host::files as fs;

@@ -268,8 +268,21 @@ impl Log {
     }
 
     /// Takes effect with the next append or the next round of retention.
-    pub fn set_config(&self, config: LogConfig) {
+    pub fn set_config(&self, mut config: LogConfig) {
+        let stops_flushing =
+            self.config().durability == Durability::Flush && config.durability != Durability::Flush;
+
+        // The lock keeps the log from being listed again before it has its new settings.
+        let mut flushed_logs = stops_flushing.then(|| self.directory().flushed_logs.lock());
+        if let Some(list) = &mut flushed_logs
+            && let Err(error) = list.revoke(self.directory())
+        {
+            tracing::warn!(partition = %self.partition, %error, "the log goes on flushing every batch");
+            config.durability = Durability::Flush;
+        }
         *self.config.write() = config;
+        drop(flushed_logs);
+
         if self.durable_end_offset() < self.log_end_offset() {
             self.request_flush(self.log_end_offset(), Box::new(|_| {}));
         }
@@ -391,6 +404,16 @@ impl Log {
     /// Returns the newest leader epoch that the log knows.
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.with_epochs(LeaderEpochs::latest)
+    }
+
+    /// Returns the leader epochs with their start offsets, the oldest first.
+    pub fn leader_epoch_starts(&self) -> Vec<(LeaderEpoch, Offset)> {
+        self.with_epochs(|epochs| {
+            let entries = epochs.entries().iter();
+            entries
+                .map(|&(epoch, start)| (LeaderEpoch(epoch), Offset(start)))
+                .collect()
+        })
     }
 
     /// The epoch of a new leader starts where the log ends.

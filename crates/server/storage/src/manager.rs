@@ -5,6 +5,7 @@
 //! [`LogManager::shutdown`] leaves it so that the next start need not check anything. A directory
 //! that fails on the way is offline; the others go on.
 mod deletion;
+mod flushed_logs;
 mod kept;
 mod loading;
 mod maintenance;

@@ -128,6 +128,7 @@ pub(crate) const CLEANED_OFFSETS: &str = "cleaner-offset-checkpoint";
 pub(crate) const META_PROPERTIES: &str = "meta.properties";
 pub(crate) const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 pub(crate) const LAST_RUN: &str = ".mainstem-last-run";
+pub(crate) const FLUSHED_LOGS: &str = ".mainstem-flushed-logs";
 pub(crate) const SCRUBBER: &str = ".mainstem-scrubber";
 pub(crate) const MOVE_COMPLETE: &str = "move-complete";
 pub(crate) const LOCK: &str = ".lock";

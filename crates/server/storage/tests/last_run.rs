@@ -3,7 +3,7 @@
 use crate::support::*;
 use base::BrokerEpoch;
 use mainstem_storage::{
-    CreateLog, Error, LogConfig, LogManager, StorageOptions,
+    CreateLog, Durability, Error, LogConfig, LogManager, StorageOptions,
     fs::{Failure, FileSystem, MemoryFileSystem, Operation},
 };
 use std::{io::ErrorKind, path::Path};
@@ -188,4 +188,50 @@ fn an_orderly_stop_counts_also_if_the_next_start_is_killed() {
     drop(manager);
     check(&fs, 6, Some(17), "stopped in order");
     check(&fs.kill(), 6, Some(17), "killed before it registered");
+}
+
+#[test]
+fn a_log_counts_as_flushed_only_if_it_was_until_the_power_cut() {
+    let flushing = LogConfig {
+        durability: Durability::Flush,
+        ..LogConfig::default()
+    };
+    let flushed_after = |fs: &MemoryFileSystem| {
+        let (manager, log) = fresh(fs, flushing);
+        let epochs: Vec<_> = manager.flushed_logs().into_values().collect();
+        (epochs, read_all(&log, 0).unwrap().len())
+    };
+
+    let (fs, manager) = running();
+    let create = CreateLog {
+        partition: manager.logs()[0].partition().clone(),
+        topic_id: Some(base::TopicId(uuid::Uuid::from_u128(7))),
+        config: LogConfig::default(),
+        directory: None,
+    };
+    let log = manager.get_or_create(create, 0).unwrap();
+    let note = || {
+        manager
+            .note_flushed_logs(&manager.logs(), BrokerEpoch(17))
+            .unwrap()
+    };
+
+    note();
+    assert_eq!(
+        flushed_after(&fs.crash(1)).0,
+        [],
+        "it flushes only since the restart"
+    );
+
+    log.set_config(flushing);
+    note();
+    assert_eq!(flushed_after(&fs.crash(1)), (vec![BrokerEpoch(17)], 6));
+    assert_eq!(
+        flushed_after(&fs.kill()).0,
+        [],
+        "a loss without a power cut is damage"
+    );
+
+    log.set_config(LogConfig::default());
+    assert_eq!(flushed_after(&fs.crash(1)).0, [], "it had stopped flushing");
 }

@@ -3,14 +3,14 @@
 //! The controller is in this process, or on another node. Only this module knows the difference.
 mod remote;
 
-use super::{controller_settings::ControllerSettings, features};
+use super::{controller_settings::ControllerSettings, features, log_report_message};
 use crate::context::{NodeContext, principal::Requester};
 use ::metadata::{
     MetadataImage,
-    controller::{Decide, Decision, Moment, QuorumMembers, Sessions},
+    controller::{Decide, Decision, LOG_REPORTS_MARK, LogReport, Moment, QuorumMembers, Sessions},
 };
 use base::Offset;
-use protocol::Request;
+use protocol::{EnvelopeRequest, Request};
 use quorum::{CommittedDecision, Error, Quorum};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use remote::{RemoteController, TopLevelError};
@@ -274,6 +274,39 @@ impl ControllerClient {
         let CommittedDecision { offset, reply } = self.send(Purpose::Control, request).await?;
         self.node.wait_until_applied(offset).await;
         Ok(reply)
+    }
+
+    /// Sends a report about this broker's logs, unless no controller can read it.
+    pub(crate) async fn report_logs(&self, report: LogReport) -> Result<(), Error> {
+        if !self.is_local_after_election().await {
+            let image = self.node.image();
+            let has_reader = image
+                .controllers()
+                .any(|controller| controller.features.contains_key(LOG_REPORTS_MARK));
+            if !has_reader {
+                return Ok(());
+            }
+
+            let envelope = EnvelopeRequest {
+                request_data: log_report_message::encode(&report),
+                ..Default::default()
+            };
+            tokio::select! {
+                biased;
+                reply = self.remote.request(Purpose::Control, &envelope) => return reply.map(drop),
+                () = self.elected() => {}
+            }
+        }
+        self.decide_log_report(report).await
+    }
+
+    /// Gives a broker's report to the controller in this process.
+    pub(crate) async fn decide_log_report(&self, report: LogReport) -> Result<(), Error> {
+        let voter = self.voter().ok_or(Error::NotLeader { leader: None })?;
+        let decide = move |image: &MetadataImage, sessions: &mut Sessions| {
+            sessions.report_logs(image, report, Instant::now())
+        };
+        voter.decide_with_sessions(decide).await.map(drop)
     }
 
     /// Waits until the controller is in this process. A request that waits for another one would

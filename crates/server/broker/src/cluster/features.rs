@@ -8,7 +8,9 @@ use crate::context::{
     error::StartError,
     feature_levels::{COORDINATORS_MARK, STORE_MARK, WITNESS_MARK},
 };
-use ::metadata::{Error, MetadataImage, Record, VersionRange, feature};
+use ::metadata::{
+    Error, MetadataImage, Record, VersionRange, controller::LOG_REPORTS_MARK, feature,
+};
 use base::CollectOrdered;
 use protocol::metadata_records::{ConfigRecord, FeatureLevelRecord};
 use quorum::VoterSet;
@@ -77,8 +79,8 @@ pub(crate) fn registered() -> BTreeMap<Text, VersionRange> {
     let offered = SUPPORTED
         .iter()
         .map(|feature| (feature.name, feature.range));
-    let marks =
-        [COORDINATORS_MARK, undo::FEATURE_MARK].map(|name| (name, VersionRange { min: 0, max: 1 }));
+    let marks = [COORDINATORS_MARK, undo::FEATURE_MARK, LOG_REPORTS_MARK]
+        .map(|name| (name, VersionRange { min: 0, max: 1 }));
     offered
         .chain(marks)
         .map(|(name, range)| (Text::from_static(name), range))

@@ -7,14 +7,20 @@
 //! Sources: KIP-631 (registration, heartbeats, controlled shutdown), KIP-966 (the epoch before a
 //! restart).
 use crate::{
-    cluster::{controller_client::ControllerClient, cordons, features, isolation, lease::Lease},
+    cluster::{
+        controller_client::ControllerClient, cordons, features, isolation, lease::Lease,
+        log_reports::LogReporter,
+    },
     context::{NodeContext, error::StartError, tasks},
 };
-use ::metadata::{MetadataImage, VersionRange};
+use ::metadata::{
+    MetadataImage, VersionRange,
+    controller::{FLUSHED_LOGS_MARK, LogReport, UncleanStart},
+};
 use base::{BrokerEpoch, Offset};
 use protocol::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest,
-    ControllerRegistrationRequest, ErrorCode,
+    BrokerRegistrationResponse, ControllerRegistrationRequest, ErrorCode,
     broker_registration::{self, request::Listener as AdvertisedListener},
     controller_registration,
 };
@@ -53,11 +59,21 @@ impl Lifecycle {
     pub(crate) async fn join(
         &self,
         listeners: Vec<AdvertisedListener>,
-    ) -> Result<Heartbeats, StartError> {
+    ) -> Result<(Heartbeats, LogReporter), StartError> {
         let timeout = self.node.config.node.initial_broker_registration_timeout_ms;
         let mut last_refusal = None;
         let joined = tokio::time::timeout(timeout, async {
-            self.register(listeners, &mut last_refusal).await?;
+            let unclean_start = self.register(listeners, &mut last_refusal).await?;
+            let recovered = unclean_start
+                .into_iter()
+                .flat_map(|start| start.flushed.into_keys());
+            let reporter = LogReporter::new(
+                self.node.clone(),
+                self.controller.clone(),
+                self.storage.clone(),
+                recovered.collect(),
+            );
+
             let mut heartbeats = Heartbeats::start(self.clone());
             heartbeats.unfenced().await;
             // Clients that ask this broker for the cluster shall find it there.
@@ -67,7 +83,7 @@ impl Lifecycle {
                     .is_some_and(|broker| !broker.fenced)
             };
             self.node.wait_for_metadata(is_live).await;
-            Ok(heartbeats)
+            Ok((heartbeats, reporter))
         });
         joined.await.unwrap_or_else(|_| {
             let because = last_refusal.map_or(String::new(), |error: quorum::Error| {
@@ -105,17 +121,67 @@ impl Lifecycle {
         telemetry::audit::detailed_change(actor, "Restore", &resource, &detail, true);
     }
 
+    /// Finds the logs that an unclean stop has left whole, and marks the registration if there are
+    /// any. Returns `None` after any other stop, and on a broker without logs.
+    async fn review_logs(
+        &self,
+        registration: &mut BrokerRegistrationRequest,
+    ) -> Option<UncleanStart> {
+        let is_clean = registration.previous_broker_epoch != BrokerEpoch::NONE.0;
+        if is_clean || self.storage.logs().is_empty() {
+            return None;
+        }
+
+        let storage = self.storage.clone();
+        let flushed = tasks::blocking(&self.node.host.threads, move || storage.flushed_logs());
+        let flushed = flushed.await.unwrap_or_default();
+        if !flushed.is_empty() {
+            registration
+                .features
+                .push(broker_registration::request::Feature {
+                    name: Text::from_static(FLUSHED_LOGS_MARK),
+                    min_supported_version: 0,
+                    max_supported_version: 1,
+                });
+        }
+
+        Some(UncleanStart {
+            broker: self.node.node_id,
+            incarnation_id: registration.incarnation_id,
+            flushed,
+        })
+    }
+
+    /// Makes one attempt to register. Each is preceded by the report, because the controller may
+    /// have changed.
+    async fn try_register(
+        &self,
+        registration: &BrokerRegistrationRequest,
+        unclean_start: Option<&UncleanStart>,
+    ) -> Result<BrokerRegistrationResponse, quorum::Error> {
+        if let Some(start) = unclean_start {
+            let report = LogReport::UncleanStart(start.clone());
+            match self.controller.report_logs(report).await {
+                Ok(()) => {}
+                Err(error) if is_retriable(&error) => return Err(error),
+                Err(error) => tracing::debug!(%error, "this controller takes no report about logs"),
+            }
+        }
+        self.controller.send_and_apply(registration.clone()).await
+    }
+
+    /// Returns what the controller was told about an unclean stop.
     async fn register(
         &self,
         listeners: Vec<AdvertisedListener>,
         last_refusal: &mut Option<quorum::Error>,
-    ) -> Result<(), StartError> {
+    ) -> Result<Option<UncleanStart>, StartError> {
         let restored = backup::restored_epoch(
             &*self.node.host.files,
             &self.node.config,
             &self.node.image(),
         );
-        let registration = BrokerRegistrationRequest {
+        let mut registration = BrokerRegistrationRequest {
             broker_id: self.node.node_id.0,
             cluster_id: self.node.cluster_id.clone(),
             // The last process may have been killed before it had the answer to its registration.
@@ -139,13 +205,17 @@ impl Lifecycle {
                 .0,
             ..Default::default()
         };
+        let unclean_start = self.review_logs(&mut registration).await;
 
         let start = Instant::now();
         let session = self.node.config.node.broker_session_timeout_ms;
         let mut is_waiting = false;
         let mut is_taken = false;
         loop {
-            match self.controller.send_and_apply(registration.clone()).await {
+            match self
+                .try_register(&registration, unclean_start.as_ref())
+                .await
+            {
                 Ok(registered) => {
                     let epoch = BrokerEpoch(registered.broker_epoch);
                     let storage = self.storage.clone();
@@ -160,7 +230,7 @@ impl Lifecycle {
 
                     // A heartbeat before that would not unfence the broker.
                     self.node.wait_until_applied(Offset(epoch.0)).await;
-                    return Ok(());
+                    return Ok(unclean_start);
                 }
                 Err(error) if error.code() == ErrorCode::DUPLICATE_BROKER_REGISTRATION => {
                     if !std::mem::replace(&mut is_waiting, true) {

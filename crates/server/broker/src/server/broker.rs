@@ -15,6 +15,7 @@ use crate::{
         controller_client::ControllerClient,
         controller_settings, cordons, features, identity, keepalives,
         lifecycle::{Heartbeats, Lifecycle},
+        log_reports,
         metadata_source::{MetadataSource, cluster_of_controllers},
         offsets_replicas,
         other_brokers::OtherBrokers,
@@ -255,7 +256,9 @@ impl Broker {
         broker.admin.set_stage(Stage::Registering);
         let lifecycle = broker.lifecycle();
         if roles.broker {
-            broker.heartbeats = Some(lifecycle.join(advertised).await?);
+            let (heartbeats, reporter) = lifecycle.join(advertised).await?;
+            broker.heartbeats = Some(heartbeats);
+            broker.tasks.push(tasks::spawn(reporter.run()));
         }
         if let Some(target) = backup_target {
             broker
@@ -548,6 +551,10 @@ impl Broker {
         }
 
         if node.config.node.process_roles.broker {
+            self.tasks.push(tasks::spawn(log_reports::list_flushed_logs(
+                node.clone(),
+                storage.clone(),
+            )));
             self.tasks.push(tasks::spawn(offsets_replicas::run(
                 node.clone(),
                 controller.clone(),

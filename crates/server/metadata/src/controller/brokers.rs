@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     BrokerRegistration, ConfigResource, ControllerRegistration, DirectoryId, Endpoint, Error,
-    MetadataImage, Partition, Record, VersionRange, feature,
+    MetadataImage, Partition, PartitionKey, Record, VersionRange, feature,
 };
 use base::{BrokerEpoch, CollectOrdered, NodeId, Offset};
 use protocol::metadata_records::{BrokerRegistrationChangeRecord, UnregisterBrokerRecord};
@@ -59,6 +59,24 @@ pub fn register_broker(
     request: &RegisterBroker,
     session_is_valid: bool,
 ) -> Result<Decision<RegisteredBroker>, Error> {
+    register_broker_with_logs(
+        image,
+        cluster_id,
+        request,
+        session_is_valid,
+        &BTreeSet::new(),
+    )
+}
+
+/// Like [`register_broker`]. An unclean stop does not count in the
+/// [`flushed`](super::Sessions::flushed_logs) partitions.
+pub fn register_broker_with_logs(
+    image: &MetadataImage,
+    cluster_id: &str,
+    request: &RegisterBroker,
+    session_is_valid: bool,
+    flushed: &BTreeSet<PartitionKey>,
+) -> Result<Decision<RegisteredBroker>, Error> {
     if &*request.cluster_id != cluster_id {
         let sent = request.cluster_id.to_string();
         let expected = cluster_id.to_owned();
@@ -99,7 +117,8 @@ pub fn register_broker(
         }
         None => {
             let clean = existing.is_some_and(|previous| previous.epoch == request.previous_epoch);
-            records = partitions_without(image, request.id, !clean);
+            let is_unclean = |key| !clean && !flushed.contains(&key);
+            records = partitions_without_if(image, request.id, is_unclean, |_| true);
         }
     }
 
@@ -279,7 +298,7 @@ pub(super) fn demote(
     }) {
         return fence(image, broker);
     }
-    partitions_without_if(image, broker.id, false, can_spare)
+    partitions_without_if(image, broker.id, |_| false, can_spare)
 }
 
 /// Forgets a broker. If it comes back, nobody knows what its replicas have, so none of them is
@@ -410,20 +429,21 @@ fn unfence(image: &MetadataImage, broker: &BrokerRegistration) -> Vec<Record> {
 ///
 /// `unclean`: it may have lost records that it acknowledged, so it is not eligible to lead either.
 fn partitions_without(image: &MetadataImage, id: NodeId, unclean: bool) -> Vec<Record> {
-    partitions_without_if(image, id, unclean, |_| true)
+    partitions_without_if(image, id, |_| unclean, |_| true)
 }
 
 /// Like [`partitions_without`], for some partitions.
 pub(super) fn partitions_without_if(
     image: &MetadataImage,
     id: NodeId,
-    unclean: bool,
+    is_unclean: impl Fn(PartitionKey) -> bool,
     concerns: impl Fn(&Partition) -> bool,
 ) -> Vec<Record> {
     let acceptable = |other| other != id && image.is_active(other);
     let mut records = Vec::new();
     for topic in image.topics.values() {
         for (&index, partition) in &topic.partitions {
+            let unclean = is_unclean((topic.id, index));
             let is_eligible = unclean && partition.eligible_leader_replicas.contains(&id);
             let counts = partition.isr.contains(&id) || partition.leader == Some(id) || is_eligible;
             if !counts || !concerns(partition) {

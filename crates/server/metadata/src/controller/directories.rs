@@ -116,11 +116,16 @@ pub fn fail_directories(
         return Ok(Decision::reply(()));
     }
 
-    let mut records = partitions_without_if(image, id, false, |partition| {
-        partition
-            .directory(id)
-            .is_some_and(|directory| failed.contains(&directory))
-    });
+    let mut records = partitions_without_if(
+        image,
+        id,
+        |_| false,
+        |partition| {
+            partition
+                .directory(id)
+                .is_some_and(|directory| failed.contains(&directory))
+        },
+    );
 
     // A record cannot say that there is none left. Such a broker stops.
     if !online.is_empty() {

@@ -1,10 +1,10 @@
 //! From a partition and what should become of its in-sync replicas to the record that makes it so.
 //!
-//! The one place where leaders are elected and where eligible leader replicas are kept (KIP-966): a
+//! Here leaders are elected by the metadata, and eligible leader replicas are kept (KIP-966): a
 //! leader is an acceptable member of the ISR; with an empty ISR, of the ELR; with both empty, the
 //! last known leader; and only on request any acceptable replica, which may lose records and says
-//! so by the recovery state.
-use super::reassignment::Assignment;
+//! so by the recovery state. A replica that comes from an unclean stop is left to `log_elections`.
+use super::{log_elections::needs_comparison, reassignment::Assignment};
 use crate::{
     DirectoryId, LeaderRecoveryState, MetadataImage, Partition,
     broker::uuids,
@@ -197,8 +197,9 @@ impl PartitionChange<'_> {
     fn elected(&self, elr: &[NodeId]) -> ElectionResult {
         let replicas = &self.assignment.replicas;
         let clean = |id: NodeId| {
-            let has_everything =
-                self.isr.contains(&id) || (self.isr.is_empty() && elr.contains(&id));
+            let is_eligible =
+                self.isr.is_empty() && elr.contains(&id) && !self.awaits_logs(id, elr);
+            let has_everything = self.isr.contains(&id) || is_eligible;
             has_everything && self.is_acceptable(id)
         };
         let preferred = match self.election {
@@ -217,7 +218,10 @@ impl PartitionChange<'_> {
             };
         }
 
-        if let Some(leader) = self.last_known_leader(elr) {
+        if let Some(leader) = self
+            .last_known_leader(elr)
+            .filter(|id| !self.awaits_logs(*id, elr))
+        {
             return ElectionResult {
                 leader: Some(leader),
                 unclean: true,
@@ -236,6 +240,13 @@ impl PartitionChange<'_> {
             leader: None,
             unclean: false,
         }
+    }
+
+    /// Whether the logs are compared before this replica leads. An unclean election never waits.
+    fn awaits_logs(&self, id: NodeId, elr: &[NodeId]) -> bool {
+        self.election != Some(ElectionType::Unclean)
+            && self.assignment.replicas.len() > 1
+            && needs_comparison(self.image, id, elr)
     }
 
     fn last_known_leader(&self, elr: &[NodeId]) -> Option<NodeId> {

@@ -24,6 +24,7 @@ use super::{
     Decision, Heartbeat, HeartbeatReply, SilentNode,
     brokers::{check_epoch, demote},
     fence_broker, heartbeat,
+    log_elections::LogReports,
 };
 use crate::{Error, MetadataImage};
 use base::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
@@ -45,6 +46,7 @@ pub struct Sessions {
     /// The controller's epoch in which the sessions began; `None` before the first.
     epoch: Option<LeaderEpoch>,
     sessions: BTreeMap<NodeId, Session>,
+    pub(super) log_reports: LogReports,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -107,6 +109,7 @@ impl Sessions {
             own_broker: None,
             epoch: None,
             sessions: BTreeMap::new(),
+            log_reports: LogReports::default(),
         }
     }
 
@@ -133,6 +136,7 @@ impl Sessions {
     /// controller does this first.
     pub fn restart(&mut self, image: &MetadataImage, now: Instant) {
         self.sessions.clear();
+        self.log_reports = LogReports::default();
         for broker in image.live_brokers() {
             self.renew(broker.id, broker.epoch, now);
             // The former controller may have found it silent.

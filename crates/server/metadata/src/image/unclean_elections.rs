@@ -18,8 +18,8 @@ pub struct UncleanElection {
     pub leader_epoch: LeaderEpoch,
     /// When the controller decided it, in milliseconds since 1970.
     pub timestamp_ms: i64,
-    /// Whether the last leader came back after an unclean shutdown. It lacks only what it had not
-    /// flushed.
+    /// Whether the last leader came back after an unclean shutdown, or a replica that is as
+    /// complete. It lacks only what was not flushed.
     pub is_same_leader: bool,
 }
 

@@ -1,11 +1,14 @@
 //! A broker's shell around the decisions for one partition: it holds the log, the role and what it
 //! knows of the metadata.
 use crate::{
-    controller::{MIN_IN_SYNC_REPLICAS, partition_of},
+    controller::{MIN_IN_SYNC_REPLICAS, PARTITION, partition_of},
     log::{Record, ReplicaLog},
 };
 use base::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
-use metadata::MetadataImage;
+use metadata::{
+    MetadataImage,
+    controller::{LeaderlessLog, LogSummary, awaits_log_reports},
+};
 use replication::{
     Answer, Brokers, CommitQueue, FetchPosition, Follower, InSyncReplica, Leader, LogEnds,
     Mismatch, Partition, Progress, Registration, Settings, Step,
@@ -36,6 +39,8 @@ pub(crate) struct Broker {
     pub(crate) is_leaving: bool,
     /// A power cut took records, and the broker is not in sync again.
     pub(crate) has_lost_records: bool,
+    /// It has crashed since it last knew itself in sync.
+    pub(crate) is_recovered: bool,
     /// Which of the controller's images it knows.
     pub(crate) known_image: usize,
     image: MetadataImage,
@@ -92,6 +97,7 @@ impl Broker {
             previous_epoch: BrokerEpoch::NONE,
             is_leaving: false,
             has_lost_records: false,
+            is_recovered: false,
             known_image: 0,
             image: MetadataImage::default(),
             role: Role::None,
@@ -151,6 +157,7 @@ impl Broker {
             return Progress::default();
         }
 
+        self.is_recovered &= !partition.isr.contains(&self.id);
         let decided = Partition {
             leader_epoch: partition.leader_epoch,
             partition_epoch: partition.partition_epoch,
@@ -260,6 +267,20 @@ impl Broker {
             log_start: log.start(),
         };
         (answer, records, progress)
+    }
+
+    /// Returns what to report, if an election waits for that.
+    pub(crate) fn leaderless_log(&self) -> Option<LeaderlessLog> {
+        let partition = partition_of(&self.image)?;
+        let is_awaited = self.is_running() && awaits_log_reports(&self.image, partition);
+        is_awaited.then(|| LeaderlessLog {
+            partition: PARTITION,
+            leader_epoch: partition.leader_epoch,
+            summary: LogSummary {
+                is_recovered: self.is_recovered,
+                ..self.log.summary()
+            },
+        })
     }
 
     /// What to ask, and whom.

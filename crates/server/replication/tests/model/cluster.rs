@@ -3,15 +3,20 @@
 //!
 //! What is promised is [checked](Cluster::check) after each step. The promise has a condition, that
 //! of KIP-966 with `min.insync.replicas=2`: one replica at a time may lose records in a power cut.
-//! Processes may die as often as they like.
+//! Processes may die as often as they like. With flushed logs, [all may lose power](power_cuts).
+mod power_cuts;
+
 use crate::{
     broker::{Broker, Change, Produce, Role},
-    controller::{Controller, MIN_IN_SYNC_REPLICAS},
+    controller::{Controller, Logs, MIN_IN_SYNC_REPLICAS},
     log::Record,
     random::Random,
 };
 use base::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
-use metadata::{Error, LeaderRecoveryState, controller::Heartbeat};
+use metadata::{
+    Error, LeaderRecoveryState,
+    controller::{Heartbeat, LeaderlessLog},
+};
 use replication::{Answer, FetchPosition, InSyncReplica, IsrChange, LogEnds, Progress};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,6 +27,10 @@ const BROKERS: [i32; 4] = [1, 2, 3, 4];
 
 #[derive(Clone, Debug)]
 enum Message {
+    LogReport {
+        from: InSyncReplica,
+        log: LeaderlessLog,
+    },
     Fetch {
         from: InSyncReplica,
         start: u64,
@@ -79,11 +88,11 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64, logs: Logs) -> Self {
         let mut cluster = Self {
             random: Random::new(seed),
             now: Instant::now(),
-            controller: Controller::new(),
+            controller: Controller::new(logs),
             brokers: BROKERS.map(Broker::new).into(),
             network: Vec::new(),
             committed: Vec::new(),
@@ -146,9 +155,9 @@ impl Cluster {
             return;
         }
         broker.start += 1;
-        let epoch = self
-            .controller
-            .register(broker.id, broker.start, broker.previous_epoch);
+        let epoch =
+            self.controller
+                .register(broker.id, broker.start, broker.previous_epoch, self.now);
         broker.registration = Some(epoch);
         broker.previous_epoch = BrokerEpoch::NONE;
         let id = broker.id;
@@ -157,6 +166,10 @@ impl Cluster {
 
     /// A process is killed, or its machine loses power and with it what was not synced.
     fn crash(&mut self, at: usize) {
+        if self.controller.logs == Logs::Flushed {
+            return self.cut_power_of_flushed(at);
+        }
+
         // Whoever holds the only complete copy is not to be harmed, so one loss is repaired before
         // the next.
         let is_repaired = self.brokers.iter().all(|broker| !broker.has_lost_records);
@@ -375,6 +388,12 @@ impl Cluster {
 impl Cluster {
     fn fetch(&mut self, at: usize) {
         let broker = &self.brokers[at];
+        if let Some(log) = broker.leaderless_log() {
+            self.network.push(Message::LogReport {
+                from: broker.me(),
+                log,
+            });
+        }
         if let Some((to, position)) = broker.fetch() {
             self.network.push(Message::Fetch {
                 from: broker.me(),
@@ -420,6 +439,7 @@ impl Cluster {
     fn deliver(&mut self, message: Message) {
         self.note(|| format!("{message:?}"));
         match message {
+            Message::LogReport { from, log } => self.controller.report_log(from, log, self.now),
             Message::Fetch {
                 from,
                 start,
@@ -624,22 +644,8 @@ impl Cluster {
     }
 
     fn settle(&mut self) {
-        for _ in 0..500 {
-            self.pass(10);
-            for at in 0..self.brokers.len() {
-                self.start(at);
-                self.learn_all(at);
-                self.heartbeat(at);
-                self.tick(at);
-                self.fetch(at);
-            }
-
-            while !self.network.is_empty() {
-                for message in std::mem::take(&mut self.network) {
-                    self.deliver(message);
-                }
-            }
-
+        for _ in 0..1000 {
+            self.round_without_faults(None);
             self.check();
             if self.is_settled() {
                 return;
@@ -650,6 +656,24 @@ impl Cluster {
             "the cluster does not recover: {}",
             self.controller.partition()
         );
+    }
+
+    /// Lets all brokers work, except one that stays off.
+    fn round_without_faults(&mut self, off: Option<usize>) {
+        self.pass(10);
+        for at in (0..self.brokers.len()).filter(|at| Some(*at) != off) {
+            self.start(at);
+            self.learn_all(at);
+            self.heartbeat(at);
+            self.tick(at);
+            self.fetch(at);
+        }
+
+        while !self.network.is_empty() {
+            for message in std::mem::take(&mut self.network) {
+                self.deliver(message);
+            }
+        }
     }
 
     fn is_settled(&self) -> bool {

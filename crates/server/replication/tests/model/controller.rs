@@ -5,7 +5,8 @@ use base::{BrokerEpoch, NodeId, TopicId};
 use metadata::{
     DirectoryId, Error, LeaderRecoveryState, MetadataImage, Partition, Record, VersionRange,
     controller::{
-        self, Decision, ElectionType, Heartbeat, HeartbeatReply, RegisterBroker, Sessions,
+        self, Decision, ElectionType, Heartbeat, HeartbeatReply, LeaderlessLog, LogReport,
+        RegisterBroker, Sessions, UncleanStart,
     },
     feature,
 };
@@ -22,15 +23,28 @@ pub(crate) const MIN_IN_SYNC_REPLICAS: usize = 2;
 const SESSION_TIMEOUT: Duration = Duration::from_secs(2);
 const CLUSTER: &str = "cluster";
 const TOPIC: TopicId = TopicId(Uuid::from_u128(77));
+pub(crate) const PARTITION: (TopicId, i32) = (TOPIC, 0);
+
+/// What the brokers of a history do for elections after a power cut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Logs {
+    /// Nothing, like Kafka's.
+    Unreported,
+    /// They report their logs.
+    Reported,
+    /// They also flush each record before they acknowledge it.
+    Flushed,
+}
 
 pub(crate) struct Controller {
     /// One after each change; brokers learn of them in this order, and may miss some.
     pub(crate) images: Vec<MetadataImage>,
     sessions: Sessions,
+    pub(crate) logs: Logs,
 }
 
 impl Controller {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(logs: Logs) -> Self {
         let mut image = MetadataImage::default();
         let mut records = controller::bootstrap(&[(feature::ELIGIBLE_LEADER_REPLICAS_VERSION, 1)]);
         records.push(controller::cluster_min_in_sync_replicas(
@@ -40,6 +54,7 @@ impl Controller {
         Self {
             images: vec![image],
             sessions: Sessions::new(SESSION_TIMEOUT),
+            logs,
         }
     }
 
@@ -89,9 +104,10 @@ impl Controller {
         id: NodeId,
         start: u64,
         previous_epoch: BrokerEpoch,
+        now: Instant,
     ) -> BrokerEpoch {
         let range = |min, max| VersionRange { min, max };
-        let request = RegisterBroker {
+        let mut request = RegisterBroker {
             id,
             cluster_id: Text::from(CLUSTER),
             incarnation_id: Uuid::from_u128((u128::from(start) << 32) + id.0 as u128),
@@ -108,9 +124,60 @@ impl Controller {
             previous_epoch,
         };
 
-        let decision = controller::register_broker(self.image(), CLUSTER, &request, false);
+        if self.logs != Logs::Unreported {
+            self.announce_logs(&mut request, now);
+        }
+
+        let flushed = self
+            .sessions
+            .flushed_logs(self.image(), id, request.incarnation_id);
+        let decision =
+            controller::register_broker_with_logs(self.image(), CLUSTER, &request, false, &flushed);
         self.commit(decision.expect("the registration is in order"))
             .epoch
+    }
+
+    /// Does what a broker of Mainstem does before it registers.
+    fn announce_logs(&mut self, request: &mut RegisterBroker, now: Instant) {
+        let mut mark = |name: &'static str| {
+            request
+                .features
+                .insert(Text::from(name), VersionRange { min: 0, max: 1 })
+        };
+        mark(controller::LOG_REPORTS_MARK);
+        let before = self.image().broker(request.id);
+        let Some(before) = before.filter(|before| before.epoch != request.previous_epoch) else {
+            return;
+        };
+
+        let mut flushed = BTreeMap::new();
+        if self.logs == Logs::Flushed {
+            mark(controller::FLUSHED_LOGS_MARK);
+            flushed.insert(PARTITION, before.epoch);
+        }
+        let start = UncleanStart {
+            broker: request.id,
+            incarnation_id: request.incarnation_id,
+            flushed,
+        };
+        self.report(LogReport::UncleanStart(start), now);
+    }
+
+    pub(crate) fn report_log(&mut self, from: InSyncReplica, log: LeaderlessLog, now: Instant) {
+        let report = LogReport::Leaderless {
+            broker: from.broker,
+            epoch: from.epoch,
+            logs: vec![log],
+        };
+        self.report(report, now);
+    }
+
+    fn report(&mut self, report: LogReport, now: Instant) {
+        let image = self.images.last().expect("there is one from the beginning");
+        // The late report of an earlier process is refused.
+        if let Ok(decision) = self.sessions.report_logs(image, report, now) {
+            self.commit(decision);
+        }
     }
 
     pub(crate) fn heartbeat(&mut self, beat: &Heartbeat, now: Instant) -> HeartbeatReply {

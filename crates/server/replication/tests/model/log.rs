@@ -1,5 +1,6 @@
 //! A replica's log in memory, of which a power cut takes what was not synced.
 use base::{LeaderEpoch, Offset};
+use metadata::controller::LogSummary;
 use replication::{EpochEnd, LogEnds};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,6 +86,15 @@ impl ReplicaLog {
             "the high watermark never goes back"
         );
         self.high_watermark = high_watermark;
+    }
+
+    pub(crate) fn summary(&self) -> LogSummary {
+        LogSummary {
+            epochs: self.epochs.clone(),
+            records_end: self.end(),
+            end: self.end(),
+            ..LogSummary::default()
+        }
     }
 
     pub(crate) fn sync(&mut self) {

@@ -20,6 +20,7 @@ mod log;
 mod random;
 
 use cluster::Cluster;
+use controller::Logs;
 use std::collections::BTreeSet;
 
 const SEEDS: u64 = 200;
@@ -63,15 +64,21 @@ impl Drop for History {
     }
 }
 
-fn play(seed: u64) -> BTreeSet<&'static str> {
+fn play(seed: u64, logs: Logs) -> BTreeSet<&'static str> {
     let mut history = History {
         seed,
-        cluster: Cluster::new(seed),
+        cluster: Cluster::new(seed, logs),
     };
     for _ in 0..STEPS {
         history.cluster.step();
     }
     history.cluster.heal();
+
+    match logs {
+        Logs::Unreported => {}
+        Logs::Reported => history.cluster.return_with_different_tails(),
+        Logs::Flushed => history.cluster.return_without_one(),
+    }
     std::mem::take(&mut history.cluster.seen)
 }
 
@@ -88,7 +95,8 @@ fn planted_faults_are_found() {
         .filter(|bug| !NOT_IN_THE_MODEL.contains(bug))
         .filter(|bug| {
             planted::plant(Some(**bug));
-            let found = (0..SEEDS).find(|seed| std::panic::catch_unwind(|| play(*seed)).is_err());
+            let found = (0..SEEDS)
+                .find(|seed| std::panic::catch_unwind(|| play(*seed, Logs::Unreported)).is_err());
             planted::plant(None);
             println!("{bug:?}: found by seed {found:?}");
             found.is_none()
@@ -103,18 +111,32 @@ fn variable(name: &str) -> Option<u64> {
         .map(|value| value.parse().expect("the variable holds a number"))
 }
 
+fn play_all(logs: Logs) -> BTreeSet<&'static str> {
+    let first = variable("MAINSTEM_TEST_SEED").unwrap_or(0);
+    let count = SEEDS * variable("MAINSTEM_CASES_FACTOR").unwrap_or(1);
+    (first..first + count)
+        .flat_map(|seed| play(seed, logs))
+        .collect()
+}
+
+#[test]
+fn after_a_power_cut_on_all_brokers_the_longest_log_leads() {
+    play_all(Logs::Reported);
+}
+
+#[test]
+fn flushed_logs_lose_nothing_in_power_cuts_and_go_on_without_one_replica() {
+    play_all(Logs::Flushed);
+}
+
 #[test]
 fn no_history_loses_a_committed_record() {
-    let seeds = SEEDS * variable("MAINSTEM_CASES_FACTOR").unwrap_or(1);
-    if let Some(first) = variable("MAINSTEM_TEST_SEED") {
-        for seed in first..first + seeds {
-            play(seed);
-        }
+    let seen = play_all(Logs::Unreported);
+    if variable("MAINSTEM_TEST_SEED").is_some() {
         // Only the fixed seeds are known to reach every rare event.
         return;
     }
 
-    let seen: BTreeSet<_> = (0..seeds).flat_map(play).collect();
     let missing: Vec<_> = MUST_BE_SEEN
         .iter()
         .filter(|what| !seen.contains(*what))

@@ -95,6 +95,14 @@ impl Log {
         self.sync_data(&mut state)
     }
 
+    /// Makes the batches durable that were appended under earlier settings, and the folder of a log
+    /// that is still empty.
+    pub(crate) fn flush_acknowledged(&self) -> Result<(), Error> {
+        // An append reads the settings under this lock.
+        drop(self.writer.lock());
+        self.flush_data()
+    }
+
     /// Makes everything durable and moves the recovery point to the log end offset.
     pub fn flush(&self) -> Result<(), Error> {
         let mut state = self.flush_lock.lock();

@@ -190,9 +190,13 @@ impl LogManager {
             fs.sync_folder(&directory.path).map_err(failed)?;
         }
 
+        let clean = content.is_some();
+        let killed = directory.last_run.epoch().is_some();
+        directory.flushed_logs.lock().had_power_cut = !clean && !killed;
+
         Ok(Checkpoints {
-            clean: content.is_some(),
-            killed: directory.last_run.epoch().is_some(),
+            clean,
+            killed,
             lacks_starts: false,
             recovery_points: directory.read_checkpoint(names::RECOVERY_POINTS)?,
             high_watermarks: directory.read_checkpoint(names::HIGH_WATERMARKS)?,

@@ -1,5 +1,5 @@
 //! Envelope (key 58, v0): a client's request that a broker forwards (KIP-590), or a message of
-//! another controller.
+//! another node.
 //!
 //! The sender needs ClusterAction. A forwarded request then needs its own permissions, for the
 //! client that the Envelope names.
@@ -16,7 +16,7 @@ use crate::{
     },
     cluster::{
         controller_network::{self, SOFTWARE},
-        keepalives,
+        keepalives, log_report_message,
     },
     context::principal::Principal,
 };
@@ -45,6 +45,13 @@ pub(super) async fn handle(context: &RequestContext, request: EnvelopeRequest) -
         Ok(keepalives::message::encode_response(
             watch.and_then(|watch| watch.receive(keepalive)),
         ))
+    } else if let Some(report) = log_report_message::decode(request.request_data.clone()) {
+        let decided = context
+            .services()
+            .controller
+            .decide_log_report(report)
+            .await;
+        decided.map(|()| Bytes::new()).map_err(|error| error.code())
     } else {
         forwarded(context, request).await
     };

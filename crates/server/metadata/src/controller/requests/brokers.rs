@@ -7,8 +7,8 @@ use crate::{
     VersionRange,
     controller::{
         Decision, Heartbeat, RegisterBroker, allocate_producer_ids,
-        directories::cordon_directories, fail_directories, register_broker, register_controller,
-        unregister_broker,
+        directories::cordon_directories, fail_directories, register_broker_with_logs,
+        register_controller, unregister_broker,
     },
 };
 use base::{BrokerEpoch, CollectOrdered, NodeId, Offset};
@@ -59,11 +59,13 @@ impl Decide for BrokerRegistrationRequest {
             moment.sessions.is_valid(id, broker.epoch, now) && !is_restart_of(broker, &registration)
         };
         let session_is_valid = image.broker(id).is_some_and(is_alive);
-        let decision = register_broker(
+        let flushed = moment.sessions.flushed_logs(image, id, self.incarnation_id);
+        let decision = register_broker_with_logs(
             image,
             moment.settings.cluster_id(),
             &registration,
             session_is_valid,
+            &flushed,
         )?;
         moment.sessions.renew(id, decision.reply.epoch, now);
 
