@@ -123,22 +123,12 @@ test("one worker of two is killed", async (t) => {
   await workers[1].stop();
   await own.shows("", "has lost its worker");
   await workers[1].start();
-  // The task still waits for the delay, although its worker is back.
-  const statuses = async () => JSON.stringify(await workers[0].api.get("connectors?expand=status"));
-  await eventually("its old status is retracted", async () =>
-    (await statuses()).includes("earlier process"),
-  );
-  await own.shows("", "has lost its worker");
-  // A group that begins anew has no delay.
-  await Promise.all(workers.map((worker) => worker.stop("SIGTERM")));
-  await workers[0].start();
   await own.turnsGreen();
   await run("produce events 2", kafka);
   for (const name of names)
     await eventually("nothing is lost", () =>
       readFileSync(join(scratch, name), "utf8").endsWith("1\n2\n"),
     );
-  await workers[1].start();
   await areBalanced();
   await run("produce events bad", kafka);
   const skips = async () =>

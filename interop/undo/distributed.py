@@ -10,7 +10,7 @@ from suitekit.web import http
 
 
 class Worker:
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, delay_ms: int = 0) -> None:
         port = free_port()
         self.url = f"http://127.0.0.1:{port}"
         settings = {
@@ -19,13 +19,17 @@ class Worker:
             "group.id": "workers",
             "key.converter": "StringConverter",
             "value.converter": "StringConverter",
-            "scheduled.rebalance.max.delay.ms": 0,
+            "scheduled.rebalance.max.delay.ms": delay_ms,
         }
         for kind in ["config", "offset", "status"]:
             settings[f"{kind}.storage.topic"] = f"connect-{kind}"
             settings[f"{kind}.storage.replication.factor"] = 1
 
-        file = write_settings(cluster.home / f"worker-{port}", settings)
-        self.process = start(MAINSTEM, "connect", "run", file, log=file.with_suffix(".log"))
-        cluster.callback(kill, self.process)
+        self.file = write_settings(cluster.home / f"worker-{port}", settings)
+        cluster.callback(lambda: kill(self.process))
+        self.start()
+
+    def start(self) -> None:
+        log = self.file.with_suffix(".log")
+        self.process = start(MAINSTEM, "connect", "run", self.file, log=log)
         until("a ready worker", lambda: http("GET", f"{self.url}/health")[0] == 200)

@@ -29,9 +29,8 @@ mainstem.admin.listener=0.0.0.0:9644
 default.replication.factor={{ min .root.Values.nodes 3 }}
 offsets.topic.replication.factor={{ min .root.Values.nodes 3 }}
 min.insync.replicas={{ min .root.Values.nodes 2 }}
-{{- /* People rely on deletion, so an upgrade does not turn this on. Without a cluster, as under Argo CD, each upgrade looks like an installation. */}}
-{{- $isNew := and .root.Release.IsInstall (lookup "v1" "ConfigMap" .root.Release.Namespace "") }}
-{{- if or $isNew (lookup "v1" "ConfigMap" .root.Release.Namespace (print .root.Release.Name "-settings") | toJson | contains "mainstem.undo.retention.ms") }}
+{{- /* People rely on deletion, so an upgrade does not turn this on. */}}
+{{- if include "mainstem.isNewOrHas" (dict "root" .root "key" "mainstem.undo.retention.ms") }}
 mainstem.undo.retention.ms=86400000
 {{- end }}
 {{- if $isSecured }}
@@ -100,6 +99,14 @@ mainstem.{{ eq .component "console" | ternary "console" "http" }}.ssl.truststore
 {{- range list "config" "offset" "status" }}
 {{ . }}.storage.replication.factor={{ min $.root.Values.nodes 3 }}
 {{- end }}
+{{- /* A new pod can have another address, so its tasks must not wait for the old one. */}}
+scheduled.rebalance.max.delay.ms=3000
+{{- /* A sink with the group protocol `consumer` refuses this setting, so an upgrade does not add it. */}}
+{{- $own := (.root.Values.connect).settings | default dict }}
+{{- $hasConflict := or (hasKey $own "consumer.group.protocol") (hasKey $own "consumer.heartbeat.interval.ms") (hasKey (.root.Values.settings | default dict) "group.min.session.timeout.ms") }}
+{{- if and (not $hasConflict) (include "mainstem.isNewOrHas" (dict "root" .root "key" "consumer.session.timeout.ms")) }}
+consumer.session.timeout.ms=10000
+{{- end }}
 {{- end }}
 {{- if eq .component "sql" }}
 ksql.internal.topic.replicas={{ min .root.Values.nodes 3 }}
@@ -129,4 +136,10 @@ mainstem.console.connect.url.default={{ .url }}
 mainstem.console.sql.url={{ .url }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* Whether the release is new, or its settings already have a `key`. Without a cluster, as under Argo CD, each upgrade looks like an installation, so none counts as new. */}}
+{{- define "mainstem.isNewOrHas" -}}
+{{- $isNew := and .root.Release.IsInstall (lookup "v1" "ConfigMap" .root.Release.Namespace "") }}
+{{- if or $isNew (lookup "v1" "ConfigMap" .root.Release.Namespace (print .root.Release.Name "-settings") | toJson | contains .key) }}true{{ end }}
 {{- end }}

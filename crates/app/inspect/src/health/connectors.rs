@@ -11,7 +11,7 @@ use connect_api::status::{ConnectorStatus, TaskStatus, Trace, WaitKind, is_file_
 use std::iter;
 use terminal::{counted, word};
 
-const START_WORKER: &str = "start the worker if it is down; either way, the task starts again after \
+const START_WORKER: &str = "start the worker if it is down; at the latest, the task starts again after \
      `scheduled.rebalance.max.delay.ms`";
 
 /// Returns one word for a connector and its tasks. Connect calls it `RUNNING` even if all its tasks

@@ -4,8 +4,8 @@
 //!
 //! * What is *deleted*, or runs on several workers, is stopped.
 //! * What is *new* goes to the workers with the least work.
-//! * What is *lost* waits for its worker for up to `scheduled.rebalance.max.delay.ms`. A worker
-//!   that restarts in time gets its work back. Only then do others get it.
+//! * What is *lost* waits for its worker for up to `scheduled.rebalance.max.delay.ms`. Only then
+//!   do others get it. Unlike in Kafka, a worker that returns gets its work back at once.
 //! * A worker with more than its share gives up the rest, unless lost work waits. Nobody gets it in
 //!   the same round, so that nothing runs twice: the worker stops it, and joins again. If such
 //!   rounds follow each other, they are delayed more and more.
@@ -157,6 +157,16 @@ impl Assignor {
 
     /// Decides a round.
     pub fn assign(&mut self, now: Instant, round: &Round) -> Decision {
+        self.assign_with_owners(now, round, &BTreeMap::new())
+    }
+
+    /// Decides a round. `owners` has for each part the member at the address where it last ran.
+    pub(super) fn assign_with_owners(
+        &mut self,
+        now: Instant,
+        round: &Round,
+        owners: &BTreeMap<Part, String>,
+    ) -> Decision {
         let Round {
             configured,
             members,
@@ -178,7 +188,7 @@ impl Assignor {
             self.previous.clone_from(&active);
         }
         let deleted = &self.previous - configured;
-        let lost = &(&self.previous - &active) - &deleted;
+        let mut lost = &(&self.previous - &active) - &deleted;
         let created = &(configured - &self.previous) - &active;
 
         let is_over = |part: &&Part| deleted.contains(*part) || repeated.contains(*part);
@@ -198,6 +208,7 @@ impl Assignor {
             })
             .collect();
 
+        self.give_back(&mut lost, owners, &mut loads);
         let mut to_assign: Vec<_> = created.into_iter().collect();
         to_assign.extend(self.recover(now, &lost, &mut loads));
         if self.delay.is_zero() {
@@ -245,6 +256,25 @@ impl Assignor {
         Decision {
             members: loads.into_iter().map(share).collect_map(),
             delay: self.delay,
+        }
+    }
+
+    /// Gives lost work to its worker, if that has joined again as a new member.
+    fn give_back(
+        &self,
+        lost: &mut BTreeSet<Part>,
+        owners: &BTreeMap<Part, String>,
+        loads: &mut [Load],
+    ) {
+        for load in loads
+            .iter_mut()
+            .filter(|load| !self.members.contains(&load.member))
+        {
+            let is_own = |part: &Part| owners.get(part) == Some(&load.member);
+            let own: Vec<_> = lost.extract_if(.., is_own).collect();
+            for part in own {
+                load.assign(part);
+            }
         }
     }
 

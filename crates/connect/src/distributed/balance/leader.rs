@@ -23,6 +23,9 @@ pub struct Leader {
     assignor: Assignor,
     /// The address of the worker that runs each part.
     owners: BTreeMap<Part, String>,
+    /// The same with the parts whose worker is lost. A restart keeps the address, but not the
+    /// member id.
+    last_owners: BTreeMap<Part, String>,
     /// The addresses of all workers in the last round.
     pub(crate) workers: Vec<String>,
 }
@@ -50,6 +53,7 @@ impl Leader {
         Self {
             assignor: Assignor::new(max_delay),
             owners: BTreeMap::new(),
+            last_owners: BTreeMap::new(),
             workers: Vec::new(),
         }
     }
@@ -74,7 +78,7 @@ impl Leader {
             leader,
             members,
         } = joined;
-        self.owners.clear();
+        self.last_owners.append(&mut self.owners);
         self.workers = members.values().map(|member| member.url.clone()).collect();
 
         let newest = members
@@ -103,6 +107,7 @@ impl Leader {
         }
 
         let configured = configured(configs);
+        self.last_owners.retain(|part, _| configured.contains(part));
         let url = |member: &str| members[member].url.clone();
         if protocol == Protocol::Eager {
             let given = eager::assign(&configured, &members.keys().cloned().collect_set());
@@ -143,7 +148,8 @@ impl Leader {
             configured,
             members: runs,
         };
-        let decision = self.assignor.assign(now, &round);
+        let owners = self.last_owners_among(&members);
+        let decision = self.assignor.assign_with_owners(now, &round, &owners);
         let mut told = BTreeMap::new();
 
         for (member, share) in decision.members {
@@ -163,6 +169,18 @@ impl Leader {
             );
         }
         told
+    }
+
+    /// Returns for each part the member at the address where it last ran.
+    fn last_owners_among(&self, members: &BTreeMap<String, Metadata>) -> BTreeMap<Part, String> {
+        let by_url: BTreeMap<_, _> = members
+            .iter()
+            .map(|(id, member)| (&member.url, id))
+            .collect();
+        self.last_owners
+            .iter()
+            .filter_map(|(part, url)| Some((part.clone(), (*by_url.get(url)?).clone())))
+            .collect()
     }
 }
 
