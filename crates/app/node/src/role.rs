@@ -34,6 +34,11 @@ impl Node {
         address
     }
 
+    /// Returns the address of the role that was added first.
+    pub fn first_address(&self) -> Option<SocketAddr> {
+        self.roles.first().map(|role| role.address())
+    }
+
     /// Whether no role is running.
     pub fn is_empty(&self) -> bool {
         self.roles.is_empty()

@@ -5,6 +5,7 @@ mod move_in;
 mod moves;
 mod nodes;
 
+use super::security::machines;
 use crate::{
     cluster::ClusterArguments,
     failure::Failure,
@@ -42,6 +43,7 @@ pub(crate) enum Command {
     Replicate(moves::Replicate),
     MoveIn(move_in::Arguments),
     Local(local::Arguments),
+    Init(machines::Arguments),
 }
 
 /// Show the controllers that store the metadata of a cluster.
@@ -204,6 +206,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         Command::Replicate(arguments) => moves::replicate(arguments).await,
         Command::MoveIn(arguments) => Box::pin(move_in::run(arguments)).await,
         Command::Local(arguments) => local::run(arguments).await,
+        Command::Init(arguments) => machines::run(&arguments),
     }
 }
 

@@ -73,13 +73,6 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         &properties(arguments)?,
         (arguments.listen, arguments.port).into(),
     )?;
-    roles::warn(settings.notices());
-    if !settings.has_login() && !arguments.listen.is_loopback() {
-        note!(
-            "warning: the console has no login, so everybody who reaches its port can use the \
-             cluster"
-        );
-    }
 
     roles::start_logging(None)?;
     let aborted = || {
@@ -89,10 +82,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         )
     };
     roles::run(aborted, async move |node| {
-        let listener = settings.bind()?;
-        let scheme = settings.scheme();
-        let address = node.add(console::start(settings, listener)?);
-        Ok(format!("The console is ready at {scheme}://{address}\n"))
+        Ok(roles::add_console(node, settings)?)
     })
 }
 

@@ -222,10 +222,7 @@ fn run_services(variables: Variables, services: Services) -> Result<(), Failure>
             lines += &roles::add_registry(node, settings)?;
         }
         if let Some(settings) = connect {
-            roles::warn(settings.notices());
-            let role = node::connect::start(&settings, settings.bind()?)?;
-            let scheme = role.worker().security().scheme();
-            lines += &format!("Kafka Connect is ready at {scheme}://{}\n", node.add(role));
+            lines += &roles::add_connect(node, &settings)?;
         }
         if let Some((settings, mode)) = sql {
             lines += &roles::add_sql(node, settings, mode)?;

@@ -61,6 +61,37 @@ pub(super) fn add_registry(
     ))
 }
 
+/// Starts a Connect worker, and returns the line that says where it listens.
+pub(super) fn add_connect(
+    node: &mut Node,
+    settings: &node::connect::Settings,
+) -> Result<String, Error> {
+    warn(settings.notices());
+    let role = node::connect::start(settings, settings.bind()?)?;
+    let scheme = role.worker().security().scheme();
+    let address = node.add(role);
+    Ok(format!("Kafka Connect is ready at {scheme}://{address}\n"))
+}
+
+/// Starts a console, and returns the line that says where it listens.
+pub(super) fn add_console(
+    node: &mut Node,
+    settings: node::console::Settings,
+) -> Result<String, Error> {
+    warn(settings.notices());
+    let listener = settings.bind()?;
+    if !settings.has_login() && !listener.address().ip().is_loopback() {
+        note!(
+            "warning: the console has no login, so everybody who reaches its port can use the \
+             cluster"
+        );
+    }
+
+    let scheme = settings.scheme();
+    let address = node.add(node::console::start(settings, listener)?);
+    Ok(format!("The console is ready at {scheme}://{address}\n"))
+}
+
 /// Starts a SQL server, and returns the line that says where it listens.
 pub(super) fn add_sql(
     node: &mut Node,

@@ -4,7 +4,9 @@
 //! certificates of the cluster's own authority. So a node needs no user to start, and no password
 //! of a node can leak.
 mod authority;
+pub(super) mod machines;
 mod new_authority;
+mod new_cluster;
 mod nodes;
 mod secret_keys;
 mod servers;
@@ -12,16 +14,13 @@ mod servers;
 use crate::{
     failure::{Exit, Failure},
     output, profiles,
-    secrets::{self, Login, unwritable, write_private},
+    secrets::{self, unwritable, write_private},
 };
 use authority::{Authority, Purpose};
-use base::{CollectOrdered, TopicId};
 use clap::{Args, Subcommand};
-use client::admin::ScramMechanism;
-use config::{Properties, ServerConfig};
-use metadata::Record;
+use config::Properties;
+use new_cluster::{NewCluster, node_folder, sections_text};
 use nodes::{Node, Plan};
-use protocol::metadata_records::AccessControlEntryRecord;
 use servers::{Placement, Server};
 use std::{
     fs, io,
@@ -156,121 +155,46 @@ fn init(arguments: &Init) -> Result<(), Failure> {
         secrets::new_password() + &secrets::new_password(),
     )?;
     let root = path::absolute(folder).map_err(|error| unwritable(folder, &error))?;
-    check_node_dir(arguments.node_dir.as_deref().unwrap_or(&root))?;
-    if arguments.node_dir.is_some() && plan.shares_hosts() {
-        return Err(Failure::new(
-            Exit::Usage,
-            "nodes of one host cannot have the same --node-dir",
-        )
-        .next_step("leave it out"));
-    }
-    create_root(folder)?;
+    check_placement(&plan, &root, arguments.node_dir.as_deref())?;
 
-    let authority = Authority::new()?;
-    write_private(&root.join(CA_KEY), &authority.key_pem())?;
-    let trusted = authority.certificate_pem()?;
-    write_private(&root.join(CA_CERTIFICATE), &trusted)?;
-    let password = secrets::new_password();
-    let mechanism = ScramMechanism::ScramSha512;
-    let connection = [
-        ("bootstrap.servers", &*plan.bootstrap_servers()),
-        ("security.protocol", "SASL_SSL"),
-        ("ssl.truststore.type", "PEM"),
-        ("ssl.truststore.certificates", &trusted),
-    ];
-    let connection = connection
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .into();
-    let login = Login {
-        mechanism,
-        name: admin,
-        password: &password,
-        is_token: false,
-    };
-    write_private(&root.join(ADMIN_SETTINGS), &login.settings(connection))?;
+    let cluster = NewCluster::create(folder, &plan, arguments.validity.days)?;
+    cluster.write_admin(&root, &Properties::new())?;
 
-    let cluster_id = TopicId(uuid::Uuid::new_v4()).to_string();
-    let credential = |login: Login<'_>| {
-        format!(
-            "{mechanism}=[name={},password={}]",
-            login.name, login.password
-        )
-    };
-    let mut credentials = vec![credential(login)];
-    let mut acls = Vec::new();
-    let keys = secret_keys::first_key_file();
+    let machine = arguments.machine();
     for server in Server::ALL {
         let own = root.join(server.name());
-        let name = server.user();
-        let password = secrets::new_password();
-        let login = Login {
-            name: &name,
-            password: &password,
-            ..login
-        };
-        host::fs::create_folder(&own, 0o700).map_err(|error| unwritable(&own, &error))?;
+        cluster.create_folder(&own)?;
+        cluster.write_certificate(&own, &machine.host, Purpose::Http)?;
+        cluster.write_password(&own.join(PASSWORD_FILE), server)?;
         if matches!(server, Server::Connect | Server::Sql) {
-            write_private(&own.join(secret_keys::FILE_NAME), &keys)?;
+            cluster.write_secret_keys(&own)?;
         }
 
-        let certificate = authority.issue(
-            &[arguments.machine().host],
-            Purpose::Http,
-            arguments.validity.days,
-        )?;
-        write_private(&own.join(PASSWORD_FILE), &format!("{password}\n"))?;
-        write_private(&own.join(HTTP_CERTIFICATE), &certificate)?;
-        write_private(&own.join(CA_CERTIFICATE), &trusted)?;
-
-        let folder = arguments
-            .node_dir
-            .as_ref()
-            .unwrap_or(&root)
-            .join(server.name());
+        let parent = arguments.node_dir.as_ref().unwrap_or(&root);
         let placement = Placement {
-            machine: &arguments.machine(),
-            folder: &folder,
+            machine: &machine,
+            folder: &parent.join(server.name()),
+            password_file: PASSWORD_FILE,
             replicas: nodes.len().min(3),
         };
-        write_private(
-            &own.join(NODE_SETTINGS),
-            &server_file(server, &placement, &plan, login),
-        )?;
-        credentials.push(credential(login));
-        acls.extend(server.acls().into_iter().map(|acl| {
-            Record::from(AccessControlEntryRecord {
-                id: uuid::Uuid::new_v4(),
-                ..acl
-            })
-        }));
+        let text = format!(
+            "# This server.\n{}\n# Its own login to the cluster.\n{}",
+            profiles::to_text(&server.settings(&placement)),
+            cluster.login_of(server, &placement)
+        );
+        write_private(&own.join(NODE_SETTINGS), &text)?;
     }
+
     for (id, node) in (1..).zip(nodes) {
-        let own = root.join(format!("node-{id}"));
-        host::fs::create_folder(&own, 0o700).map_err(|error| unwritable(&own, &error))?;
-        let certificate = authority.issue(
-            std::slice::from_ref(&node.host),
-            Purpose::Node,
-            arguments.validity.days,
-        )?;
-        write_private(&own.join(NODE_CERTIFICATE), &certificate)?;
-        write_private(&own.join(CA_CERTIFICATE), &trusted)?;
+        let own = root.join(node_folder(id));
+        cluster.create_folder(&own)?;
+        cluster.write_certificate(&own, &node.host, Purpose::Node)?;
 
         let sections = plan.settings(id, arguments.node_dir.as_deref().unwrap_or(&own));
-        let text = sections
-            .iter()
-            .map(|(comment, settings)| format!("# {comment}\n{}", profiles::to_text(settings)));
-        write_private(
-            &own.join(NODE_SETTINGS),
-            &text.collect::<Vec<_>>().join("\n"),
-        )?;
-
-        let settings = plan
-            .settings(id, &own)
-            .into_iter()
-            .flat_map(|(_, settings)| settings)
-            .collect_map();
-        format(settings, &cluster_id, &credentials, &acls)?;
+        write_private(&own.join(NODE_SETTINGS), &sections_text(&sections))?;
     }
+
+    cluster.format_nodes(&root)?;
     print_next_steps(arguments)
 }
 
@@ -284,41 +208,16 @@ impl Init {
     }
 }
 
-fn server_file(
-    server: Server,
-    placement: &Placement<'_>,
-    plan: &Plan<'_>,
-    login: Login<'_>,
-) -> String {
-    let connection = [
-        ("bootstrap.servers", plan.bootstrap_servers()),
-        ("security.protocol", "SASL_SSL".to_owned()),
-        ("ssl.truststore.type", "PEM".to_owned()),
-        (
-            "ssl.truststore.location",
-            placement.folder.join(CA_CERTIFICATE).display().to_string(),
-        ),
-    ];
-
-    let client = login.settings_with_file(
-        &placement.folder.join(PASSWORD_FILE),
-        connection
-            .map(|(key, value)| (key.to_owned(), value))
-            .into(),
-    );
-    let prefix = if server == Server::Registry {
-        "kafkastore."
-    } else {
-        ""
-    };
-    let client: String = client
-        .lines()
-        .flat_map(|line| [prefix, line, "\n"])
-        .collect();
-    format!(
-        "# This server.\n{}\n# Its own login to the cluster.\n{client}",
-        profiles::to_text(&server.settings(placement))
-    )
+fn check_placement(plan: &Plan<'_>, root: &Path, node_dir: Option<&Path>) -> Result<(), Failure> {
+    check_node_dir(node_dir.unwrap_or(root))?;
+    if node_dir.is_some() && plan.shares_hosts() {
+        return Err(Failure::new(
+            Exit::Usage,
+            "nodes of one host cannot have the same --node-dir",
+        )
+        .next_step("leave it out"));
+    }
+    Ok(())
 }
 
 fn check_node_dir(folder: &Path) -> Result<(), Failure> {
@@ -344,19 +243,6 @@ fn create_root(folder: &Path) -> Result<(), Failure> {
     created.map_err(|error| unwritable(folder, &error))
 }
 
-fn format(
-    settings: Properties,
-    cluster_id: &str,
-    credentials: &[String],
-    acls: &[Record],
-) -> Result<(), Failure> {
-    let failure =
-        |reason: String| Failure::new(Exit::Other, format!("cannot format a node: {reason}"));
-    let server =
-        ServerConfig::from_properties(settings).map_err(|error| failure(error.to_string()))?;
-    kafka_tools::format_with_records(&server, cluster_id, credentials, acls, false).map_err(failure)
-}
-
 fn print_next_steps(arguments: &Init) -> Result<(), Failure> {
     let shown = |path: PathBuf| word(&path.to_string_lossy());
     let Init { folder, admin, .. } = arguments;
@@ -366,7 +252,7 @@ fn print_next_steps(arguments: &Init) -> Result<(), Failure> {
     ))?;
 
     for (id, node) in (1..).zip(&arguments.nodes) {
-        let own = folder.join(format!("node-{id}"));
+        let own = folder.join(node_folder(id));
         let start = shown(
             arguments
                 .node_dir
@@ -409,7 +295,11 @@ fn print_next_steps(arguments: &Init) -> Result<(), Failure> {
         ))?;
     }
 
-    let settings = shown(folder.join(ADMIN_SETTINGS));
+    print_profile_step(folder, admin)
+}
+
+fn print_profile_step(folder: &Path, admin: &str) -> Result<(), Failure> {
+    let settings = word(&folder.join(ADMIN_SETTINGS).to_string_lossy());
     output::say(&format!(
         "then run `mainstem profile create {} --file {settings} --use`",
         admin.replace('@', "-")

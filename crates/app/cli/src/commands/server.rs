@@ -1,4 +1,8 @@
-//! `mainstem server`: runs a broker, a controller or both, with Kafka's settings.
+//! `mainstem server`: runs a broker, a controller or both, with Kafka's settings. The other parts
+//! can run in the same process.
+pub(super) mod parts;
+mod supervisor;
+
 use super::{build_note, roles};
 use crate::{
     failure::{Exit, Failure},
@@ -12,7 +16,9 @@ use broker::StartError;
 use clap::Args;
 use config::{Properties, ServerConfig, WithoutEffect};
 use jiff::Zoned;
+use parts::PartSettings;
 use std::{io, net::SocketAddr, path::PathBuf, thread};
+use supervisor::Supervisor;
 
 const ADMIN_LISTENER: &str = "mainstem.admin.listener";
 /// So many ports after the default are tried for the admin port.
@@ -25,6 +31,10 @@ const MAX_PORT_MOVES: u16 = 100;
 ///
 /// The server formats an empty log directory itself. The variable CLUSTER_ID can set the id of the
 /// new cluster.
+///
+/// With mainstem.parts=registry,connect,sql,console, the process also runs these parts. Their
+/// settings have the part's name in front, as in connect.group.id. `mainstem cluster init` writes
+/// such files.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem server server.properties
@@ -66,6 +76,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 
     let mut settings = merge(file, roles::environment(), arguments.overrides)?;
+    let parts = parts::take(&mut settings)?;
     let membership = zookeeper::broker::resolve(&mut settings)?;
     let is_admin_port_optional = !settings.contains_key(ADMIN_LISTENER);
     let config = parse(settings)?;
@@ -74,8 +85,9 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         .and_then(|kind| Registration::new(kind, &config));
 
     let cluster_id = Variables::new(roles::environment()).take("CLUSTER_ID");
-    serve(
+    serve_with_parts(
         config,
+        parts,
         &Options {
             cluster_id: cluster_id.filter(|_| membership != Membership::Joined),
             is_admin_port_optional,
@@ -111,6 +123,18 @@ pub(super) struct Options {
 
 /// Runs a server until a signal stops it. The caller has started the log.
 pub(super) fn serve(config: ServerConfig, options: &Options) -> Result<(), Failure> {
+    serve_with_parts(config, Vec::new(), options)
+}
+
+fn serve_with_parts(
+    config: ServerConfig,
+    parts: Vec<PartSettings>,
+    options: &Options,
+) -> Result<(), Failure> {
+    let starts: Vec<_> = parts
+        .iter()
+        .map(PartSettings::review)
+        .collect::<Result<_, _>>()?;
     let settings = node::broker::Settings::review(config)?;
     warn_of_settings(settings.config());
     if let Some(cluster_id) = options.cluster_id.as_deref().map(str::trim)
@@ -127,6 +151,9 @@ pub(super) fn serve(config: ServerConfig, options: &Options) -> Result<(), Failu
         let broker = start(settings, options).await?;
         let listeners = broker.listeners();
         node.add(broker);
+        for (part, start) in parts.into_iter().zip(starts) {
+            node.add(Supervisor::start(part, start)?);
+        }
         Ok(banner.lines(&listeners, &Zoned::now()) + "\n")
     })
 }
@@ -220,8 +247,10 @@ fn merge(
     environment: impl IntoIterator<Item = (String, String)>,
     overrides: Vec<(String, String)>,
 ) -> Result<Properties, Failure> {
+    let has_parts = properties.contains_key(parts::PARTS)
+        || overrides.iter().any(|(key, _)| key == parts::PARTS);
     for (key, _) in &overrides {
-        if zookeeper::broker::KEYS.contains(&key.as_str()) {
+        if zookeeper::broker::KEYS.contains(&key.as_str()) || has_parts && parts::is_setting(key) {
             continue;
         }
         config::lookup(config::Scope::Broker, key)
@@ -234,13 +263,15 @@ fn merge(
     Ok(properties)
 }
 
-/// Merges the sources, and checks the result.
+/// Merges the sources, and checks the broker's settings.
 pub(super) fn server_config(
     file: Properties,
     environment: impl IntoIterator<Item = (String, String)>,
     overrides: Vec<(String, String)>,
 ) -> Result<ServerConfig, Failure> {
-    parse(merge(file, environment, overrides)?)
+    let mut settings = merge(file, environment, overrides)?;
+    parts::take(&mut settings)?;
+    parse(settings)
 }
 
 pub(super) fn parse(properties: Properties) -> Result<ServerConfig, Failure> {

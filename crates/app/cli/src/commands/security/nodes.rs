@@ -9,11 +9,11 @@ use base::CollectOrdered;
 use config::Properties;
 use std::{net::IpAddr, path::Path};
 
-const DEFAULT_PORT: u16 = 9092;
+pub(super) const DEFAULT_PORT: u16 = 9092;
 const ADMIN_PORT: usize = 9644;
 /// The ports of a node, counted from that for clients.
 const CONTROLLER: u16 = 1;
-const BROKERS: u16 = 2;
+pub(super) const BROKERS: u16 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
@@ -85,6 +85,16 @@ impl Node {
         }
     }
 
+    /// Returns the IP address on which its servers listen.
+    pub(super) fn listen_address(&self) -> &str {
+        match self.host.as_str() {
+            "localhost" => "127.0.0.1",
+            host if self.is_loopback() => host,
+            host if host.contains(':') => "::",
+            _ => "0.0.0.0",
+        }
+    }
+
     pub(super) fn is_loopback(&self) -> bool {
         self.host == "localhost"
             || self
@@ -93,15 +103,15 @@ impl Node {
                 .is_ok_and(|address| address.is_loopback())
     }
 
-    fn shares_host(&self, other: &Self) -> bool {
+    pub(super) fn shares_host(&self, other: &Self) -> bool {
         self.host == other.host || (self.is_loopback() && other.is_loopback())
     }
 }
 
 /// A cluster whose nodes have the ids 1, 2 and so on.
 pub(super) struct Plan<'a> {
-    nodes: &'a [Node],
-    admin: &'a str,
+    pub(super) nodes: &'a [Node],
+    pub(super) admin: &'a str,
     token_secret: String,
 }
 
@@ -186,14 +196,8 @@ impl<'a> Plan<'a> {
         };
 
         let path = |name: &str| folder.join(name).display().to_string();
-        let section = |pairs: &[(&str, &str)]| -> Properties {
-            pairs
-                .iter()
-                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-                .collect_map()
-        };
         let replicas = self.nodes.len().min(3);
-        let mut basics = section(&[
+        let mut basics = properties(&[
             ("node.id", &id.to_string()),
             (
                 "process.roles",
@@ -213,13 +217,13 @@ impl<'a> Plan<'a> {
         ]);
 
         if let earlier @ 1.. = self.earlier_on_host(id - 1) {
-            basics.extend(section(&[(
+            basics.extend(properties(&[(
                 "mainstem.admin.listener",
                 &format!("127.0.0.1:{}", ADMIN_PORT + earlier),
             )]));
         }
 
-        let ports = section(&[
+        let ports = properties(&[
             ("listeners", &listeners(false)),
             ("advertised.listeners", &listeners(true)),
             (
@@ -230,7 +234,7 @@ impl<'a> Plan<'a> {
             ("controller.listener.names", "CONTROLLER"),
         ]);
 
-        let tls = section(&[
+        let tls = properties(&[
             ("ssl.keystore.type", "PEM"),
             ("ssl.keystore.location", &path(NODE_CERTIFICATE)),
             ("ssl.truststore.type", "PEM"),
@@ -242,7 +246,7 @@ impl<'a> Plan<'a> {
         ]);
 
         let scram = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
-        let login = section(&[
+        let login = properties(&[
             ("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512"),
             (
                 "listener.name.clients.scram-sha-256.sasl.jaas.config",
@@ -256,7 +260,7 @@ impl<'a> Plan<'a> {
             ("connections.max.reauth.ms", "600000"),
         ]);
 
-        let rights = section(&[
+        let rights = properties(&[
             (
                 "authorizer.class.name",
                 "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -273,13 +277,13 @@ impl<'a> Plan<'a> {
             ),
         ]);
 
-        let limits = section(&[(
+        let limits = properties(&[(
             "mainstem.topic.rules",
             "*:partitions=..1000,_*:partitions=..1000",
         )]);
 
         let servers = Server::ALL.map(|server| server.user()).join(";User:");
-        let audit = section(&[
+        let audit = properties(&[
             ("mainstem.audit.topic.enable", "true"),
             (
                 "mainstem.audit.topic.writers",
@@ -308,6 +312,13 @@ impl<'a> Plan<'a> {
             ),
         ]
     }
+}
+
+pub(super) fn properties(pairs: &[(&str, &str)]) -> Properties {
+    pairs
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect_map()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Pure: the users, ACLs and settings of the registry, Connect, SQL and the console of a secured
 //! cluster.
-use super::{CA_CERTIFICATE, HTTP_CERTIFICATE, PASSWORD_FILE, nodes::Node};
+use super::{CA_CERTIFICATE, HTTP_CERTIFICATE, nodes::Node};
 use config::Properties;
 use protocol::metadata_records::AccessControlEntryRecord;
 use security::acl::{
@@ -38,6 +38,8 @@ pub(super) struct Placement<'a> {
     /// The host of all four, with the console's port.
     pub(super) machine: &'a Node,
     pub(super) folder: &'a Path,
+    /// The name of the file with its password, in that folder.
+    pub(super) password_file: &'a str,
     pub(super) replicas: usize,
 }
 
@@ -63,12 +65,7 @@ impl Server {
 
     /// Returns the arguments that start it, which its file follows.
     pub(super) fn command(self, machine: &Node) -> String {
-        let listen = match machine.host.as_str() {
-            "localhost" => "127.0.0.1",
-            host if machine.is_loopback() => host,
-            host if host.contains(':') => "::",
-            _ => "0.0.0.0",
-        };
+        let listen = machine.listen_address();
         match self {
             Self::Registry | Self::Sql => format!("{} server", self.name()),
             Self::Connect => "connect run".to_owned(),
@@ -132,6 +129,7 @@ impl Server {
         let Placement {
             machine,
             folder,
+            password_file,
             replicas,
         } = *placement;
         let path = |name: &str| folder.join(name).display().to_string();
@@ -202,7 +200,7 @@ impl Server {
                 );
                 set(
                     "schema.registry.basic.auth.password.file",
-                    &path(PASSWORD_FILE),
+                    &path(password_file),
                 );
                 set("schema.registry.ssl.truststore.location", &trusted);
                 set("mainstem.connector.check.administrators", "true");
@@ -228,7 +226,7 @@ impl Server {
                 set("ksql.schema.registry.basic.auth.user.info", &user);
                 set(
                     "ksql.schema.registry.basic.auth.password.file",
-                    &path(PASSWORD_FILE),
+                    &path(password_file),
                 );
                 set("mainstem.sql.connect.checks.rights", "true");
                 set("mainstem.sql.team.budgets", "*=10737418240");

@@ -1,0 +1,103 @@
+//! Starts a part again when it fails, as a service manager would for a process of its own.
+//!
+//! A part fails if its topics cannot be created or read, for example while other machines are still
+//! starting. Ending the process for that would take a broker and a controller with it.
+use super::parts::{PartSettings, Start};
+use crate::{failure::Failure, output};
+use node::{Error, Node, Role, RoleFuture};
+use std::{future::pending, net::SocketAddr, time::Duration};
+use tokio::{
+    sync::oneshot,
+    task::JoinHandle,
+    time::{sleep, timeout},
+};
+
+const RESTART_DELAY: Duration = Duration::from_secs(5);
+/// A part cannot commit anything once the other machines have stopped. The broker must still close
+/// its logs before the service manager kills the process.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A part that keeps running until it is stopped.
+#[derive(Debug)]
+pub(super) struct Supervisor {
+    address: SocketAddr,
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<Result<(), Error>>,
+}
+
+impl Supervisor {
+    /// Starts the part in the background. Fails if its port cannot be opened.
+    pub(super) fn start(settings: PartSettings, start: Start) -> Result<Self, Error> {
+        let mut node = Node::default();
+        let ready_text = start(&mut node)?;
+        let address = node.first_address().expect("the part has been added");
+
+        let (stop, stopped) = oneshot::channel();
+        let task = tokio::spawn(async move {
+            tokio::select! {
+                () = keep_running(&settings, &mut node, ready_text) => {}
+                _ = stopped => {}
+            }
+            timeout(STOP_TIMEOUT, node.stop()).await.unwrap_or_else(|_| {
+                let name = settings.part.name();
+                note!("warning: the part `{name}` has not stopped within {STOP_TIMEOUT:?}, and is aborted");
+                Ok(())
+            })
+        });
+        Ok(Self {
+            address,
+            stop,
+            task,
+        })
+    }
+}
+
+async fn keep_running(settings: &PartSettings, node: &mut Node, ready_text: String) {
+    let mut started = Ok(ready_text);
+    loop {
+        let failure = match started {
+            Ok(ready_text) => Failure::from(next_failure(node, &ready_text).await),
+            Err(failure) => failure,
+        };
+        let place = format!(
+            "the part `{}` starts again in {RESTART_DELAY:?}",
+            settings.part.name()
+        );
+        note!("{}", failure.at(&place).line());
+
+        // That ends its threads, and closes its ports.
+        *node = Node::default();
+        sleep(RESTART_DELAY).await;
+        started = settings.review().and_then(|start| Ok(start(node)?));
+    }
+}
+
+async fn next_failure(node: &mut Node, ready_text: &str) -> Error {
+    if let Err(error) = node.ready().await {
+        return error;
+    }
+    // A closed standard output does not stop the part.
+    let _ = output::print(ready_text);
+    node.next_failure().await
+}
+
+impl Role for Supervisor {
+    fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    fn ready(&mut self) -> RoleFuture<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn failed(&mut self) -> RoleFuture<'_, Error> {
+        Box::pin(pending())
+    }
+
+    fn stop(self: Box<Self>) -> RoleFuture<'static, Result<(), Error>> {
+        let Self { stop, task, .. } = *self;
+        drop(stop);
+        // A panic has been reported, and the broker must stop in order all the same.
+        Box::pin(async { task.await.unwrap_or(Ok(())) })
+    }
+}
