@@ -100,6 +100,10 @@ def manifests(_packages: Path) -> None:
     assert "15432" not in helm({}, "template") and "-psql" in helm({"psql": True}, "template")
     spread = "topologyKey: topology.kubernetes.io/zone"
     assert spread not in helm({}, "template") and spread in helm({"zones": True}, "template")
+    settings = {"cleanup.policy": "compact,delete", "retention.ms": 604_800_000}
+    topics = {"orders": {"partitions": 6}, "users": {"replicas": 2, "settings": settings}}
+    declared = "orders:6:,users::2:cleanup.policy=[compact,delete]:retention.ms=[604800000],"
+    assert declared in helm({"topics": topics}, "template")
     for reason, values in WRONG_VALUES.items():
         refused(reason, render, values)
 

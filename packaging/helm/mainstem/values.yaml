@@ -25,6 +25,11 @@ resources:
 # Settings of all nodes and brokers, by Kafka's names. With several nodes, topics get three replicas and `acks=all` needs two.
 settings: {}
 
+# Topics that the nodes create at their start, unless they exist. No topic is changed or deleted. A change here restarts the nodes.
+#   orders: {partitions: 6}
+#   users: {replicas: 3, settings: {cleanup.policy: compact}}
+topics: {}
+
 # With a `name`, the pods restore their empty volumes from a restore point, and start no broker. It needs `clusterId` and `point`,
 # which `mainstem backup list` shows.
 restore:

@@ -14,6 +14,7 @@ pub(crate) mod services;
 pub(crate) mod storage;
 #[cfg(test)]
 mod tests;
+pub(crate) mod topics;
 mod variables;
 pub(crate) mod zookeeper;
 

@@ -1,7 +1,7 @@
 //! The broker role, which may also be a controller. It runs on the caller's runtime and on threads
 //! of its own.
 use crate::{Error, Role, RoleFuture};
-use broker::{Broker, StartError, is_this_machine, missing_feature};
+use broker::{Broker, DeclaredTopic, StartError, is_this_machine, missing_feature};
 use config::ServerConfig;
 use std::{fs, io, net::SocketAddr, path::Path};
 use storage::{LogManager, StorageOptions};
@@ -93,6 +93,11 @@ pub fn start(settings: Settings) -> RoleFuture<'static, Result<Handle, Error>> {
 }
 
 impl Handle {
+    /// Creates those of the topics that do not exist, as [`Broker::declare_topics`] does.
+    pub fn declare_topics<'a>(&'a mut self, topics: &'a [DeclaredTopic]) -> RoleFuture<'a, ()> {
+        Box::pin(self.broker.declare_topics(topics))
+    }
+
     /// Returns the name and address of each listener: those for clients, then those of the
     /// controller.
     pub fn listeners(&self) -> Vec<(String, SocketAddr)> {

@@ -10,6 +10,7 @@ pub(crate) mod controller_network;
 pub(crate) mod controller_settings;
 pub(crate) mod cordons;
 mod creations;
+pub(crate) mod declared_topics;
 pub(crate) mod dynamic_config;
 pub(crate) mod features;
 pub(crate) mod identity;

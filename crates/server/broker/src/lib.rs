@@ -41,7 +41,9 @@ mod server;
 #[cfg(test)]
 mod testing;
 
-pub use cluster::{features::max_feature_level, identity::is_this_machine};
+pub use cluster::{
+    declared_topics::DeclaredTopic, features::max_feature_level, identity::is_this_machine,
+};
 pub use context::error::{FatalError, StartError};
 pub use server::{
     broker::Broker, empty_folders::check_empty_folders, lone_controller::missing_feature,

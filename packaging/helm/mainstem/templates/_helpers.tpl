@@ -79,3 +79,11 @@ true
 - {{ printf "%s%s=%s" $.flag $key (ternary (toString $value) (toJson $value) (kindIs "string" $value)) | quote }}
 {{- end }}
 {{- end }}
+
+{{/* Writes the value `topics` for MAINSTEM_TOPICS. Only JSON prints a large number without an exponent. */}}
+{{- define "mainstem.topics" -}}
+{{- range $name, $topic := . }}
+{{- $name }}:{{ $topic.partitions | default "" }}:{{ $topic.replicas | default "" }}
+{{- range $key, $value := $topic.settings }}:{{ $key }}=[{{ kindIs "string" $value | ternary $value (toJson $value) }}]{{ end }},
+{{- end }}
+{{- end }}

@@ -117,6 +117,10 @@ command: {{ .command | default (list "mainstem") | toJson }}
 {{- if eq .component "cluster" }}
 - name: POD_INDEX
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+{{- with .root.Values.topics }}
+- name: MAINSTEM_TOPICS
+  value: {{ include "mainstem.topics" . | quote }}
+{{- end }}
 {{- if .root.Values.zones }}
 - name: POD_ZONE
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}

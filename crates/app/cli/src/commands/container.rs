@@ -145,6 +145,7 @@ fn run_platform(mut variables: Variables, mut settings: Properties) -> Result<()
 
     let of_sql = variables.take_settings("KSQL_KSQL_").into_iter();
     settings.extend(of_sql.map(|(key, value)| (format!("ksql.{key}"), value)));
+    let topics = image::topics::take(&mut variables)?;
     let advertised = variables.take("MAINSTEM_ADVERTISE");
     roles::warn(&variables.into_warnings());
 
@@ -154,10 +155,12 @@ fn run_platform(mut variables: Variables, mut settings: Properties) -> Result<()
         Path::new(&folder),
         advertised.as_deref().unwrap_or(PLATFORM_ADDRESSES),
         settings,
+        topics,
     )
 }
 
 fn run_broker(mut variables: Variables, file: Properties) -> Result<(), Failure> {
+    let topics = image::topics::take(&mut variables)?;
     let (mut settings, cluster) = image::broker::settings(&mut variables, file)?;
     roles::warn(&variables.into_warnings());
     if !settings.contains_key("advertised.listeners") && !settings.contains_key("listeners") {
@@ -189,6 +192,7 @@ fn run_broker(mut variables: Variables, file: Properties) -> Result<(), Failure>
         &server::Options {
             cluster_id,
             is_admin_port_optional,
+            topics,
         },
     )
 }

@@ -7,6 +7,7 @@ use crate::{
     failure::{Exit, Failure},
     schema_registry,
 };
+use ::broker::DeclaredTopic;
 use clap::Args;
 use client::{
     Address, Admin, Cluster,
@@ -99,6 +100,9 @@ pub(crate) struct Arguments {
     /// Print log lines on the terminal instead of writing them to a file in the data directory.
     #[arg(long)]
     logs: bool,
+    /// The topics that a container declares.
+    #[arg(skip)]
+    topics: Vec<DeclaredTopic>,
 }
 
 const KAFKA_PORT: u16 = 9092;
@@ -120,6 +124,7 @@ pub(super) fn run_in_container(
     data_dir: &Path,
     advertised: &str,
     settings: Properties,
+    topics: Vec<DeclaredTopic>,
 ) -> Result<(), Failure> {
     let advertise = advertised
         .split(',')
@@ -130,6 +135,7 @@ pub(super) fn run_in_container(
         advertise: advertise
             .map_err(|why| Failure::new(Exit::Usage, format!("MAINSTEM_ADVERTISE: {why}")))?,
         logs: true,
+        topics,
         ..Arguments::default()
     };
 
@@ -171,8 +177,9 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
     super::server::warn_of_settings(settings.config());
     roles::run(roles::broker_aborted, async |node| {
         let broker = broker::start(settings).await;
-        let broker = broker
+        let mut broker = broker
             .map_err(|error| roles::failure(error, "use --ephemeral or another --data-dir"))?;
+        broker.declare_topics(&arguments.topics).await;
         let admin = broker.admin_address().map(local);
         let internal = broker
             .listeners()

@@ -12,7 +12,7 @@ use crate::{
     text::key_value,
     zookeeper::{self, broker::Membership},
 };
-use broker::StartError;
+use broker::{DeclaredTopic, StartError};
 use clap::Args;
 use config::{Properties, ServerConfig, WithoutEffect};
 use jiff::Zoned;
@@ -30,7 +30,7 @@ const MAX_PORT_MOVES: u16 = 100;
 /// --override. A later source wins over an earlier one.
 ///
 /// The server formats an empty log directory itself. The variable CLUSTER_ID can set the id of the
-/// new cluster.
+/// new cluster, and MAINSTEM_TOPICS can name topics to create, as in orders:6,users:1:3:compact.
 ///
 /// With mainstem.parts=registry,connect,sql,console, the process also runs these parts. Their
 /// settings have the part's name in front, as in connect.group.id. `mainstem cluster init` writes
@@ -84,13 +84,15 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         .script
         .and_then(|kind| Registration::new(kind, &config));
 
-    let cluster_id = Variables::new(roles::environment()).take("CLUSTER_ID");
+    let mut variables = Variables::new(roles::environment());
+    let cluster_id = variables.take("CLUSTER_ID");
     serve_with_parts(
         config,
         parts,
         &Options {
             cluster_id: cluster_id.filter(|_| membership != Membership::Joined),
             is_admin_port_optional,
+            topics: image::topics::take(&mut variables)?,
         },
     )
 }
@@ -108,6 +110,7 @@ pub(super) fn serve_as_zookeeper(
         &Options {
             cluster_id,
             is_admin_port_optional: false,
+            topics: Vec::new(),
         },
     )
 }
@@ -119,6 +122,8 @@ pub(super) struct Options {
     /// Whether the admin port moves aside if it is in use. Kafka has no such port, so files for
     /// several nodes on one machine do not set it.
     pub(super) is_admin_port_optional: bool,
+    /// The topics to create unless they exist.
+    pub(super) topics: Vec<DeclaredTopic>,
 }
 
 /// Runs a server until a signal stops it. The caller has started the log.
@@ -148,7 +153,8 @@ fn serve_with_parts(
 
     let banner = Banner::of(settings.config());
     roles::run(roles::broker_aborted, async move |node| {
-        let broker = start(settings, options).await?;
+        let mut broker = start(settings, options).await?;
+        broker.declare_topics(&options.topics).await;
         let listeners = broker.listeners();
         node.add(broker);
         for (part, start) in parts.into_iter().zip(starts) {

@@ -44,9 +44,8 @@ pub(crate) fn settings(
     let folder = ConfigFolder::of(variables);
     variables.take("KAFKA_MOUNTED_CONF_DIR");
     if variables.take("KAFKA_CREATE_TOPICS").is_some() {
-        variables.warn(
-            "KAFKA_CREATE_TOPICS has no effect; run `kafka-topics --create` instead".to_owned(),
-        );
+        variables
+            .warn("KAFKA_CREATE_TOPICS has no effect; rename it to MAINSTEM_TOPICS".to_owned());
     }
 
     let mut settings = file;

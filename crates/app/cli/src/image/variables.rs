@@ -4,7 +4,7 @@ use config::Properties;
 use std::{collections::BTreeMap, fs, path::Path};
 
 /// How the names begin that mean something to one of the images.
-const PREFIXES: [&str; 12] = [
+const PREFIXES: [&str; 13] = [
     "ALLOW_PLAINTEXT_LISTENER",
     "BITNAMI_",
     "CLASSPATH",
@@ -16,6 +16,7 @@ const PREFIXES: [&str; 12] = [
     "KAFKA_",
     "KSQL_",
     "MAINSTEM_ADVERTISE",
+    "MAINSTEM_TOPICS",
     "SCHEMA_REGISTRY_",
 ];
 /// How the names go on, after the prefix of a role, that are for Java or for a start script.

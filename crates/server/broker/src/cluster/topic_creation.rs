@@ -155,7 +155,7 @@ impl TopicCreator {
     }
 
     /// Fills in the numbers that this broker's settings name. The controller chooses the others.
-    fn apply_own_defaults(&self, topic: &mut CreatableTopic) {
+    pub(super) fn apply_own_defaults(&self, topic: &mut CreatableTopic) {
         if !topic.assignments.is_empty() || internal_topics::is_internal(&topic.name) {
             return;
         }

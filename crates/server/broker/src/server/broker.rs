@@ -13,7 +13,9 @@ use crate::{
     cluster::{
         auto_join, availability_log, balancer, broker_watch,
         controller_client::ControllerClient,
-        controller_settings, cordons, features, identity, keepalives,
+        controller_settings, cordons,
+        declared_topics::{DeclaredTopic, MissingTopics},
+        features, identity, keepalives,
         lifecycle::{Heartbeats, Lifecycle},
         log_reports,
         metadata_source::{MetadataSource, cluster_of_controllers},
@@ -276,6 +278,15 @@ impl Broker {
             lifecycle.join_controllers().await?;
         }
         Ok(broker)
+    }
+
+    /// Creates those of the topics that do not exist, and logs any refusal. Topics that need
+    /// further brokers are created in the background once those have joined.
+    pub async fn declare_topics(&mut self, topics: &[DeclaredTopic]) {
+        let creator = self.services.topic_creator.clone();
+        let mut missing = MissingTopics::find(&self.services.node, creator, topics);
+        Box::pin(missing.create()).await;
+        self.tasks.push(tasks::spawn(missing.retry()));
     }
 
     /// Name and address of each listener that clients can connect to.
