@@ -183,3 +183,71 @@ def test_the_connectors_read_a_copy_and_repeat_it_on_request(old: Cluster, new: 
     anew = [f"--override={kind}.storage.topic=other-{kind}" for kind in ("offset", "config")]
     assert "would get them twice" in attempt(*mirror, *anew).stderr
     copy(10, *anew, "--override=exactly.once.source.support=disabled")
+
+
+def test_only_acls_that_the_mirror_has_created_are_removed(old: Cluster, new: Cluster) -> None:
+    def acl(user: str) -> str:
+        return f"--allow-principal User:{user} --operation Read --topic orders"
+
+    old.create("orders")
+    old.create("later")
+    new.tool("acls", f"--add {acl('local')}")
+    for user in ["leaver", "local", "mover"]:
+        old.tool("acls", f"--add {acl(user)}")
+    with Mirror(old, new, ".*") as mirror:
+        mirror.catch_up("orders", "later")
+
+    for user in ["leaver", "local"]:
+        old.tool("acls", f"--remove --force {acl(user)}")
+    with mirror:
+        until_matches(mirror.health, "an ACL of User:leaver that the source has removed")
+        assert "note User:leaver keeps a copy" in mirror.status()
+
+    removing = Mirror(old, new, ".*", "--remove-acls")
+    with removing:
+        until("the removal", lambda: "leaver" not in new.tool("acls", "--list"))
+        Mirror(old, new, "orders").finish()
+
+    old.tool("acls", f"--remove --force {acl('mover')}")
+    with removing:
+        until_matches(mirror.health, "once a topic is promoted")
+    left = new.tool("acls", "--list")
+    assert "User:local" in left and "User:mover" in left
+
+
+def test_a_deleted_topic_does_not_break_the_standby(old: Cluster, new: Cluster) -> None:
+    old.create("orders")
+    old.create("scratch")
+    with Mirror(old, new, ".*") as mirror:
+        mirror.catch_up("orders", "scratch")
+        until_matches(mirror.status, "scratch is copied to its end")
+        command(old, "topic", "delete", "scratch")
+        until_matches(mirror.health, "1 topic that the source has deleted")
+        until("a sound mirror", lambda: '"broken"' not in mirror.health())
+
+        # The old copy keeps the new topic from being copied.
+        old.create("scratch")
+        until_matches(mirror.health, "does not copy `scratch`")
+
+
+@pytest.mark.parametrize("options", [[], ["--force"]])
+def test_state_that_cannot_move_is_named(new: Cluster, start_dev, tmp_path, options) -> None:
+    dev = start_dev()
+    dev.query("CREATE TABLE items (id int PRIMARY KEY)")
+    dev.query("CREATE MATERIALIZED VIEW total AS SELECT count(*) FROM items")
+    dev.query(f"CREATE SINK copy FROM items INTO JDBC (url = 'jdbc:sqlite:{tmp_path}/copy')")
+    names = dev.command("topic", "list", "-o", "name").split()
+
+    # A cluster without clients has the same topics, so that nothing keeps `finish` waiting.
+    topics = [name for name in names if not name.startswith("__")] + ["app-counts-changelog"]
+    with Cluster("quiet", settings=AUTHORIZER) as quiet:
+        quiet.start()
+        for topic in topics:
+            quiet.create(topic)
+        with Mirror(quiet, new, ".*") as mirror:
+            mirror.catch_up(*topics)
+            done = mirror.command("finish", *options)
+
+    assert done.returncode == 0, done
+    for text in ["tables in the schema public", "materialized views", "whose sinks", "twice"]:
+        assert done.stdout.count(text) == 1, done.stdout

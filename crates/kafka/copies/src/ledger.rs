@@ -3,14 +3,14 @@
 //! Entries name their topic by its id, so none applies to a later topic with the same name. A
 //! position is never stored: it is the end of the copy.
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the topic. It has one partition.
 pub const TOPIC: &str = "__mainstem_mirror";
 /// The maximum time between two [`Progress`] entries for a copy whose mirror runs.
 pub const PROGRESS_INTERVAL_MS: i64 = 10_000;
 
-/// The value of a record, as JSON. Each variant begins with the id of the copy.
+/// The value of a record, as JSON. A variant about a copy begins with its id.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Entry {
@@ -18,6 +18,8 @@ pub enum Entry {
     Link(String, Link),
     /// Written while the mirror runs.
     Progress(String, Progress),
+    /// Whether a mirror has created the ACL with this text. Written before the ACL.
+    Acl(String, bool),
 }
 
 /// What a topic is, or was, a copy of.
@@ -33,6 +35,15 @@ pub struct Link {
     pub promoted_at: Option<Vec<i64>>,
 }
 
+impl Link {
+    /// Returns the id of the source's cluster.
+    pub fn source_cluster(&self) -> &str {
+        self.origin
+            .rsplit_once(':')
+            .map_or("", |(cluster, _)| cluster)
+    }
+}
+
 /// How far a copy is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
@@ -46,6 +57,9 @@ pub struct Progress {
     pub failure: Option<String>,
     /// The partitions that stay stopped until a person decides.
     pub losses: BTreeMap<i32, Loss>,
+    /// Whether the source has deleted the topic, so that no further report is due.
+    #[serde(default)]
+    pub is_source_deleted: bool,
 }
 
 /// Why a copy cannot be made equal to its source.
@@ -87,6 +101,7 @@ impl Entry {
         let key = match self {
             Self::Link(id, _) => format!("link {id}"),
             Self::Progress(id, _) => format!("progress {id}"),
+            Self::Acl(text, _) => format!("acl {text}"),
         };
         (
             key,
@@ -102,6 +117,8 @@ pub struct Ledger {
     pub links: BTreeMap<String, Link>,
     /// The last report about each copy.
     pub progress: BTreeMap<String, Progress>,
+    /// The ACLs that mirrors have created.
+    pub acls: BTreeSet<String>,
 }
 
 impl Ledger {
@@ -110,6 +127,8 @@ impl Ledger {
         match serde_json::from_slice(value) {
             Ok(Entry::Link(id, link)) => _ = self.links.insert(id, link),
             Ok(Entry::Progress(id, progress)) => _ = self.progress.insert(id, progress),
+            Ok(Entry::Acl(text, true)) => _ = self.acls.insert(text),
+            Ok(Entry::Acl(text, false)) => _ = self.acls.remove(&text),
             Err(_) => {}
         }
     }

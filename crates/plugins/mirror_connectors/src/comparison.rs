@@ -9,6 +9,7 @@ pub(crate) mod groups;
 pub(crate) mod records;
 pub(crate) mod schemas;
 pub(crate) mod setup;
+pub(crate) mod state;
 
 use super::{
     Flow,
@@ -26,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// What MirrorMaker's connectors copy. Differences in the other areas are only named.
 const COPIED: [Area; 4] = [Area::Records, Area::Groups, Area::Settings, Area::Acls];
-const LEFT_BEHIND: [Area; 3] = [Area::Defaults, Area::Quotas, Area::Users];
+const LEFT_BEHIND: [Area; 4] = [Area::Defaults, Area::Quotas, Area::Users, Area::State];
 
 /// What a [`Finding`] is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +47,8 @@ pub enum Area {
     Quotas,
     /// SCRAM users.
     Users,
+    /// What SQL and stream processors keep in topics. It has findings only if there is any.
+    State,
 }
 
 impl Area {
@@ -59,6 +62,7 @@ impl Area {
             Self::Defaults => "defaults",
             Self::Quotas => "quotas",
             Self::Users => "users",
+            Self::State => "state",
         }
     }
 }
@@ -291,6 +295,7 @@ impl Comparison {
                     Area::Defaults => self.compare_defaults(&BTreeSet::new(), &mut report).await,
                     Area::Quotas => self.compare_quotas(&mut report).await,
                     Area::Users => self.compare_users(&mut report).await,
+                    Area::State => self.name_state(&mut report).await,
                 };
 
                 let found = report.conclude(summary).into_iter();

@@ -9,15 +9,18 @@
 //! | prove that a copy is a prefix of its source, after each start, error and election | `history` |
 //! | copy batches, with one task for each broker of the source | `lane`, `batches`, `plain_target` |
 //! | copy the offsets of groups, after the records that their programs wrote | `groups` |
+//! | follow what the source removes | `created_acls`, `orphans` |
 //! | run all that, and report it | `running`, `progress`, `ledger` |
 //! | compare the clusters, and end the copying | `status`, `promotion` |
 //!
 //! A copy is never truncated, and never deleted with its source: it may be the only one left.
 mod batches;
+mod created_acls;
 mod groups;
 mod history;
 mod lane;
 mod ledger;
+mod orphans;
 mod pairs;
 mod plain_target;
 mod preparation;
@@ -31,7 +34,7 @@ mod status;
 
 pub use promotion::Standby;
 
-use crate::{Area, Comparison, Flow, topics::Topics};
+use crate::{Area, Comparison, Flow, clusters::cluster_id, topics::Topics};
 use connect_api::Result;
 use ledger::LedgerTopic;
 
@@ -42,6 +45,7 @@ pub struct OffsetMirror {
     /// Tells which topics have come from the target.
     source_ledger: LedgerTopic,
     skipped: Vec<Area>,
+    removes_acls: bool,
 }
 
 impl std::fmt::Debug for OffsetMirror {
@@ -71,7 +75,21 @@ impl OffsetMirror {
             standby,
             source_ledger,
             skipped,
+            removes_acls: false,
         })
+    }
+
+    /// Chooses whether an ACL that the mirror has created is removed when the source removes it.
+    #[must_use]
+    pub fn with_acl_removal(self, removes_acls: bool) -> Self {
+        Self {
+            removes_acls,
+            ..self
+        }
+    }
+
+    fn source_cluster(&self) -> String {
+        cluster_id(&self.topics().source).unwrap_or_default()
     }
 
     fn topics(&self) -> &Topics {

@@ -1,6 +1,6 @@
 //! Compares the partitions, settings and ACLs of topics.
 
-use super::{Comparison, Repair, Report, Severity, Stage};
+use super::{Comparison, Repair, Report, Severity, Stage, state};
 use crate::{
     acls,
     names::Filter,
@@ -20,6 +20,14 @@ impl Comparison {
         let mut topics = list(&self.topics.source, "list the topics of the source").await?;
         topics.retain(|topic| self.topics.is_copied(&topic.name));
         Ok(topics)
+    }
+
+    pub(super) async fn name_state(&self, report: &mut Report) -> Result<String> {
+        let topics = self.copied_topics().await?;
+        report
+            .findings
+            .extend(state::findings(topics.iter().map(|topic| &*topic.name)));
+        Ok(String::new())
     }
 
     pub(super) async fn compare_settings(
@@ -189,7 +197,7 @@ pub(crate) fn compare_partitions(topic: &Topic, copy: &Topic, report: &mut Repor
     }
 }
 
-fn describe(acl: &AclBinding) -> String {
+pub(crate) fn describe(acl: &AclBinding) -> String {
     let AclBinding {
         pattern:
             ResourcePattern {

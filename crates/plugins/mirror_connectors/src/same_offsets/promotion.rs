@@ -9,7 +9,7 @@ use super::{
 use crate::{
     Area, Finding, Flow, Severity,
     clusters::{self, Side},
-    comparison::{Report, schemas},
+    comparison::{Report, schemas, state},
     names::Filter,
     settings,
     topics::{alter, list},
@@ -83,7 +83,6 @@ impl Standby {
     /// Promotes the chosen copies as they are, and says how far each has got.
     pub async fn promote_by_force(&self) -> Result<Vec<Finding>> {
         let copies = self.copies().await?;
-        let cluster_of = |link: &Link| link.origin.rsplit_once(':').map(|it| it.0.to_owned());
         let Some((_, first)) = copies.first() else {
             return Err(Error::new(
                 "the target has no such copy; check --to and --topics",
@@ -91,7 +90,7 @@ impl Standby {
         };
         if copies
             .iter()
-            .any(|(_, link)| cluster_of(link) != cluster_of(first))
+            .any(|(_, link)| link.source_cluster() != first.source_cluster())
         {
             return Err(Error::new(
                 "these copies are from several clusters; choose those of one with --topics",
@@ -100,6 +99,7 @@ impl Standby {
 
         let ledger = self.ledger.read(&self.admin.list_topics().await?).await?;
         let mut report = Report::new(Area::Records);
+        let state = state::findings(copies.iter().map(|(copy, _)| &*copy.name));
         for (copy, link) in copies {
             let ends = requests::ends(&self.admin, &[&*copy]).await?;
             if *copy.name == *schemas::TOPIC && self.has_copies {
@@ -120,6 +120,7 @@ impl Standby {
             };
             report.add(Severity::Note, &copy.name, &message);
         }
+        report.findings.extend(state);
         Ok(report.findings)
     }
 
@@ -208,7 +209,8 @@ impl OffsetMirror {
         }
 
         let mut done = Report::new(Area::Records);
-        done.findings = self.comparison.repair(findings).await?;
+        done.findings = self.repair(findings).await?;
+        Box::pin(self.remove_acls_if_asked()).await?;
         self.copy_groups(&self.source_groups().await?, &pairs)
             .await?;
 

@@ -76,6 +76,7 @@ impl OffsetMirror {
             never = supervisor.repeat("topics", INTERVAL, Supervisor::discover) => never,
             never = supervisor.repeat("groups", INTERVAL, Supervisor::copy_groups) => never,
             never = supervisor.repeat("deletions", INTERVAL, Supervisor::follow_deletions) => never,
+            never = supervisor.repeat("orphans", INTERVAL, Supervisor::mark_orphans) => never,
             never = supervisor.repeat("settings", SETUP_INTERVAL, Supervisor::copy_setup) => never,
             never = supervisor.repeat("reports", INTERVAL / 2, Supervisor::report) => never,
         })
@@ -297,6 +298,10 @@ impl Supervisor<'_> {
             }
         }
         Ok(())
+    }
+
+    async fn mark_orphans(&self) -> Result<()> {
+        self.mirror.mark_orphans().await
     }
 
     async fn copy_setup(&self) -> Result<()> {

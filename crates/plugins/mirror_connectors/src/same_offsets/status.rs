@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     Area, Finding, Severity,
-    comparison::{Repair, Report, Stage, records::QUIET_TIME, schemas, setup::compare_partitions},
+    comparison::{Repair, Report, records::QUIET_TIME, schemas, setup::compare_partitions, state},
     topic_settings::portable,
     topics::{list, settings},
 };
@@ -73,6 +73,7 @@ impl OffsetMirror {
         for area in [Area::Records, Area::Groups, Area::Settings]
             .into_iter()
             .chain(CLUSTER_AREAS)
+            .chain([Area::State])
         {
             findings.extend(Box::pin(self.compare_area(area, pairs)).await);
         }
@@ -98,9 +99,9 @@ impl OffsetMirror {
                     "{area} are not copied: {message}; correct that, or use --skip {area}"
                 ))));
             }
-            result = result.and(self.comparison.repair(findings).await.map(drop));
+            result = result.and(self.repair(findings).await.map(drop));
         }
-        result
+        result.and(Box::pin(self.follow_removed_acls()).await)
     }
 
     async fn compare_area(&self, area: Area, pairs: &[Pair]) -> Vec<Finding> {
@@ -114,11 +115,8 @@ impl OffsetMirror {
             Area::Records => self.compare_records(pairs, &mut report).await,
             Area::Groups => self.compare_groups(pairs, &mut report).await,
             Area::Settings => self.compare_settings(pairs, &mut report).await,
-            Area::Acls => {
-                self.comparison
-                    .compare_acls(Stage::Cutover, &mut report)
-                    .await
-            }
+            Area::Acls => self.compare_acls(&mut report).await,
+            Area::State => return state::findings(pairs.iter().map(|pair| &*pair.source.name)),
             Area::Quotas => self.comparison.compare_quotas(&mut report).await,
             Area::Users => self.comparison.compare_users(&mut report).await,
             Area::Defaults => {

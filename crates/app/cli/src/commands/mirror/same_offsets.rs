@@ -27,6 +27,10 @@ pub(super) struct OffsetArguments {
         requires = "keep_offsets"
     )]
     skip: Vec<OptionalArea>,
+    /// Remove an ACL that the mirror has created when the source removes it. That ends with the
+    /// first promotion.
+    #[arg(long, requires = "keep_offsets")]
+    remove_acls: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -113,6 +117,7 @@ impl OffsetArguments {
         let connected = OffsetMirror::connect(flow.resolved().map_err(failure)?, skipped.collect());
         Box::pin(connected)
             .await
+            .map(|mirror| mirror.with_acl_removal(self.remove_acls))
             .map_err(|error| status::unconnected(flow, error, Exit::Connection))
     }
 }

@@ -3,7 +3,7 @@ use crate::{
     failure::{Exit, Failure},
     output::{self, Column, Format, Row},
 };
-use node::mirror::{Comparison, Finding, FlowError, Settings, Severity};
+use node::mirror::{Area, Comparison, Finding, FlowError, Settings, Severity};
 use serde::Serialize;
 use terminal::with_causes;
 
@@ -108,7 +108,13 @@ pub(super) fn print(
     } else if !open.is_empty() {
         how_to_finish
     } else if matches!(format, Format::Table) {
-        return output::print("It is safe to cut over.\n");
+        let has_state = rows.iter().any(|row| row.area == Area::State.name());
+        let exception = if has_state {
+            "That does not cover what the area `state` names.\n"
+        } else {
+            ""
+        };
+        return output::print(&format!("It is safe to cut over.\n{exception}"));
     } else {
         return Ok(());
     };

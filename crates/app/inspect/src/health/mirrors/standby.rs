@@ -31,22 +31,35 @@ pub(super) async fn check(
         if let Some((link, progress)) = ledger.links.get(&id).zip(ledger.progress.get(&id))
             && link.promoted_at.is_none()
         {
-            let source = link
-                .origin
-                .rsplit_once(':')
-                .map_or("", |(cluster, _)| cluster);
             by_source
-                .entry(source)
+                .entry(link.source_cluster())
                 .or_default()
                 .push((&*topic.name, progress));
         }
     }
 
     let now_ms = jiff::Timestamp::now().as_millisecond();
-    let findings = by_source.iter().filter_map(|(source, copies)| {
-        Some(diagnose(copies, now_ms)?.about(format!("mirror from cluster `{source}`")))
+    let findings = by_source.into_iter().flat_map(|(source, copies)| {
+        let (orphans, copies): (Vec<_>, Vec<_>) =
+            copies.into_iter().partition(|(_, it)| it.is_source_deleted);
+        let found = [diagnose(&copies, now_ms), diagnose_orphans(&orphans)];
+        found
+            .into_iter()
+            .flatten()
+            .map(move |it| it.about(format!("mirror from cluster `{source}`")))
     });
     Ok(findings.map(|it| Problem::of(Part::Mirrors, it)).collect())
+}
+
+/// Deleting topics is ordinary work. SQL does it whenever it rebuilds a view.
+fn diagnose_orphans(orphans: &[(&str, &Progress)]) -> Option<Diagnosis> {
+    let (first, _) = orphans.first()?;
+    let what = format!(
+        "keeps {} that the source has deleted, such as `{first}`",
+        counted(orphans.len() as u64, "topic")
+    );
+    let next_step = "`mainstem mirror status` names each; delete those that nobody needs";
+    Some(Diagnosis::new(Note, what, next_step))
 }
 
 /// Returns the most serious problem of the copies from one cluster, or else their delay.
