@@ -7,6 +7,7 @@ import re
 import signal
 import ssl
 import time
+from pathlib import Path
 from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
 import psycopg
@@ -17,14 +18,14 @@ from stage import Postgres, texts
 from suitekit.processes import CommandError, run, start
 from suitekit.servers import MAINSTEM
 from suitekit.waiting import eventually, until
+from suitekit.web import fetch
 
 # The suite has a network of its own, so the usual ports are free.
 NODES = [f"--node=localhost:{port}" for port in (9092, 9192, 9292)]
 READY = ["schema registry is ready", "Connect is ready", "SQL is ready", "console is ready"]
 PIPELINE = [
     "CREATE SOURCE shop FROM POSTGRES (url = SECRET 'env:SHOP_URL')",
-    "CREATE MATERIALIZED VIEW revenue AS "
-    "SELECT city, sum(amount) AS total FROM shop.orders GROUP BY city",
+    "CREATE MATERIALIZED VIEW revenue AS SELECT city, sum(amount) total FROM shop.orders GROUP BY 1",
     "CREATE SINK lake FROM revenue INTO ICEBERG (warehouse = 'lake')",
     "CREATE SINK report FROM revenue INTO JDBC (url = SECRET 'env:REPORT_URL')",
     "CREATE SOURCE clicks (n int) FROM WEBHOOK (token = SECRET 'env:SQL_SECRET_CLICKS')",
@@ -145,6 +146,8 @@ def test_three_machines_run_a_pipeline_and_two_go_on_after_a_power_cut(tmp_path)
         site.set_up()
         site.start(1, 2)
         until("a part that lacks the third", lambda: "starts again" in site.log(1).read_text())
+        assert 'mainstem_part_up{part="sql"} 0' in fetch("http://127.0.0.1:9644/metrics")
+        assert "does not run its part `sql`" in site.run("doctor", "--parts", "brokers")
         site.start(3)
         site.wait_until_ready()
         assert "warning:" not in site.log(3).read_text()
@@ -165,7 +168,11 @@ def test_three_machines_run_a_pipeline_and_two_go_on_after_a_power_cut(tmp_path)
 
         site.start(1)
         site.wait_until_ready()
-        eventually(site.run, "doctor")
+        until(
+            "whole brokers",
+            lambda: "no problems" in eventually(site.run, "doctor", "--parts", "brokers"),
+        )
+        print(eventually(site.run, "doctor"))
         lost = site.processes.pop(2)
         lost.kill()
         lost.wait()
@@ -178,12 +185,12 @@ def test_three_machines_run_a_pipeline_and_two_go_on_after_a_power_cut(tmp_path)
     [
         ("mainstem.parts=sql,ksql", "unknown part `ksql`"),
         ("console.listener=8080", "prefix `console.`: `listener` is `8080`"),
-        ("connect.session.timeout.ms=soon", "prefix `connect.`.*soon"),
+        ("connect.session.timeout.ms=soon", "Kafka Connect: .*soon"),
     ],
 )
 def test_a_wrong_setting_of_a_part_stops_the_start(tmp_path, setting, reason):
     run(MAINSTEM, "cluster", "init", tmp_path, NODES[0])
-    with pytest.raises(CommandError, match=f"exit 2\n.*{reason}"):
+    with pytest.raises(CommandError, match=f"(?s)exit 2\n.*{reason}"):
         run(MAINSTEM, "server", tmp_path / "node-1/server.properties", "--override", setting)
 
 
@@ -199,3 +206,18 @@ def test_a_wrong_option_leaves_no_files(tmp_path, option, reason):
     with pytest.raises(CommandError, match=reason):
         run(MAINSTEM, "cluster", "init", tmp_path, NODES[0], option)
     assert not list(tmp_path.iterdir())
+
+
+def test_the_unit_differs_from_the_package_only_in_its_files(tmp_path):
+    def directives(unit):
+        own = ("#", "ExecStart=", "EnvironmentFile=", "WorkingDirectory=", "StateDirectoryMode=")
+        return [line for line in unit.read_text().splitlines() if not line.startswith(own)]
+
+    run(MAINSTEM, "cluster", "init", tmp_path, "--node=host-1")
+    packaged = Path(__file__).parents[2] / "packaging/mainstem.service"
+    assert directives(tmp_path / "node-1/mainstem.service") == directives(packaged)
+
+
+def test_machines_are_installed_and_one_is_replaced(tmp_path):
+    namespaces = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    run(*namespaces, "sh", Path(__file__).with_name("install_machines.sh"), MAINSTEM, tmp_path)

@@ -108,6 +108,11 @@ impl Handle {
         .concat()
     }
 
+    /// Returns where the other roles of this process note whether they run.
+    pub fn part_states(&self) -> broker::PartStates {
+        self.broker.part_states()
+    }
+
     /// Returns the address for health checks and metrics, unless it is turned off.
     pub fn admin_address(&self) -> Option<SocketAddr> {
         self.broker.admin_address()

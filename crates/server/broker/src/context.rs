@@ -13,6 +13,7 @@ pub(crate) mod internal_topics;
 pub(crate) mod limits;
 pub(crate) mod live_settings;
 pub(crate) mod metrics;
+pub(crate) mod part_states;
 pub(crate) mod principal;
 pub(crate) mod progress;
 pub(crate) mod quotas;
@@ -65,6 +66,7 @@ pub(crate) struct NodeContext {
     pub client_metrics: ClientMetrics,
     /// The id of the remote store, which is known before the registration.
     pub store_id: std::sync::OnceLock<String>,
+    pub parts: part_states::PartStates,
     broker_epoch: AtomicI64,
     backup_horizon_ms: AtomicI64,
     /// The offset after the last metadata record that is applied here.
@@ -106,6 +108,7 @@ impl NodeContext {
             applied: watch::Sender::new(Offset::ZERO),
             running: AtomicBool::new(false),
             store_id: Default::default(),
+            parts: Default::default(),
             contact: AtomicU8::new(Contact::Controller as u8),
             outdated_brokers: Mutex::default(),
             group_settings: GroupSettingsCache::default(),

@@ -44,7 +44,10 @@ mod testing;
 pub use cluster::{
     declared_topics::DeclaredTopic, features::max_feature_level, identity::is_this_machine,
 };
-pub use context::error::{FatalError, StartError};
+pub use context::{
+    error::{FatalError, StartError},
+    part_states::PartStates,
+};
 pub use server::{
     broker::Broker, empty_folders::check_empty_folders, lone_controller::missing_feature,
 };

@@ -1,5 +1,5 @@
 //! `mainstem container`: runs the role that the variables of a container describe.
-use super::{dev, roles, server, sql};
+use super::{dev, roles, server};
 use crate::{
     failure::{Exit, Failure},
     image::{self, Role, Variables, services, storage},
@@ -218,7 +218,7 @@ fn run_services(variables: Variables, services: Services) -> Result<(), Failure>
         .transpose()?;
     let sql = services
         .sql
-        .map(|settings| sql::server::review(settings, None))
+        .map(|settings| roles::review_sql(settings, None))
         .transpose()?;
     roles::run(roles::server_aborted, async move |node| {
         let mut lines = String::new();

@@ -92,6 +92,31 @@ pub(super) fn add_console(
     Ok(format!("The console is ready at {scheme}://{address}\n"))
 }
 
+/// Checks the settings of a SQL server, and reads the statements of a headless one.
+pub(super) fn review_sql(
+    properties: Properties,
+    queries_file: Option<PathBuf>,
+) -> Result<(node::sql::Settings, node::sql::Mode), Failure> {
+    let file = queries_file.or_else(|| properties.get("ksql.queries.file").map(PathBuf::from));
+    let mode = file
+        .as_deref()
+        .map(read_statements)
+        .transpose()?
+        .map_or(node::sql::Mode::Interactive, node::sql::Mode::Headless);
+    Ok((node::sql::Settings::review(properties)?, mode))
+}
+
+/// Reads a file with statements.
+pub(super) fn read_statements(path: &Path) -> Result<String, Failure> {
+    fs::read_to_string(path).map_err(|error| {
+        let text = terminal::without_numbers(&error.to_string());
+        Failure::new(
+            Exit::Usage,
+            format!("cannot read {}: {text}", path.display()),
+        )
+    })
+}
+
 /// Starts a SQL server, and returns the line that says where it listens.
 pub(super) fn add_sql(
     node: &mut Node,

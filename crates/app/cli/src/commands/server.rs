@@ -156,9 +156,10 @@ fn serve_with_parts(
         let mut broker = start(settings, options).await?;
         broker.declare_topics(&options.topics).await;
         let listeners = broker.listeners();
+        let states = broker.part_states();
         node.add(broker);
         for (part, start) in parts.into_iter().zip(starts) {
-            node.add(Supervisor::start(part, start)?);
+            node.add(Supervisor::start(part, start, states.clone())?);
         }
         Ok(banner.lines(&listeners, &Zoned::now()) + "\n")
     })

@@ -6,17 +6,18 @@ mod deployment;
 mod dialect;
 mod output;
 mod prompt;
-pub(super) mod server;
+mod server;
 mod table;
 mod test;
 
+use super::roles::read_statements;
 use crate::failure::{Exit, Failure};
 use api::Api;
 use clap::{Args, Subcommand, ValueEnum};
 use prompt::Session;
 use std::{
     io::{self, IsTerminal, Read},
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
 /// Query topics in standard SQL, or with ksqlDB's statements.
@@ -120,7 +121,7 @@ fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
     } = arguments;
 
     let statements = match &file {
-        Some(path) => Some(read(path)?),
+        Some(path) => Some(read_statements(path)?),
         None if !execute.is_empty() => Some(with_semicolon(execute.join("\n"))),
         None if !io::stdin().is_terminal() => Some(read_input()?),
         None => None,
@@ -140,17 +141,6 @@ fn with_semicolon(statements: String) -> String {
     } else {
         statements
     }
-}
-
-/// Reads a file with statements.
-fn read(path: &Path) -> Result<String, Failure> {
-    std::fs::read_to_string(path).map_err(|error| {
-        let text = terminal::without_numbers(&error.to_string());
-        Failure::new(
-            Exit::Usage,
-            format!("cannot read {}: {text}", path.display()),
-        )
-    })
 }
 
 fn read_input() -> Result<String, Failure> {

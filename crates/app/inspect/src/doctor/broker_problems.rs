@@ -197,6 +197,13 @@ fn diagnose(state: &ClusterState, broker: i32, problem: &BrokerProblem) -> Diagn
                 "start the LDAP servers, or check the network and the broker's settings `ldap.*`",
             )
         }
+        BrokerProblem::Unknown(line) if let Some(part) = line.strip_prefix("part-down ") => {
+            Diagnosis::new(
+                Warning,
+                format!("does not run its part `{part}`, which is starting or has failed"),
+                "see its log; it keeps trying",
+            )
+        }
         BrokerProblem::Unknown(line) => Diagnosis::new(
             Warning,
             format!("reports a problem that this release does not know: {line}"),

@@ -34,6 +34,7 @@ use crate::{
         config_view,
         error::{FatalError, StartError},
         limits::{ClientMemory, ConnectionLimits, Limits, RequestMemory},
+        part_states::PartStates,
         security::Security,
         tasks,
     },
@@ -307,6 +308,11 @@ impl Broker {
     /// The id of the cluster that this node belongs to.
     pub fn cluster_id(&self) -> &str {
         &self.services.node.cluster_id
+    }
+
+    /// Where the other servers of this process note whether they run.
+    pub fn part_states(&self) -> PartStates {
+        self.services.node.parts.clone()
     }
 
     /// The log directories of this node.

@@ -48,6 +48,7 @@ pub(crate) async fn text(services: &Services, scope: PartitionScope) -> String {
         logs::write_flushes(&lately, &mut encoder);
     }
     health::write(services, &mut encoder);
+    services.node.parts.write_metrics(&mut encoder);
     security::write(&services.node.security, &mut encoder);
     cluster::write(services, scope, &mut encoder);
     replication::write(services, &mut encoder);

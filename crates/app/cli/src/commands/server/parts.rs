@@ -3,7 +3,7 @@
 //! `mainstem.parts` names them. Each has the settings of its own file, with its name and a dot in
 //! front. They reach the cluster as any client does, so a part can move to a process of its own.
 use crate::{
-    commands::{roles, sql},
+    commands::roles,
     failure::{Exit, Failure},
 };
 use config::Properties;
@@ -62,15 +62,20 @@ pub(super) fn take(settings: &mut Properties) -> Result<Vec<PartSettings>, Failu
     }
 
     let mut parts = Vec::new();
-    for part in Part::ALL
-        .into_iter()
-        .filter(|part| names.contains(&part.name()))
-    {
-        let properties = settings
+    for part in Part::ALL {
+        let properties: Properties = settings
             .iter()
             .filter_map(|(key, value)| Some((part.own_key(key)?.to_owned(), value.clone())))
             .collect();
-        parts.push(PartSettings { part, properties });
+
+        let name = part.name();
+        if names.contains(&name) {
+            parts.push(PartSettings { part, properties });
+        } else if !properties.is_empty() {
+            note!(
+                "warning: the settings `{name}.*` have no effect, because `{PARTS}` lacks `{name}`"
+            );
+        }
     }
 
     settings.retain(|key, _| !is_setting(key));
@@ -105,7 +110,7 @@ fn review(part: Part, mut properties: Properties) -> Result<Start, Failure> {
             Box::new(move |node| roles::add_connect(node, &settings))
         }
         Part::Sql => {
-            let (settings, mode) = sql::server::review(properties, None)?;
+            let (settings, mode) = roles::review_sql(properties, None)?;
             Box::new(move |node| roles::add_sql(node, settings, mode))
         }
         Part::Console => {

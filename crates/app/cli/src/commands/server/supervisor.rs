@@ -4,6 +4,7 @@
 //! starting. Ending the process for that would take a broker and a controller with it.
 use super::parts::{PartSettings, Start};
 use crate::{failure::Failure, output};
+use broker::PartStates;
 use node::{Error, Node, Role, RoleFuture};
 use std::{future::pending, net::SocketAddr, time::Duration};
 use tokio::{
@@ -27,15 +28,20 @@ pub(super) struct Supervisor {
 
 impl Supervisor {
     /// Starts the part in the background. Fails if its port cannot be opened.
-    pub(super) fn start(settings: PartSettings, start: Start) -> Result<Self, Error> {
+    pub(super) fn start(
+        settings: PartSettings,
+        start: Start,
+        states: PartStates,
+    ) -> Result<Self, Error> {
         let mut node = Node::default();
         let ready_text = start(&mut node)?;
         let address = node.first_address().expect("the part has been added");
 
+        states.set(settings.part.name(), false);
         let (stop, stopped) = oneshot::channel();
         let task = tokio::spawn(async move {
             tokio::select! {
-                () = keep_running(&settings, &mut node, ready_text) => {}
+                () = keep_running(&settings, &mut node, ready_text, &states) => {}
                 _ = stopped => {}
             }
             timeout(STOP_TIMEOUT, node.stop()).await.unwrap_or_else(|_| {
@@ -52,17 +58,24 @@ impl Supervisor {
     }
 }
 
-async fn keep_running(settings: &PartSettings, node: &mut Node, ready_text: String) {
+async fn keep_running(
+    settings: &PartSettings,
+    node: &mut Node,
+    ready_text: String,
+    states: &PartStates,
+) {
+    let name = settings.part.name();
     let mut started = Ok(ready_text);
     loop {
-        let failure = match started {
-            Ok(ready_text) => Failure::from(next_failure(node, &ready_text).await),
+        let failure = match announce_when_ready(node, started).await {
+            Ok(()) => {
+                states.set(name, true);
+                Failure::from(node.next_failure().await)
+            }
             Err(failure) => failure,
         };
-        let place = format!(
-            "the part `{}` starts again in {RESTART_DELAY:?}",
-            settings.part.name()
-        );
+        states.set(name, false);
+        let place = format!("the part `{name}` starts again in {RESTART_DELAY:?}");
         note!("{}", failure.at(&place).line());
 
         // That ends its threads, and closes its ports.
@@ -72,13 +85,15 @@ async fn keep_running(settings: &PartSettings, node: &mut Node, ready_text: Stri
     }
 }
 
-async fn next_failure(node: &mut Node, ready_text: &str) -> Error {
-    if let Err(error) = node.ready().await {
-        return error;
-    }
+async fn announce_when_ready(
+    node: &mut Node,
+    started: Result<String, Failure>,
+) -> Result<(), Failure> {
+    let ready_text = started?;
+    node.ready().await?;
     // A closed standard output does not stop the part.
-    let _ = output::print(ready_text);
-    node.next_failure().await
+    let _ = output::print(&ready_text);
+    Ok(())
 }
 
 impl Role for Supervisor {

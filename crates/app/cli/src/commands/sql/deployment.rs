@@ -112,7 +112,7 @@ impl FileArguments {
         let stem = self.path.file_stem().unwrap_or_default().to_string_lossy();
         Ok(json!({
             "name": self.name.as_deref().unwrap_or(&stem),
-            "script": super::read(&self.path)?,
+            "script": super::read_statements(&self.path)?,
             "variables": Value::from_iter(self.define.iter().cloned()),
             "prune": self.prune,
         }))

@@ -477,7 +477,8 @@ impl Session {
             _ if lower.starts_with("run script ") => {
                 let path = words[2..].join(" ");
                 let path = Path::new(path.trim_matches('\''));
-                self.run_all(&super::read(path)?, Some(path)).await?;
+                self.run_all(&super::read_statements(path)?, Some(path))
+                    .await?;
             }
             _ => self.run_all(typed, None).await?,
         }

@@ -1,8 +1,6 @@
 //! `mainstem sql server`: runs a server for SQL.
 use crate::{commands::roles, failure::Failure};
 use clap::Args;
-use config::Properties;
-use node::sql::{Mode, Settings};
 use std::path::PathBuf;
 
 /// Run a server for SQL, with ksqlDB's statements and REST interface.
@@ -35,20 +33,6 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
         .unwrap_or_default();
     properties.extend(arguments.overrides);
     roles::warn_of_variables("KSQL_");
-    let (settings, mode) = review(properties, arguments.queries_file)?;
+    let (settings, mode) = roles::review_sql(properties, arguments.queries_file)?;
     roles::serve(|node| roles::add_sql(node, settings, mode))
-}
-
-/// Checks the settings, and reads the statements of a headless server.
-pub(crate) fn review(
-    properties: Properties,
-    queries_file: Option<PathBuf>,
-) -> Result<(Settings, Mode), Failure> {
-    let file = queries_file.or_else(|| properties.get("ksql.queries.file").map(PathBuf::from));
-    let mode = file
-        .as_deref()
-        .map(super::read)
-        .transpose()?
-        .map_or(Mode::Interactive, Mode::Headless);
-    Ok((Settings::review(properties)?, mode))
 }

@@ -113,7 +113,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
 }
 
 fn run_file(path: &Path) -> Result<Vec<Outcome>, Failure> {
-    let text = super::read(path)?;
+    let text = super::read_statements(path)?;
     if path
         .extension()
         .is_some_and(|extension| extension == "json")
@@ -149,7 +149,7 @@ fn case(statements: &Path, inputs: Option<&Path>, outputs: Option<&Path>) -> Res
     let mut json = serde_json::Map::new();
     for (field, path) in [("inputs", inputs), ("outputs", outputs)] {
         let Some(path) = path else { continue };
-        let mut file = parse_exactly(&super::read(path)?)
+        let mut file = parse_exactly(&super::read_statements(path)?)
             .map_err(|error| unreadable(path, &error.to_string()))?;
         if !file[field].is_array() {
             return Err(unreadable(path, &format!("it has no list `{field}`")));
@@ -160,7 +160,7 @@ fn case(statements: &Path, inputs: Option<&Path>, outputs: Option<&Path>) -> Res
     Ok(Case {
         name: statements.display().to_string(),
         place: String::new(),
-        statements: vec![super::read(statements)?],
+        statements: vec![super::read_statements(statements)?],
         json: Value::Object(json),
     })
 }

@@ -276,6 +276,8 @@ fn broker_problems(services: &Services) -> Entry {
         problems.extend(log_damage(&log));
     }
     problems.extend(unclean_elections(services));
+    let parts = services.node.parts.problems();
+    problems.extend(parts.into_iter().map(BrokerProblem::Unknown));
     for reason in services.node.security.directory_outages() {
         let line = format!("{}{reason}", security::acl::DIRECTORY_OUTAGE);
         problems.push(BrokerProblem::Unknown(line.replace('\n', " ")));

@@ -1,8 +1,9 @@
 #!/bin/sh
-# Installs this folder as the service `mainstem`, and starts it. Run it once, as root.
+# Installs this folder as the service `mainstem`, and starts it. Run it as root, on a new machine or disk.
 set -eu
 cd "$(dirname "$0")"
 home=/var/lib/mainstem
+PATH=$PATH:/usr/local/bin
 
 fail() {
     echo "error: $1" >&2
@@ -21,6 +22,9 @@ getent passwd mainstem >/dev/null ||
 
 install --directory --mode=0700 $home
 cp -R server.properties secrets.keys ./*.pem ./*.password data $home/
+# The cluster knows a new disk by its id. With that of a lost one, it would trust votes and records that are gone.
+disk_id=$(mainstem kafka-storage random-uuid)
+sed -i "s/^directory\.id=.*/directory.id=$disk_id/" $home/data/meta.properties
 chown -R mainstem:mainstem $home/
 
 # systemd reads these as root, so the service must not be able to change them.

@@ -95,7 +95,8 @@ impl Machine {
         settings.remove("mainstem.audit.topic.enable");
 
         settings.extend(match server {
-            Server::Registry => Properties::new(),
+            // With a number, it would make do with the brokers that have started so far.
+            Server::Registry => properties(&[("kafkastore.topic.replication.factor", "-1")]),
             Server::Connect => properties(&[
                 ("mainstem.sql.secret.variables", ".*_URL"),
                 (
