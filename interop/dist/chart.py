@@ -96,9 +96,14 @@ def manifests(_packages: Path) -> None:
     for values in ({}, SECURITY | {"console": {"replicas": 0}}):
         assert all(manifest["metadata"]["name"] != "shop-console" for manifest in render(values))
     assert "mainstem.undo" not in helm({}, "template")
+    assert "scheduled.rebalance.max.delay.ms=3000" in helm({}, "template")
     assert "15432" not in helm({}, "template") and "-psql" in helm({"psql": True}, "template")
     spread = "topologyKey: topology.kubernetes.io/zone"
     assert spread not in helm({}, "template") and spread in helm({"zones": True}, "template")
+    settings = {"cleanup.policy": "compact,delete", "retention.ms": 604_800_000}
+    topics = {"orders": {"partitions": 6}, "users": {"replicas": 2, "settings": settings}}
+    declared = "orders:6:,users::2:cleanup.policy=[compact,delete]:retention.ms=[604800000],"
+    assert declared in helm({"topics": topics}, "template")
     for reason, values in WRONG_VALUES.items():
         refused(reason, render, values)
 

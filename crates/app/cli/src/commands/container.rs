@@ -1,5 +1,5 @@
 //! `mainstem container`: runs the role that the variables of a container describe.
-use super::{dev, roles, server, sql};
+use super::{dev, roles, server};
 use crate::{
     failure::{Exit, Failure},
     image::{self, Role, Variables, services, storage},
@@ -145,6 +145,7 @@ fn run_platform(mut variables: Variables, mut settings: Properties) -> Result<()
 
     let of_sql = variables.take_settings("KSQL_KSQL_").into_iter();
     settings.extend(of_sql.map(|(key, value)| (format!("ksql.{key}"), value)));
+    let topics = image::topics::take(&mut variables)?;
     let advertised = variables.take("MAINSTEM_ADVERTISE");
     roles::warn(&variables.into_warnings());
 
@@ -154,10 +155,12 @@ fn run_platform(mut variables: Variables, mut settings: Properties) -> Result<()
         Path::new(&folder),
         advertised.as_deref().unwrap_or(PLATFORM_ADDRESSES),
         settings,
+        topics,
     )
 }
 
 fn run_broker(mut variables: Variables, file: Properties) -> Result<(), Failure> {
+    let topics = image::topics::take(&mut variables)?;
     let (mut settings, cluster) = image::broker::settings(&mut variables, file)?;
     roles::warn(&variables.into_warnings());
     if !settings.contains_key("advertised.listeners") && !settings.contains_key("listeners") {
@@ -189,6 +192,7 @@ fn run_broker(mut variables: Variables, file: Properties) -> Result<(), Failure>
         &server::Options {
             cluster_id,
             is_admin_port_optional,
+            topics,
         },
     )
 }
@@ -214,7 +218,7 @@ fn run_services(variables: Variables, services: Services) -> Result<(), Failure>
         .transpose()?;
     let sql = services
         .sql
-        .map(|settings| sql::server::review(settings, None))
+        .map(|settings| roles::review_sql(settings, None))
         .transpose()?;
     roles::run(roles::server_aborted, async move |node| {
         let mut lines = String::new();
@@ -222,10 +226,7 @@ fn run_services(variables: Variables, services: Services) -> Result<(), Failure>
             lines += &roles::add_registry(node, settings)?;
         }
         if let Some(settings) = connect {
-            roles::warn(settings.notices());
-            let role = node::connect::start(&settings, settings.bind()?)?;
-            let scheme = role.worker().security().scheme();
-            lines += &format!("Kafka Connect is ready at {scheme}://{}\n", node.add(role));
+            lines += &roles::add_connect(node, &settings)?;
         }
         if let Some((settings, mode)) = sql {
             lines += &roles::add_sql(node, settings, mode)?;

@@ -61,6 +61,62 @@ pub(super) fn add_registry(
     ))
 }
 
+/// Starts a Connect worker, and returns the line that says where it listens.
+pub(super) fn add_connect(
+    node: &mut Node,
+    settings: &node::connect::Settings,
+) -> Result<String, Error> {
+    warn(settings.notices());
+    let role = node::connect::start(settings, settings.bind()?)?;
+    let scheme = role.worker().security().scheme();
+    let address = node.add(role);
+    Ok(format!("Kafka Connect is ready at {scheme}://{address}\n"))
+}
+
+/// Starts a console, and returns the line that says where it listens.
+pub(super) fn add_console(
+    node: &mut Node,
+    settings: node::console::Settings,
+) -> Result<String, Error> {
+    warn(settings.notices());
+    let listener = settings.bind()?;
+    if !settings.has_login() && !listener.address().ip().is_loopback() {
+        note!(
+            "warning: the console has no login, so everybody who reaches its port can use the \
+             cluster"
+        );
+    }
+
+    let scheme = settings.scheme();
+    let address = node.add(node::console::start(settings, listener)?);
+    Ok(format!("The console is ready at {scheme}://{address}\n"))
+}
+
+/// Checks the settings of a SQL server, and reads the statements of a headless one.
+pub(super) fn review_sql(
+    properties: Properties,
+    queries_file: Option<PathBuf>,
+) -> Result<(node::sql::Settings, node::sql::Mode), Failure> {
+    let file = queries_file.or_else(|| properties.get("ksql.queries.file").map(PathBuf::from));
+    let mode = file
+        .as_deref()
+        .map(read_statements)
+        .transpose()?
+        .map_or(node::sql::Mode::Interactive, node::sql::Mode::Headless);
+    Ok((node::sql::Settings::review(properties)?, mode))
+}
+
+/// Reads a file with statements.
+pub(super) fn read_statements(path: &Path) -> Result<String, Failure> {
+    fs::read_to_string(path).map_err(|error| {
+        let text = terminal::without_numbers(&error.to_string());
+        Failure::new(
+            Exit::Usage,
+            format!("cannot read {}: {text}", path.display()),
+        )
+    })
+}
+
 /// Starts a SQL server, and returns the line that says where it listens.
 pub(super) fn add_sql(
     node: &mut Node,

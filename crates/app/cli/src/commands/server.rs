@@ -1,4 +1,8 @@
-//! `mainstem server`: runs a broker, a controller or both, with Kafka's settings.
+//! `mainstem server`: runs a broker, a controller or both, with Kafka's settings. The other parts
+//! can run in the same process.
+pub(super) mod parts;
+mod supervisor;
+
 use super::{build_note, roles};
 use crate::{
     failure::{Exit, Failure},
@@ -8,11 +12,13 @@ use crate::{
     text::key_value,
     zookeeper::{self, broker::Membership},
 };
-use broker::StartError;
+use broker::{DeclaredTopic, StartError};
 use clap::Args;
 use config::{Properties, ServerConfig, WithoutEffect};
 use jiff::Zoned;
+use parts::PartSettings;
 use std::{io, net::SocketAddr, path::PathBuf, thread};
+use supervisor::Supervisor;
 
 const ADMIN_LISTENER: &str = "mainstem.admin.listener";
 /// So many ports after the default are tried for the admin port.
@@ -24,7 +30,11 @@ const MAX_PORT_MOVES: u16 = 100;
 /// --override. A later source wins over an earlier one.
 ///
 /// The server formats an empty log directory itself. The variable CLUSTER_ID can set the id of the
-/// new cluster.
+/// new cluster, and MAINSTEM_TOPICS can name topics to create, as in orders:6,users:1:3:compact.
+///
+/// With mainstem.parts=registry,connect,sql,console, the process also runs these parts. Their
+/// settings have the part's name in front, as in connect.group.id. `mainstem cluster init` writes
+/// such files.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem server server.properties
@@ -66,6 +76,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 
     let mut settings = merge(file, roles::environment(), arguments.overrides)?;
+    let parts = parts::take(&mut settings)?;
     let membership = zookeeper::broker::resolve(&mut settings)?;
     let is_admin_port_optional = !settings.contains_key(ADMIN_LISTENER);
     let config = parse(settings)?;
@@ -73,12 +84,15 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         .script
         .and_then(|kind| Registration::new(kind, &config));
 
-    let cluster_id = Variables::new(roles::environment()).take("CLUSTER_ID");
-    serve(
+    let mut variables = Variables::new(roles::environment());
+    let cluster_id = variables.take("CLUSTER_ID");
+    serve_with_parts(
         config,
+        parts,
         &Options {
             cluster_id: cluster_id.filter(|_| membership != Membership::Joined),
             is_admin_port_optional,
+            topics: image::topics::take(&mut variables)?,
         },
     )
 }
@@ -96,6 +110,7 @@ pub(super) fn serve_as_zookeeper(
         &Options {
             cluster_id,
             is_admin_port_optional: false,
+            topics: Vec::new(),
         },
     )
 }
@@ -107,10 +122,24 @@ pub(super) struct Options {
     /// Whether the admin port moves aside if it is in use. Kafka has no such port, so files for
     /// several nodes on one machine do not set it.
     pub(super) is_admin_port_optional: bool,
+    /// The topics to create unless they exist.
+    pub(super) topics: Vec<DeclaredTopic>,
 }
 
 /// Runs a server until a signal stops it. The caller has started the log.
 pub(super) fn serve(config: ServerConfig, options: &Options) -> Result<(), Failure> {
+    serve_with_parts(config, Vec::new(), options)
+}
+
+fn serve_with_parts(
+    config: ServerConfig,
+    parts: Vec<PartSettings>,
+    options: &Options,
+) -> Result<(), Failure> {
+    let starts: Vec<_> = parts
+        .iter()
+        .map(PartSettings::review)
+        .collect::<Result<_, _>>()?;
     let settings = node::broker::Settings::review(config)?;
     warn_of_settings(settings.config());
     if let Some(cluster_id) = options.cluster_id.as_deref().map(str::trim)
@@ -124,9 +153,14 @@ pub(super) fn serve(config: ServerConfig, options: &Options) -> Result<(), Failu
 
     let banner = Banner::of(settings.config());
     roles::run(roles::broker_aborted, async move |node| {
-        let broker = start(settings, options).await?;
+        let mut broker = start(settings, options).await?;
+        broker.declare_topics(&options.topics).await;
         let listeners = broker.listeners();
+        let states = broker.part_states();
         node.add(broker);
+        for (part, start) in parts.into_iter().zip(starts) {
+            node.add(Supervisor::start(part, start, states.clone())?);
+        }
         Ok(banner.lines(&listeners, &Zoned::now()) + "\n")
     })
 }
@@ -220,8 +254,10 @@ fn merge(
     environment: impl IntoIterator<Item = (String, String)>,
     overrides: Vec<(String, String)>,
 ) -> Result<Properties, Failure> {
+    let has_parts = properties.contains_key(parts::PARTS)
+        || overrides.iter().any(|(key, _)| key == parts::PARTS);
     for (key, _) in &overrides {
-        if zookeeper::broker::KEYS.contains(&key.as_str()) {
+        if zookeeper::broker::KEYS.contains(&key.as_str()) || has_parts && parts::is_setting(key) {
             continue;
         }
         config::lookup(config::Scope::Broker, key)
@@ -234,13 +270,15 @@ fn merge(
     Ok(properties)
 }
 
-/// Merges the sources, and checks the result.
+/// Merges the sources, and checks the broker's settings.
 pub(super) fn server_config(
     file: Properties,
     environment: impl IntoIterator<Item = (String, String)>,
     overrides: Vec<(String, String)>,
 ) -> Result<ServerConfig, Failure> {
-    parse(merge(file, environment, overrides)?)
+    let mut settings = merge(file, environment, overrides)?;
+    parts::take(&mut settings)?;
+    parse(settings)
 }
 
 pub(super) fn parse(properties: Properties) -> Result<ServerConfig, Failure> {

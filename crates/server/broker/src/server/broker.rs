@@ -13,8 +13,11 @@ use crate::{
     cluster::{
         auto_join, availability_log, balancer, broker_watch,
         controller_client::ControllerClient,
-        controller_settings, cordons, features, identity, keepalives,
+        controller_settings, cordons,
+        declared_topics::{DeclaredTopic, MissingTopics},
+        features, identity, keepalives,
         lifecycle::{Heartbeats, Lifecycle},
+        log_reports,
         metadata_source::{MetadataSource, cluster_of_controllers},
         offsets_replicas,
         other_brokers::OtherBrokers,
@@ -31,6 +34,7 @@ use crate::{
         config_view,
         error::{FatalError, StartError},
         limits::{ClientMemory, ConnectionLimits, Limits, RequestMemory},
+        part_states::PartStates,
         security::Security,
         tasks,
     },
@@ -255,7 +259,9 @@ impl Broker {
         broker.admin.set_stage(Stage::Registering);
         let lifecycle = broker.lifecycle();
         if roles.broker {
-            broker.heartbeats = Some(lifecycle.join(advertised).await?);
+            let (heartbeats, reporter) = lifecycle.join(advertised).await?;
+            broker.heartbeats = Some(heartbeats);
+            broker.tasks.push(tasks::spawn(reporter.run()));
         }
         if let Some(target) = backup_target {
             broker
@@ -273,6 +279,15 @@ impl Broker {
             lifecycle.join_controllers().await?;
         }
         Ok(broker)
+    }
+
+    /// Creates those of the topics that do not exist, and logs any refusal. Topics that need
+    /// further brokers are created in the background once those have joined.
+    pub async fn declare_topics(&mut self, topics: &[DeclaredTopic]) {
+        let creator = self.services.topic_creator.clone();
+        let mut missing = MissingTopics::find(&self.services.node, creator, topics);
+        Box::pin(missing.create()).await;
+        self.tasks.push(tasks::spawn(missing.retry()));
     }
 
     /// Name and address of each listener that clients can connect to.
@@ -293,6 +308,11 @@ impl Broker {
     /// The id of the cluster that this node belongs to.
     pub fn cluster_id(&self) -> &str {
         &self.services.node.cluster_id
+    }
+
+    /// Where the other servers of this process note whether they run.
+    pub fn part_states(&self) -> PartStates {
+        self.services.node.parts.clone()
     }
 
     /// The log directories of this node.
@@ -548,6 +568,10 @@ impl Broker {
         }
 
         if node.config.node.process_roles.broker {
+            self.tasks.push(tasks::spawn(log_reports::list_flushed_logs(
+                node.clone(),
+                storage.clone(),
+            )));
             self.tasks.push(tasks::spawn(offsets_replicas::run(
                 node.clone(),
                 controller.clone(),
