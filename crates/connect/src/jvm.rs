@@ -11,6 +11,19 @@
 //! - Its port is on loopback, and needs a password that only this process has. Children reach each
 //!   other through their parents.
 //! - A new plug-in is scanned in a process of its own, so a broken one stops no connector.
+//!
+//! # The life of a Java connector
+//!
+//! 1. `mainstem connect install` uploads the jars in pieces. The group's leader passes each request
+//!    to all workers (`connect/src/rest/installation.rs`).
+//! 2. Each worker compiles a small launcher against Kafka's jars, scans the upload in a JVM of its
+//!    own, moves it into its folder, and restarts its child.
+//! 3. The child is Kafka's distributed worker. It reads its settings and the password of its port
+//!    from a pipe, and ends when that closes.
+//! 4. The children form their own group, which stores the connectors and moves their tasks. Their
+//!    requests to each other travel through their parents.
+//! 5. Our REST API checks rights, chooses the worker for a new connector, and hides passwords in
+//!    Java's responses (`rest/java.rs`).
 
 mod error;
 mod folder;

@@ -14,6 +14,16 @@
 //! | compare the clusters, and end the copying | `status`, `promotion` |
 //!
 //! A copy is never truncated, and never deleted with its source: it may be the only one left.
+//!
+//! # The life of a mirrored batch
+//!
+//! 1. The mirror compares the copy's last record with the source. It does so again after each error
+//!    and election.
+//! 2. It fetches committed batches in that leader epoch. `copies::Run` clears their producer ids,
+//!    and covers all other offsets with empty batches.
+//! 3. The target (`api/copying.rs`) appends them only at the log end offset, and only while the
+//!    topic has `mainstem.copy.of`. So the end of the copy is the mirror's position.
+//! 4. A promotion stores the end offsets, and removes the setting. The way back begins there.
 mod batches;
 mod created_acls;
 mod groups;

@@ -9,6 +9,20 @@
 //! - A plan depends only on the file and on what exists. So after a crash, the next one has the rest.
 //! - No step runs if the plan has a mistake, or a loss that nobody has accepted.
 //! - Only pruning removes an object, and only one that this deployment has declared.
+//!
+//! # The life of a deployment
+//!
+//! 1. `deployment/planner.rs` tries each statement of a file on a copy of the engine. It foresees
+//!    what `COMMIT` would do to each view, and notes steps and losses.
+//! 2. The steps run as a client's statements would. The catalog stores only which objects the file
+//!    has, so after a crash the next plan has the rest.
+//! 3. Headless servers join a group with their file's digest, and the oldest applies it once all
+//!    agree (`server/rollout.rs`). `mainstem sql test` uses the same planner on a temporary broker.
+//! 4. A view whose rebuild would lose history gets a *revision* of its generation, if
+//!    `ViewPlan::can_succeed`. Its workers agree on that at a barrier, withdraw the rows of the
+//!    last aggregation, and go on with the new plan (`view/worker/revision.rs`). Other edits of the
+//!    select list give a *graft* (`plan/graft.rs`): the running operators with a new tail, which is
+//!    filled from their state or from the result.
 pub(crate) mod file;
 mod inheritance;
 pub(crate) mod planner;

@@ -5,6 +5,17 @@
 //! writes them all and waits for the materialized views. `script` does the same for HTTP.
 //! `writes` changes the rows of stored tables, and `table_commit` commits those around the edits.
 //! `load` replaces the rows that are from one file.
+//!
+//! # The life of a statement about views
+//!
+//! 1. `statements/routing.rs` tells it from ksqlDB's statements. An editor checks rights and
+//!    changes a copy of `catalog/objects.rs`; the session keeps the difference.
+//! 2. A view stores what each of its names meant. `query`'s binder puts its query in the place of
+//!    its name, also for a materialized view that is not committed yet.
+//! 3. `COMMIT` compiles the materialized views, names their topics, and writes all differences as
+//!    one command. It fails if another session has changed the same object.
+//! 4. A replacement builds beside its view. Every server waits for it in `commands/view_swaps.rs`,
+//!    and writes the command that swaps them. The first one counts.
 pub(crate) mod commit;
 pub(crate) mod connectors;
 pub(crate) mod database_sources;

@@ -7,6 +7,15 @@
 //!
 //! Invariant: at each `commit`, the client's copy equals one snapshot. For tables and views, that
 //! also holds if compaction overtakes the client.
+//!
+//! # The life of a subscription
+//!
+//! 1. A thread takes the snapshot that `SELECT` would read (`subscriptions/relation.rs`), and sends
+//!    its rows and a commit with its moment.
+//! 2. It takes the next snapshot, and reads the topic between the two only for its keys. Each row
+//!    comes from the snapshot. Resuming is the same step, from the client's moment.
+//! 3. If compaction may have hidden a key, the commit waits for a further snapshot. If a tombstone
+//!    may have expired, the subscription ends.
 pub(crate) mod feed;
 pub(crate) mod guard;
 mod moment;

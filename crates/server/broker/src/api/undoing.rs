@@ -2,6 +2,9 @@
 //!
 //! The broker that a client asks leads the steps (`commands`). It asks every live broker, also
 //! itself, about its logs (`replica`), and the controller for the decisions.
+//!
+//! A restore from a backup raises the leader epochs by ten million, so that every part can count a
+//! topic's restores (`client::restores`).
 mod commands;
 mod filling;
 mod listing;

@@ -2,6 +2,17 @@
 //!
 //! Every server does this for every rebuild, and goes only by what the brokers show. The first
 //! command that ends a phase counts, so no server needs to lead, and any of them may die.
+//!
+//! # The life of a rebuild
+//!
+//! 1. A command stores the new plan. `engine/rebuild.rs` derives the role of both queries from the
+//!    phase.
+//! 2. Every server watches the committed offsets, and writes the command that ends the phase. The
+//!    first one counts.
+//! 3. A table is built in a staging topic, and its topic gets the difference. A stream's new query
+//!    stops at the old one's offsets and watermarks (`streams::Cut`), and goes on from there.
+//! 4. A headless server stores an edited query with its predecessor. Each start begins that rebuild
+//!    anew, and replays its phases from a topic of their own.
 mod difference;
 mod preconditions;
 mod stream_swap;

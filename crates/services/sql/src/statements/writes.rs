@@ -1,4 +1,20 @@
 //! Runs `INSERT`, `UPDATE`, `DELETE` and `TRUNCATE` on stored tables.
+//!
+//! # The life of a write to a table
+//!
+//! 1. `query::write` plans the statement as a query that finds its rows, and as functions for
+//!    defaults, checks, conflicts and `RETURNING`.
+//! 2. The server's `table::Reader` brings its local copies to the latest moment in the schema's
+//!    journal. The statement's changes become a `Draft` over them, which the session keeps.
+//! 3. At `COMMIT`, `table::Writer` takes the journal's transactional id, which fences the other
+//!    servers. It fails if a table has changed since it was read.
+//! 4. One transaction of Kafka has the rows, and then a moment with the end of every table. Queries
+//!    and epochs stop only at moments; `table::Follower` decides that for both, also after
+//!    compaction.
+//!
+//! A file is too large for a `Draft`. `POST /load` keeps its rows in a `Spool` on disk, and a
+//! `table::Replacement` compares them with the rows that have the file's name. The catalog then
+//! gets any new columns, and the same writer commits the `Difference`.
 use super::{
     scope::{Client, Scope},
     session::ViewSession,

@@ -3,6 +3,18 @@
 //! Each statement reads what the log has beyond the copy, up to a marker, and takes a snapshot there.
 //! To keep that short, the copy outlasts restarts, and a task follows the log and builds new indexes
 //! while the view has readers. No answer depends on that task.
+//!
+//! # The life of a read by index
+//!
+//! 1. `query` asks the catalog for the orders of each relation, and chooses among them when its
+//!    plan is otherwise complete (`plan/index_scans.rs`). It keeps all conditions, so a range may
+//!    be too wide.
+//! 2. The server reads the view's result log to its end, into its copy. `table::copy::LocalCopy`
+//!    writes rows, index entries and position as one batch, and builds a missing index in steps.
+//!    Tables and sources with a key have the same copy. Queries and subscriptions read its
+//!    `RowSnapshot`, which also lays a transaction's changes over a table.
+//! 3. The execution turns values into ranges of keys, and reads them from one snapshot. A join
+//!    counts its lookups, and builds a hash table once that is cheaper.
 mod replica;
 mod snapshot;
 mod watch;

@@ -1,9 +1,21 @@
 //! Gives a worker its watermarks, and keeps the rows that are too late for them.
 //!
-//! When a worker has read the records of an epoch, it asks the brokers where its sources end. That
-//! tells a backlog from an idle partition, reveals new partitions, and says how far the table of a
-//! lookup must be read. Its times then travel with the first barrier, so all workers end the epoch
-//! with the same watermarks.
+//! The ends of its sources also reveal new partitions, and say how far the table of a lookup must be
+//! read.
+//!
+//! # The life of a view's watermark
+//!
+//! 1. The binder turns windows, `ASOF JOIN` and lookups into ordinary steps, which ad-hoc queries
+//!    run. For a view, `algebra/expiry.rs` derives each column's *frontier* from the sources'
+//!    watermarks, and from that when each operator can forget a row.
+//! 2. A worker keeps the time of each partition (`incremental::SourceClock`), and writes late
+//!    records to a topic. When it has read an epoch, it lists the ends of its sources, which tells
+//!    a backlog from an idle partition.
+//! 3. The times travel with the first barrier, so all workers end the epoch with the same
+//!    watermarks. In a topic that queries or views write, a time counts only after they have caught
+//!    up (`view/settling.rs`).
+//! 4. Each operator completes its output, and `operators/expiring.rs` then deletes the state whose
+//!    timers are due. That retracts nothing, so closed results stay.
 use super::{
     exchange::Exchange,
     job::{SourceFormat, ViewJob},
