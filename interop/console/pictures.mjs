@@ -1,4 +1,4 @@
-// Takes the pictures of the README. Run it in the checkout, after `cargo xtask interop console`:
+// Takes the pictures of the README and the manual. Run it in the checkout, after `cargo xtask interop console`:
 // MAINSTEM=target/debug/mainstem PACKAGES=$PWD/target/interop/browser node interop/console/pictures.mjs
 import { openBrowser } from "./browser.mjs";
 import { mainstem, startDev } from "./platform.mjs";

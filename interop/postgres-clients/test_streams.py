@@ -35,9 +35,9 @@ class Streams(Case):
     def rows(self, text: str) -> list[tuple[object, ...]]:
         return self.execute(text).fetchall()
 
-    def test_the_readme(self) -> None:
+    def test_the_chart_of_a_file(self) -> None:
         root = HERE.parent.parent
-        readme = (root / "README.md").read_text()
+        page = (root / "docs/tasks/chart-a-file.md").read_text()
         self.execute(
             "CREATE STREAM takings (shop STRING, amount DECIMAL(38, 2))"
             " WITH (KAFKA_TOPIC='takings', PARTITIONS=1, VALUE_FORMAT='JSON')"
@@ -45,10 +45,10 @@ class Streams(Case):
         self.execute(
             "INSERT INTO takings VALUES ('Bern', 2514.75), ('Lyon', 1650.10), ('Porto', 2099.99)"
         )
-        self.execute(re.search(r"CREATE MATERIALIZED VIEW takings[^']*", readme)[0])
+        self.execute(re.search(r"CREATE MATERIALIZED VIEW takings[^']*", page)[0])
         self.addCleanup(self.execute, "DROP MATERIALIZED VIEW takings_by_shop DELETE TOPIC")
         command, shown = re.search(
-            r"^(psql .*?)```.*?```text(.*?)```", readme, re.MULTILINE | re.DOTALL
+            r"^(psql .*?)```.*?```text(.*?)```", page, re.MULTILINE | re.DOTALL
         ).groups()
         self.assertEqual(
             run(*shlex.split(command.replace("15432", str(self.dev.port))), "-X").split(),

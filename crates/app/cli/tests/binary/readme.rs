@@ -91,7 +91,12 @@ fn check_page(path: &str, commands: usize) {
 
 #[test]
 fn the_first_five_minutes_are_real() {
-    check_page("README.md", 7);
+    check_page("README.md", 8);
+}
+
+#[test]
+fn the_chart_of_a_file_is_real() {
+    check_page("docs/tasks/chart-a-file.md", 5);
 }
 
 #[test]

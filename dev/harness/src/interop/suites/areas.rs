@@ -426,7 +426,7 @@ const AREAS: &[Area] = &[
     Area {
         suites: &["postgres-clients", "views"],
         covers: &[],
-        reads: &["README.md", "docs/sql"],
+        reads: &["docs/sql", "docs/tasks"],
     },
     Area {
         suites: &["postgres-queries", "views-random"],
