@@ -12,7 +12,7 @@ fn the_reference_page_is_fresh() {
 
 ## Parameters of JDBC URLs
 
-A parameter stands behind `?` in `connection.url`, or is a setting with the prefix `connection.`. The case of its name does not count. `user` and `password` are read
+A parameter follows the `?` in `connection.url`, or is a setting with the prefix `connection.`. The case of its name does not count. `user` and `password` are read
 from the URL, too. A refused parameter is accepted with a value that asks for what the connector does anyway.
 "
     .to_owned();

@@ -74,7 +74,7 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
             "elastic.security.protocol",
             &["PLAINTEXT", "SSL"],
             "`SSL` demands URLs with `https://`. Certificates are set with Kafka's `ssl.*` \
-             settings behind `elastic.https.`.",
+             settings with the prefix `elastic.https.`.",
         ),
         flag(
             "key.ignore",

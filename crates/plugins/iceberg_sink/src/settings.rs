@@ -188,7 +188,7 @@ fn catalog_keys() -> Vec<Key> {
         ),
         optional(
             "iceberg.catalog.prefix",
-            "The part of its paths behind `/v1`. Default: what the catalog names.",
+            "The part of its paths after `/v1`. Default: what the catalog names.",
         ),
         secret("iceberg.catalog.token", "A bearer token."),
         secret(

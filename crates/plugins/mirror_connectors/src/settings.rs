@@ -130,7 +130,7 @@ fn common() -> Vec<Key> {
         text(
             "target.cluster.alias",
             "target",
-            "Name of the target cluster. Its client settings are behind `target.cluster.`. \
+            "Name of the target cluster. Its client settings have the prefix `target.cluster.`. \
              Default: those of the worker.",
         ),
         Key::new("replication.policy.class", Type::Class)

@@ -223,13 +223,13 @@ This page is generated from the declarations in the code. [Settings of the conne
 
 {}
 Settings of [Kafka's clients](../client/README.md), such as `security.protocol`, apply to all clients of the worker. With the prefix `producer.`, `consumer.` or
-`admin.` they apply to one type of client. Settings behind `key.converter.`, `value.converter.` and `header.converter.` go to the converters.
+`admin.` they apply to one type of client. Settings with the prefix `key.converter.`, `value.converter.` and `header.converter.` go to the converters.
 [Security of the HTTP ports](../security/http.md) has the settings for TLS and for the login of the REST API.
 
 ## Distributed mode
 
 {}
-Other settings behind `config.storage.`, `offset.storage.` and `status.storage.` become settings of these topics when the worker creates them.
+Other settings with the prefix `config.storage.`, `offset.storage.` and `status.storage.` become settings of these topics when the worker creates them.
 
 ## Every connector
 

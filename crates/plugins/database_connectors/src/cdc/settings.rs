@@ -436,7 +436,7 @@ fn modes(config: &Config, flavor: Flavor) -> Result<Modes, Finding> {
             .strip_prefix("hex:")
             .map_or(Some(text.into()), from_hex);
         modes.placeholder = placeholder
-            .ok_or_else(|| Finding::new(KEY, "needs pairs of hexadecimal digits behind `hex:`"))?;
+            .ok_or_else(|| Finding::new(KEY, "needs pairs of hexadecimal digits after `hex:`"))?;
         modes.hstore_as_map = config.lowercase("hstore.handling.mode") == "map";
         modes.interval_as_text = config.lowercase("interval.handling.mode") == "string";
         modes.money_scale = config.int("money.fraction.digits").try_into().unwrap_or(2);

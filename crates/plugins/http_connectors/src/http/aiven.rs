@@ -20,7 +20,7 @@ pub(super) fn definition() -> ConfigDef {
         required(
             "http.url",
             "The URL that gets a POST request for each record. Certificates are set with Kafka's \
-             `ssl.*` settings behind `http.`.",
+             `ssl.*` settings with the prefix `http.`.",
         ),
         choice(
             "http.authorization.type",

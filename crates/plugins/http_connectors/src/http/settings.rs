@@ -22,7 +22,7 @@ pub(super) fn definition() -> ConfigDef {
         required(
             "http.api.url",
             "The URL. In its path and query, `${topic}` and `${key}` stand for the record's. \
-             Certificates are set with Kafka's `ssl.*` settings behind `https.`.",
+             Certificates are set with Kafka's `ssl.*` settings with the prefix `https.`.",
         ),
         flag(
             "ssl.enabled",
@@ -128,7 +128,7 @@ pub(super) fn definition() -> ConfigDef {
         ),
         optional(
             "reporter.bootstrap.servers",
-            "The cluster of these topics, with its settings behind `reporter.producer.`. \
+            "The cluster of these topics, with its settings with the prefix `reporter.producer.`. \
              Default: the worker's.",
         ),
         max_retries(),

@@ -190,7 +190,7 @@ pub(crate) fn definition() -> ConfigDef {
         text(
             "signal.kafka.bootstrap.servers",
             "",
-            "Its cluster, with settings behind `signal.consumer.`. Default: the worker's.",
+            "Its cluster, with settings with the prefix `signal.consumer.`. Default: the worker's.",
         ),
         text(
             "signal.kafka.groupId",

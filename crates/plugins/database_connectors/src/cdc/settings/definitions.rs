@@ -353,7 +353,8 @@ fn snapshots() -> Vec<Key> {
         text(
             "signal.kafka.bootstrap.servers",
             "",
-            "The cluster of that topic, with a consumer's settings behind `signal.consumer.`. \
+            "The cluster of that topic, with a consumer's settings with the prefix \
+             `signal.consumer.`. \
              Default: the worker's.",
         ),
         text(

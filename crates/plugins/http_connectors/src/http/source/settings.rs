@@ -25,7 +25,7 @@ pub(in crate::http) fn definition() -> ConfigDef {
         required(
             "url",
             "The URL. Its path and query can have `${offset}` and `${entityName}`. Certificates \
-             are set with Kafka's `ssl.*` settings behind `https.`.",
+             are set with Kafka's `ssl.*` settings with the prefix `https.`.",
         ),
         text("topic.name.pattern", "${entityName}", "The topic.")
             .non_empty()
