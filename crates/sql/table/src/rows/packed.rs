@@ -102,7 +102,9 @@ struct Cells<'a> {
 
 impl<'a> Cells<'a> {
     fn new(mut packed: &'a [u8], codec: &RowCodec) -> Result<Self> {
-        let version = split_varint(&mut packed).ok_or(Error::DamagedCopy)?;
+        let Some(version) = split_varint(&mut packed) else {
+            return Err(Error::DamagedCopy);
+        };
         Ok(Self {
             version_index: codec.version_index(version as u32)?,
             all: packed,
@@ -128,11 +130,10 @@ impl<'a> Cells<'a> {
         }
 
         loop {
-            let header = split_varint(&mut self.rest).ok_or(Error::DamagedCopy)? as usize;
-            let cell = self
-                .rest
-                .split_off(..header / 2)
-                .ok_or(Error::DamagedCopy)?;
+            // With `ok_or`, a scan would build and drop an error for every cell.
+            let Some((header, cell)) = split_cell(&mut self.rest) else {
+                return Err(Error::DamagedCopy);
+            };
             self.position += 1;
 
             if self.position > position {
@@ -142,4 +143,15 @@ impl<'a> Cells<'a> {
             }
         }
     }
+}
+
+/// Takes the header and the text of a cell from the start of `bytes`.
+#[inline]
+fn split_cell<'a>(bytes: &mut &'a [u8]) -> Option<(usize, &'a [u8])> {
+    let header = match bytes.first()? {
+        // Most cells are so short that their header is one byte.
+        0..0x80 => usize::from(*bytes.split_off_first()?),
+        _ => split_varint(bytes)? as usize,
+    };
+    Some((header, bytes.split_off(..header / 2)?))
 }
