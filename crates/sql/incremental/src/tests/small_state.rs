@@ -79,6 +79,9 @@ fn early_aggregates_equal_their_queries() {
             let columns = [&keys[..], &aggregates].concat().join(", ");
             let clause = ["", "GROUP BY 1", "GROUP BY 1, 2"][key_count];
             queries.push(format!("SELECT {columns} FROM {join} {clause}"));
+            if key_count == 2 {
+                queries.push(format!("SELECT {} FROM {join} {clause}", keys.join(", ")));
+            }
         }
     }
     queries.push(format!(

@@ -119,7 +119,7 @@ impl<'a> Split<'a> {
         else {
             return None;
         };
-        let path = Path::to(node.inputs[0], nodes, sources).filter(|_| !aggregates.is_empty())?;
+        let path = Path::to(node.inputs[0], nodes, sources)?;
 
         // Without `GROUP BY`, a further input has a row that no aggregate reads.
         for input in &node.inputs[1..] {
