@@ -30,7 +30,7 @@ LOOKUP = """SELECT id, c.who, city FROM {0} c
   LEFT JOIN {0}_users FOR SYSTEM_TIME AS OF PROCTIME() u ON u.who = c.who"""
 FIRST_ROWS = "SELECT DISTINCT ON (who, ms) id, who, ms FROM {0}"
 JOIN = """SELECT a.id, b.id AS later FROM {0} a
-  JOIN {0} b ON a.who = b.who AND a.id / 100 = b.id / 100
+  JOIN {0} b ON a.who = b.who
   AND b.at > a.at AND b.at < a.at + INTERVAL '40 seconds'"""
 WINDOWS = """SELECT window_end, who, count(*) AS n FROM TUMBLE({0}, at, INTERVAL '1 minute')
   WHERE id >= 0 GROUP BY window_end, who"""

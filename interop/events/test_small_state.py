@@ -99,3 +99,42 @@ def test_an_edit_of_the_select_list_keeps_the_totals(dev: Dev) -> None:
     }.items():
         dev.query(view.format(columns))
         assert flushed(dev, "totals") == [("CH", *expected)], columns
+
+    dev.query(view.replace(", {}", ""))
+    assert flushed(dev, "totals") == [("CH",)]
+
+
+def test_an_interval_join_compares_only_near_rows(
+    dev: Dev, postgres: Server, dice: random.Random
+) -> None:
+    def on_both(statement: str) -> None:
+        dev.query(statement)
+        postgres.query(statement)
+
+    def some_time() -> str:
+        day = f"timestamptz '1969-11-01Z' + interval '{dice.randrange(120)} days'"
+        return dice.choice([day] * 12 + ["NULL", "'infinity'", "'-infinity'"])
+
+    on_both("CREATE TABLE calls (id int PRIMARY KEY, who int, at timestamptz)")
+    rows = (f"({n}, {n % 2}, {some_time()})" for n in range(150))
+    on_both(f"INSERT INTO calls VALUES {', '.join(rows)}")
+    joins = [
+        "JOIN calls b ON b.at BETWEEN a.at AND a.at + interval '1 month'",
+        "LEFT JOIN calls b ON a.at > b.at + interval '1 day' AND a.at - interval '3 days' <= b.at",
+        "FULL JOIN calls b ON b.at - interval '1 month' BETWEEN a.at AND a.at + interval '1 day'",
+    ]
+    queries = [f"SELECT a.id, b.id other FROM calls a {it} AND a.who = b.who" for it in joins]
+    for number, query in enumerate(queries):
+        dev.query(f"CREATE MATERIALIZED VIEW near{number} AS {query}")
+
+    for change in ["UPDATE calls SET at = at + interval '2 days'", "DELETE FROM calls"]:
+        on_both(f"{change} WHERE id % 3 = 0")
+        for number, query in enumerate(queries):
+            assert ordered(flushed(dev, f"near{number}")) == ordered(postgres.query(query)), query
+
+    # The division fails for two rows that are years apart, if they are ever compared.
+    dev.query("INSERT INTO calls VALUES (1000, 0, '2000-01-01'), (2000, 0, '2010-01-01')")
+    dev.query("""CREATE MATERIALIZED VIEW far AS SELECT max(a.id) FROM calls a JOIN calls b
+        ON a.who = b.who AND 1 / (a.id + b.id - 3000) = 0
+        AND b.at BETWEEN a.at AND a.at + interval '1 day'""")
+    assert flushed(dev, "far") == [(2000,)]

@@ -6,7 +6,7 @@ use crate::{
     change::BUFFER_BYTES,
     host::{Entry, Result, State},
     index::{Index, read_bucket},
-    table::{Scan, after, after_prefix},
+    table::{Scan, after},
 };
 use std::ops::Range;
 
@@ -26,20 +26,21 @@ pub(crate) struct Probe {
 }
 
 impl Probe {
-    /// Returns the rows of a [group](crate::table::Table::group), without those before `from`.
+    /// Returns the rows in a range, without those before `from`. In a unique index, the range must
+    /// be a whole [group](crate::table::Table::group).
     pub(crate) fn scan(
         &mut self,
         index: &Index,
-        group: &[u8],
+        keys: Range<Vec<u8>>,
         from: &[u8],
         state: &mut dyn State,
     ) -> Result<Scan> {
-        let wanted = group.max(from).to_vec()..after_prefix(group);
+        let wanted = from.max(keys.start.as_slice()).to_vec()..keys.end;
         let is_known = self.known.start <= wanted.start && wanted.end <= self.known.end;
         if !is_known && self.known.start != wanted.start {
             if index.is_unique {
-                self.rows = read_bucket(group, state)?;
-                self.known = group.to_vec()..wanted.end.clone();
+                self.rows = read_bucket(&keys.start, state)?;
+                self.known = keys.start..wanted.end.clone();
             } else {
                 let end = (&wanted.end).max(&index.read_ahead_end).clone();
                 self.read_page(wanted.start.clone()..end, state)?;

@@ -48,7 +48,7 @@ pub use crate::{
 pub use clock_bound::ClockBound;
 pub use event_time::AsOf;
 pub use events::translate_events;
-pub use expiry::{Deadline, Expiry, ExpiryScope, ResultTime};
+pub use expiry::{Deadline, Expiry, ExpiryScope, JoinInterval, ResultTime};
 pub use expression::Expression;
 pub use frontier::Frontier;
 pub use operation::{
@@ -100,7 +100,8 @@ pub enum Rules {
     Original,
     /// Those of 0.3.0, which drop rows before a window or a join that later steps would drop.
     EarlyReduction,
-    /// Also aggregates streams before joins, and runs subqueries without tables for each row.
+    /// Also aggregates streams before joins, runs subqueries without tables for each row, and
+    /// finds the partners of an interval join by their time.
     SmallState,
 }
 
@@ -145,6 +146,7 @@ fn translate_for(
         pruning::prune(&planner.nodes[..=relation.node], &planner.sources, &outputs);
     if rules >= Rules::SmallState {
         (nodes, sources) = early_aggregation::rewrite(nodes, sources, &mut planner.evaluator);
+        expiry::find_intervals(&mut nodes, &options.zone);
     }
     Ok(Graph {
         result_time: None,

@@ -6,6 +6,8 @@
 //!
 //! That is right in any order of the changes. So a batch is sorted by side and key, and then moves
 //! once through the stored rows of each side.
+//!
+//! A join with an interval orders the rows of a key by their time, and reads only the near ones.
 use super::{Context, Operator};
 use crate::{
     change::{Change, multiply},
@@ -13,14 +15,15 @@ use crate::{
     index::Index,
     probe::Probe,
     table::{
-        Table, after, after_prefix, changed_count, encode_counts, row_of, split_count, with_row,
+        Table, after, after_prefix, changed_count, encode_counts, push_columns, row_of,
+        split_count, with_row,
     },
 };
 use query::{
     Value,
-    algebra::{Join, JoinType},
+    algebra::{Join, JoinType, encode_key},
 };
-use std::iter::repeat_n;
+use std::{iter::repeat_n, ops::Range};
 
 const LEFT: usize = 0;
 /// The keys of a smaller batch lie far apart, perhaps with many tombstones between them.
@@ -54,6 +57,38 @@ impl JoinOperator {
         self.rows[side]
             .table
             .group(&change.row, &self.key_columns[change.port])
+    }
+
+    /// Returns the prefix under which the row of a change is stored.
+    fn own_prefix(&self, change: &Change) -> Vec<u8> {
+        let mut prefix = self.group(change.port, change);
+        if let Some(interval) = &self.join.interval {
+            push_columns(&mut prefix, &change.row, &[interval.columns[change.port]]);
+        }
+        prefix
+    }
+
+    /// Returns the keys of the rows that can match a change, or `None` if a NULL rules all out.
+    fn partner_keys(&self, change: &Change) -> Option<Range<Vec<u8>>> {
+        let side = change.port;
+        if self.join.has_null_key(side, &change.row) {
+            return None;
+        }
+
+        let group = self.group(1 - side, change);
+        let Some(interval) = &self.join.interval else {
+            let end = after_prefix(&group);
+            return Some(group..end);
+        };
+
+        let time = Some(&change.row[interval.columns[side]]).filter(|it| !it.is_null())?;
+        let times = interval.partner_times(side, time.as_int());
+        let prefix_at = |time: i64| {
+            let mut prefix = group.clone();
+            encode_key(&[Value::Timestamp(time)], &mut prefix);
+            prefix
+        };
+        Some(prefix_at(*times.start())..after_prefix(&prefix_at(*times.end())))
     }
 
     /// Whether the rows of a side are returned also without a match.
@@ -131,7 +166,7 @@ impl Operator for JoinOperator {
     fn arrange(&mut self, batch: &mut [Change]) {
         // The sort is stable, so no retraction overtakes the insertion of its row. The right side
         // goes first, or a left join would emit its new rows without partners, and retract them.
-        batch.sort_by_cached_key(|change| (change.port == LEFT, self.group(change.port, change)));
+        batch.sort_by_cached_key(|change| (change.port == LEFT, self.own_prefix(change)));
 
         for changes in batch.chunk_by(|one, next| one.port == next.port) {
             let last = &changes[changes.len() - 1];
@@ -144,7 +179,7 @@ impl Operator for JoinOperator {
     }
 
     fn stored_key(&self, change: &Change) -> Vec<u8> {
-        with_row(self.group(change.port, change), &change.row)
+        with_row(self.own_prefix(change), &change.row)
     }
 
     fn forget(&mut self, key: &[u8], state: &mut dyn State) -> Result<()> {
@@ -160,21 +195,17 @@ impl Operator for JoinOperator {
     }
 
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
-        // A row with a NULL key never matches, and so need not be stored.
+        // A row that never matches need not be stored.
         let side = change.port;
-        if self.join.has_null_key(side, &change.row) {
+        let Some(partners) = self.partner_keys(change) else {
             self.emit_alone(side, &change.row, 0, change.weight, context);
             return Ok(Progress::Done);
-        }
+        };
 
         let other = &self.rows[1 - side];
-        let group = self.group(side, change);
-        let mut scan = self.probe.scan(
-            other,
-            &other.table.adopt(&group),
-            &change.cursor.key,
-            context.state,
-        )?;
+        let mut scan = self
+            .probe
+            .scan(other, partners, &change.cursor.key, context.state)?;
         while let Some(entry) = scan.next(context.state)? {
             change.cursor.count += self.pair(change, &entry, context)?;
             if context.is_full() {
@@ -189,7 +220,7 @@ impl Operator for JoinOperator {
             0
         };
         self.rows[side].add(
-            &with_row(group, &change.row),
+            &self.stored_key(change),
             change.weight,
             matches,
             context.state,

@@ -198,7 +198,11 @@ pub(super) fn warnings(graph: &Graph) -> Vec<String> {
 
 fn warning(node: &Node, graph: &Graph) -> Option<&'static str> {
     Some(match &node.operation {
-        Operation::Join(join) if join.keys.is_empty() && join.timing != JoinTiming::AsOf => {
+        Operation::Join(join)
+            if join.keys.is_empty()
+                && join.timing != JoinTiming::AsOf
+                && join.interval.is_none() =>
+        {
             "A join has no equality, so each changed row is compared with all rows of the other side."
         }
         Operation::Window(window)

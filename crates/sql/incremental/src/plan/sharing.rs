@@ -208,6 +208,7 @@ impl Builder<'_> {
             widths: [left_slots.len(), right_slots.len()],
             is_unique: join.is_unique,
             timing: JoinTiming::Regular,
+            interval: None,
         });
         (
             self.compute(operation, vec![left, right]),

@@ -96,6 +96,9 @@ fn joins_within_an_interval_keep_nothing() {
         format!("SELECT a.t, b.id FROM asks a JOIN bids b ON {NEAR}"),
         format!("SELECT a.t, b.id FROM asks a LEFT JOIN bids b ON {NEAR} EMIT ON WINDOW CLOSE"),
         format!("SELECT t FROM asks a WHERE NOT EXISTS (SELECT FROM bids b WHERE {NEAR})"),
+        "SELECT a.t, b.id FROM asks a JOIN bids b \
+         ON b.t + interval '1 s' < a.t AND a.t - interval '1 s' <= b.t + interval '4 s'"
+            .to_owned(),
         "SELECT t, top FROM asks JOIN \
          (SELECT window_end, max(id) top FROM TUMBLE(bids, t, '8 s') GROUP BY 1) w \
          ON t < window_end AND t >= window_end - interval '8 s'"
@@ -107,6 +110,33 @@ fn joins_within_an_interval_keep_nothing() {
         &format!("SELECT count(a.id), count(b.id) FROM asks a FULL JOIN bids b ON {NEAR}"),
         2,
     );
+}
+
+#[test]
+fn the_cost_of_an_interval_join_follows_its_pairs() {
+    const SQL: &str = "SELECT a.t, b.id FROM asks a JOIN bids b \
+        ON a.n = b.n AND b.t BETWEEN a.t AND a.t + interval '2 s'";
+
+    let accesses = |seconds: i64| {
+        let mut updates = Vec::new();
+        for second in 0..seconds {
+            let row = vec![
+                Value::Int(second),
+                Value::Int(0),
+                Value::Timestamp(second * SECOND),
+            ];
+            updates.extend(TIMED_STREAMS.map(|stream| (stream, row.clone(), 1)));
+        }
+
+        let mut cluster = Cluster::new(&Database::default().plan(SQL, 1).unwrap(), None);
+        cluster.run_epoch(&updates, 0).unwrap();
+        cluster
+            .workers
+            .values()
+            .map(|it| it.store.accesses)
+            .sum::<usize>()
+    };
+    assert!(accesses(500) < 12 * accesses(50));
 }
 
 #[test]

@@ -4,7 +4,11 @@
 //! syntax asks for this, and it changes no result: forgetting retracts nothing.
 //!
 //! Source: Tucker and others, "Exploiting Punctuation Semantics in Continuous Data Streams" (2003).
+mod interval;
 mod joins;
+
+pub use interval::JoinInterval;
+pub(super) use interval::find_intervals;
 
 use super::{
     Expression, Frontier, Graph, Node, Operation, Source, Window,

@@ -9,6 +9,7 @@ use crate::{
     plan::{Expr, Op},
 };
 use serde::{Deserialize, Serialize};
+use std::ops::RangeInclusive;
 
 const DAY_MICROS: i64 = 86_400_000_000;
 
@@ -127,6 +128,18 @@ impl Monotone {
         let mut monotone = Self::of(&expr.operands[variable], zone)?;
         monotone.transforms.push(transform);
         Some(monotone)
+    }
+
+    /// Returns the microseconds that it adds to its column, if it does nothing else.
+    pub(super) fn total_shift(&self) -> Option<RangeInclusive<i64>> {
+        let mut total = 0..=0;
+        for transform in &self.transforms {
+            let Transform::Shift { min, max } = transform else {
+                return None;
+            };
+            total = min.checked_add(*total.start())?..=max.checked_add(*total.end())?;
+        }
+        Some(total)
     }
 
     /// Returns what turns a lower bound of the expression into one of its column.

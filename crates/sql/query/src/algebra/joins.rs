@@ -383,6 +383,7 @@ impl Planner<'_> {
             ],
             widths: [left.slots.len(), right.slots.len()],
             timing: JoinTiming::Regular,
+            interval: None,
         };
 
         left.node = self.add(Operation::Join(join), vec![left.node, right.node])?;

@@ -1,5 +1,5 @@
 //! The operations of the algebra. A relation is a multiset of rows, and has no order.
-use super::{Expression, Moments};
+use super::{Expression, JoinInterval, Moments};
 use crate::{Value, data::ordered_key::write_key, syntax::tree::Direction};
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +50,9 @@ pub struct Join {
     /// Which of the matching rows count.
     #[serde(default, skip_serializing_if = "JoinTiming::is_regular")]
     pub timing: JoinTiming,
+    /// Set if the rows of a key are stored in the order of their times.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval: Option<JoinInterval>,
 }
 
 /// Which of its matches a left row is paired with.

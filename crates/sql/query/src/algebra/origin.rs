@@ -80,6 +80,9 @@ fn shift_columns(node: &mut Node) {
         Operation::Map(expressions) => expressions.insert(0, Expression::column(0)),
         Operation::Join(join) => {
             join.widths[0] += 1;
+            if let Some(interval) = &mut join.interval {
+                interval.columns[0] += 1;
+            }
             // The right keys count within their own input, which has not changed.
             join.keys.iter_mut().for_each(|key| key.columns[1] -= 1);
         }

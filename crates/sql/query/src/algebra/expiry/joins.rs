@@ -13,8 +13,8 @@ use crate::{
     plan::{Comparison, Expr, Op},
 };
 
-const LEFT: usize = 0;
-const RIGHT: usize = 1;
+pub(super) const LEFT: usize = 0;
+pub(super) const RIGHT: usize = 1;
 
 #[derive(Clone, Copy)]
 pub(super) struct Side<'a> {
@@ -23,10 +23,10 @@ pub(super) struct Side<'a> {
 }
 
 /// Says that `earlier <= later` in each matching pair. Each reads the row of its own side.
-struct Precedence {
-    earlier: Expr,
-    later: Expr,
-    later_side: usize,
+pub(super) struct Precedence {
+    pub earlier: Expr,
+    pub later: Expr,
+    pub later_side: usize,
 }
 
 pub(super) fn infer(join: &Join, sides: [Side<'_>; 2], zone: &Zone) -> Inferred {
@@ -97,7 +97,7 @@ fn precedences(join: &Join, zone: &Zone) -> Vec<Precedence> {
     of_keys.chain(of_conditions).collect()
 }
 
-fn precedence(condition: &Expr, left_width: usize, zone: &Zone) -> Option<Precedence> {
+pub(super) fn precedence(condition: &Expr, left_width: usize, zone: &Zone) -> Option<Precedence> {
     let (earlier, later) = match (&condition.op, condition.operands.as_slice()) {
         (Op::Compare(Comparison::Less | Comparison::AtMost), [earlier, later])
         | (Op::Compare(Comparison::Greater | Comparison::AtLeast), [later, earlier]) => {
