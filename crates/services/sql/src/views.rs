@@ -4,6 +4,7 @@
 //! All servers run all generations, and learn how far these are only from the brokers. So no server
 //! leads, and any of them can answer for any view.
 
+mod admission;
 mod awaited_moment;
 mod balancing;
 mod budget;

@@ -26,6 +26,7 @@
 //!   everybody's. So in every inbox, the messages of an epoch lie behind all of the one before.
 //! - A generation publishes nothing before its backfill is complete and its predecessor is fenced.
 //!   It then writes only what differs from the log.
+mod admission;
 mod alignment;
 mod alignment_timeout;
 mod budget;
@@ -61,6 +62,7 @@ mod trunk;
 mod trunk_log;
 mod worker;
 
+pub use admission::{Admission, RequestAdmission};
 pub use budget::{Allowance, Remedy, Shortage};
 pub use error::FOREIGN_OFFSETS;
 pub use event_time::{EventTimeJob, LateRecord, ListEnds, Stall, TimedSource};
@@ -86,12 +88,17 @@ pub fn topology(job: &Arc<ViewJob>) -> Result<Topology, streams::Error> {
     let sources = BTreeSet::from_iter(job.sources.iter().flat_map(JobSource::topics));
     let shared = Arc::clone(job);
     let open = move |context: &mut WorkerContext<'_>| -> Result<Box<dyn Worker>, BoxError> {
-        if shared.plan.is_stateless() {
-            return Ok(Box::new(stateless::StatelessWorker::open(
-                &shared, context,
-            )?));
-        }
-        Ok(Box::new(worker::ViewWorker::open(&shared, context)?))
+        let worker: Box<dyn Worker> = if shared.plan.is_stateless() {
+            Box::new(stateless::StatelessWorker::open(&shared, context)?)
+        } else {
+            Box::new(worker::ViewWorker::open(&shared, context)?)
+        };
+
+        let Some(request) = shared.sink().and_then(|it| it.request_admission.as_ref()) else {
+            return Ok(worker);
+        };
+        let admission = request();
+        Ok(Box::new(admission::FencedWorker { worker, admission }))
     };
     Topology::of_versioned_workers(
         &sources,

@@ -3,13 +3,14 @@ use crate::{
     catalog::definition::Extent,
     cluster::{
         interface::explain,
-        kafka::{offsets, partitions_of},
+        kafka::{buffered_reader, offsets, partitions_of},
     },
 };
 use base::CollectOrdered;
 use client::{
     Admin, Cluster, ErrorCode, TopicPartition,
     admin::{IsolationLevel, OffsetSpec},
+    consumer::{End, Start},
 };
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
@@ -103,6 +104,35 @@ pub(crate) async fn until_stable(cluster: &Cluster, topics: &[&str]) -> Result<(
         pause(began).await;
     }
     Ok(())
+}
+
+/// Whether a committed record lies between some positions and some last stable offsets. A lag does
+/// not tell, because it also counts markers and aborted records.
+pub(crate) async fn has_unread_records(
+    cluster: &Cluster,
+    positions: &Offsets,
+    ends: &Offsets,
+) -> Result<bool> {
+    const FETCH_BYTES: usize = 16 << 10;
+
+    for (at, &end) in ends {
+        let position = positions.get(at).copied();
+        let start = [(at.clone(), position.map_or(Start::Earliest, Start::Offset))];
+        if position.unwrap_or(0) >= end {
+            continue;
+        }
+
+        let mut consumer = buffered_reader(cluster, FETCH_BYTES);
+        consumer
+            .assign(&start, End::Latest)
+            .await
+            .map_err(system_error)?;
+        let first = Box::pin(consumer.next()).await.map_err(system_error)?;
+        if first.is_some_and(|it| it.offset < end) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns how many offsets lie between some positions and some ends.

@@ -141,6 +141,7 @@ impl Components {
                 engine: Arc::clone(&engine),
                 services: Arc::clone(&services),
                 member: Arc::clone(&member),
+                command_topic: command_topic.clone(),
                 server_id: crate::topology::random_seed(),
                 open_decoder: view_source::decoder,
                 max_memory_bytes: limits.max_memory_bytes,

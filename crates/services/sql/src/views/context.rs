@@ -66,6 +66,8 @@ pub(crate) struct ViewContext {
     pub engine: Arc<SharedEngine>,
     pub services: Arc<Services>,
     pub member: Arc<dyn ServiceMember>,
+    /// A server without one has no views.
+    pub command_topic: Option<String>,
     /// Is chosen at random at each start.
     pub server_id: u64,
     pub open_decoder: OpenDecoder,

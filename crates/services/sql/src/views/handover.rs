@@ -5,6 +5,8 @@
 //! 1. The old generation *drains*: it emits what it has read, and leaves its group.
 //! 2. The command that swaps them stores its last offsets and watermarks.
 //! 3. The new one builds its state from the records before those offsets, and emits from there on.
+//!
+//! A server that returns to the old group later is not [admitted](super::admission).
 use super::{context::ViewContext, progress::Progress};
 use crate::{
     catalog::{

@@ -1,5 +1,6 @@
 //! Starts the application of one generation on this server.
 use super::{
+    admission::admission_check,
     context::{DecoderRequest, MAX_RECORD_BYTES, ViewContext, namespace},
     event_time::{create_late_topics, event_time_job},
     rejected_records::rejection_job,
@@ -73,6 +74,7 @@ pub(super) async fn launch(
     job.limits = limits;
     if let Destination::Sink(sink) = &mut job.destination {
         sink.is_draining = wanted.is_draining;
+        sink.request_admission = view.plan.emits().then(|| admission_check(context, wanted));
     }
     if let Some(family) = &view.family {
         job.plan = family.branch.clone();

@@ -33,6 +33,7 @@ pub(super) fn sink_job(
         inherits_parts: output.inherits_parts,
         resumptions: resumptions(view),
         is_draining: false,
+        request_admission: None,
     })
 }
 

@@ -41,6 +41,8 @@ pub(super) enum Error {
     ForeignOffsets,
     #[error("it was changed in place, and this server has yet to read that command")]
     OutdatedRevision,
+    #[error("this server has not read the latest commands, which may have replaced or dropped it")]
+    OutdatedCatalog,
     #[error("the log of its family has record {found} in the place of record {expected}")]
     BrokenTrunkLog { expected: u64, found: u64 },
     #[error("the state of one partition has {bytes} bytes, and `max_state_bytes` allows {limit}")]

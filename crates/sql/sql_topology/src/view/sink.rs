@@ -1,4 +1,5 @@
 //! What the server gives to the workers of a sink, beyond what those of a view get.
+use super::admission::RequestAdmission;
 use query::Value;
 use std::collections::BTreeMap;
 use streams::{BoxError, Headers};
@@ -24,6 +25,8 @@ pub struct SinkJob {
     pub resumptions: BTreeMap<usize, Resumption>,
     /// Whether it only emits what it has read already, because a later generation waits.
     pub is_draining: bool,
+    /// Set for a sink of events, which could not take back what an outdated worker has written.
+    pub request_admission: Option<RequestAdmission>,
 }
 
 /// How far the events of one source are emitted.
