@@ -33,6 +33,7 @@ mod placement;
 mod progress;
 mod rejected_records;
 mod relation_options;
+pub(crate) mod releases;
 mod replacement;
 pub(crate) mod retention;
 mod revised_log;

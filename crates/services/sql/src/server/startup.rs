@@ -8,6 +8,7 @@ use crate::{
     engine::{NewTopic, find_setting},
     ksql::{headless::transition_topic, persistent::applications::Queries},
     request::failure::Failure,
+    views::releases::NEW_SERVICE_MARK,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
@@ -142,6 +143,8 @@ fn command_topic(environment: &Environment) -> NewTopic {
         ("cleanup.policy".to_owned(), "delete".to_owned()),
         ("retention.ms".to_owned(), "-1".to_owned()),
     ]);
+    let (name, mark) = NEW_SERVICE_MARK;
+    configs.insert(name.to_owned(), mark.to_owned());
     if let Some(count) = setting("ksql.internal.topic.min.insync.replicas") {
         configs.insert("min.insync.replicas".to_owned(), count.to_owned());
     }

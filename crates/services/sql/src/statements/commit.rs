@@ -23,6 +23,7 @@ use crate::{
         creation::{NewView, PROTECT_HISTORY},
         family_choice::Relatives,
         options::parse_retention_ms,
+        releases::JOIN_SECONDS,
         retention,
         service::Goal,
     },
@@ -163,7 +164,7 @@ pub(crate) fn define(
     make: impl FnOnce(NewView) -> Result<(Definition, Vec<String>)>,
 ) -> Result<Relation> {
     let (mut compiled, options) = scope.compile(&view)?;
-    suit_all_servers(scope.client, &mut compiled);
+    suit_all_servers(scope.client, &mut compiled)?;
     let replaced = committed.relations.get(&view.id);
     let topic = match (replaced.and_then(|it| it.read_topic()), &options.topic) {
         (Some(old), Some(new)) if old != new => {
@@ -269,24 +270,35 @@ pub(crate) fn define(
 }
 
 /// Takes the plan of release 0.3.0 while a server may run that, which cannot read a later one.
-fn suit_all_servers(client: &Client, view: &mut CompiledView) {
-    let Some(earlier) = view
-        .earlier_plans
-        .first_mut()
-        .filter(|_| view.plan.needs_events_release())
-    else {
-        return;
-    };
-    let check = client
-        .adhoc
-        .features
-        .require_events(&client.access, "a plan with less state");
-    if let Err(error) = client.wait(check) {
+fn suit_all_servers(client: &Client, view: &mut CompiledView) -> Result<()> {
+    if view.plan.needs_events_release()
+        && let Some(earlier) = view.earlier_plans.first_mut()
+        && let Some(reason) = reason_for_earlier_plan(client)?
+    {
         client.warn(format!(
-            "a new view gets the plan of release 0.3.0: {error}"
+            "a new view gets the plan of release 0.3.0: {reason}"
         ));
         std::mem::swap(&mut view.plan, earlier);
     }
+    Ok(())
+}
+
+fn reason_for_earlier_plan(client: &Client) -> Result<Option<String>> {
+    let Client {
+        adhoc,
+        access,
+        control,
+        ..
+    } = client;
+    if control.wait(Box::pin(adhoc.materialized.may_have_unknown_releases()))?? {
+        return Ok(Some(format!(
+            "another server may still run that. Views get cheaper plans once any view has run \
+             for {JOIN_SECONDS} seconds, and all servers are upgraded"
+        )));
+    }
+
+    let check = adhoc.features.require_events(access, "a cheaper plan");
+    Ok(client.wait(check).err().map(|error| error.to_string()))
 }
 
 /// Refuses to give a view other columns or another key in place, while a plan relies on them.
