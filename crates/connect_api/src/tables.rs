@@ -3,6 +3,12 @@
 /// The class of the sink that writes them.
 pub const ICEBERG_SINK: &str = "org.apache.iceberg.connect.IcebergSinkConnector";
 
+/// Returns the name of a table in the catalog, with `_` for each character that it cannot have.
+pub fn iceberg_table_name(namespace: &str, table: &str) -> String {
+    let name = table.replace(|it: char| !it.is_alphanumeric() && it != '-', "_");
+    format!("{namespace}.{name}")
+}
+
 /// A table whose catalog is only a folder or a bucket.
 #[derive(Debug)]
 pub struct ServedTable {

@@ -15,6 +15,7 @@ use connect_api::{
     Error, Result,
     connector::Step,
     table_sink::{CopyMode, CopyReason, RowOperation, TableLayout, TableTarget, TextRow},
+    tables::iceberg_table_name,
 };
 use copy::TableCopy;
 use file_io::blocking::Blocking;
@@ -31,12 +32,6 @@ struct Tables {
     index_store: Option<Arc<IndexStore>>,
     /// By the names in their layouts.
     open: BTreeMap<String, TableCopy>,
-}
-
-/// Returns the name of a table in the catalog, with `_` for each character that it cannot have.
-pub(super) fn table_name(namespace: &str, table: &str) -> String {
-    let name = table.replace(|it: char| !it.is_alphanumeric() && it != '-', "_");
-    format!("{namespace}.{name}")
 }
 
 impl Target {
@@ -78,7 +73,7 @@ impl Tables {
                 let index = self.new_index()?;
                 TableCopy::open(
                     &self.plan,
-                    &table_name(&self.namespace, &layout.name),
+                    &iceberg_table_name(&self.namespace, &layout.name),
                     layout,
                     index,
                 )?

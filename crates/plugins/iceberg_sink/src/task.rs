@@ -21,7 +21,7 @@ use connect_api::{
     record::SinkRecord,
     resets::OffsetResets,
     table_sink::{MANIFEST, NAMESPACE, TARGETS, TableTarget},
-    tables::ServedTable,
+    tables::{ServedTable, iceberg_table_name},
 };
 use file_io::blocking::Blocking;
 use std::{collections::BTreeMap, time::Instant};
@@ -91,7 +91,7 @@ impl Connector for Task {
         let targets = Vec::from_iter(
             names
                 .iter()
-                .map(|name| target::table_name(setting(NAMESPACE), name)),
+                .map(|name| iceberg_table_name(setting(NAMESPACE), name)),
         );
         Box::pin(async {
             Vec::from_iter(

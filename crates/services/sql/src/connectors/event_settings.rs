@@ -3,6 +3,7 @@ use super::options::invalid;
 use connect_api::{
     config_def::Settings,
     table_sink::{EVENT_TARGET, INTERVAL, NAMESPACE, VALUES},
+    tables::iceberg_table_name,
 };
 use query::{Column, Result, Type};
 
@@ -16,7 +17,13 @@ const OWN_SETTINGS: [&str; 5] = [
 ];
 /// The columns by which a repeated event replaces itself in a database.
 const JDBC_KEY: [&str; 3] = ["_topic", "_partition", "_offset"];
-const GROUP: &str = "consumer.override.group.id";
+/// With other values, events would be missed or repeated.
+const FIXED_SETTINGS: [&str; 3] = [
+    "consumer.override.auto.offset.reset",
+    "consumer.override.group.id",
+    "consumer.override.isolation.level",
+];
+const ICEBERG_TABLES: &str = "iceberg.tables";
 
 pub(crate) fn is_event_setting(name: &str) -> bool {
     OWN_SETTINGS.iter().any(|it| name.starts_with(it))
@@ -29,8 +36,8 @@ pub(crate) fn event_settings(
     topic: &str,
     target: &str,
 ) -> Result<Settings> {
-    if settings.contains_key(GROUP) {
-        return Err(invalid(format!("the sink sets {GROUP} itself")).with_hint("Leave it out."));
+    if let Some(key) = FIXED_SETTINGS.iter().find(|it| settings.contains_key(**it)) {
+        return Err(invalid(format!("the sink sets {key} itself")).with_hint("Leave it out."));
     }
     let namespace = settings.remove(NAMESPACE);
     let interval = settings.remove(INTERVAL);
@@ -51,12 +58,9 @@ pub(crate) fn event_settings(
 
     match (system, interval) {
         ("iceberg", Some(interval)) => {
-            let table = target.replace(|it: char| !it.is_alphanumeric() && it != '-', "_");
+            let table = iceberg_table_name(&namespace.unwrap_or_default(), target);
             set(VALUES, "columnar");
-            set(
-                "iceberg.tables",
-                &format!("{}.{table}", namespace.unwrap_or_default()),
-            );
+            set(ICEBERG_TABLES, &table);
             set("iceberg.tables.auto-create-enabled", "true");
             set("iceberg.tables.evolve-schema-enabled", "true");
             set("iceberg.control.commit.interval-ms", &interval);
@@ -86,6 +90,14 @@ pub(crate) fn event_settings(
         _ => {}
     }
     Ok(settings)
+}
+
+/// Returns the namespace into which a sink of Iceberg writes its events or its table.
+pub(crate) fn iceberg_namespace(settings: &Settings) -> Option<&str> {
+    match settings.get(ICEBERG_TABLES) {
+        Some(table) => table.rsplit_once('.').map(|(namespace, _)| namespace),
+        None => settings.get(NAMESPACE).map(String::as_str),
+    }
 }
 
 /// Whether a column of decimals has one scale in the target.

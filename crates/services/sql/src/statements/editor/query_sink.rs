@@ -7,7 +7,8 @@ use crate::{
     },
     connectors::{
         event_settings::{
-            check_columns, event_settings, is_columnar, is_event_setting, precision_warning,
+            check_columns, event_settings, iceberg_namespace, is_columnar, is_event_setting,
+            precision_warning,
         },
         options::plain_secrets,
         sink_settings::sink_settings,
@@ -180,23 +181,33 @@ fn succeed(old: &ManagedConnector, new: &mut ManagedConnector) -> Result<()> {
     Ok(())
 }
 
-/// The default target is named after the relation, or for a query after the sink. So a new filter
-/// would send later events to another table than the earlier ones.
+/// The default table and namespace are named after the relation, or for a query after the sink. So
+/// a new filter would send later events to another table than the earlier ones.
 fn check_target_stays(
     create: &CreateSink,
     old: &ManagedConnector,
     new: &ManagedConnector,
 ) -> Result<()> {
-    let is_named = create.options.iter().any(|(name, _)| name == "table");
-    if let Role::QuerySink { target: before, .. } = &old.role
-        && let Role::QuerySink { target: now, .. } = &new.role
-        && before != now
-        && !is_named
-    {
-        let message = format!("the replacement would write to {now}, and no longer to {before}");
-        return Err(
-            unsupported(message).with_hint(format!("Name its target, as in table = '{before}'."))
-        );
+    let mut parts = vec![("table", old.target(), new.target())];
+    if create.system == "iceberg" {
+        parts.push((
+            "namespace",
+            iceberg_namespace(&old.settings),
+            iceberg_namespace(&new.settings),
+        ));
+    }
+
+    for (option, before, now) in parts {
+        if let (Some(before), Some(now)) = (before, now)
+            && before != now
+            && create.options.iter().all(|(name, _)| name != option)
+        {
+            let message = format!(
+                "the replacement would write to the {option} {now}, and no longer to {before}"
+            );
+            let hint = format!("Name its target, as in {option} = '{before}'.");
+            return Err(unsupported(message).with_hint(hint));
+        }
     }
     Ok(())
 }
