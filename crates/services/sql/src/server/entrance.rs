@@ -3,6 +3,7 @@
 //! The statements of a script are parsed one at a time, because each can define variables for the
 //! next.
 mod changes;
+mod dialect_note;
 mod explanation;
 
 use crate::{
@@ -20,7 +21,7 @@ use crate::{
         statements::{executor::Executor, log_stream::LogStream},
     },
     request::{
-        dialect::{DIALECT_SETTING, Dialect, names_postgres_relation},
+        dialect::{DIALECT_SETTING, Dialect},
         failure::{ExecutionError, Failure, FailureKind},
         reply::{Reply, Rows, StatementResponse, Warnings, with_hint},
         statement::{ClassifiedStatement, KsqlText, classify, split_script},
@@ -39,6 +40,7 @@ use crate::{
     text::Statement,
 };
 use changes::as_push_query;
+use dialect_note::QueryShapes;
 use explanation::explanation;
 use query::definition;
 use std::sync::Arc;
@@ -53,6 +55,7 @@ pub(crate) struct Entrance {
     pub selects: Arc<Selects>,
     pub transient: Arc<TransientQueries>,
     pub adhoc: Arc<AdHocQueries>,
+    pub query_shapes: QueryShapes,
 }
 
 impl Entrance {
@@ -369,44 +372,26 @@ impl Entrance {
         options: &SelectOptions,
     ) -> Result<Reply<Rows>, Failure> {
         let text = ksql.text;
-        let noted = |reply, dialect: Dialect| Reply {
-            dialect_note: dialect.note(text),
+        let (reply, dialect) = match self.select_in_ksql(access, ksql, session, options).await {
+            Err(refusal) if refusal.kind == FailureKind::BadStatement => {
+                let started = self.select_in_postgres(access, text, session).await;
+                let reply = started.map_err(|error| {
+                    let engine = self.engine.current();
+                    match explanation(&engine, text, session, &refusal.message, &error) {
+                        Some(message) => Failure { message, ..refusal },
+                        None => refusal,
+                    }
+                })?;
+                (reply, Dialect::Postgres)
+            }
+            outcome => (outcome?, Dialect::Ksql),
+        };
+
+        let dialect_note = self.dialect_note(access, text, session, dialect).await;
+        Ok(Reply {
+            dialect_note,
             ..reply
-        };
-        let refusal = match self.select_in_ksql(access, ksql, session, options).await {
-            Err(refusal) if refusal.kind == FailureKind::BadStatement => refusal,
-            Ok(reply) => {
-                let had_choice = self.is_valid_in_postgres(access, text, session).await;
-                return Ok(if had_choice {
-                    noted(reply, Dialect::Ksql)
-                } else {
-                    reply
-                });
-            }
-            Err(failure) => return Err(failure),
-        };
-
-        match self.select_in_postgres(access, text, session).await {
-            Ok(reply) if names_postgres_relation(&self.engine.current(), text) => Ok(reply),
-            Ok(reply) => Ok(noted(reply, Dialect::Postgres)),
-            Err(error) => {
-                let engine = self.engine.current();
-                match explanation(&engine, text, session, &refusal.message, &error) {
-                    Some(message) => Err(Failure { message, ..refusal }),
-                    None => Err(refusal),
-                }
-            }
-        }
-    }
-
-    /// Only plans the query. If the server is too busy for that, it counts as valid.
-    async fn is_valid_in_postgres(&self, access: &Access, text: &str, session: &Session) -> bool {
-        /// The classes of SQLSTATE for unsupported features, bad literals, and syntax or names.
-        const MISTAKES: [&str; 3] = ["0A", "22", "42"];
-
-        let purpose = AdHocPurpose::Check(self.engine.current());
-        let planned = Box::pin(start_adhoc(&self.adhoc, access, text, session, purpose)).await;
-        !planned.is_err_and(|error| MISTAKES.iter().any(|it| error.code().0.starts_with(it)))
+        })
     }
 
     async fn select_in_postgres(

@@ -83,11 +83,16 @@ impl EngineCall<'_> {
                 let dialect = self
                     .describe(ksql)
                     .map_or(Dialect::Postgres, |_| Dialect::Ksql);
-                self.notices.extend(
-                    dialect
-                        .note(query)
-                        .map(|note| Error::new(codes::SUCCESSFUL_COMPLETION, note)),
-                );
+
+                // A cancelled statement fails at its next step.
+                let Server { components, access } = &self.server;
+                let note = components
+                    .entrance
+                    .dialect_note(access, query, self.session, dialect);
+                if let Ok(Some(note)) = self.control.wait(Box::pin(note)) {
+                    self.notices
+                        .push(Error::new(codes::SUCCESSFUL_COMPLETION, note));
+                }
                 dialect == Dialect::Ksql
             }
         }
