@@ -186,7 +186,10 @@ impl Delivery<'_> {
             .require(rights)
             .await
             .map_err(Error::Request)?;
-        check_type(&self.headers).map_err(Error::Request)
+        if self.may_be_from_other_site() {
+            check_type(&self.headers).map_err(Error::Request)?;
+        }
+        Ok(())
     }
 
     fn check_proof(&self, proof: &Proof) -> Result<(), Error> {
@@ -268,15 +271,18 @@ impl Delivery<'_> {
             return Ok(content);
         }
 
-        // Any page can post a form with the user's login. The port refuses those of other sites,
-        // but browsers from before 2020 do not name the site.
-        let agent = self.headers.get(header::USER_AGENT);
-        let is_browser = agent.is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"));
-        if is_browser && self.webhook.proof.is_none() && !self.headers.contains_key(header::ORIGIN)
-        {
+        if self.may_be_from_other_site() {
             return Err(Error::UnknownSite);
         }
         form_as_json(&content).map_err(Error::Misfit)
+    }
+
+    /// Any page can post a form with the user's login, also as plain text. The port refuses those
+    /// of other sites, but browsers from before 2020 do not name the site.
+    fn may_be_from_other_site(&self) -> bool {
+        let agent = self.headers.get(header::USER_AGENT);
+        let is_browser = agent.is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"));
+        is_browser && self.webhook.proof.is_none() && !self.headers.contains_key(header::ORIGIN)
     }
 }
 
