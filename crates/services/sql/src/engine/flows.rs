@@ -17,24 +17,46 @@ impl Engine {
     }
 
     /// Fails if the records of `target` reach one of the sources, through any sinks, views or queries.
-    pub(crate) fn check_no_way_back<'a>(
-        &'a self,
-        mut sources: Vec<&'a str>,
-        target: &str,
-    ) -> Result<()> {
-        let mut seen = BTreeSet::new();
-        while let Some(topic) = sources.pop() {
-            if topic == target {
-                let message =
-                    format!("the records of the topic {target} would come back to it in a cycle");
-                return Err(Error::new(SqlState::INVALID_RECURSION, message)
-                    .with_hint("Write another topic."));
-            }
-            if seen.insert(topic) {
-                sources.extend(self.inputs_of_writers(topic));
-            }
+    pub(crate) fn check_no_way_back(&self, sources: Vec<&str>, target: &str) -> Result<()> {
+        if self.with_upstream(sources).contains(target) {
+            return Err(cycle(target));
         }
         Ok(())
+    }
+
+    /// Fails if a persistent query closes a cycle through a sink or through dead letters. Other
+    /// cycles are allowed in ksqlDB's dialect.
+    pub(crate) fn check_query_flow(&self, plan: &Step) -> Result<()> {
+        let Some(target) = sink_topic(plan) else {
+            return Ok(());
+        };
+        let upstream = self.with_upstream(plan.topics());
+        if !upstream.contains(target) {
+            return Ok(());
+        }
+
+        let is_on_cycle = |view: &Definition| {
+            let of_sink = view.output.as_ref().map(|_| &view.topic);
+            let mut written = of_sink.into_iter().chain(&view.dead_letter_topic);
+            written.any(|it| upstream.contains(it.as_str()))
+                && self.with_upstream(view.source_topics()).contains(target)
+        };
+        let relations = self.objects.relations.values();
+        if relations.flat_map(|it| it.definitions()).any(is_on_cycle) {
+            return Err(cycle(target));
+        }
+        Ok(())
+    }
+
+    /// Returns some topics, and all whose records reach them.
+    fn with_upstream<'a>(&'a self, mut topics: Vec<&'a str>) -> BTreeSet<&'a str> {
+        let mut seen = BTreeSet::new();
+        while let Some(topic) = topics.pop() {
+            if seen.insert(topic) {
+                topics.extend(self.inputs_of_writers(topic));
+            }
+        }
+        seen
     }
 
     fn inputs_of_writers(&self, topic: &str) -> Vec<&str> {
@@ -53,6 +75,11 @@ impl Engine {
             .chain(queries.flat_map(|plan| plan.topics()))
             .collect()
     }
+}
+
+fn cycle(topic: &str) -> Error {
+    let message = format!("the records of the topic {topic} would come back to it in a cycle");
+    Error::new(SqlState::INVALID_RECURSION, message).with_hint("Write another topic.")
 }
 
 /// Returns the topic that a persistent query writes.

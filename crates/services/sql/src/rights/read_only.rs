@@ -10,6 +10,12 @@ use crate::{
 /// Begins the names of the command topics, changelogs and repartition topics of every service.
 pub(crate) const INTERNAL_PREFIX: &str = "_confluent-ksql-";
 
+const BROKER_TOPICS: [&str; 3] = [
+    "__consumer_offsets",
+    "__share_group_state",
+    "__transaction_state",
+];
+
 /// Checks every topic that a statement writes, creates or deletes.
 pub(crate) fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), Error> {
     let check_topic =
@@ -20,6 +26,11 @@ pub(crate) fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), E
             .iter()
             .try_for_each(|record| check_topic(&record.topic)),
         Outcome::Write(write) => {
+            if let Some(query) = write.query() {
+                let flow = engine.check_query_flow(&query.physical_plan);
+                flow.map_err(|it| Error::new(it.message()).advise(it.hint().unwrap_or_default()))?;
+            }
+
             let sink = write.query().and_then(|query| match write.created() {
                 Some(create) => Some(&create.topic_name),
                 None => engine
@@ -57,6 +68,8 @@ pub(crate) fn check_topic(topic: &str) -> Result<(), Error> {
         "It holds the audit trail.".to_owned()
     } else if topic == wasm::TOPIC {
         "Use `mainstem module`.".to_owned()
+    } else if BROKER_TOPICS.contains(&topic) {
+        "Only the brokers write it.".to_owned()
     } else if topic.starts_with(INTERNAL_PREFIX) {
         format!(
             "Topics that begin with {INTERNAL_PREFIX} hold the commands and the state of SQL. \
