@@ -2,16 +2,17 @@
 //! block on the registry.
 use super::columns;
 use crate::{
-    catalogue::{Format, FormatInfo},
+    catalogue::{Format, FormatInfo, is_system_column},
     format::schema_codec,
     registry::sql_type,
-    text::{Error, SqlType, quoted_if_needed},
+    text::{Error, Field, SqlType, quoted_if_needed},
 };
 use schema::{
     Codec, SchemaId,
     data::Schema,
     registry::{self, Registry},
 };
+use sql_plan::inferred::column_name;
 use std::sync::Arc;
 use streams::InputRecord;
 
@@ -23,9 +24,11 @@ pub(super) fn of(
     registry: Option<&Arc<dyn Registry>>,
     advised: Option<&SqlType>,
 ) -> Result<String, Error> {
-    let mut columns = Vec::new();
+    let mut key = Columns::default();
+    let mut value = Columns::default();
     let mut properties = format!("KAFKA_TOPIC='{topic}'");
     for (part, is_key) in [("KEY", true), ("VALUE", false)] {
+        let columns = if is_key { &mut key } else { &mut value };
         let parts = sample.iter().filter_map(|it| {
             if is_key {
                 it.key.as_deref()
@@ -36,7 +39,7 @@ pub(super) fn of(
 
         let parts: Vec<&[u8]> = parts.collect();
         if let Some(registry) = registry
-            && let Some(found) = registered(registry, topic, is_key, &parts, &mut columns)?
+            && let Some(found) = registered(registry, topic, is_key, &parts, columns)?
         {
             properties += &found;
             continue;
@@ -56,16 +59,10 @@ pub(super) fn of(
         properties += &format!(", {part}_FORMAT='{format}'");
         match kind {
             _ if is_key && parts.is_empty() => {}
-            _ if is_key => columns.push(format!("ROWKEY {kind} KEY")),
-            SqlType::Struct(fields) => {
-                columns.extend(
-                    fields
-                        .iter()
-                        .map(|it| format!("{} {}", quoted_if_needed(&it.name), it.kind)),
-                );
-            }
+            _ if is_key => columns.listed.push(field(ROWKEY, kind)),
+            SqlType::Struct(fields) => columns.listed = fields.to_vec(),
             _ => {
-                columns.push(format!("ROWVAL {kind}"));
+                columns.listed.push(field("ROWVAL", kind));
                 properties += if format == Format::Json {
                     UNWRAPPED
                 } else {
@@ -75,6 +72,8 @@ pub(super) fn of(
         }
     }
 
+    resolve_clashes(&mut key, &mut value);
+    let columns = Vec::from_iter(key.definitions(" KEY").chain(value.definitions("")));
     let columns = if columns.is_empty() {
         String::new()
     } else {
@@ -87,6 +86,65 @@ pub(super) fn of(
 }
 
 const UNWRAPPED: &str = ", WRAP_SINGLE_VALUE=false";
+const ROWKEY: &str = "ROWKEY";
+
+/// The columns of the keys, or those of the values.
+#[derive(Default)]
+struct Columns {
+    listed: Vec<Field>,
+    /// What CREATE STREAM takes from a schema if none is listed. It turns their names to upper case.
+    implied: Vec<Field>,
+}
+
+impl Columns {
+    fn has(&self, name: &str) -> bool {
+        if self.listed.is_empty() {
+            return self
+                .implied
+                .iter()
+                .any(|it| it.name.to_ascii_uppercase() == name);
+        }
+        self.listed.iter().any(|it| it.name == name)
+    }
+
+    fn definitions(&self, role: &str) -> impl Iterator<Item = String> {
+        let definition =
+            move |it: &Field| format!("{} {}{role}", quoted_if_needed(&it.name), it.kind);
+        self.listed.iter().map(definition)
+    }
+}
+
+fn field(name: &str, kind: SqlType) -> Field {
+    Field {
+        name: name.to_owned(),
+        kind,
+    }
+}
+
+/// Lists the fields of a schema in another case, if their usual names are reserved or taken.
+fn resolve_clashes(key: &mut Columns, value: &mut Columns) {
+    let names = || value.implied.iter().map(|it| it.name.as_str());
+    let is_taken = |name: &str| {
+        let upper = name.to_ascii_uppercase();
+        is_system_column(&upper)
+            || (upper == ROWKEY && key.has(ROWKEY))
+            || names().any(|other| other != name && other.eq_ignore_ascii_case(name))
+    };
+    if names().any(is_taken) {
+        let renamed = |it: &Field| field(&column_name(&it.name, names()), it.kind.clone());
+        value.listed = value.implied.iter().map(renamed).collect();
+    }
+
+    // A key in Protobuf has a column for each field, and the value often repeats those.
+    if key
+        .implied
+        .iter()
+        .any(|it| value.has(&it.name.to_ascii_uppercase()))
+    {
+        let renamed = |it: &Field| field(&it.name.to_ascii_lowercase(), it.kind.clone());
+        key.listed = key.implied.iter().map(renamed).collect();
+    }
+}
 
 /// Returns the properties for keys or values that have a schema in the registry. Adds columns if
 /// CREATE STREAM would infer others.
@@ -95,7 +153,7 @@ fn registered(
     topic: &str,
     is_key: bool,
     sample: &[&[u8]],
-    columns: &mut Vec<String>,
+    columns: &mut Columns,
 ) -> Result<Option<String>, Error> {
     let ids = sample
         .iter()
@@ -144,12 +202,7 @@ fn registered(
                 let Some(SqlType::Struct(fields)) = sql_type(only, true) else {
                     return Ok(None);
                 };
-                let role = if is_key { " KEY" } else { "" };
-                columns.extend(
-                    fields
-                        .iter()
-                        .map(|it| format!("{} {}{role}", quoted_if_needed(&it.name), it.kind)),
-                );
+                columns.listed = fields.to_vec();
                 return Ok(Some(properties));
             }
             [one, other, ..] => {
@@ -166,7 +219,17 @@ fn registered(
 
     if latest.is_none() {
         properties += &format!(", {part}_SCHEMA_ID={id}");
+    } else if is_key && format != Format::Protobuf {
+        columns
+            .implied
+            .extend(sql_type(&first, true).map(|kind| field(ROWKEY, kind)));
+    } else {
+        let fields = first.fields().into_iter().flatten();
+        columns
+            .implied
+            .extend(fields.filter_map(|it| Some(field(&it.name, sql_type(&it.schema, true)?))));
     }
+
     if !is_key && first.fields().is_none() {
         properties += UNWRAPPED;
     }
