@@ -447,11 +447,66 @@ def test_mistakes_are_refused_with_a_reason(clicks):
         ("TABLE {0}", "colour = 'red'", "no option colour"),
         ("TABLE {0}", "dead_letter_topic = '{0}'", "cycle"),
         ("TABLE {0}", "dead_letter_topic = '{0}_users'", "holds the rows"),
+        ("TABLE {0}", "dead_letter_topic = '__consumer_offsets'", "read-only topic"),
         ("SELECT (1 FROM {0}", "", "syntax error"),
     ]:
         with pytest.raises(psycopg.Error, match=reason):
             clicks.sink(query, options)
     assert f"{clicks.name}_out" not in clicks.command("topic", "list")
+
+
+def test_errors_name_the_next_step(clicks):
+    with pytest.raises(psycopg.Error, match=r"FROM \(query\) INTO"):
+        clicks.query("CREATE SINK s AS SELECT * FROM {0}")
+
+    clicks.sink("SELECT id FROM {0}", "format = 'avro'")
+    with pytest.raises(psycopg.Error, match="Name a new topic"):
+        clicks.sink("SELECT id::text FROM {0}", "format = 'avro'")
+
+
+def test_a_later_persistent_query_closes_no_cycle(clicks):
+    clicks.sink("SELECT id FROM {0}", "dead_letter_topic = '{0}_bad'")
+    for suffix in ["", "_out", "_bad"]:
+        options = f"KAFKA_TOPIC = '{{0}}{suffix}', FORMAT = 'JSON'"
+        clicks.query(f"CREATE STREAM k_{{0}}{suffix} (id INT) WITH ({options})")
+    clicks.query("CREATE STREAM k_{0}_next AS SELECT * FROM k_{0}_out")
+
+    for statement in [
+        "INSERT INTO k_{0} SELECT * FROM k_{0}_next",
+        "INSERT INTO k_{0} SELECT * FROM k_{0}_bad",
+        "CREATE STREAM back WITH (KAFKA_TOPIC = '{0}') AS SELECT * FROM k_{0}_out",
+    ]:
+        with pytest.raises(psycopg.Error, match="cycle"):
+            clicks.query(statement)
+
+    # The sink only feeds this cycle, as any producer could.
+    clicks.query("INSERT INTO k_{0}_out SELECT * FROM k_{0}_next WHERE id < 0")
+    clicks.query("TERMINATE ALL")
+
+
+@pytest.mark.parametrize(
+    ("columns", "options"),
+    [
+        ("id, ms", "format = 'protobuf', key = 'id'"),
+        ("id, ms", "key = 'id', key_format = 'protobuf'"),
+        ("id, rowtime, rowoffset", "format = 'avro'"),
+        ("id, rowkey", "format = 'avro'"),
+        ('id, ms AS "ID"', "format = 'avro'"),
+    ],
+)
+def test_a_source_finds_the_columns_that_a_sink_has_written(clicks, columns, options):
+    clicks.add(3)
+    clicks.sink(f"SELECT {columns} FROM {{0}}", options)
+    clicks.output()
+    clicks.query("CREATE SOURCE {0}_out FROM KAFKA")
+
+    expected = clicks.query(f"SELECT {columns} FROM {{0}} ORDER BY 1")
+    assert clicks.query("TABLE {0}_out ORDER BY 1") == expected
+    names = columns.replace("ms AS ", "")
+    assert clicks.query(f"SELECT {names} FROM topics.{{0}}_out ORDER BY 1") == expected
+
+    of_source = clicks.query("DESCRIBE {0}_out")
+    assert clicks.query("DESCRIBE topics.{0}_out")[: len(of_source)] == of_source
 
 
 def test_the_life_of_a_sink(dev, clicks):

@@ -52,6 +52,12 @@ impl From<EncodeError> for Error {
     fn from(error: EncodeError) -> Self {
         match error {
             EncodeError::Row(error) => error,
+            EncodeError::Registry(error @ schema::Error::Refused { code: 409, .. }) => {
+                system_error(error).with_hint(
+                    "A sink writes the schema of its own columns. Name a new topic, keep the types \
+                     of the earlier columns, or lower the compatibility of that subject.",
+                )
+            }
             EncodeError::Registry(error) => system_error(error),
         }
     }

@@ -3,6 +3,7 @@ use super::{
     connectors,
     editor::Editor,
     kafka_sinks, late_rows, rejected_rows,
+    routing::names_topic,
     scope::Scope,
     view_status::{owner, status},
 };
@@ -18,7 +19,7 @@ use crate::{
     rights::roles::role_of,
     views::{indirect_sources::running_warnings, sink_options::plain_options},
 };
-use postgres_wire::PUBLIC;
+use postgres_wire::{PUBLIC, without_offset};
 use query::{
     Error, Result, SqlState,
     definition::{CreateSink, Inspection, Name},
@@ -74,6 +75,14 @@ pub(super) fn rows(scope: &Scope<'_>, inspection: &Inspection) -> Result<Rows> {
         }
         Inspection::Tables(subject) => return connectors::tables(scope, subject),
         Inspection::Comparison(subject) => return connectors::check(scope, subject),
+        Inspection::Columns(name) if names_topic(name) => return topic_columns(scope, name),
+        Inspection::Details(name) if names_topic(name) => {
+            let property = |cells: Vec<String>| vec!["column".to_owned(), cells.join(" ")];
+            return Ok(topic_columns(scope, name)?
+                .into_iter()
+                .map(property)
+                .collect());
+        }
         Inspection::Columns(name) => return Ok(columns_of(&scope.relation_or_sink(name)?)),
         Inspection::LateRows(name) => return late_rows::list(scope, &scope.view_or_sink(name)?),
         Inspection::RejectedRows(name) => {
@@ -201,6 +210,18 @@ fn columns_of(view: &Relation) -> Rows {
         ]);
     }
     rows
+}
+
+/// A topic has the columns that a query finds in it, with the rights of that query.
+fn topic_columns(scope: &Scope<'_>, name: &Name) -> Result<Rows> {
+    let query = scope
+        .context
+        .prepare(&format!("TABLE {name}"), &[])
+        .map_err(|error| without_offset(&error))?;
+    let columns = query.columns().iter();
+    Ok(columns
+        .map(|it| vec![it.name.clone(), it.kind.format(it.modifier), String::new()])
+        .collect())
 }
 
 fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {

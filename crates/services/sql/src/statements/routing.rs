@@ -12,7 +12,7 @@ use crate::{
     },
     text::{self, Description, ParsedStatement, ViewStatement},
 };
-use postgres_wire::{PUBLIC, WriteTarget, WriteVerb, explained_query, parse_definition};
+use postgres_wire::{PUBLIC, TOPICS, WriteTarget, WriteVerb, explained_query, parse_definition};
 use query::{
     Error, Result, SqlState,
     definition::{
@@ -271,6 +271,7 @@ impl<'a> Router<'a> {
                     None => {
                         self.engine.find_relation(name, &self.search_path).is_some()
                             || self.names_only_sink(name)
+                            || names_topic(name)
                     }
                 }
             }
@@ -407,6 +408,11 @@ impl<'a> Router<'a> {
             has_snapshot,
         )))
     }
+}
+
+/// Whether it is a name in the schema `topics`.
+pub(super) fn names_topic(name: &Name) -> bool {
+    name.schema.as_deref() == Some(TOPICS)
 }
 
 /// How a client sends a statement that the parser of ksqlDB's dialect refuses.

@@ -115,7 +115,9 @@ impl Parser<'_> {
 
     pub(super) fn create_sink(&mut self, existing: Existing) -> Result<CreateSink> {
         let name = self.object_name()?;
-        self.expect("from")?;
+        self.expect("from").map_err(|error| {
+            error.with_hint("Write CREATE SINK name FROM (query) INTO KAFKA (topic = 'name').")
+        })?;
         let input = if !matches!(self.peek(1), "into" | ".") && self.eat("schema") {
             SinkInput::Schema(self.name()?)
         } else if self.eat("(") {
