@@ -3,19 +3,24 @@
 import itertools
 import json
 from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from decimal import Decimal
 from pathlib import Path
+from threading import Event
 
 import psycopg
 import pytest
+from confluent_kafka import Producer
 from pyarrow import parquet
 from services import Firestore, Realtime, Service, Snowflake
 from sinks import DurableDev, Record, await_rows, await_status, execute, results
 from targets import Iceberg, MariaDb, Sqlite, Target
 
-from suitekit.processes import kill, run
+from suitekit.processes import CommandError, kill, run
 from suitekit.servers import MAINSTEM, Dev, Server
-from suitekit.waiting import eventually, until, until_matches
+from suitekit.waiting import until, until_matches
+from suitekit.web import fetch
 
 NUMBERS = itertools.count()
 TYPED = """SELECT id, id * 0.25 price, id::numeric(6, 2) fixed, 0.1::float8 ratio, id > 1 big,
@@ -45,10 +50,14 @@ def clicks(dev: Dev) -> Iterator[str]:
     dev.query(f"DROP SOURCE {name} CASCADE")
 
 
-def await_ids(read: Callable[[], Iterable[Record]], expected: Iterable[int]) -> list[Record]:
-    until("the target can be read", lambda: read() is not None, ignoring=(Exception,))
-    until_matches(lambda: sorted(int(row["id"]) for row in read()), sorted(expected))
-    return sorted(read(), key=lambda row: row["id"])
+def assert_ids(
+    dev: Dev, sink: str, read: Callable[[], Iterable[Record]], expected: Iterable[int]
+) -> list[Record]:
+    """Reads the target once. After the flush, no event and no duplicate is still under way."""
+    dev.query(f"FLUSH {sink}")
+    rows = sorted(read(), key=lambda row: int(row["id"]))
+    assert [int(row["id"]) for row in rows] == sorted(expected)
+    return rows
 
 
 def read_json(folder: Path) -> list[Record]:
@@ -70,8 +79,8 @@ def test_iceberg_and_parquet_have_the_types(dev: Dev, clicks: str, tmp_path: Pat
     files = f"FILES (url = '{tmp_path}', format = 'parquet', interval_ms = 200)"
     dev.query(f"CREATE SINK {clicks} FROM ({query}) INTO {lake.into}")
     dev.query(f"CREATE SINK archive FROM ({query}) INTO {files}")
-    for read in [lambda: lake.read(clicks), read_parquet]:
-        rows = await_ids(read, [1, 2, 2])
+    for sink, read in [(clicks, lambda: lake.read(clicks)), ("archive", read_parquet)]:
+        rows = assert_ids(dev, sink, read, [1, 2, 2])
         assert [tuple(row.values()) for row in rows] == dev.query(f"{query} ORDER BY id")
 
 
@@ -90,7 +99,7 @@ def test_postgres_has_the_types(dev: Dev, postgres: Server, clicks: str) -> None
 def test_other_databases(dev: Dev, clicks: str, kind: type[Target]) -> None:
     target = kind()
     dev.query(f"CREATE SINK {clicks} FROM ({TYPED}{MORE_TYPES} FROM {clicks}) INTO {target.into}")
-    first, *_ = await_ids(lambda: target.read(clicks), [1, 2, 2])
+    first, *_ = assert_ids(dev, clicks, lambda: target.read(clicks), [1, 2, 2])
     target.stop()
     assert Decimal(first["price"]) == Decimal("0.25")
     assert "23:02:03.456789" in first["instant"]
@@ -103,8 +112,15 @@ def test_http_gets_plain_rows_after_an_outage(dev: Dev, clicks: str) -> None:
         dev.query(f"CREATE VIEW public.doubled AS SELECT id * 2 id FROM {clicks}")
         dev.query(f"CREATE SINK {clicks} FROM doubled INTO HTTP (url = '{service.url}')")
         await_status(dev, clicks, "503")
+        until("a delay", lambda: int(dev.query("SHOW SINKS")[0][5] or 0) > 1000)
+        dev.query("FLUSH")
+        with dev.connect() as connection, pytest.raises(psycopg.errors.QueryCanceled):
+            connection.execute("SET statement_timeout = 1000")
+            connection.execute(f"FLUSH {clicks}")
+
         service.status = 200
-        assert await_ids(lambda: service.rows, [2, 4, 4])[0] == {"id": 2}
+        assert assert_ids(dev, clicks, lambda: service.rows, [2, 4, 4])[0] == {"id": 2}
+        until_matches(lambda: dev.query("SHOW SINKS")[0][5:], ("0", ""))
 
 
 def test_equal_events_are_different_documents(dev: Dev, clicks: str) -> None:
@@ -113,7 +129,7 @@ def test_equal_events_are_different_documents(dev: Dev, clicks: str) -> None:
         dev.query(
             f"CREATE SINK store FROM {clicks} INTO FIRESTORE (project = 'p', url = '{store.url}')"
         )
-        await_ids(lambda: tree.documents.values(), [1, 2, 2])
+        assert_ids(dev, "tree", lambda: tree.documents.values(), [1, 2, 2])
         until_matches(lambda: sum(f"/{clicks}/" in path for path in store.documents), 3)
 
 
@@ -123,25 +139,30 @@ def test_snowflake(dev: Dev, clicks: str) -> None:
         login = f"url = '{service.url}', user = 'ada', private_key = '{key}'"
         into = f"SNOWFLAKE ({login}, database = 'd', schema = 's', partitions = 1)"
         dev.query(f"CREATE SINK {clicks} FROM {clicks} INTO {into}")
-        await_ids(lambda: [{k.lower(): v for k, v in it.items()} for it in service.rows], [1, 2, 2])
+        assert_ids(
+            dev,
+            clicks,
+            lambda: [{k.lower(): v for k, v in it.items()} for it in service.rows],
+            [1, 2, 2],
+        )
 
 
 def test_a_number_that_does_not_fit_is_rejected_and_stops_nothing(dev: Dev, clicks: str) -> None:
     lake = Iceberg()
     dev.query(f"CREATE SINK {clicks} FROM (SELECT id, id * 5e-21 n FROM {clicks}) INTO {lake.into}")
-    await_ids(lambda: lake.read(clicks), [2, 2])
+    assert_ids(dev, clicks, lambda: lake.read(clicks), [2, 2])
     assert "decimal(38, 20)" in str(dev.query(f"SHOW REJECTED ROWS FROM {clicks}"))
 
 
 def test_a_replacement_adds_a_column_and_repeats_nothing(dev: Dev, clicks: str) -> None:
     lake = Iceberg()
     dev.query(f"CREATE SINK {clicks} FROM {clicks} INTO {lake.into}")
-    await_ids(lambda: lake.read(clicks), [1, 2, 2])
+    assert_ids(dev, clicks, lambda: lake.read(clicks), [1, 2, 2])
 
     into = lake.into.replace("= 200", "= 300")
     dev.query(f"CREATE OR REPLACE SINK {clicks} FROM (SELECT id, -id n FROM {clicks}) INTO {into}")
     send(dev, clicks, [3])
-    rows = await_ids(lambda: lake.read(clicks), [1, 2, 2, 3])
+    rows = assert_ids(dev, clicks, lambda: lake.read(clicks), [1, 2, 2, 3])
     assert [row["n"] for row in rows] == [None, None, None, -3]
 
     with pytest.raises(psycopg.Error, match=r"[Dd]rop"):
@@ -156,15 +177,66 @@ def test_a_replacement_adds_a_column_and_repeats_nothing(dev: Dev, clicks: str) 
 def test_a_new_filter_does_not_move_events_to_another_table(dev: Dev, clicks: str) -> None:
     lake = Iceberg()
     dev.query(f"CREATE SINK lake FROM {clicks} INTO {lake.into}")
-    await_ids(lambda: lake.read(clicks), [1, 2, 2])
+    assert_ids(dev, "lake", lambda: lake.read(clicks), [1, 2, 2])
 
     replace = f"CREATE OR REPLACE SINK lake FROM (SELECT * FROM {clicks} WHERE id > 3) INTO "
     with pytest.raises(psycopg.Error, match=f"table = '{clicks}'"):
         dev.query(replace + lake.into)
     dev.query(replace + lake.into.replace("(", f"(table = '{clicks}', ", 1))
     send(dev, clicks, [3, 4])
-    await_ids(lambda: lake.read(clicks), [1, 2, 2, 4])
+    assert_ids(dev, "lake", lambda: lake.read(clicks), [1, 2, 2, 4])
     dev.query("DROP SINK lake")
+
+
+def test_a_new_filter_does_not_move_events_to_another_namespace(dev: Dev, clicks: str) -> None:
+    lake = Iceberg()
+    execute(dev, "CREATE SCHEMA lake", f"CREATE VIEW lake.seen AS TABLE {clicks}")
+    by_default = lake.into.replace("namespace = 'lake', ", "")
+    dev.query(f"CREATE SINK seen FROM lake.seen INTO {by_default}")
+
+    replace = "CREATE OR REPLACE SINK seen FROM (SELECT * FROM lake.seen WHERE id > 0) INTO "
+    with pytest.raises(psycopg.Error, match="namespace = 'lake'"):
+        dev.query(replace + by_default)
+    dev.query(replace + lake.into)
+    assert_ids(dev, "seen", lambda: lake.read("seen"), [1, 2, 2])
+
+
+def test_only_a_committed_replacement_changes_the_target(dev: Dev, clicks: str) -> None:
+    commands = next(
+        it for it in dev.command("topic", "list", "--internal").split() if "command_topic" in it
+    )
+    config = f"{dev.addresses['connect']}/connectors/{clicks}-sink/config"
+    sink = f"CREATE OR REPLACE SINK {clicks} FROM {clicks} INTO HTTP (url = '{{}}')"
+    with Service() as old, Service() as new:
+        dev.query(sink.format(old.url))
+        assert_ids(dev, clicks, lambda: old.rows, [1, 2, 2])
+        old_settings = json.loads(fetch(config))
+
+        dev.command("config", "set", "topic", commands, "max.message.bytes=100")
+        with pytest.raises(psycopg.Error, match="command topic"):
+            dev.query(sink.format(new.url))
+        dev.command("config", "set", "topic", commands, "max.message.bytes=1048588")
+        assert json.loads(fetch(config)) == old_settings
+
+        # A crash just after the command would leave the old settings too.
+        dev.query(sink.format(new.url))
+        assert new.url in fetch(config)
+        fetch(config, old_settings, "PUT")
+        await_status(dev, clicks, f"REFRESH SINK {clicks}")
+        dev.query(f"REFRESH SINK {clicks}")
+        assert new.url in fetch(config)
+        await_status(dev, clicks, "running")
+
+
+@pytest.mark.parametrize(
+    ("name", "value"), [("isolation.level", "read_uncommitted"), ("auto.offset.reset", "latest")]
+)
+def test_consumer_settings_that_change_the_events_are_refused(
+    dev: Dev, clicks: str, tmp_path: Path, name: str, value: str
+) -> None:
+    into = f"""FILES (url = '{tmp_path}', "consumer.override.{name}" = '{value}')"""
+    with pytest.raises(psycopg.Error, match=f"{name} itself"):
+        dev.query(f"CREATE SINK {clicks} FROM {clicks} INTO {into}")
 
 
 def test_a_query_that_updates_keeps_a_table_equal(dev: Dev, postgres: Server, clicks: str) -> None:
@@ -188,14 +260,32 @@ def test_a_query_that_updates_keeps_a_table_equal(dev: Dev, postgres: Server, cl
 def test_delivered_events_leave_the_sinks_topic(dev: Dev, clicks: str) -> None:
     with Service() as service:
         dev.query(f"CREATE SINK {clicks} FROM {clicks} INTO HTTP (url = '{service.url}')")
-        await_ids(lambda: service.rows, [1, 2, 2])
+        assert_ids(dev, clicks, lambda: service.rows, [1, 2, 2])
         [topic] = own_topics(dev, clicks)
         until_matches(lambda: dev.query(f'SELECT count(*) FROM topics."{topic}"'), [(0,)])
 
         send(dev, clicks, [3])
-        await_ids(lambda: service.rows, [1, 2, 2, 3])
+        assert_ids(dev, clicks, lambda: service.rows, [1, 2, 2, 3])
         dev.query(f"DROP SINK {clicks}")
         until_matches(lambda: own_topics(dev, clicks), [])
+
+
+@contextmanager
+def steady_load(dev: Dev, topic: str, ids: Iterator[int]) -> Iterator[None]:
+    def keep_sending() -> None:
+        producer = Producer({"bootstrap.servers": dev.addresses["kafka"], "log_level": 0})
+        while not is_done.wait(0.005):
+            producer.produce(topic, json.dumps({"id": next(ids)}))
+        producer.purge()
+
+    is_done = Event()
+    with ThreadPoolExecutor() as threads:
+        load = threads.submit(keep_sending)
+        try:
+            yield
+        finally:
+            is_done.set()
+        load.result()
 
 
 def test_each_event_arrives_once_through_kills(postgres: Server, tmp_path: Path) -> None:
@@ -207,16 +297,32 @@ def test_each_event_arrives_once_through_kills(postgres: Server, tmp_path: Path)
         f"CREATE SINK files FROM visits INTO FILES (url = '{tmp_path}', interval_ms = 200)",
         f"CREATE SINK copy FROM visits INTO JDBC (url = '{postgres.url}')",
     )
-    for start in [0, 5000]:
-        send(dev, "visits", range(start, start + 5000))
-        until("a file has new events", lambda n=start: len(read_json(tmp_path / "visits")) > n)
-        kill(dev.process)
-        dev.start()
+    targets = {
+        "lake": lambda: lake.read("visits"),
+        "files": lambda: read_json(tmp_path / "visits"),
+        "copy": lambda: [{"id": it} for (it,) in postgres.query("SELECT id FROM visits")],
+    }
 
-    send(dev, "visits", [10_000])
-    await_ids(lambda: eventually(lake.read, "visits"), range(10_001))
-    await_ids(lambda: read_json(tmp_path / "visits"), range(10_001))
-    await_rows(postgres, "SELECT count(*), count(DISTINCT id) FROM visits", [(10_001, 10_001)])
+    ids = itertools.count()
+    interrupted = set()
+    for _ in range(2):
+        with steady_load(dev, "visits", ids), postgres.connect() as blocker:
+            until("an event", lambda: dev.query("TABLE visits LIMIT 1"))
+            execute(dev, *(f"FLUSH {it}" for it in targets))
+            blocker.execute("BEGIN; LOCK visits")
+            until(
+                "an open write", lambda: postgres.query("SELECT 1 FROM pg_locks WHERE NOT granted")
+            )
+            kill(dev.process)
+
+        counts = {sink: len(read()) for sink, read in targets.items()}
+        dev.start()
+        sent = [it for (it,) in dev.query("TABLE visits")]
+        interrupted.update(sink for sink, count in counts.items() if count < len(sent))
+
+    assert interrupted == set(targets)
+    for sink, read in targets.items():
+        assert_ids(dev, sink, read, sent)
     dev.stop()
 
 
@@ -227,7 +333,7 @@ def test_a_sink_that_is_created_again_overwrites_no_file(
         dev.query(
             f"CREATE SINK again FROM {clicks} INTO FILES (url = '{tmp_path}', interval_ms = 0)"
         )
-        await_ids(lambda: read_json(tmp_path / clicks), [1, 2, 2] * copies)
+        assert_ids(dev, "again", lambda: read_json(tmp_path / clicks), [1, 2, 2] * copies)
         dev.query("DROP SINK again")
 
 
@@ -251,12 +357,38 @@ def test_apply_replaces_exports_and_prunes(start_dev: Callable[..., Dev], tmp_pa
             sql("apply", path)
             sql("plan", path, "--check")
             send(dev, "pages", [1, 2])
-            await_ids(lambda: service.rows, expected)
-    await_ids(lambda: lake.read("recent"), [1, 1, 2, 2])
-    await_ids(lambda: lake.read("counts"), [1, 2])
+            assert_ids(dev, "hook", lambda: service.rows, expected)
+    assert_ids(dev, "lake", lambda: lake.read("recent"), [1, 1, 2, 2])
+    assert_ids(dev, "counts", lambda: lake.read("counts"), [1, 2])
 
     path.write_text(sql("export"))
     sql("plan", path, "--check")
     path.write_text(FILE.splitlines()[1])
     sql("apply", path, "--prune")
     assert dev.query("SHOW SINKS") == []
+
+
+def test_pruning_keeps_undelivered_events(dev: Dev, clicks: str, tmp_path: Path) -> None:
+    def apply(text: str) -> None:
+        path.write_text(f"CREATE SCHEMA kept; {text}")
+        run(MAINSTEM, "sql", "apply", path, "--prune", "--url", dev.addresses["sql"])
+
+    path = tmp_path / "hook.sql"
+    connector = f"{dev.addresses['connect']}/connectors/hook-sink"
+    with Service() as service:
+        apply(f"CREATE SINK hook FROM {clicks} INTO HTTP (url = '{service.url}');")
+        dev.query("FLUSH hook")
+        fetch(f"{connector}/stop", method="PUT")
+        until_matches(lambda: fetch(f"{connector}/status"), '"tasks":[]')
+        send(dev, clicks, [3])
+        dev.query("FLUSH")
+
+        with pytest.raises(CommandError, match="not delivered"):
+            apply("")
+        with pytest.raises(psycopg.Error, match="stopped"):
+            dev.query("FLUSH hook")
+
+        fetch(f"{connector}/resume", method="PUT")
+        await_status(dev, "hook", "running")
+        assert_ids(dev, "hook", lambda: service.rows, [1, 2, 2, 3])
+        apply("")

@@ -7,8 +7,20 @@ use crate::{Error, Result, config_def::Settings, record::Record};
 use client::consumer::ConsumedRecord;
 use connect_api::table_sink::{EVENT_TARGET, KEY_FIELD, RECORDS, TargetColumn};
 use schema::data::{Data, Schema, Value};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 use table::events::{EventCodec, TYPES_HEADER};
+
+/// SQL learns from the committed offsets which events have arrived, as for `FLUSH`.
+pub(super) fn max_flush_interval(settings: &Settings) -> Duration {
+    if settings.contains_key(EVENT_TARGET) {
+        Duration::from_secs(1)
+    } else {
+        Duration::MAX
+    }
+}
 
 pub(super) struct EventConverter {
     /// Connectors name a table, an index or a folder after the topic of a record.

@@ -20,6 +20,7 @@ pub(crate) mod routing;
 pub(crate) mod scope;
 pub(crate) mod script;
 pub(crate) mod session;
+mod sink_flush;
 mod sink_topics;
 pub(crate) mod source_flush;
 pub(crate) mod subscription;

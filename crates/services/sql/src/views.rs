@@ -13,6 +13,7 @@ pub(crate) mod connector_feed;
 pub(crate) mod context;
 pub(crate) mod copy;
 pub(crate) mod creation;
+mod delivery;
 pub(crate) mod derived_topics;
 mod event_time;
 mod failing_row;

@@ -21,6 +21,7 @@ use crate::{
         source::{
             Source, lost_tails::TailCheck, restored_topics::TopicWatch, restores::RestoreCheck,
         },
+        sql_events,
         table_sink::TableSink,
         task::{Command, Context, Event, Reports, stop_requested},
         topics::Topics,
@@ -272,16 +273,17 @@ impl TaskRun {
 
     fn context(&self, config: &Config, secrets: Secrets, guard: Guard) -> Result<Context> {
         let shared = &self.shared;
+        let flush_interval = shared
+            .config
+            .millis("offset.flush.interval.ms")
+            .unwrap_or(Duration::MAX);
         Ok(Context {
             id: self.id.clone(),
             run: self.run,
             chain: Chain::new(&shared.catalogue, &shared.config, config.settings())?,
             policy: Policy::new(config),
             stall: config.millis("task.stall.timeout.ms"),
-            flush_interval: shared
-                .config
-                .millis("offset.flush.interval.ms")
-                .unwrap_or(Duration::MAX),
+            flush_interval: flush_interval.min(sql_events::max_flush_interval(config.settings())),
             flush_timeout: shared
                 .config
                 .millis("offset.flush.timeout.ms")

@@ -1,5 +1,5 @@
 //! The requests to Kafka Connect about one managed connector.
-use super::worker::Worker;
+use super::worker::{Worker, has_settings};
 use crate::{catalog::connectors::ManagedConnector, topology::random_seed};
 use connect_api::{
     config_def::Settings,
@@ -27,11 +27,15 @@ pub(crate) struct ConnectorClient<'a> {
     pub(super) manifest_topic: String,
 }
 
+#[derive(Default)]
 pub(crate) struct ManagedStatus {
-    /// Connect's state in lower case, `waiting` for a task that is not healthy, or `missing`.
+    /// Connect's state in lower case, `waiting` for a task that is not healthy, `missing`, or
+    /// `outdated` if it lacks the settings of a replacement.
     pub state: String,
     pub error: Option<String>,
     pub tables: Vec<TableStatus>,
+    /// Only the SQL server knows that of a sink of events.
+    pub event_delay_ms: Option<u64>,
 }
 
 /// Who has the connector's name in Connect.
@@ -109,11 +113,16 @@ impl ConnectorClient<'_> {
     pub(crate) async fn update(&self) -> Result<()> {
         self.check_name().await?;
         let settings = json!(self.settings());
-        success(
-            self.send(Method::PUT, &self.path("/config"), Some(&settings))
-                .await?,
-        )
-        .map(drop)
+        let began = Instant::now();
+        loop {
+            match self
+                .send(Method::PUT, &self.path("/config"), Some(&settings))
+                .await?
+            {
+                (409, _) if began.elapsed() < START_TIMEOUT => sleep(BACKOFF).await,
+                response => return success(response).map(drop),
+            }
+        }
     }
 
     /// Deletes the connector, but no other that has its name.
@@ -161,7 +170,17 @@ impl ConnectorClient<'_> {
             return Ok(ManagedStatus {
                 state: "missing".to_owned(),
                 error: Some(self.missing()),
-                tables: Vec::new(),
+                ..ManagedStatus::default()
+            });
+        }
+        if self.connector.delivers_events() && self.has_other_settings().await? {
+            return Ok(ManagedStatus {
+                state: "outdated".to_owned(),
+                error: Some(format!(
+                    "its connector has other settings than its statement; run REFRESH SINK {}",
+                    self.connector.full_name()
+                )),
+                ..ManagedStatus::default()
             });
         }
         serde_json::from_value(success(response)?)
@@ -226,6 +245,16 @@ impl ConnectorClient<'_> {
         } else {
             Presence::Foreign
         })
+    }
+
+    /// A crash can come between the command of a replacement and [`Self::update`].
+    async fn has_other_settings(&self) -> Result<bool> {
+        let (status, found) = self.send(Method::GET, &self.path("/config"), None).await?;
+        let wanted = self
+            .settings()
+            .into_iter()
+            .map(|(key, value)| (key, value.into()));
+        Ok(status == 200 && !has_settings(&found, &wanted.collect()))
     }
 
     fn settings(&self) -> Settings {
@@ -307,6 +336,7 @@ impl ManagedStatus {
             state: state.to_lowercase(),
             error: reason.cloned().or(awaited),
             tables: task.tables,
+            event_delay_ms: None,
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::{
 };
 use connect_api::status::{ConnectorStatus, replace_free_texts};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 use web::{Client, Credentials, Method, Url, percent_encode};
 
@@ -253,7 +253,7 @@ impl Worker {
 }
 
 /// Returns the WITH clause of CREATE CONNECTOR as Connect takes it.
-pub(crate) fn settings_of(properties: &[Property]) -> serde_json::Map<String, Value> {
+pub(crate) fn settings_of(properties: &[Property]) -> Map<String, Value> {
     let text = |value: &Expression| match value {
         Expression::String(text) => text.clone(),
         other => other.to_string(),
@@ -262,6 +262,17 @@ pub(crate) fn settings_of(properties: &[Property]) -> serde_json::Map<String, Va
         .iter()
         .map(|it| (it.name.clone(), text(&it.value).into()))
         .collect()
+}
+
+/// Compares the settings that Connect reports. A hidden secret counts as equal.
+pub(crate) fn has_settings(found: &Value, wanted: &Map<String, Value>) -> bool {
+    let is_same = |(key, value): (&String, &Value)| {
+        found[key] == *value
+            || found[key]
+                .as_str()
+                .is_some_and(|it| it.contains("[hidden]"))
+    };
+    found.as_object().map(Map::len) == Some(wanted.len()) && wanted.iter().all(is_same)
 }
 
 /// Hides the errors and warnings in the status of a connector, which can quote records.

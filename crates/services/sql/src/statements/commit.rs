@@ -83,6 +83,7 @@ pub(crate) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
             .audit_step(true, || crate::text::without_literals(&edit.statement));
     }
 
+    connectors::update_replaced(client, &changed)?;
     source_flush::await_dropped(client, committed.objects(), &changed)?;
     connectors::start_created(client, &changed)?;
     source_flush::await_created(client, &changed)?;

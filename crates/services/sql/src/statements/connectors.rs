@@ -60,17 +60,10 @@ pub(super) fn ask(
         .wait(reach(client, connector)?.ask(&request))?
 }
 
-/// Deletes the connectors that a transaction drops, and passes on new settings and owners.
+/// Deletes the connectors that a transaction drops, and passes on new owners.
 pub(super) fn release_changed(client: &Client, changes: &[ConnectorChange]) -> Result<()> {
     for change in changes {
         let Some(old) = &change.before else { continue };
-        if let Some(new) = &change.after
-            && new.delivers_events()
-            && new.settings != old.settings
-        {
-            client.control.wait(reach(client, new)?.update())??;
-        }
-
         match &change.after {
             None => client.control.wait(reach(client, old)?.delete())??,
             Some(new) if new.privileges == old.privileges => {}
@@ -84,6 +77,29 @@ pub(super) fn release_changed(client: &Client, changes: &[ConnectorChange]) -> R
         }
     }
     Ok(())
+}
+
+/// Passes on the settings of replaced sinks of events. Their command must be written, because no
+/// event can be taken back from a target that a failed statement has named.
+pub(super) fn update_replaced(client: &Client, changes: &[ConnectorChange]) -> Result<()> {
+    for change in changes {
+        if let (Some(old), Some(new)) = (&change.before, &change.after)
+            && new.delivers_events()
+            && new.settings != old.settings
+        {
+            update(client, new).inspect_err(|_| {
+                client.warn(format!(
+                    "{0} is replaced, but its connector has the old settings until REFRESH SINK {0}",
+                    new.full_name()
+                ));
+            })?;
+        }
+    }
+    Ok(())
+}
+
+fn update(client: &Client, connector: &ManagedConnector) -> Result<()> {
+    client.control.wait(reach(client, connector)?.update())?
 }
 
 /// Creates the connectors of a transaction whose command is written.
@@ -123,6 +139,7 @@ pub(super) fn sinks(scope: &Scope<'_>) -> Result<Rows> {
             mut state,
             error,
             tables,
+            event_delay_ms,
         } = visible_status(scope, sink)?;
         let has_phase = |phase| tables.iter().any(|it| it.phase == phase);
         if state == "running" && has_phase(TablePhase::Stopped) {
@@ -143,7 +160,13 @@ pub(super) fn sinks(scope: &Scope<'_>) -> Result<Rows> {
                 .owner()
                 .map(|it| role_of(it.principal()))
                 .unwrap_or_default(),
-            number(tables.iter().filter_map(|it| it.delay_ms).max()),
+            number(
+                tables
+                    .iter()
+                    .filter_map(|it| it.delay_ms)
+                    .max()
+                    .or(event_delay_ms),
+            ),
             error.or(table_error).unwrap_or_default(),
         ]);
     }
@@ -179,7 +202,7 @@ pub(super) fn tables(scope: &Scope<'_>, subject: &Subject) -> Result<Rows> {
             "*".to_owned(),
             status.state,
             String::new(),
-            String::new(),
+            number(status.event_delay_ms),
             status.error.unwrap_or_default(),
         ]);
     }
@@ -233,13 +256,18 @@ pub(super) fn refresh(scope: &Scope<'_>, subject: &Subject) -> Result<String> {
     if state == "missing" {
         require_creator(scope, &connector)?;
         start(client, &connector)?;
+    } else if state == "outdated" {
+        require_creator(scope, &connector)?;
+        update(client, &connector)?;
     }
     client
         .control
         .wait(reach(client, &connector)?.restart_if_failed())??;
     if connector.delivers_events() {
         return match state.as_str() {
-            "missing" | "failed" => Ok(format!("Started {} again.", connector.full_name())),
+            "missing" | "failed" | "outdated" => {
+                Ok(format!("Started {} again.", connector.full_name()))
+            }
             _ => Err(has_no_table("refreshed while it runs")),
         };
     }
@@ -383,7 +411,7 @@ fn visible_status(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<Man
     let mut status = asked.unwrap_or_else(|error| ManagedStatus {
         state: "unknown".to_owned(),
         error: Some(error.message().to_owned()),
-        tables: Vec::new(),
+        ..ManagedStatus::default()
     });
     if let Some(view) = connector.own_view() {
         add_view_status(scope, &scope.objects().relations[&view], &mut status)?;

@@ -73,6 +73,15 @@ pub(super) fn add_view_status(
     if whole.state == "running" && view.definition().is_some() {
         whole.state = state(&status);
     }
+
+    if let Some(definition) = view.definition().filter(|_| view.emits()) {
+        let client = scope.client;
+        let of_connector = client.adhoc.materialized.delivery_delay(definition);
+        let of_query = status.delay_ms.max(0).unsigned_abs();
+        let delay = client.control.wait(of_connector)?;
+        whole.event_delay_ms = delay.map(|it| of_query.max(it.as_millis() as u64));
+    }
+
     let message = Some(message(status)).filter(|it| !it.is_empty());
     whole.error = whole.error.take().or(message);
     Ok(())

@@ -186,6 +186,12 @@ impl ViewSession<'_> {
                 }
             }
         }
-        first_error.map_or_else(|| Ok(Response::Done("Up to date.".to_owned())), Err)
+        first_error.map_or(Ok(()), Err)?;
+
+        // A plain FLUSH is for queries, which must not wait for other systems.
+        if let Some(name) = name {
+            super::sink_flush::await_delivery(&scope, name)?;
+        }
+        Ok(Response::Done("Up to date.".to_owned()))
     }
 }

@@ -3,16 +3,14 @@ use super::{
     context::ViewContext,
     fencing::delete_topic,
     options::{Given, ViewOptions},
-    progress::Progress,
     sink_options::parse_kafka_sink,
 };
 use crate::{
     catalog::{definition::Definition, sink::ValueEncoding, source::Envelope},
-    cluster::brokers::{Offsets, system_error, topic_id},
+    cluster::brokers::topic_id,
     runtime::result_retention::RETENTION,
 };
 use query::Result;
-use std::time::Duration;
 
 /// The options of `CREATE SINK` that belong to the view. All others belong to the connector.
 pub(crate) const VIEW_OPTIONS: [&str; 8] = [
@@ -25,8 +23,6 @@ pub(crate) const VIEW_OPTIONS: [&str; 8] = [
     "replicas",
     "workers",
 ];
-
-const TRIM_INTERVAL: Duration = Duration::from_secs(15);
 
 /// What a connector gets from its view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,40 +96,6 @@ pub(super) fn parse_options(with: &[(String, String)]) -> Result<ViewOptions> {
     .into();
     view.sink = Some(sink);
     Ok(view)
-}
-
-/// Deletes the events that the connector has delivered. Never returns.
-pub(super) async fn keep_trimming(context: &ViewContext, view: &Definition) {
-    let Some(connector) = view.connector.as_ref().filter(|_| view.plan.emits()) else {
-        return std::future::pending().await;
-    };
-    let group = format!("connect-{connector}");
-
-    // It stays one look behind, for a task that is just taking over from an earlier offset.
-    let mut delivered = Offsets::new();
-    let mut trimmed = Offsets::new();
-    loop {
-        tokio::time::sleep(TRIM_INTERVAL).await;
-        if delivered != trimmed {
-            match trim(context, &delivered).await {
-                Ok(()) => trimmed.clone_from(&delivered),
-                Err(error) => tracing::warn!("the topic {} was not trimmed: {error}", view.topic),
-            }
-        }
-
-        match Progress::of_group(context, &group).await {
-            Ok(progress) => delivered = progress.offsets,
-            Err(error) => tracing::warn!("cannot read the offsets of {group}: {error}"),
-        }
-        delivered.retain(|at, _| *at.topic == *view.topic);
-    }
-}
-
-async fn trim(context: &ViewContext, before: &Offsets) -> Result<()> {
-    for (_, deleted) in context.admin().delete_records(before).await {
-        deleted.map_err(system_error)?;
-    }
-    Ok(())
 }
 
 /// Deletes the topic of a dropped sink that had a connector.

@@ -3,6 +3,7 @@ use super::{
     awaited_moment::AwaitedMoment,
     connector_feed,
     context::{SUSPENSION_MS, ViewContext, namespace},
+    delivery,
     fencing::{delete_kept_topics, delete_topics, retire, take_over},
     handover::until_drained_is,
     launch::launch,
@@ -72,6 +73,8 @@ pub(super) struct Generation {
     pub deletion_warning: Mutex<Option<String>>,
     /// Ends of its sources that it had not reached at some moment.
     pub backlog: Mutex<Option<(Offsets, Instant)>>,
+    /// The same for the connector that reads its topic.
+    pub delivery_backlog: Mutex<Option<(Offsets, Instant)>>,
     /// What statements that also read other views have waited for.
     pub awaited: Mutex<AwaitedMoment>,
 }
@@ -98,6 +101,7 @@ impl Generation {
             obstacle: Mutex::default(),
             deletion_warning: Mutex::default(),
             backlog: Mutex::default(),
+            delivery_backlog: Mutex::default(),
             awaited: Mutex::default(),
         }
     }
@@ -224,7 +228,7 @@ impl Generation {
                 () = Box::pin(provide_log(&self.context, &wanted.definition, &gate)) => {}
                 () = Box::pin(sink_retention::keep_removing(&self.context, wanted)) => {}
                 () = Box::pin(new_limits) => {}
-                () = Box::pin(connector_feed::keep_trimming(&self.context, &self.view)) => {}
+                () = Box::pin(delivery::keep_trimming(&self.context, self)) => {}
                 () = self.report_recovery(&handle) => {}
                 () = Box::pin(keep_current(&self.context, &self.view, &horizon)) => {}
                 ended = Box::pin(self.publish(wanted, targets.clone(), &gate)) => outcome = ended,

@@ -10,8 +10,10 @@ use crate::{
         deployments::Removal,
     },
     connectors::{
-        clause::source_clause, sink_settings::sink_settings, source_settings::source_settings,
-        worker::settings_of,
+        clause::source_clause,
+        sink_settings::sink_settings,
+        source_settings::source_settings,
+        worker::{has_settings, settings_of},
     },
     deployment::file::digest,
     rights::required::are_checked_by_connect,
@@ -26,7 +28,7 @@ use query::{
     definition::{Change, CreateDatabaseSource, CreateSink, Existing, Kind, Name, SinkInput},
     quote_identifier,
 };
-use serde_json::{Map, Value};
+use serde_json::Value;
 use web::Operation;
 
 impl Planner<'_> {
@@ -175,13 +177,14 @@ impl Planner<'_> {
         })
     }
 
-    /// Creates the connector if a crash has come between the command and Connect, and says so.
+    /// Configures the connector if a crash has come between the command and Connect, and says so.
     fn provide(&mut self, label: &str, connector: &ManagedConnector) -> Result<bool> {
-        let is_missing = status(&self.client, connector)?.state == "missing";
-        if is_missing {
+        let state = status(&self.client, connector)?.state;
+        let is_unfinished = matches!(state.as_str(), "missing" | "outdated");
+        if is_unfinished {
             self.configure(Verb::Finish, label, connector.clone())?;
         }
-        Ok(is_missing)
+        Ok(is_unfinished)
     }
 
     fn configure(&mut self, verb: Verb, label: &str, connector: ManagedConnector) -> Result<()> {
@@ -237,14 +240,4 @@ impl Planner<'_> {
         }
         Ok(())
     }
-}
-
-fn has_settings(found: &Value, wanted: &Map<String, Value>) -> bool {
-    let is_same = |(key, value): (&String, &Value)| {
-        found[key] == *value
-            || found[key]
-                .as_str()
-                .is_some_and(|it| it.contains("[hidden]"))
-    };
-    found.as_object().map(Map::len) == Some(wanted.len()) && wanted.iter().all(is_same)
 }

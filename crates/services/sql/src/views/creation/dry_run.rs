@@ -48,10 +48,12 @@ impl MaterializedViews {
         Ok((sketch(new), Forecast::Rebuild { loss }))
     }
 
-    /// Says so if a view counts records that its sources no longer have.
+    /// Says so if a view counts records that its sources no longer have, or a sink has events that
+    /// its target lacks.
     pub(crate) async fn sole_history(&self, view: &Definition) -> Result<Option<String>> {
         if view.plan.emits() {
-            return Ok(None);
+            let has_events = Box::pin(self.has_waiting_events(view)).await?;
+            return Ok(has_events.then(|| "it has events that are not delivered yet".to_owned()));
         }
 
         let present = self.present_extents(view).await?;

@@ -1,0 +1,66 @@
+//! Lets `FLUSH name` wait until a sink's connector has delivered what its query has written.
+use super::{
+    connectors::{ask, status},
+    scope::{Client, Scope},
+};
+use crate::{
+    catalog::{connectors::ManagedConnector, definition::Definition},
+    cluster::brokers::{NOT_READY, pause},
+};
+use connect_api::managed::TableAction;
+use query::{Error, Result, definition::Name};
+use tokio::time::Instant;
+
+/// Does nothing unless the name is that of a sink with a query and a connector.
+pub(super) fn await_delivery(scope: &Scope<'_>, name: &Name) -> Result<()> {
+    let Some(view) = scope.sink_view(name)? else {
+        return Ok(());
+    };
+    let sink = scope
+        .objects()
+        .sinks()
+        .find(|it| it.own_view() == Some(view.id));
+    let (Some(sink), Some(definition)) = (sink, view.definition()) else {
+        return Ok(());
+    };
+    if sink.delivers_events() {
+        return await_events(scope.client, sink, definition);
+    }
+
+    let tables = ask(scope.client, sink, TableAction::Flush, None)?;
+    if tables.iter().any(|it| it.error.is_some()) {
+        return Err(undelivered(sink, "degraded"));
+    }
+    Ok(())
+}
+
+fn await_events(client: &Client, sink: &ManagedConnector, view: &Definition) -> Result<()> {
+    let views = &client.adhoc.materialized;
+    let written = client
+        .control
+        .wait(Box::pin(views.written_events(view)))??;
+
+    let began = Instant::now();
+    while !client
+        .control
+        .wait(Box::pin(views.has_delivered(view, &written)))??
+    {
+        // The outage of a target ends by itself, but these states need a person.
+        let state = status(client, sink)?.state;
+        if matches!(
+            state.as_str(),
+            "failed" | "missing" | "outdated" | "paused" | "stopped"
+        ) {
+            return Err(undelivered(sink, &state));
+        }
+        client.control.wait(pause(began))?;
+    }
+    Ok(())
+}
+
+/// The reason can quote a row, which only the owner may see.
+fn undelivered(sink: &ManagedConnector, state: &str) -> Error {
+    let name = sink.full_name();
+    let message = format!("the sink {name} has not delivered all rows, and its state is {state}");
+    Error::new(NOT_READY, message).with_hint(format!("SHOW SINK {name} says more."))
+}
