@@ -3,13 +3,15 @@
 import json
 import os
 import re
+import signal
 from concurrent.futures import ThreadPoolExecutor
+from operator import itemgetter
 from threading import Event
 
 import psycopg
 import pytest
 from confluent_kafka import OFFSET_END, Consumer, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, NewTopic
 from event_fixtures import (
     COLUMNS,
     FIRST_ROWS,
@@ -21,12 +23,15 @@ from event_fixtures import (
     assert_origins,
     latest,
     read,
+    values,
 )
+from pyiceberg.table import StaticTable
 
-from suitekit.processes import kill
-from suitekit.servers import until
+from suitekit.ports import free_port
+from suitekit.processes import kill, run, running
+from suitekit.servers import MAINSTEM, until
 from suitekit.waiting import eventually
-from suitekit.web import fetch
+from suitekit.web import fetch, http
 
 SHORT_SESSIONS = "ksql.streams.session.timeout.ms=6000"
 FILTER = "SELECT * FROM {0} WHERE ms > 50"
@@ -36,6 +41,24 @@ TOTALS = "SELECT who, count(*), sum(ms) FROM {0} GROUP BY who"
 @pytest.fixture(scope="module")
 def kafka(start_dev):
     return os.environ.get("KAFKA") or start_dev().addresses["kafka"]
+
+
+@pytest.fixture
+def connect(kafka, tmp_path):
+    """Returns the address of a worker in `tmp_path`, whose defaults would miss events."""
+    url = f"http://127.0.0.1:{free_port()}"
+    lines = [
+        f"bootstrap.servers={kafka}",
+        f"listeners={url}",
+        "key.converter=StringConverter",
+        "value.converter=StringConverter",
+        "offset.storage.file.filename=offsets",
+        "consumer.auto.offset.reset=latest",
+    ]
+    (tmp_path / "worker.properties").write_text("\n".join(lines))
+    with running([MAINSTEM, "connect", "run", "worker.properties"], tmp_path):
+        until(lambda: http("GET", f"{url}/health")[0] == 200)
+        yield url
 
 
 def group_of(server, sink):
@@ -102,6 +125,78 @@ def test_outputs_equal_their_queries_through_kills(kafka, start_sql_server):
     assert_ordered(clicks.output("windows"), "window_end")
     for server in servers:
         server.stop()
+
+
+@pytest.mark.parametrize("service", ["typed", "file"])
+def test_the_three_statements_run_as_written(kafka, start_sql_server, connect, tmp_path, service):
+    statements = [
+        "CREATE SOURCE clicks FROM KAFKA (topic = 'clicks');",
+        "CREATE SINK slow FROM (SELECT * FROM clicks WHERE ms > 500) INTO KAFKA (topic = 'slow');",
+        "CREATE SINK lake FROM clicks INTO ICEBERG (warehouse = 'lake');",
+    ]
+    events = [{"id": n, "ms": n * 10.5, "page": f"/{n}"} for n in range(100)]
+    lines = "".join(f"{json.dumps(it)}\n" for it in events)
+    run(MAINSTEM, "produce", "clicks", "--bootstrap-server", kafka, stdin=lines)
+
+    settings = [f"ksql.connect.url={connect}"]
+    if service == "file":
+        (tmp_path / "clicks.sql").write_text("\n".join(statements))
+        settings.append(f"ksql.queries.file={tmp_path}/clicks.sql")
+    server = start_sql_server(kafka, *settings, service=service)
+    if service == "typed":
+        server.psql(*statements)
+    until(lambda: [it[3] for it in server.query("SHOW SINKS")] == ["running"] * 2)
+    server.psql("FLUSH slow", "FLUSH lake")
+    server.stop()
+
+    by_id = itemgetter("id")
+    assert sorted(values(read(kafka, "slow")), key=by_id) == [it for it in events if it["ms"] > 500]
+    versions = tmp_path.glob("lake/public/clicks/metadata/*.metadata.json")
+    table = StaticTable.from_metadata(str(max(versions)))
+    assert sorted(table.scan().to_arrow().to_pylist(), key=by_id) == events
+    run(MAINSTEM, "topic", "delete", "clicks", "slow", "--yes", "--bootstrap-server", kafka)
+
+
+def test_a_server_that_has_missed_a_replacement_repeats_nothing(kafka, start_sql_server):
+    stale, fresh = (start_sql_server(kafka, SHORT_SESSIONS, service="fence") for _ in range(2))
+    fresh.stop()
+    clicks = Clicks(kafka, stale)
+    clicks.add(100)
+    clicks.sink(FILTER)
+    clicks.output()
+
+    # Without the key, the paused server never learns of the replacement.
+    run(MAINSTEM, "security", "secrets", "enable", fresh.home / "settings")
+    stale.process.send_signal(signal.SIGSTOP)
+    try:
+        fresh.start()
+        clicks.server = fresh
+        clicks.sink(FILTER.replace("> 50", ">= 51"))
+        clicks.add(100)
+        count = len(clicks.output())
+    finally:
+        stale.process.send_signal(signal.SIGCONT)
+
+    log = stale.home / "log"
+    until(lambda: "not read the latest commands" in log.read_text() or len(clicks.output()) > count)
+    clicks.assert_equal(clicks.output(), FILTER)
+    stale.stop()
+    fresh.stop()
+
+
+def test_an_upgraded_service_gets_new_plans_once_its_servers_have_met(kafka, start_sql_server):
+    # Release 0.3.0 has left this topic, and one of its servers may still read it.
+    topic = NewTopic("_confluent-ksql-upgraded_command_topic", 1, config={"retention.ms": "-1"})
+    admin = AdminClient({"bootstrap.servers": kafka})
+    admin.create_topics([topic])[topic.topic].result()
+
+    clicks = Clicks(kafka, start_sql_server(kafka, service="upgraded"))
+    view = """CREATE OR REPLACE MATERIALIZED VIEW {0}_cities
+        AS SELECT city, sum(ms) FROM {0} JOIN {0}_users USING (who) GROUP BY city"""
+    assert "plan of release 0.3.0" in clicks.notices(view)
+    until(lambda: "plan of release 0.3.0" not in clicks.notices(view))
+    assert clicks.notices(view.replace("_cities", "_later")) == ""
+    clicks.server.stop()
 
 
 def test_headless_servers_share_a_filter(kafka, start_sql_server, tmp_path):

@@ -4,15 +4,17 @@ import json
 import random
 from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import psycopg
 import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource
+from psycopg.rows import dict_row
 from sinks import DurableDev, await_rows, execute
 from timed_fixtures import flushed, statuses
 
-from suitekit.processes import kill
-from suitekit.servers import Dev, Server
+from suitekit.processes import CommandError, kill, run
+from suitekit.servers import MAINSTEM, Dev, Server
 
 WEEK = "WITH (retention = '7 days')"
 TYPED = r"""SELECT id, id AS "ID", id / 3.0 third, 1.50::numeric(6, 2) fixed, 1e40 huge,
@@ -71,7 +73,7 @@ def test_events_are_stored_once_and_their_expiry_retracts_nothing(dev: Dev) -> N
     assert flushed(dev, "total") == [(5001, 9998)]
     assert dev.query("TABLE even") == [(4,)]
     with dev.connect() as connection:
-        assert 4 in next(connection.cursor().stream("SUBSCRIBE even"))
+        assert next(connection.cursor(row_factory=dict_row).stream("SUBSCRIBE even"))["id"] == 4
 
 
 def test_a_replacement_keeps_events_and_readers(dev: Dev) -> None:
@@ -93,6 +95,26 @@ def test_a_replacement_keeps_events_and_readers(dev: Dev) -> None:
     assert "anew" in warnings_of(dev, f"CREATE MATERIALIZED VIEW kept {WEEK} AS TABLE taps")
     assert dev.query("TABLE kept ORDER BY 1") == [(0,), (1,), (2,)]
     dev.query("DROP MATERIALIZED VIEW kept DELETE TOPIC")
+
+
+def test_apply_discards_no_events_unless_that_is_accepted(dev: Dev, tmp_path: Path) -> None:
+    def apply(kind: str, *flags: str) -> None:
+        path.write_text(f"""CREATE SOURCE beats (id {kind}) FROM KAFKA (topic = 'beats');
+            CREATE MATERIALIZED VIEW heard {WEEK} AS SELECT id FROM beats;""")
+        run(MAINSTEM, "sql", "apply", path, *flags, "--url", dev.addresses["sql"])
+
+    path = tmp_path / "beats.sql"
+    apply("int")
+    send(dev, "beats", [1])
+    assert flushed(dev, "heard") == [(1,)]
+    dev.command("topic", "empty", "beats", "--yes")
+    send(dev, "beats", [2])
+
+    with pytest.raises(CommandError, match="accept-loss"):
+        apply("text")
+    assert sorted(flushed(dev, "heard")) == [(1,), (2,)]
+    apply("text", "--accept-loss")
+    assert flushed(dev, "heard") == [("2",)]
 
 
 def test_refusals(dev: Dev) -> None:

@@ -2,6 +2,7 @@
 
 import psycopg
 import pytest
+from services import Service
 from team_platform import Platform
 
 from suitekit.servers import until
@@ -37,6 +38,31 @@ def test_a_sink_needs_the_rights_of_its_owner():
     refuse("viewer", "DROP SINK shop.out")
     refuse("ada", 'ALTER SINK shop.out OWNER TO "Group:pay"', "must be member")
     query("bob", "DROP SINK shop.out")
+
+    refuse("eve", 'DESCRIBE topics."shop-clicks"')
+
+    # Write is enough for a sink. A view with retention also shows its topic, and lets it expire.
+    platform.run("eve", "topic create pay-inbox --config retention.ms=86400000")
+    platform.run("admin", "acl allow Group:shop write --topic pay-inbox")
+    inbox = "CREATE SINK shop.inbox FROM (TABLE shop.quiet) INTO KAFKA (topic = 'pay-inbox')"
+    query("ada", "CREATE SOURCE shop.quiet (id int) FROM WEBHOOK")
+    until(lambda: query("ada", inbox) == [], ignoring=(psycopg.Error,))
+    query("ada", "DROP SINK shop.inbox")
+    recent = """CREATE MATERIALIZED VIEW shop.recent WITH (retention = '1 day', kafka_topic = '{}')
+        AS TABLE shop.clicks"""
+    refuse("ada", recent.format("pay-inbox"), "needs the right")
+    query("ada", recent.format("shop-recent"))
+    refuse("eve", "TABLE shop.recent")
+
+    # The server's own login must be enough to follow a connector's offsets.
+    with Service() as service:
+        for path in ["first", "second"]:
+            into = f"HTTP (url = '{service.url}/{path}')"
+            query("admin", f"CREATE OR REPLACE SINK hook FROM shop.clicks INTO {into}")
+            query("admin", "FLUSH hook")
+        assert service.rows == [{"id": 1}]
+        until(lambda: query("admin", "SHOW SINK hook")[0][1] == "running")
+        query("admin", "DROP SINK hook")
 
     # A grant opens the rows of a source, and not its records.
     query("ada", 'GRANT SELECT ON shop.clicks TO "Group:pay"')
