@@ -31,6 +31,7 @@ pub(crate) mod routing;
 pub(crate) mod scope;
 pub(crate) mod script;
 pub(crate) mod session;
+mod sink_flush;
 mod sink_topics;
 pub(crate) mod source_flush;
 pub(crate) mod subscription;
