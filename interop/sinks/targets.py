@@ -1,6 +1,7 @@
 """The targets that hold tables, each read and changed by its own client."""
 
 import getpass
+import os
 import signal
 import sqlite3
 from contextlib import closing
@@ -8,6 +9,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 import pyarrow
+import pytest
 from psycopg.rows import dict_row
 from pyarrow import parquet
 from pyiceberg.table import StaticTable
@@ -74,6 +76,23 @@ class MariaDb(Target):
 
     def stop(self) -> None:
         stop(self.process, signal.SIGTERM)
+
+
+class MySql(MariaDb):
+    def __init__(self) -> None:
+        program = os.environ.get("MAINSTEM_TEST_MYSQLD") or pytest.skip("MySQL is not installed")
+        home = folder()
+        self.port = free_port()
+        self.socket = f"--socket={home}/socket"
+        options = ["--no-defaults", f"--datadir={home}/data", f"--user={getpass.getuser()}"]
+        run(program, *options, "--initialize-insecure")
+
+        (home / "init.sql").write_text("CREATE DATABASE test;")
+        options += ["--mysqlx=0", f"--init-file={home}/init.sql"]
+        listener = [self.socket, f"--port={self.port}", "--bind-address=127.0.0.1"]
+        self.process = start(program, *options, *listener, log=home / "log")
+        self.into = f"JDBC (url = 'mysql://root@127.0.0.1:{self.port}/test')"
+        eventually(self.query, "SELECT 1")
 
 
 class Sqlite(Target):

@@ -11,7 +11,7 @@ mod layout;
 
 pub use layout::{Alteration, TableLayout, TargetColumn};
 
-use crate::{Result, connector::Step};
+use crate::{Result, config_def::Settings, connector::Step};
 use tokio::sync::mpsc;
 
 /// The topic in which SQL lists the tables of its sinks. With it, a connector delivers tables.
@@ -20,6 +20,12 @@ pub const MANIFEST: &str = "mainstem.table.manifest";
 pub const EVENT_TARGET: &str = "mainstem.table.event.target";
 /// The first tables as a JSON array of names, for [`check`](crate::connector::Connector::check).
 pub const TARGETS: &str = "mainstem.table.targets";
+/// The id of the cluster, for the same check.
+pub const CLUSTER: &str = "mainstem.table.cluster";
+/// What becomes of a `numeric`: `exact`, `round` or `number`.
+pub const DECIMALS: &str = "mainstem.table.decimals";
+/// What becomes of MySQL's zero date: `keep` or `null`.
+pub const ZERO_DATES: &str = "mainstem.table.zero.dates";
 /// The schema or the namespace of the tables in the target.
 pub const NAMESPACE: &str = "mainstem.table.namespace";
 /// The minimum time between two rounds of a table.
@@ -37,6 +43,37 @@ pub const TABLE_FIELD: &str = "mainstem.table.name.field";
 pub const INSTANT_MICROS: &str = "io.mainstem.time.InstantMicros";
 /// Names the schema of microseconds since 1970 on a clock without a zone.
 pub const LOCAL_MICROS: &str = "io.mainstem.time.LocalMicros";
+
+/// The places that `round` leaves. Iceberg and Parquet have no more, unless a type declares them.
+pub const ROUNDED_PLACES: u8 = 20;
+
+/// Returns the [`TableLayout::owner`] for a connector.
+pub fn owner(connector: &str, cluster_id: &str) -> String {
+    format!("{connector} in the cluster {cluster_id}")
+}
+
+/// Whether a stored owner is the sink with these settings. Without [`CLUSTER`], its name decides.
+pub fn is_owner(settings: &Settings, stored: &str) -> bool {
+    let setting = |key: &str| settings.get(key).map_or("", String::as_str);
+    stored.starts_with(&owner(setting("name"), setting(CLUSTER)))
+}
+
+/// Whether the text of a date or a timestamp is a date of MySQL whose month or day is zero.
+pub fn is_zero_date(text: &str) -> bool {
+    text == "-infinity" || text.contains("-00")
+}
+
+/// Returns the option of `CREATE SINK` with which a target takes a value that it has refused.
+pub fn option_for(type_name: &str, text: &str) -> Option<&'static str> {
+    match type_name {
+        "date" | "timestamp" | "timestamptz" if is_zero_date(text) => Some("zero_dates = 'null'"),
+        "numeric" => {
+            let (_, fraction) = text.split_once('.')?;
+            (fraction.len() > ROUNDED_PLACES.into()).then_some("decimals = 'round'")
+        }
+        _ => None,
+    }
+}
 
 /// PostgreSQL's text for each column, in UTC. `None` is NULL.
 pub type TextRow = Vec<Option<String>>;

@@ -93,10 +93,11 @@ impl Connector for Task {
                 .iter()
                 .map(|name| target::table_name(setting(NAMESPACE), name)),
         );
+        let settings = self.settings.clone();
         Box::pin(async {
             Vec::from_iter(
                 self.state
-                    .run(move |state| check(&state.plan, &targets))
+                    .run(move |state| check(&state.plan, &settings, &targets))
                     .await
                     .err()
                     .map(Error::into_finding),
@@ -227,10 +228,10 @@ impl SinkTask for Task {
 }
 
 /// `targets` are the tables of a sink of SQL.
-fn check(plan: &Plan, targets: &[String]) -> Result<()> {
+fn check(plan: &Plan, settings: &Settings, targets: &[String]) -> Result<()> {
     targets
         .iter()
-        .try_for_each(|name| target::check_vacancy(plan, name))?;
+        .try_for_each(|name| target::check_vacancy(plan, settings, name))?;
 
     let key = if plan.catalog.is_service() {
         URI

@@ -1,11 +1,13 @@
 //! Keeps tables equal for SQL's `CREATE SINK ... INTO JDBC`.
 //!
 //! The table `_mainstem_sinks` beside them says which sink has each one, with its columns and its
-//! bookmark. A sink alters or replaces only the tables that it has created. It also takes an empty
+//! bookmark. A sink alters only the tables that it has created. It also takes an empty
 //! table of somebody else, and then changes only its rows.
 
+mod alter;
 mod columns;
 mod definitions;
+mod migration;
 mod state;
 
 use super::{
@@ -25,10 +27,11 @@ use connect_api::{
     config_def::Settings,
     connector::Step,
     table_sink::{
-        CopyMode, CopyReason, NAMESPACE, RowOperation, TableLayout, TableTarget, TextRow,
+        CopyMode, CopyReason, NAMESPACE, RowOperation, TableLayout, TableTarget, TextRow, is_owner,
     },
 };
 use definitions::{Definitions, plain};
+use migration::Migration;
 use state::{Custody, State};
 use std::collections::BTreeMap;
 use tokio::sync::mpsc;
@@ -43,6 +46,8 @@ pub(super) struct Target {
     namespace: Option<String>,
     /// It is taken out during a call, so none outlives an error or a call that is dropped.
     connection: Option<Connection>,
+    /// Those in the state of each table.
+    warnings: BTreeMap<String, Vec<String>>,
 }
 
 struct Connection {
@@ -58,6 +63,8 @@ struct Round {
     /// The table that gets the rows, if it exists.
     table: Option<Table>,
     destination: Destination,
+    /// What waits for the rows of a copy. Until then, the state has the earlier layout.
+    migration: Option<Migration>,
     /// The places of seconds in those columns of an adopted table that have fewer than six.
     time_places: BTreeMap<String, usize>,
 }
@@ -66,10 +73,8 @@ struct Round {
 enum Destination {
     #[default]
     Table,
-    /// A staging table, whose rows then replace those of the table. Indexes and grants stay.
-    StagedRows,
-    /// A staging table, which then replaces the table.
-    StagedTable,
+    /// A staging table, whose rows then replace those of the table.
+    Staging,
 }
 
 impl Target {
@@ -78,11 +83,16 @@ impl Target {
             address: address.clone(),
             namespace: settings.get(NAMESPACE).cloned(),
             connection: None,
+            warnings: BTreeMap::new(),
         }
     }
 
-    /// Returns why the sink of this connector cannot have some tables. It changes nothing.
-    pub(super) async fn obstacles(&self, connector: &str, names: &[String]) -> Result<Vec<String>> {
+    /// Returns why the sink with these settings cannot have some tables. It changes nothing.
+    pub(super) async fn obstacles(
+        &self,
+        settings: &Settings,
+        names: &[String],
+    ) -> Result<Vec<String>> {
         let mut connection = self.connect().await?;
         let has_states = connection
             .database
@@ -106,7 +116,7 @@ impl Target {
                 None
             };
             match state {
-                Some(state) if state.layout.owner.starts_with(&format!("{connector} ")) => {}
+                Some(state) if is_owner(settings, &state.layout.owner) => {}
                 Some(state) => obstacles.push(state.foreign().message),
                 None => obstacles.extend(connection.obstacle_to_adoption(name).await?),
             }
@@ -131,6 +141,7 @@ impl Target {
                 },
                 namespace: self.namespace.clone(),
                 key_collation: String::new(),
+                is_mariadb: false,
             },
             round: Round::default(),
         };
@@ -141,24 +152,39 @@ impl Target {
             connection.sql.key_collation = found
                 .first()
                 .map_or_else(|| "utf8mb4_bin".to_owned(), |row| row[0].to_string());
+            connection.sql.is_mariadb = found
+                .iter()
+                .any(|row| row[1].to_string().contains("MariaDB"));
         }
         Ok(connection)
     }
 
     async fn open_table(&mut self, layout: &TableLayout) -> Result<Option<String>> {
         // Servers and firewalls close idle connections, so a failure counts only on a new one.
-        if let Some(mut known) = self.connection.take()
-            && let Ok(bookmark) = known.open(layout).await
-        {
-            self.connection = Some(known);
-            return Ok(bookmark);
+        if let Some(mut known) = self.connection.take() {
+            match known.open(layout).await {
+                Ok(bookmark) => {
+                    self.keep(known);
+                    return Ok(bookmark);
+                }
+                Err(error) if error.class == ErrorClass::Busy => return Err(error),
+                Err(_) => {}
+            }
         }
 
         let mut connection = self.connect().await?;
         connection.provide_state_table().await?;
         let bookmark = connection.open(layout).await?;
-        self.connection = Some(connection);
+        self.keep(connection);
         Ok(bookmark)
+    }
+
+    /// Takes the connection back after a step that has succeeded.
+    fn keep(&mut self, connection: Connection) {
+        let state = &connection.round.state;
+        self.warnings
+            .insert(state.layout.name.clone(), state.warnings.clone());
+        self.connection = Some(connection);
     }
 
     /// Runs a step of the round that `open` has begun.
@@ -170,7 +196,7 @@ impl Target {
             .connection
             .take()
             .ok_or_else(|| connect_api::Error::retriable("the connection has ended"))?;
-        self.connection = Some(step(connection).await.map_err(explain)?);
+        self.keep(step(connection).await.map_err(explain)?);
         Ok(())
     }
 }
@@ -186,10 +212,10 @@ impl TableTarget for Target {
     fn begin_copy<'a>(
         &'a mut self,
         table: &'a TableLayout,
-        _: CopyReason,
+        reason: CopyReason,
     ) -> Step<'a, connect_api::Result<CopyMode>> {
         Box::pin(async move {
-            self.in_round(|it| it.begin_copy(table)).await?;
+            self.in_round(|it| it.begin_copy(table, reason)).await?;
             Ok(CopyMode::Replace)
         })
     }
@@ -217,6 +243,10 @@ impl TableTarget for Target {
         rows: mpsc::Sender<Vec<TextRow>>,
     ) -> Step<'a, connect_api::Result<()>> {
         Box::pin(self.in_round(|it| it.read_back(table, rows)))
+    }
+
+    fn warnings(&self, table: &str) -> Vec<String> {
+        self.warnings.get(table).cloned().unwrap_or_default()
     }
 }
 
@@ -269,73 +299,81 @@ impl Connection {
             state.bookmark = None;
         }
 
-        let table = self.migrate(&mut state, layout, table).await?;
-        let bookmark = state.bookmark.clone();
-        let time_places = match state.custody {
-            Custody::Adopted => self.time_places(&name).await?,
-            Custody::Created | Custody::Outdated => BTreeMap::new(),
+        self.round = match state.custody {
+            Custody::Adopted => self.open_adopted(state, layout, table).await?,
+            Custody::Created | Custody::Outdated => self.open_own(state, layout, table).await?,
         };
-        self.round = Round {
-            state,
-            time_places,
-            table,
-            destination: Destination::Table,
-        };
-        Ok(bookmark)
+        Ok(self.round.state.bookmark.clone())
     }
 
-    /// Alters a table if that is enough, and otherwise takes the bookmark out of its state.
-    async fn migrate(
+    async fn open_adopted(
         &mut self,
-        state: &mut State,
+        mut state: State,
         layout: &TableLayout,
         table: Table,
-    ) -> Result<Option<Table>> {
-        let dialect = self.sql.quoting.dialect;
-        if state.custody == Custody::Adopted {
-            if let Some(misfit) = columns::misfit(layout, &table, dialect) {
-                let name = self.sql.name(&layout.name);
-                return Err(Error::permanent(format!(
-                    "the table `{name}` {misfit}; alter it, or drop it \
-                     so that the sink creates its own"
-                )));
-            }
-            if state.layout != *layout {
-                *state = State::new(layout, Custody::Adopted);
-            }
-            return Ok(Some(table));
+    ) -> Result<Round> {
+        let name = self.sql.name(&layout.name);
+        if let Some(misfit) = columns::misfit(layout, &table, self.sql.quoting.dialect) {
+            return Err(Error::permanent(format!(
+                "the table `{name}` {misfit}; alter it, or drop it \
+                 so that the sink creates its own"
+            )));
         }
 
-        let is_intact = state.custody == Custody::Created
-            && columns::misfit(&state.layout, &table, dialect).is_none();
-        if is_intact && state.layout == *layout {
-            return Ok(Some(table));
+        if state.layout != *layout {
+            state = State::new(layout, Custody::Adopted);
         }
-        let outdated = State::new(layout, Custody::Outdated);
-        let Some(alterations) = layout.alterations_from(&state.layout).filter(|_| is_intact) else {
-            let keeps_columns =
-                is_intact && self.sql.table_body(&state.layout) == self.sql.table_body(layout);
-            *state = if keeps_columns {
-                State::new(layout, Custody::Created)
-            } else {
-                outdated
-            };
-            return Ok(Some(table));
-        };
-
-        // MySQL commits before each ALTER. A crash then leaves a table that is known to need a
-        // copy.
-        let mut writes = vec![outdated.write(&self.sql)];
-        for alteration in alterations {
-            writes.extend(self.sql.alter(layout, alteration)?);
-        }
-        state.layout = layout.clone();
-        writes.push(state.write(&self.sql));
-        self.database.write(&[], &writes).await?;
-        self.database.describe(&self.sql.name(&layout.name)).await
+        Ok(Round {
+            state,
+            table: Some(table),
+            time_places: self.time_places(&name).await?,
+            ..Round::default()
+        })
     }
 
-    async fn begin_copy(mut self, layout: &TableLayout) -> Result<Self> {
+    /// Alters the table, unless that must wait for a copy. If it needs one, it has no bookmark.
+    async fn open_own(
+        &mut self,
+        state: State,
+        layout: &TableLayout,
+        table: Table,
+    ) -> Result<Round> {
+        let is_current = state.custody == Custody::Created
+            && state.layout == *layout
+            && columns::misfit(layout, &table, self.sql.quoting.dialect).is_none();
+        if is_current {
+            return Ok(Round {
+                state,
+                table: Some(table),
+                ..Round::default()
+            });
+        }
+
+        let types = self.present_types(layout).await?;
+        let migration = Migration::plan(&self.sql, &state, layout, &table, &types);
+        if migration.needs_staged_rows() {
+            return Ok(Round {
+                state: State {
+                    bookmark: None,
+                    ..state
+                },
+                table: Some(table),
+                migration: Some(migration),
+                ..Round::default()
+            });
+        }
+
+        let mut next = state.with_layout(layout);
+        next.bookmark.take_if(|_| !migration.keeps_rows);
+        Box::pin(self.alter(&migration, &state, &mut next)).await?;
+        Ok(Round {
+            state: next,
+            table: self.database.describe(&self.sql.name(&layout.name)).await?,
+            ..Round::default()
+        })
+    }
+
+    async fn begin_copy(mut self, layout: &TableLayout, reason: CopyReason) -> Result<Self> {
         let name = self.sql.name(&layout.name);
         if self.round.table.is_some()
             && let Some(obstacle) = self.obstacle_to_copy(&name).await?
@@ -345,6 +383,9 @@ impl Connection {
 
         let staging = self.sql.staging_name(layout);
         self.round.state.bookmark = None;
+        if reason == CopyReason::Refresh {
+            self.round.state.warnings.clear();
+        }
 
         let mut writes = vec![
             self.round.state.write(&self.sql),
@@ -352,13 +393,16 @@ impl Connection {
         ];
         if self.round.table.is_none() {
             writes.push(plain(self.sql.create_table(&name, layout)));
-        } else if self.round.state.custody == Custody::Outdated {
+        } else if let Some(migration) = self.round.migration.take() {
+            Box::pin(self.check_migration(&migration, layout)).await?;
+            self.round.migration = Some(migration);
             writes.push(plain(self.sql.create_table(&staging, layout)));
-            self.round.destination = Destination::StagedTable;
+            self.round.destination = Destination::Staging;
         } else if self.has_rows(&name).await? {
             writes.push(self.sql.create_staging_alike(layout));
-            self.round.destination = Destination::StagedRows;
+            self.round.destination = Destination::Staging;
         }
+        writes.extend(self.staging_protection(layout).await?);
 
         self.database.write(&[], &writes).await?;
         let destination = self.destination(layout);
@@ -396,15 +440,16 @@ impl Connection {
         };
 
         let dialect = self.sql.quoting.dialect;
+        let has_zero_date = rows.iter().any(|row| columns::has_zero_date(layout, row));
         let mut cells = Vec::with_capacity(rows.len());
         for mut row in rows {
             columns::check_times(layout, &row, &self.round.time_places)?;
-            let positions = layout.key.iter().chain(&others);
-            cells.push(
-                positions
-                    .map(|at| columns::cell(dialect, &layout.columns[*at], row[*at].take()))
-                    .collect::<Result<Row>>()?,
-            );
+            let mut values = Row::with_capacity(row.len());
+            for at in layout.key.iter().chain(&others) {
+                let value = columns::cell(dialect, &layout.columns[*at], row[*at].take());
+                values.push(value.map_err(|error| columns::in_row(error, layout, &values))?);
+            }
+            cells.push(values);
         }
 
         let has_identity = table.generated.is_some();
@@ -432,27 +477,34 @@ impl Connection {
                     error.message +=
                         " Rows arrive in any order; drop that index, or run REFRESH SINK.";
                 }
+                if error.class == ErrorClass::Data && has_zero_date {
+                    error.message +=
+                        "; for zero dates, create the sink again with zero_dates = 'null'";
+                }
                 error
             })?;
         Ok(self)
     }
 
     async fn commit(mut self, layout: &TableLayout, bookmark: &str) -> Result<Self> {
-        let mut state = std::mem::take(&mut self.round.state);
+        let mut state = self.round.state.clone();
         let destination = self.destination(layout);
         state.has_rows = self.has_rows(&destination).await?;
         state.bookmark = Some(bookmark.to_owned());
 
-        let mut writes = match self.round.destination {
-            Destination::Table => Vec::new(),
-            Destination::StagedRows => self.sql.replace_rows(layout),
-            Destination::StagedTable => {
-                state.custody = Custody::Created;
-                self.sql.replace_table(layout)
-            }
-        };
-        writes.push(state.write(&self.sql));
-        self.database.write(&[], &writes).await?;
+        if let Some(migration) = self.round.migration.take() {
+            let earlier = std::mem::take(&mut self.round.state);
+            state = state.with_layout(layout);
+            Box::pin(self.alter(&migration, &earlier, &mut state)).await?;
+        } else {
+            let mut writes = match self.round.destination {
+                Destination::Table => Vec::new(),
+                Destination::Staging => self.sql.replace_rows(layout).into(),
+            };
+            writes.push(state.write(&self.sql));
+            self.database.write(&[], &writes).await?;
+        }
+        self.round.state = state;
         Ok(self)
     }
 
@@ -472,7 +524,12 @@ impl Connection {
         let mut bytes = 0;
         while let Some(row) = rows.next().await? {
             bytes += driver::size(&row);
-            page.push(row.iter().map(columns::text).collect());
+            let cells = row.iter().zip(&layout.columns);
+            page.push(
+                cells
+                    .map(|(cell, column)| columns::text(cell, column))
+                    .collect(),
+            );
             if page.len() >= PAGE_ROWS || bytes >= PAGE_BYTES {
                 pages
                     .send(std::mem::take(&mut page))
@@ -483,6 +540,18 @@ impl Connection {
         }
         pages.send(page).await.map_err(abandoned)?;
         Ok(self)
+    }
+
+    /// Whoever may read all tables must not find the rows there that a policy hides from them.
+    async fn staging_protection(&mut self, layout: &TableLayout) -> Result<Option<Write>> {
+        const HAS_ROW_SECURITY: &str =
+            "SELECT 1 FROM pg_catalog.pg_class WHERE oid = $1::regclass AND relrowsecurity";
+
+        let is_needed = self.sql.quoting.dialect == Dialect::Postgres
+            && self.round.destination == Destination::Staging
+            && !self.facts(HAS_ROW_SECURITY, layout).await?.is_empty();
+        let [_, staging] = self.sql.both_names(layout);
+        Ok(is_needed.then(|| plain(format!("ALTER TABLE {staging} ENABLE ROW LEVEL SECURITY"))))
     }
 
     async fn obstacle_to_adoption(&mut self, table: &str) -> Result<Option<String>> {
@@ -546,6 +615,12 @@ impl Connection {
         Ok(!self.query(plain(sql)).await?.is_empty())
     }
 
+    /// Runs a query whose parameters name a table.
+    async fn facts(&mut self, sql: &str, layout: &TableLayout) -> Result<Vec<Row>> {
+        let parameters = self.sql.quoting.parameters(&self.sql.name(&layout.name));
+        self.query(Write::new(sql.to_owned(), parameters)).await
+    }
+
     async fn query(&mut self, mut query: Write) -> Result<Vec<Row>> {
         let statement = Statement {
             sql: query.sql,
@@ -557,7 +632,7 @@ impl Connection {
     fn destination(&self, layout: &TableLayout) -> TableName {
         match self.round.destination {
             Destination::Table => self.sql.name(&layout.name),
-            Destination::StagedRows | Destination::StagedTable => self.sql.staging_name(layout),
+            Destination::Staging => self.sql.staging_name(layout),
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::{
 };
 use connect_api::{
     Error, Result,
-    table_sink::{RowOperation, TableLayout, TextRow},
+    table_sink::{RowOperation, TableLayout, TextRow, option_for},
 };
 use schema::data::Value;
 use sql_values::Zone;
@@ -216,10 +216,14 @@ impl TableCopy {
             };
             values.push(
                 columns::value(text, *kind, &field.kind, utc).ok_or_else(|| {
+                    let as_string =
+                        format!("\"iceberg.tables.column-types\" = '{}=string'", field.name);
+                    let option = option_for(&kind.name(), text)
+                        .filter(|_| !field.is_required)
+                        .unwrap_or(&as_string);
                     Error::new(format!(
-                        "the value {text:.100} of {0} does not fit the type \
-                     {1}; correct the row, or create \
-                     the sink again with \"iceberg.tables.column-types\" = '{0}=string'",
+                        "the value {text:.100} of {} does not fit the type {}; correct the row, \
+                         or create the sink again with {option}",
                         field.name,
                         field.kind.name()
                     ))

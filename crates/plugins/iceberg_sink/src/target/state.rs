@@ -1,7 +1,11 @@
 //! The property that a table has about its sink. This is a stored format.
 
 use crate::{catalog, plan::Plan, spec::metadata::Metadata, table::Table};
-use connect_api::{Error, Result, table_sink::TableLayout};
+use connect_api::{
+    Error, Result,
+    config_def::Settings,
+    table_sink::{TableLayout, is_owner},
+};
 use serde::{Deserialize, Serialize};
 
 pub(super) const PROPERTY: &str = "mainstem.sink";
@@ -47,14 +51,12 @@ pub(crate) fn topic(metadata: &Metadata) -> Option<String> {
 }
 
 /// Fails if the catalog cannot be reached, or somebody else has a table of this name.
-pub(crate) fn check_vacancy(plan: &Plan, name: &str) -> Result<()> {
+pub(crate) fn check_vacancy(plan: &Plan, settings: &Settings, name: &str) -> Result<()> {
     // A wrong name stops only its own table.
     if catalog::check_name(name, &*plan.catalog).is_ok()
         && let Some(table) = Table::load(&plan.catalog, name, &plan.options(name).branch)?
     {
-        State::of_own(&table, |owner| {
-            owner.starts_with(&format!("{} ", plan.name))
-        })?;
+        State::of_own(&table, |owner| is_owner(settings, owner))?;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use crate::database::{address::Dialect, cell::Cell, column::Kind, driver::Error, table::Table};
 use base::hex::from_hex;
-use connect_api::table_sink::{TableLayout, TargetColumn};
+use connect_api::table_sink::{TableLayout, TargetColumn, is_zero_date, option_for};
 use schema::data::Decimal;
 use std::collections::BTreeMap;
 
@@ -11,25 +11,35 @@ const PORTABLE_TYPES: &str = "bool box bpchar bytea cidr circle date daterange \
      float4 float8 inet int2 int4 \
     int4range int8 int8range interval json jsonb line lseg macaddr macaddr8 numeric numrange oid \
     path point polygon time timestamp timestamptz timetz tsquery tsrange tstzrange tsvector uuid \
-    varbit varchar xml";
+    varbit xml";
 
 /// The largest precision and scale of MySQL's `DECIMAL`.
 const MYSQL_DIGITS: (i32, i32) = (65, 30);
+/// What a source reads as `-infinity`.
+const MYSQL_ZERO_DATE: &str = "0000-00-00";
 
+/// A `varchar` becomes `text`, because PostgreSQL refuses another length below a view.
 pub(super) fn postgres_type(column: &TargetColumn) -> String {
+    match column.type_name.as_str() {
+        _ if PORTABLE_TYPES
+            .split(' ')
+            .any(|it| it == column.element_type()) =>
+        {
+            declared_type(column)
+        }
+        "bit" => "varbit".to_owned(),
+        "_bit" => "varbit[]".to_owned(),
+        "_text" | "_varchar" => "text[]".to_owned(),
+        _ => "text".to_owned(),
+    }
+}
+
+/// Returns a type of PostgreSQL with its digits or its length.
+pub(super) fn declared_type(column: &TargetColumn) -> String {
     let element = match (column.element_type(), column.digits(), column.length()) {
         (name, Some((precision, scale)), _) => format!("{name}({precision},{scale})"),
         (name, _, Some(length)) => format!("{name}({length})"),
-        ("bit", ..) => "varbit".to_owned(),
-        (name, ..) if PORTABLE_TYPES.split(' ').any(|it| it == name) => name.to_owned(),
-        _ => {
-            return if column.type_name == "_text" {
-                "text[]"
-            } else {
-                "text"
-            }
-            .to_owned();
-        }
+        (name, ..) => name.to_owned(),
     };
     if column.type_name.starts_with('_') {
         element + "[]"
@@ -86,6 +96,12 @@ pub(super) fn cell(
     };
 
     let cell = match (column.type_name.as_str(), dialect) {
+        (_, Dialect::Postgres) if text.contains('\0') => {
+            return Err(Error::permanent(format!(
+                "PostgreSQL cannot store the character NUL in {}; correct the row",
+                column.name
+            )));
+        }
         (_, Dialect::Postgres) => return Ok(Cell::Text(text.into())),
         ("bool", _) => Some(Cell::Boolean(text.starts_with('t'))),
         ("int2" | "int4" | "int8", _) => text.parse().ok().map(Cell::Integer),
@@ -103,6 +119,9 @@ pub(super) fn cell(
             .ok()
             .and_then(|it| it.with_scale(mysql_digits(column).1))
             .map(Cell::Decimal),
+        ("date" | "timestamp" | "timestamptz", Dialect::Mysql) if text == "-infinity" => {
+            Some(Cell::Text(MYSQL_ZERO_DATE.into()))
+        }
         ("date" | "timestamp" | "timestamptz", Dialect::Mysql) => {
             let is_ordinary = text.ends_with(|last: char| last.is_ascii_digit());
             is_ordinary.then(|| Cell::Text(text.trim_end_matches("+00").into()))
@@ -112,9 +131,12 @@ pub(super) fn cell(
         _ => return Ok(Cell::Text(text.into())),
     };
     cell.ok_or_else(|| {
+        let remedy = match option_for(&column.type_name, &text) {
+            Some(option) => format!("create the sink again with {option}"),
+            None => "cast the column in a view".to_owned(),
+        };
         Error::permanent(format!(
-            "the target cannot store the value {text:.100} of {}; \
-         correct the row, or cast the column in a view",
+            "the target cannot store the value {text:.100} of {}; correct the row, or {remedy}",
             column.name
         ))
     })
@@ -144,8 +166,33 @@ pub(super) fn check_times(
     Ok(())
 }
 
-pub(super) fn text(cell: &Cell) -> Option<String> {
-    (*cell != Cell::Null).then(|| cell.to_string())
+pub(super) fn text(cell: &Cell, column: &TargetColumn) -> Option<String> {
+    let text = (*cell != Cell::Null).then(|| cell.to_string())?;
+    if has_date(column) && text == MYSQL_ZERO_DATE {
+        return Some("-infinity".to_owned());
+    }
+    Some(text)
+}
+
+/// Whether the database takes such a date depends on its kind and its mode.
+pub(super) fn has_zero_date(layout: &TableLayout, row: &[Option<String>]) -> bool {
+    let mut cells = layout.columns.iter().zip(row);
+    cells.any(|(column, text)| has_date(column) && text.as_deref().is_some_and(is_zero_date))
+}
+
+fn has_date(column: &TargetColumn) -> bool {
+    matches!(&*column.type_name, "date" | "timestamp" | "timestamptz")
+}
+
+/// Adds the key of a row to the error about one of its values.
+pub(super) fn in_row(mut error: Error, layout: &TableLayout, key: &[Cell]) -> Error {
+    let parts = layout.key_columns().zip(key);
+    let conditions =
+        parts.map(|(column, cell)| format!("{} = {:.100}", column.name, cell.to_string()));
+    if !key.is_empty() {
+        error.message += &format!(" (the row has {})", Vec::from_iter(conditions).join(", "));
+    }
+    error
 }
 
 /// Says what keeps a table from holding the rows of a layout, in words that follow its name.

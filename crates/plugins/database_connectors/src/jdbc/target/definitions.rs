@@ -1,18 +1,20 @@
-//! Pure: the statements that create, alter, replace and read the tables of a sink.
+//! Pure: the statements that create, alter, fill and read the tables of a sink.
 
 use super::columns;
 use crate::{
     database::{
         address::Dialect,
+        cell::Cell,
         driver::{Error, Write},
         names::{Quoting, TableName},
     },
     jdbc::{select::placeholder, write::Shape},
 };
-use connect_api::table_sink::{Alteration, TableLayout, TargetColumn};
+use connect_api::table_sink::{TableLayout, TargetColumn};
 
-/// Finds MariaDB's or MySQL's collation in which case and trailing spaces count.
-pub(super) const KEY_COLLATION: &str = "SELECT collation_name FROM information_schema.collations \
+/// Finds MariaDB's or MySQL's collation in which case and trailing spaces count, and the version.
+pub(super) const KEY_COLLATION: &str = "SELECT collation_name, VERSION() \
+    FROM information_schema.collations \
     WHERE collation_name IN ('utf8mb4_nopad_bin', 'utf8mb4_0900_bin')";
 
 /// PostgreSQL cuts longer names off.
@@ -28,6 +30,7 @@ pub(super) struct Definitions {
     pub namespace: Option<String>,
     /// For texts in the keys of MySQL.
     pub key_collation: String,
+    pub is_mariadb: bool,
 }
 
 /// Returns a statement without parameters.
@@ -74,8 +77,18 @@ impl Definitions {
     }
 
     pub(super) fn create_table(&self, name: &TableName, layout: &TableLayout) -> String {
+        let columns = Vec::from_iter(layout.columns.iter().map(|it| self.column(layout, it)));
+        self.create_with_columns(name, layout, &columns)
+    }
+
+    pub(super) fn create_with_columns(
+        &self,
+        name: &TableName,
+        layout: &TableLayout,
+        columns: &[String],
+    ) -> String {
         let table = self.quoting.table(name);
-        let body = self.table_body(layout);
+        let body = format!("{}, {}", columns.join(", "), self.primary_key(layout));
         match self.quoting.dialect {
             // There, no two tables can have constraints of one name.
             Dialect::Mysql => format!("CREATE TABLE {table} ({body}) COMMENT '{MARK}'"),
@@ -101,12 +114,11 @@ impl Definitions {
         Write::new(query, self.quoting.parameters(name))
     }
 
-    pub(super) fn table_body(&self, layout: &TableLayout) -> String {
-        let columns = Vec::from_iter(layout.columns.iter().map(|it| self.column(layout, it)));
+    pub(super) fn primary_key(&self, layout: &TableLayout) -> String {
         let key = self
             .quoting
             .list(layout.key_columns().map(|it| it.name.as_str()));
-        format!("{}, PRIMARY KEY ({key})", columns.join(", "))
+        format!("PRIMARY KEY ({key})")
     }
 
     /// The staging table gets the types that the table has, which somebody else may have chosen.
@@ -125,52 +137,63 @@ impl Definitions {
         plain(format!("DROP TABLE IF EXISTS {}", self.quoting.table(name)))
     }
 
-    pub(super) fn alter(
-        &self,
-        layout: &TableLayout,
-        alteration: Alteration<'_>,
-    ) -> Result<Vec<Write>, Error> {
-        let dialect = self.quoting.dialect;
-        let table = self.quoting.table(&self.name(&layout.name));
-        let name = |column: &TargetColumn| self.quoting.identifier(&column.name);
-        let action = match (alteration, dialect) {
-            (Alteration::Drop(old), _) => format!("DROP COLUMN {}", name(old)),
-            (Alteration::Rename(old, new), _) => {
-                format!("RENAME COLUMN {} TO {}", name(old), name(new))
-            }
-            (Alteration::Add(new), _) => format!("ADD COLUMN {}", self.column(layout, new)),
-            (Alteration::Widen(..), Dialect::Sqlite) => return Ok(Vec::new()),
-            (Alteration::Widen(_, new), Dialect::Mysql) => {
-                format!("MODIFY COLUMN {}", self.column(layout, new))
-            }
-            (Alteration::Widen(_, new), Dialect::Postgres) => format!(
-                "ALTER COLUMN {} TYPE {}",
-                name(new),
-                columns::postgres_type(new)
-            ),
-        };
-
-        let mut writes = vec![plain(format!("ALTER TABLE {table} {action}"))];
-        if let Alteration::Add(new) = alteration
-            && new.missing_value.is_some()
-        {
-            let update = format!(
-                "UPDATE {table} SET {} = {}",
-                name(new),
-                placeholder(dialect, 1)
-            );
-            writes.push(Write::new(
-                update,
-                vec![columns::cell(dialect, new, new.missing_value.clone())?],
-            ));
-        }
-        Ok(writes)
+    pub(super) fn rename_column(&self, old: &str, new: &str) -> String {
+        let [old, new] = [old, new].map(|it| self.quoting.identifier(it));
+        format!("RENAME COLUMN {old} TO {new}")
     }
 
-    pub(super) fn replace_rows(&self, layout: &TableLayout) -> Vec<Write> {
+    /// A default gives the older rows their value without writing them.
+    pub(super) fn add_column(&self, layout: &TableLayout, column: &TargetColumn) -> String {
+        let definition = self.column(layout, column);
+        match self.default_of(column) {
+            Some(literal) => format!("ADD COLUMN {definition} DEFAULT {literal}"),
+            None => format!("ADD COLUMN {definition}"),
+        }
+    }
+
+    /// Returns the value of a column in older rows, if a default is sure to keep it exactly.
+    pub(super) fn default_of(&self, column: &TargetColumn) -> Option<String> {
+        let dialect = self.quoting.dialect;
+        let cell = columns::cell(dialect, column, column.missing_value.clone()).ok()?;
+        let text = cell.to_string().replace('\'', "''");
+
+        // MySQL's LONGTEXT takes no literal, and a backslash depends on the session's mode.
+        let suits_mysql = (self.is_mariadb || columns::mysql_type(column).is_some())
+            && text
+                .bytes()
+                .all(|it| matches!(it, b' '..=b'~') && it != b'\\');
+        match (cell, dialect) {
+            (Cell::Text(_), Dialect::Postgres) => {
+                Some(format!("E'{}'", text.replace('\\', "\\\\")))
+            }
+            (Cell::Text(_), Dialect::Mysql) if !suits_mysql => None,
+            (Cell::Text(_), _) if !text.contains('\0') => Some(format!("'{text}'")),
+            (Cell::Boolean(truth), _) => Some(u8::from(truth).to_string()),
+            (Cell::Decimal(number), _) => Some(number.to_plain_string()),
+            (Cell::Integer(_), _) => Some(text),
+            _ => None,
+        }
+    }
+
+    pub(super) fn set_column(
+        &self,
+        layout: &TableLayout,
+        column: &TargetColumn,
+        value: Cell,
+    ) -> Write {
+        let [table, _] = self.both_names(layout);
+        let update = format!(
+            "UPDATE {table} SET {} = {}",
+            self.quoting.identifier(&column.name),
+            placeholder(self.quoting.dialect, 1)
+        );
+        Write::new(update, vec![value])
+    }
+
+    pub(super) fn replace_rows(&self, layout: &TableLayout) -> [Write; 3] {
         let [table, staging] = self.both_names(layout);
         let columns = self.column_list(layout);
-        vec![
+        [
             plain(format!("DELETE FROM {table}")),
             plain(format!(
                 "INSERT INTO {table} ({columns}) {}SELECT {columns} FROM {staging}",
@@ -178,25 +201,6 @@ impl Definitions {
             )),
             plain(format!("DROP TABLE {staging}")),
         ]
-    }
-
-    pub(super) fn replace_table(&self, layout: &TableLayout) -> Vec<Write> {
-        let [table, staging] = self.both_names(layout);
-        if self.quoting.dialect != Dialect::Mysql {
-            let name = self.quoting.identifier(&layout.name);
-            return vec![
-                plain(format!("DROP TABLE {table}")),
-                plain(format!("ALTER TABLE {staging} RENAME TO {name}")),
-            ];
-        }
-
-        // Only a single statement is atomic there.
-        let old = self.own_name("old", layout);
-        let swap = format!(
-            "RENAME TABLE {table} TO {}, {staging} TO {table}",
-            self.quoting.table(&old)
-        );
-        vec![self.drop_table(&old), plain(swap), self.drop_table(&old)]
     }
 
     /// Lets an INSERT set a column that is `GENERATED ALWAYS AS IDENTITY`.
@@ -266,15 +270,19 @@ impl Definitions {
         Some(Write::new(query.to_owned(), self.quoting.parameters(name)))
     }
 
-    fn column(&self, layout: &TableLayout, column: &TargetColumn) -> String {
-        let kind = match self.quoting.dialect {
+    pub(super) fn column(&self, layout: &TableLayout, column: &TargetColumn) -> String {
+        let kind = self.column_type(layout, column);
+        format!("{} {kind}", self.quoting.identifier(&column.name))
+    }
+
+    pub(super) fn column_type(&self, layout: &TableLayout, column: &TargetColumn) -> String {
+        match self.quoting.dialect {
             Dialect::Postgres => columns::postgres_type(column),
             Dialect::Sqlite => columns::sqlite_type(column).to_owned(),
             Dialect::Mysql => {
                 columns::mysql_type(column).unwrap_or_else(|| self.mysql_string(layout, column))
             }
-        };
-        format!("{} {kind}", self.quoting.identifier(&column.name))
+        }
     }
 
     fn mysql_string(&self, layout: &TableLayout, column: &TargetColumn) -> String {
@@ -309,11 +317,11 @@ impl Definitions {
     }
 
     /// Returns the table and its staging table, in quotes.
-    fn both_names(&self, layout: &TableLayout) -> [String; 2] {
+    pub(super) fn both_names(&self, layout: &TableLayout) -> [String; 2] {
         [self.name(&layout.name), self.staging_name(layout)].map(|it| self.quoting.table(&it))
     }
 
-    fn own_name(&self, purpose: &str, layout: &TableLayout) -> TableName {
+    pub(super) fn own_name(&self, purpose: &str, layout: &TableLayout) -> TableName {
         self.name(&format!(
             "{OWN_PREFIX}{purpose}_{:08x}",
             client::murmur2(layout.name.as_bytes())

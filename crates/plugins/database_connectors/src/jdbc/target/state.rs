@@ -17,8 +17,9 @@ use serde::{Deserialize, Serialize};
 pub(super) const TABLE: &str = "_mainstem_sinks";
 const NAME: &str = "table_name";
 const STATE: &str = "state";
+const MAX_WARNINGS: usize = 10;
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct State {
     pub layout: TableLayout,
     pub custody: Custody,
@@ -26,6 +27,9 @@ pub(super) struct State {
     pub bookmark: Option<String>,
     /// Whether it is sure to have rows. If it has none then, somebody has emptied it.
     pub has_rows: bool,
+    /// What migrations have dropped, until somebody refreshes the table.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +38,7 @@ pub(super) enum Custody {
     /// The sink has created it, with the columns of the layout.
     #[default]
     Created,
-    /// The sink has created it with other columns, and must replace it.
+    /// The sink has created it, but knows at most the names of its columns.
     Outdated,
     /// Somebody else has created it.
     Adopted,
@@ -47,6 +51,37 @@ impl State {
             custody,
             ..Self::default()
         }
+    }
+
+    /// Returns the state after a migration.
+    pub(super) fn with_layout(&self, layout: &TableLayout) -> Self {
+        Self {
+            layout: layout.clone(),
+            custody: Custody::Created,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the state of a table that has either these columns or the earlier ones.
+    pub(super) fn in_doubt(&self, earlier: &Self) -> Self {
+        let is_gone =
+            |old: &&TargetColumn| self.layout.columns.iter().all(|it| it.name != old.name);
+        let gone = earlier.layout.columns.iter().filter(is_gone);
+
+        let mut state = Self::new(&self.layout, Custody::Outdated);
+        state.layout.columns.extend(gone.cloned());
+        state.warnings.clone_from(&self.warnings);
+        state
+    }
+
+    pub(super) fn note_dropped(&mut self, title: &str, definition: &str) {
+        if self.warnings.len() >= MAX_WARNINGS {
+            self.warnings.remove(0);
+        }
+        self.warnings.push(format!(
+            "{title} did not fit a migration, and was dropped ({definition}); REFRESH SINK ends \
+             this warning"
+        ));
     }
 
     pub(super) fn read(table: &str, json: &Cell) -> Result<Self, Error> {
