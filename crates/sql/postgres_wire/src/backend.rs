@@ -1,8 +1,8 @@
 //! What a connection needs of its server. All methods may block.
-use crate::{QueryProgress, SessionState, WriteTarget, error::unsupported};
+use crate::{Context, QueryProgress, SessionState, WriteTarget, error::unsupported};
 use query::{
-    Column, Direction, Error, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, Table,
-    Type, Value, View,
+    Collation, Column, Direction, Error, IndexReader, Options, Result, Scan, ScanRequest,
+    SpillSpace, Table, Type, Value, View,
     definition::{Kind, SqlFunction},
     write::{ColumnRules, WriteResult},
 };
@@ -177,6 +177,11 @@ pub trait Database: Send + Sync {
 
     /// Tells the client that a query may not mean what its author expects.
     fn warn(&self, _message: &str) {}
+
+    /// Does what [`query::Catalog::collations`] does. `context` can bind the queries of views.
+    fn collations(&self, _table: &Table, _context: &Context) -> Result<Vec<Option<Collation>>> {
+        Ok(Vec::new())
+    }
 
     /// Returns the unfinished queries that the user may see, each with its session's process id.
     fn progress(&self) -> Result<Vec<(i32, QueryProgress)>> {

@@ -175,7 +175,7 @@ impl Context {
                 return Ok(false);
             }
         }
-        Ok(true)
+        Ok(!statement.orders_enums())
     }
 
     pub(crate) fn functions_version(&self) -> i64 {
@@ -302,6 +302,10 @@ impl Catalog for Context {
             return Ok(None);
         }
         self.database.estimated_rows(table)
+    }
+
+    fn collations(&self, table: &Table) -> Result<Vec<Option<query::Collation>>> {
+        self.database.collations(table, self)
     }
 
     fn indexes(&self, table: &Table) -> Vec<Index> {

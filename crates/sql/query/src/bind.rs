@@ -6,6 +6,7 @@
 //! [`Relation`]. Each column gets a slot when it is first seen.
 mod call;
 mod coercion;
+mod collation;
 mod comparison;
 mod event_time;
 mod expression;
@@ -26,7 +27,7 @@ mod window;
 mod with;
 pub(crate) mod write;
 
-pub use view::view_order;
+pub use view::{ViewCollations, view_collations, view_order};
 
 use crate::{
     Catalog, Column, Direction, Options, Result, Table, Type, ViewInput,
@@ -197,6 +198,7 @@ impl<'a> Binder<'a> {
             column,
             slot: self.new_slot()?,
             target: None,
+            collation: None,
         })
     }
 

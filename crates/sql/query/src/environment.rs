@@ -1,7 +1,7 @@
 //! What the caller provides: tables, their rows, further functions, and the settings of the
 //! session.
 use crate::{
-    Index, IndexReader, Result, Scan, ScanRequest, SpillFile, Table, Type, Value, Zone,
+    Collation, Index, IndexReader, Result, Scan, ScanRequest, SpillFile, Table, Type, Value, Zone,
     definition::SqlFunction, error::fail,
 };
 use sql_plan::functions::Functions;
@@ -50,6 +50,11 @@ pub trait Catalog {
     /// materialized views asks.
     fn event_time(&self, _table: &Table) -> Option<usize> {
         None
+    }
+
+    /// Returns for each column how the database that it comes from compares it, or nothing at all.
+    fn collations(&self, _table: &Table) -> Result<Vec<Option<Collation>>> {
+        Ok(Vec::new())
     }
 
     /// Estimates the rows of a table without a key, to order joins.

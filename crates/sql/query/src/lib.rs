@@ -28,14 +28,14 @@ mod statement;
 mod syntax;
 pub mod write;
 
-pub use bind::view_order;
+pub use bind::{ViewCollations, view_collations, view_order};
 pub use data::{Field, Interval, Json, Type, Value, Zone, json::encode as to_json_text};
 pub use environment::{Catalog, Environment, Options, RECORD_PART, SpillSpace, View, ViewInput};
 pub use error::{Error, Result, SqlState};
 pub use functions::{is_built_in_function, reference};
 pub use index::{Index, IndexColumn, IndexKind, IndexReader, KeyRange, ScanDirection};
 pub use sql_values::{
-    Column, Condition, Constraint, Direction, Scan, ScanRequest, SpillFile, Table,
+    Collation, Column, Condition, Constraint, Direction, Scan, ScanRequest, SpillFile, Table,
 };
 pub use statement::{Cursor, STACK_BYTES, Statement, prepare};
 pub use syntax::{

@@ -32,7 +32,7 @@ pub(crate) use restrictions::{Candidate, Equality, Inequality};
 pub(crate) use row_query::RowQuery;
 
 use crate::{
-    Table,
+    Collation, Table,
     syntax::tree::{Direction, JoinKind},
 };
 use std::{
@@ -64,6 +64,21 @@ pub(crate) struct Program {
     pub table_rows: BTreeMap<u32, u64>,
     /// The indexes of all tables that are scanned.
     pub table_indexes: Vec<TableIndex>,
+    pub collations: Collations,
+}
+
+/// An index of [`Collations::columns`].
+pub(crate) type CollationId = u16;
+
+/// What the binder knows of the columns that other databases compare differently.
+#[derive(Default)]
+pub(crate) struct Collations {
+    /// Each with the name of its column.
+    pub columns: Vec<(String, Collation)>,
+    /// The lists of labels by which the program orders.
+    pub enum_orders: Vec<Vec<String>>,
+    /// Whether the client gets no warnings about them.
+    pub is_quiet: bool,
 }
 
 impl Program {

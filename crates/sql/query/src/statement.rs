@@ -75,6 +75,11 @@ impl Statement {
         &self.description.tables
     }
 
+    /// Whether its plan has the labels of an enum, which can change while its tables stay the same.
+    pub fn orders_enums(&self) -> bool {
+        !self.program.collations.enum_orders.is_empty()
+    }
+
     /// Estimates the memory of its plan, without the text of long literals.
     pub fn memory_bytes(&self) -> usize {
         self.description.plan_bytes

@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod collation;
 pub mod data;
 pub mod error;
 pub mod index;
@@ -14,6 +15,7 @@ pub mod keywords;
 mod relation;
 mod rules;
 
+pub use collation::Collation;
 pub use data::{
     Field, Interval, Json, Type, Value, Zone,
     encoding::{decode_columns, decode_row, encode_row},

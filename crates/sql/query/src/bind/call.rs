@@ -59,16 +59,21 @@ impl<'a> Binder<'a> {
             Some(filter) => self.condition(filter, "FILTER")?,
             None => Expr::constant(Value::Bool(true), Type::Bool),
         };
+        let ranking = match (name, arguments.as_mut_slice()) {
+            ("min" | "max", [only]) if keys.is_empty() => self.order_operands(&mut [only])?,
+            _ => None,
+        };
         let expr = self.function(name, arguments)?;
         check_clauses(name, call, &expr)?;
 
-        match (&expr.function().body, &call.window) {
+        let result = match (&expr.function().body, &call.window) {
             (_, Some(window)) => self.window(expr, filter, window),
             (Body::Aggregate(_), None) => {
                 self.aggregate(vec![expr, filter], call.is_distinct, keys, order)
             }
             (_, None) => Ok(expr),
-        }
+        }?;
+        self.without_rank(result, ranking)
     }
 
     /// Binds what looks like a function but has rules of its own.
@@ -96,7 +101,10 @@ impl<'a> Binder<'a> {
             forbid_rows(operand, "COALESCE")?;
         }
 
-        Ok(Expr::new(Op::Coalesce, operands, kind).with_modifier(modifier))
+        let collation = self.common_collation(&operands);
+        Ok(Expr::new(Op::Coalesce, operands, kind)
+            .with_modifier(modifier)
+            .with_collation(collation))
     }
 
     fn greatest_or_least(&mut self, name: &str, nodes: &'a [Node]) -> Result<Expr> {
@@ -105,7 +113,9 @@ impl<'a> Binder<'a> {
             self.unify(operands.iter_mut().collect(), &name.to_ascii_uppercase())?;
         require_comparable(&operands)?;
 
-        Ok(self.function(name, operands)?.with_modifier(modifier))
+        let ranking = self.order_operands(&mut Vec::from_iter(&mut operands))?;
+        let result = self.function(name, operands)?.with_modifier(modifier);
+        self.without_rank(result, ranking)
     }
 
     /// Binds a call by name. Looks in PostgreSQL's functions, then in those of the catalog, and
@@ -163,6 +173,7 @@ impl<'a> Binder<'a> {
         let call = &operands[0];
         if is_distinct {
             require_comparable(&call.operands)?;
+            self.check_equality(&call.operands);
             let is_argument = |key: &Expr| {
                 call.operands.iter().any(|argument| {
                     argument == key || (argument.op == Op::Cast && argument.operands[0] == *key)
@@ -184,7 +195,9 @@ impl<'a> Binder<'a> {
         }
 
         let aggregate = call.stand_in(Op::Aggregate { is_distinct, order });
-        operands.extend(keys.into_iter().map(without_padding));
+        for key in keys {
+            operands.push(without_padding(self.sort_key(key)?));
+        }
         for operand in &operands {
             forbid_aggregates(operand, "the arguments of an aggregate")?;
             forbid_rows(operand, "the arguments of an aggregate")?;

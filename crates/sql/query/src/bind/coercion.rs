@@ -103,7 +103,8 @@ impl Binder<'_> {
             (Op::Constant(_), from) if cast::keeps_value(from, to) => expr.modifier = NO_MODIFIER,
             (_, from) if cast::exists(from, to) => {
                 let operand = expr.replace(Op::Constant(Value::Null));
-                *expr = Expr::new(Op::Cast, vec![operand], to);
+                let collation = operand.collation.filter(|_| to.is_string());
+                *expr = Expr::new(Op::Cast, vec![operand], to).with_collation(collation);
             }
             (_, from) => fail!(CANNOT_COERCE, "cannot cast type {from} to {to}"),
         }

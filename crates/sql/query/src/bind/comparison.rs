@@ -42,6 +42,10 @@ fn comparison_type(left: Type, right: Type) -> Option<Type> {
     }
 }
 
+fn is_ordering(operator: &str) -> bool {
+    matches!(operator, "<" | "<=" | ">" | ">=")
+}
+
 impl<'a> Binder<'a> {
     /// Binds an operator from its syntax. Only a row can be compared with a subquery of several
     /// columns.
@@ -93,12 +97,18 @@ impl<'a> Binder<'a> {
 
         let kind = comparison_type(left.kind, right.kind)
             .ok_or_else(|| undefined(operator, &[left.kind, right.kind]))?;
-        for side in [left, right] {
+        for side in [&mut *left, &mut *right] {
             self.coerce(side, kind)?;
             if kind == Type::Bpchar {
                 // This cast drops the padding.
                 self.coerce(side, Type::Text)?;
             }
+        }
+
+        if is_ordering(operator) {
+            self.order_operands(&mut [left, right])?;
+        } else {
+            self.check_equality([&*left, &*right]);
         }
         Ok(())
     }
@@ -132,7 +142,12 @@ impl<'a> Binder<'a> {
     }
 
     /// Resolves an operator for the elements of an array, and makes the array its second operand.
-    fn compare_with_array(&mut self, operator: &str, value: Expr, mut array: Expr) -> Result<Expr> {
+    fn compare_with_array(
+        &mut self,
+        operator: &str,
+        mut value: Expr,
+        mut array: Expr,
+    ) -> Result<Expr> {
         let element = match array.kind.element() {
             Some(element) => element,
             None if array.kind == Type::Unknown => Type::Unknown,
@@ -141,6 +156,12 @@ impl<'a> Binder<'a> {
                 "ANY and ALL require an array on the right side"
             ),
         };
+
+        // The elements of an array cannot be ranked, so an enum is text here.
+        self.check_equality([&array]);
+        if is_ordering(operator) {
+            self.warn_of_comparison(value.collation.take().or(array.collation));
+        }
 
         // A NULL stands in for an element while the operator is resolved.
         let placeholder = Expr::constant(Value::Null, element).with_modifier(array.modifier);

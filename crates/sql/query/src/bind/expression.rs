@@ -209,7 +209,11 @@ impl<'a> Binder<'a> {
         let (kind, modifier) = self.unify(results, "CASE")?;
         operands.push(default);
 
-        let case = Expr::new(Op::Case, operands, kind).with_modifier(modifier);
+        let collation =
+            self.common_collation(operands.iter().skip(1).step_by(2).chain(operands.last()));
+        let case = Expr::new(Op::Case, operands, kind)
+            .with_modifier(modifier)
+            .with_collation(collation);
         forbid_rows(&case, "CASE")?;
         Ok(case)
     }
@@ -221,6 +225,7 @@ impl<'a> Binder<'a> {
             _ => self.expression(node)?,
         };
         self.coerce(&mut expr, kind)?;
+        expr.collation = None;
 
         if expr.modifier == modifier {
             return Ok(expr);
@@ -229,8 +234,8 @@ impl<'a> Binder<'a> {
         Ok(Expr::new(Op::Cast, vec![expr], kind).with_modifier(modifier))
     }
 
-    /// Checks the operand of `COLLATE`. All accepted collations sort alike, so it has no other
-    /// effect.
+    /// Checks the operand of `COLLATE`. All accepted collations sort alike, so it only takes the
+    /// place of the one that a column has in its database.
     fn collate(&mut self, node: &'a Node) -> Result<Expr> {
         let expr = self.expression(node)?;
         if expr.kind != Type::Unknown && !expr.kind.element().unwrap_or(expr.kind).is_string() {
@@ -240,7 +245,7 @@ impl<'a> Binder<'a> {
                 expr.kind
             );
         }
-        Ok(expr)
+        Ok(expr.with_collation(None))
     }
 
     /// Binds `ARRAY[...]`. `element` is the type from a cast around it.
@@ -259,7 +264,10 @@ impl<'a> Binder<'a> {
             ),
             _ => self.unify(items.iter_mut().collect(), "ARRAY")?,
         };
-        Ok(Expr::new(Op::Array, items, array_of(element)?).with_modifier(modifier))
+        let collation = self.common_collation(&items);
+        Ok(Expr::new(Op::Array, items, array_of(element)?)
+            .with_modifier(modifier)
+            .with_collation(collation))
     }
 
     fn subscript(&mut self, nodes: &'a [Node]) -> Result<Expr> {

@@ -147,7 +147,8 @@ impl<'a> Binder<'a> {
         let Relation { plan, mut columns } = match self.catalog.view(&table)? {
             Some(view) => self.view(&table, &view, at)?,
             None => {
-                let columns = self.new_attributes(table.columns.clone())?;
+                let mut columns = self.new_attributes(table.columns.clone())?;
+                self.add_collations(&table, &mut columns)?;
                 let scan = Plan::new(Step::Scan(Arc::clone(&table)), Vec::new(), Vec::new());
                 Relation {
                     plan: scan.writing(slots(&columns)),
@@ -210,12 +211,15 @@ impl<'a> Binder<'a> {
             ));
         }
 
-        let columns = self.new_attributes(
+        let mut columns = self.new_attributes(
             values
                 .iter()
                 .map(|(name, value)| column_of(name, value))
                 .collect(),
         )?;
+        for (attribute, (_, value)) in columns.iter_mut().zip(&values) {
+            attribute.collation = value.collation;
+        }
         let values = values.into_iter().map(|(_, value)| value).collect();
         let plan = Plan::default()
             .then(Step::Expand, calls)

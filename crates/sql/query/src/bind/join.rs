@@ -80,6 +80,7 @@ impl<'a> Binder<'a> {
             ];
             let mut values = pair.clone();
             let (common, modifier) = self.unify(values.iter_mut().collect(), "JOIN/USING")?;
+            let collation = self.common_collation(&pair);
             plan.exprs.push(self.operator("=", pair)?);
 
             // The merged column comes from the side that always has a row.
@@ -90,6 +91,7 @@ impl<'a> Binder<'a> {
             };
 
             let mut attribute = self.new_attribute(column_of(name, &value))?;
+            attribute.collation = collation;
             if let Some(slot) = value.slot() {
                 attribute.slot = slot;
             } else {

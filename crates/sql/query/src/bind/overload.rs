@@ -26,6 +26,9 @@ const SEARCHES: [&str; 7] = [
     "array_replace",
 ];
 
+/// The functions that search a text, and in which the case counts.
+const MATCHES: [&str; 6] = ["~~", "!~~", "~", "!~", "position", "strpos"];
+
 impl Binder<'_> {
     /// Chooses an overload, casts the arguments to its parameter types, and returns the call.
     pub(super) fn resolve(
@@ -69,7 +72,12 @@ impl Binder<'_> {
             [only] => (only.kind, NO_MODIFIER),
             _ => (Type::Record, intern(&mut self.records, columns) as i32),
         };
-        Ok(Expr::new(Op::Call(Arc::clone(function)), arguments, kind).with_modifier(modifier))
+        if SEARCHES.contains(&name) || MATCHES.contains(&name) {
+            self.check_equality(&arguments);
+        }
+        let call = Expr::new(Op::Call(Arc::clone(function)), arguments, kind);
+        let collation = self.result_collation(function, &call);
+        Ok(call.with_modifier(modifier).with_collation(collation))
     }
 }
 

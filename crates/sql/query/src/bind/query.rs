@@ -4,7 +4,7 @@ use super::{
     coercion::require_comparable,
     references,
     scope::{Attribute, Scope, visible},
-    select::Targets,
+    select::{Targets, sorted},
     slots,
 };
 use crate::{
@@ -73,6 +73,8 @@ impl<'a> Binder<'a> {
                 modifier,
                 ..Column::new(&format!("column{}", index + 1), kind)
             })?);
+            columns[index].collation =
+                self.common_collation(values.iter().skip(index).step_by(width));
         }
 
         Ok(Relation {
@@ -107,6 +109,7 @@ impl<'a> Binder<'a> {
         let keys = references(&columns);
         if operator != SetOperator::Union || !keeps_duplicates {
             require_comparable(&keys)?;
+            self.check_equality(&keys);
         }
 
         let distinct = |plan: Plan| {
@@ -155,6 +158,7 @@ impl<'a> Binder<'a> {
                 modifier,
                 ..Column::new(&attribute.column.name, kind)
             })?);
+            columns[index].collation = self.common_collation([&first[index], &second[index]]);
         }
 
         let project =
@@ -185,7 +189,8 @@ impl<'a> Binder<'a> {
             );
         }
 
-        let plan = self.limit(targets.sort(plan, &order), query, targets.pick(&order))?;
+        let sort_exprs = self.sort_exprs(&targets, &order)?;
+        let plan = self.limit(sorted(plan, &order, &sort_exprs), query, sort_exprs)?;
         Ok(Relation {
             plan,
             columns: self.scopes.pop().unwrap_or_default().columns,

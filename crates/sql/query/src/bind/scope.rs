@@ -3,7 +3,7 @@ use super::{Binder, column_of, intern, records::DISSIMILAR};
 use crate::{
     Column, Error, RECORD_PART, Result, Type, Value,
     error::{error, fail},
-    plan::{Expr, Op, Plan, Slot, Step},
+    plan::{CollationId, Expr, Op, Plan, Slot, Step},
     syntax::tree::{Alias, Form, Node},
 };
 
@@ -18,11 +18,14 @@ pub(super) struct Attribute {
     /// The expression that a set operation casts to the common type. It is the column with its
     /// position in the query's text, or a literal that has no type yet.
     pub target: Option<Box<Expr>>,
+    pub collation: Option<CollationId>,
 }
 
 impl Attribute {
     pub(super) fn reference(&self) -> Expr {
-        Expr::column(self.slot, self.column.kind).with_modifier(self.column.modifier)
+        Expr::column(self.slot, self.column.kind)
+            .with_modifier(self.column.modifier)
+            .with_collation(self.collation)
     }
 }
 

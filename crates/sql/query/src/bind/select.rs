@@ -8,9 +8,9 @@ use super::{
     scope::{Attribute, find_column},
 };
 use crate::{
-    Column, Result, Type,
+    Collation, Column, Result, Type,
     error::fail,
-    plan::{Expr, Op, Plan, Slot, Slots, Step},
+    plan::{CollationId, Expr, Op, Plan, Slot, Slots, Step},
     syntax::tree::{Direction, Form, Node, Query, Select},
 };
 
@@ -28,23 +28,16 @@ pub(super) struct Targets {
 pub(super) struct SortTarget {
     index: usize,
     direction: Direction,
+    /// That of the key as it was written. The target may be the same value as plain text.
+    collation: Option<CollationId>,
 }
 
 impl Targets {
     /// Returns the expressions by which these keys compare rows.
-    pub(super) fn pick(&self, keys: &[SortTarget]) -> Vec<Expr> {
+    fn pick(&self, keys: &[SortTarget]) -> Vec<Expr> {
         keys.iter()
             .map(|key| without_padding(self.exprs[key.index].clone()))
             .collect()
-    }
-
-    pub(super) fn sort(&self, plan: Plan, keys: &[SortTarget]) -> Plan {
-        if keys.is_empty() {
-            return plan;
-        }
-
-        let directions = keys.iter().map(|key| key.direction).collect();
-        plan.then(Step::Sort(directions), self.pick(keys))
     }
 
     /// Returns the target that a node refers to by its name or its number.
@@ -90,6 +83,16 @@ impl Targets {
     }
 }
 
+/// `exprs` are what [`Binder::sort_exprs`] has returned for the keys.
+pub(super) fn sorted(plan: Plan, keys: &[SortTarget], exprs: &[Expr]) -> Plan {
+    if keys.is_empty() {
+        return plan;
+    }
+
+    let directions = keys.iter().map(|key| key.direction).collect();
+    plan.then(Step::Sort(directions), exprs.to_vec())
+}
+
 impl<'a> Binder<'a> {
     /// Binds all clauses, and then stacks their steps in the order in which SQL evaluates them.
     pub(super) fn select(&mut self, select: &'a Select, query: &'a Query) -> Result<Relation> {
@@ -119,18 +122,35 @@ impl<'a> Binder<'a> {
         plan = self.add_expansions(plan, &mut targets.exprs)?;
 
         let Relation { plan, columns } = self.project(plan, &mut targets, first_slot)?;
+        let sort_exprs = self.sort_exprs(&targets, &order)?;
         let plan = match select.distinct.as_deref() {
-            None => targets.sort(plan, &order),
-            Some([]) => targets.sort(plan.then(Step::Distinct, targets.pick(&distinct)), &order),
+            None => sorted(plan, &order, &sort_exprs),
+            Some([]) => sorted(
+                plan.then(Step::Distinct, targets.pick(&distinct)),
+                &order,
+                &sort_exprs,
+            ),
             // `DISTINCT ON` keeps the first row of each key, so the sort comes before it.
-            Some(_) => targets
-                .sort(plan, &order)
-                .then(Step::Distinct, targets.pick(&distinct)),
+            Some(_) => {
+                sorted(plan, &order, &sort_exprs).then(Step::Distinct, targets.pick(&distinct))
+            }
         };
         Ok(Relation {
-            plan: self.limit(plan, query, targets.pick(&order))?,
+            plan: self.limit(plan, query, sort_exprs)?,
             columns,
         })
+    }
+
+    /// Returns the expressions by which these keys order rows.
+    pub(super) fn sort_exprs(
+        &mut self,
+        targets: &Targets,
+        keys: &[SortTarget],
+    ) -> Result<Vec<Expr>> {
+        let exprs = targets.pick(keys).into_iter().zip(keys);
+        exprs
+            .map(|(expr, key)| self.sort_key(expr.with_collation(key.collation)))
+            .collect()
     }
 
     fn group_keys(&mut self, select: &'a Select, targets: &Targets) -> Result<Vec<Expr>> {
@@ -235,18 +255,22 @@ impl<'a> Binder<'a> {
         let mut order = Vec::<SortTarget>::new();
         for key in &query.order {
             let expr = self.target_or_expression(&key.node, targets, "ORDER BY")?;
+            let collation = expr.collation;
             let index = intern(&mut targets.exprs, expr);
             if order.iter().all(|earlier| earlier.index != index) {
                 order.push(SortTarget {
                     index,
                     direction: key.direction,
+                    collation,
                 });
             }
         }
         if self.depth == 0 {
+            // The values of a result do not tell the order of an enum.
+            let is_enum = |id| self.collation(id).and_then(Collation::labels).is_some();
             let shown = order
                 .iter()
-                .take_while(|key| key.index < targets.names.len());
+                .take_while(|key| key.index < targets.names.len() && !is_enum(key.collation));
             self.order = shown.map(|key| (key.index, key.direction)).collect();
         }
         Ok(order)
@@ -307,11 +331,13 @@ impl<'a> Binder<'a> {
             }
         }
 
+        self.check_equality(keys.iter().map(|index| &targets.exprs[*index]));
         Ok(keys
             .into_iter()
             .map(|index| SortTarget {
                 index,
                 direction: Direction::default(),
+                collation: None,
             })
             .collect())
     }
@@ -346,6 +372,7 @@ impl<'a> Binder<'a> {
                         ..column_of(name, expr)
                     },
                     slot,
+                    collation: expr.collation,
                     target: Some(Box::new(literal.unwrap_or_else(|| expr.clone()))),
                 });
             }

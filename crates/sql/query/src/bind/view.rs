@@ -1,7 +1,7 @@
 //! Puts the query of a plain view in the place of its name.
 use super::{Binder, Relation, scope::Attribute};
 use crate::{
-    Catalog, Direction, Options, Result, Table, Type, Value, View, ViewInput,
+    Catalog, Collation, Direction, Options, Result, Table, Type, Value, View, ViewInput,
     error::error,
     plan::{Expr, Step},
     syntax::parse_view,
@@ -21,6 +21,34 @@ pub fn view_order(
     };
     binder.query(&query)?;
     Ok(binder.order)
+}
+
+/// What the query of a view makes of the collations of its tables.
+#[derive(Debug, Default)]
+pub struct ViewCollations {
+    /// One for each column of its result.
+    pub columns: Vec<Option<Collation>>,
+    /// The lists of labels by which it orders.
+    pub enum_orders: Vec<Vec<String>>,
+}
+
+/// Binds the query of a view for its collations, and gives no warnings about them.
+pub fn view_collations(
+    view: &View,
+    catalog: &dyn Catalog,
+    options: &Options,
+) -> Result<ViewCollations> {
+    let mut binder = Binder::new(&[], catalog, options);
+    binder.program.collations.is_quiet = true;
+
+    let columns = binder.view_query(view, 0)?.columns;
+    Ok(ViewCollations {
+        columns: columns
+            .iter()
+            .map(|it| binder.collation(it.collation).cloned())
+            .collect(),
+        enum_orders: binder.program.collations.enum_orders,
+    })
 }
 
 impl<'a> Binder<'a> {

@@ -71,6 +71,7 @@ impl<'a> Binder<'a> {
         let (mut keys, order) = self.sort_keys(clauses.order)?;
         let partition = self.expressions(clauses.partition)?;
         require_comparable(&partition)?;
+        self.check_equality(&partition);
 
         let frame = window.frame.unwrap_or(DEFAULT_FRAME);
         if frame.unit == FrameUnit::Groups && keys.is_empty() {
@@ -98,7 +99,10 @@ impl<'a> Binder<'a> {
         }
 
         self.windows = named;
-        operands.extend(partition.into_iter().chain(keys).map(without_padding));
+        operands.extend(partition.into_iter().map(without_padding));
+        for key in keys {
+            operands.push(without_padding(self.sort_key(key)?));
+        }
         for operand in &operands {
             forbid_windows(operand, "window functions")?;
             forbid_rows(operand, "window functions")?;

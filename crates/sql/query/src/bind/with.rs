@@ -5,7 +5,7 @@ use super::{
     slots,
 };
 use crate::{
-    Column, Result, Type,
+    Result, Type,
     error::fail,
     plan::{Expr, Plan, Slot, Step, Usage},
     syntax::tree::{Body, CommonTable, JoinKind, SetOperator},
@@ -14,7 +14,7 @@ use crate::{
 /// A name that `WITH` has defined.
 pub(super) struct Definition {
     name: String,
-    columns: Vec<Column>,
+    columns: Vec<Attribute>,
     content: Content,
 }
 
@@ -26,13 +26,6 @@ enum Content {
     WorkTable { slot: Slot, is_read: bool },
     /// A finished query of the program. Only its first reference may inline it.
     Query { index: usize, may_inline: bool },
-}
-
-fn plain_columns(attributes: &[Attribute]) -> Vec<Column> {
-    attributes
-        .iter()
-        .map(|attribute| attribute.column.clone())
-        .collect()
 }
 
 impl<'a> Binder<'a> {
@@ -68,7 +61,7 @@ impl<'a> Binder<'a> {
             let index = self.add_query(plan, slots(&columns), Usage::Unused);
             self.common_tables.push(Definition {
                 name,
-                columns: plain_columns(&columns),
+                columns,
                 content: Content::Query { index, may_inline },
             });
         }
@@ -97,7 +90,7 @@ impl<'a> Binder<'a> {
         let mut first = self.query(&sides[0])?;
         let slot = self.new_slot()?;
         rename(&mut first.columns, &table.alias)?;
-        self.common_tables[own].columns = plain_columns(&first.columns);
+        self.common_tables[own].columns.clone_from(&first.columns);
         self.common_tables[own].content = Content::WorkTable {
             slot,
             is_read: false,
@@ -165,8 +158,11 @@ impl<'a> Binder<'a> {
             }
         };
 
-        let columns = definition.columns.clone();
-        let columns = self.new_attributes(columns)?;
+        let mut columns = definition.columns.clone();
+        for attribute in &mut columns {
+            attribute.slot = self.new_slot()?;
+            attribute.target = None;
+        }
         Ok(Some(Relation {
             plan: Plan::new(step, Vec::new(), exprs).writing(slots(&columns)),
             columns,
@@ -175,8 +171,8 @@ impl<'a> Binder<'a> {
 }
 
 /// The recursive term was bound with the types of the first term, so the union must not widen them.
-fn check_column_types(first_term: &[Column], overall: &[Attribute]) -> Result<()> {
-    for (first, Attribute { column, .. }) in first_term.iter().zip(overall) {
+fn check_column_types(first_term: &[Attribute], overall: &[Attribute]) -> Result<()> {
+    for (first, Attribute { column, .. }) in first_term.iter().map(|it| &it.column).zip(overall) {
         if (first.kind, first.modifier) != (column.kind, column.modifier) {
             fail!(
                 DATATYPE_MISMATCH,

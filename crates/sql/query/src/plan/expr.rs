@@ -1,5 +1,5 @@
 //! Expressions whose names and types are resolved.
-use super::{RowQuery, Slot, Slots};
+use super::{CollationId, RowQuery, Slot, Slots};
 use crate::{
     Type, Value, Zone,
     data::NO_MODIFIER,
@@ -16,6 +16,8 @@ pub(crate) struct Expr {
     pub kind: Type,
     /// The type modifier, or -1. For a record it identifies the list of fields in the binder.
     pub modifier: i32,
+    /// Only the binder reads it. It changes no value, so equal expressions can differ in it.
+    pub collation: Option<CollationId>,
     /// The offset in the query's text.
     pub at: usize,
 }
@@ -163,6 +165,7 @@ impl Expr {
             operands,
             kind,
             modifier: NO_MODIFIER,
+            collation: None,
         }
     }
 
@@ -176,6 +179,10 @@ impl Expr {
 
     pub(crate) fn with_modifier(self, modifier: i32) -> Self {
         Self { modifier, ..self }
+    }
+
+    pub(crate) fn with_collation(self, collation: Option<CollationId>) -> Self {
+        Self { collation, ..self }
     }
 
     /// Returns an expression without operands that has the same type and position.
