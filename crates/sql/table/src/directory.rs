@@ -1,17 +1,22 @@
 //! Follows which tables a journal has, without reading their rows.
 
 use crate::{
-    Moment, Result, TableId, TopicIdentity, Versions,
+    Collation, Moment, Result, TableId, TopicIdentity, Versions,
+    collations::Collations,
     log::{JournalTail, Log},
     source::topics,
 };
 use client::{Cluster, admin::IsolationLevel::ReadCommitted};
+use std::collections::BTreeMap;
 
 /// The last moment of a journal, and the descriptions of its tables.
 #[derive(Debug)]
 pub struct Directory {
     journal: Log,
     tail: JournalTail,
+    collations: Collations,
+    /// The position for which those were read.
+    collations_position: i64,
 }
 
 impl Directory {
@@ -23,6 +28,8 @@ impl Directory {
         let mut directory = Self {
             journal: Log::new(cluster, &identity),
             tail: JournalTail::default(),
+            collations: Collations::default(),
+            collations_position: 0,
         };
         directory.refresh().await?;
         Ok(Some(directory))
@@ -35,7 +42,13 @@ impl Directory {
         if end < self.tail.position {
             self.journal.check_reaches(self.tail.position).await?;
         }
-        Box::pin(self.tail.read(&self.journal, end)).await
+        Box::pin(self.tail.read(&self.journal, end)).await?;
+
+        if self.collations_position != self.tail.position {
+            self.collations_position = self.tail.position;
+            self.collations.update(&self.tail.entries);
+        }
+        Ok(())
     }
 
     /// Returns the topic that it reads.
@@ -46,6 +59,16 @@ impl Directory {
     /// Returns the last moment. Before the first one, its number is 0.
     pub fn moment(&self) -> &Moment {
         &self.tail.moment
+    }
+
+    /// Returns the offset of that moment. A source also writes one again to change its warning.
+    pub fn moment_offset(&self) -> i64 {
+        self.tail.moment_offset
+    }
+
+    /// Returns how the database of a source compares the columns of a table, by their ids.
+    pub fn collations(&self, name: &str) -> BTreeMap<u32, Collation> {
+        self.collations.of(name)
     }
 
     /// Returns the descriptions of a table at that moment.

@@ -24,6 +24,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod collations;
 mod commit;
 pub mod copy;
 mod description;
@@ -63,6 +64,7 @@ pub use rows::{
 };
 pub use snapshot::Snapshot;
 pub use spool::Spool;
+pub use sql_values::Collation;
 pub use writer::Writer;
 
 #[cfg(test)]

@@ -8,8 +8,8 @@ use crate::doctor::{
     Severity::{Broken, Note, Warning},
 };
 use connect_api::status::{ConnectorStatus, TaskStatus, Trace, WaitKind, is_file_note};
-use std::iter;
-use terminal::{counted, word};
+use std::{collections::BTreeMap, iter};
+use terminal::{byte_size, counted, word};
 
 const START_WORKER: &str = "start the worker if it is down; at the latest, the task starts again after \
      `scheduled.rebalance.max.delay.ms`";
@@ -71,6 +71,7 @@ pub(super) fn problems(
         diagnoses.extend(warnings(task));
         diagnoses.extend(repairs(task));
         diagnoses.extend(table_warnings(task));
+        diagnoses.extend(retained_log(task));
     }
     diagnoses.extend(unread_topics(&status.tasks));
     diagnoses.extend(inactivity(status, &quoted_name));
@@ -170,19 +171,46 @@ fn repairs(task: &TaskStatus) -> impl Iterator<Item = Diagnosis> {
     urgent.chain(stopped)
 }
 
+/// The tables of a sink share the warnings of their source, which are shown once.
 fn table_warnings(task: &TaskStatus) -> Vec<Diagnosis> {
-    let mut diagnoses = Vec::new();
+    let mut tables = BTreeMap::<_, Vec<_>>::new();
     for table in &task.tables {
-        let name = &table.name;
         for text in &table.warnings {
-            diagnoses.push(Diagnosis::new(
-                Warning,
-                format!("warns of the table `{name}`: {text}"),
-                "check whether its rows are what you expect",
-            ));
+            tables.entry(text).or_default().push(&table.name);
         }
     }
+
+    let mut diagnoses = Vec::new();
+    for (text, names) in tables {
+        let others = match names.len() - 1 {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        diagnoses.push(Diagnosis::new(
+            Warning,
+            format!("warns of the table `{}`{others}: {text}", names[0]),
+            "check whether its rows are what you expect",
+        ));
+    }
     diagnoses
+}
+
+/// Shows the log that PostgreSQL keeps for a source, if that is much or the source reads none.
+fn retained_log(task: &TaskStatus) -> Option<Diagnosis> {
+    /// By default, PostgreSQL keeps so much between two checkpoints anyway.
+    const USUAL_BYTES: u64 = 1 << 30;
+
+    let bytes = task.progress["slot_retained_bytes"].as_u64()?;
+    let severity = match bytes {
+        USUAL_BYTES.. => Warning,
+        _ if task.is_running() && !task.is_unhealthy() => return None,
+        _ => Note,
+    };
+    Some(Diagnosis::new(
+        severity,
+        format!("makes PostgreSQL retain log: {}", byte_size(bytes)),
+        "let the source catch up, or drop it; `max_slot_wal_keep_size` protects the database's disk",
+    ))
 }
 
 /// Names a sink whose tasks all wait for the first record of a new topic. One task alone may just

@@ -30,6 +30,19 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
     let list_late = format!("`SHOW LATE ROWS FROM {name}` lists them");
     let mut found = Vec::from_iter(obstacle(view));
     found.extend(full_disk(view, name));
+    for warning in view["drift"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+    {
+        let what = format!("differs from its statement: {warning}");
+        found.push(Diagnosis::new(
+            Warning,
+            what,
+            "check whether its rows are what you expect",
+        ));
+    }
     found.extend(stalled_watermark(view).or_else(|| missing_watermark(view)));
     // The readers of a view learn of its bad records, but those of a sink's topic do not.
     if kind == SINK

@@ -7,6 +7,8 @@ mod column_types;
 pub(super) mod connection;
 #[cfg(feature = "postgres")]
 mod coverage;
+#[cfg(feature = "postgres")]
+mod failover;
 mod history;
 #[cfg(feature = "postgres")]
 mod inventory;
@@ -16,6 +18,8 @@ mod position;
 mod publication;
 #[cfg(feature = "postgres")]
 mod review;
+#[cfg(feature = "postgres")]
+mod session;
 #[cfg(feature = "postgres")]
 mod setup;
 #[cfg(feature = "postgres")]

@@ -5,7 +5,7 @@
 
 use super::names::TableId;
 use serde::{Deserialize, Serialize};
-use table::{Description, TableColumn};
+use table::{Collation, Description, TableColumn};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -66,6 +66,9 @@ pub(super) struct ColumnShape {
     pub(super) is_required: bool,
     pub(super) older_rows: OlderRows,
     pub(super) form: Form,
+    /// SQL reads it and `id` from the journal, at `shape.columns` in the table's origin.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) collation: Option<Collation>,
 }
 
 /// What a column has in the rows that are older than it.

@@ -14,9 +14,10 @@ mod capture;
 mod connector;
 mod guard;
 mod settings;
+mod slots;
 mod status;
 mod task;
 
 pub(super) use connector::SourceConnector;
-pub(super) use settings::{Source, URL, is_source, keys};
+pub(super) use settings::{REPLICA_IDENTITY, Source, URL, is_source, keys};
 pub(super) use task::Task;

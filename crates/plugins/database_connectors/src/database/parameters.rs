@@ -72,9 +72,9 @@ const POSTGRES: Parameters = Parameters {
              `sslkey`",
         ),
         (
-            "channelBinding",
+            "channelBinding channel_binding",
             &["disable", "prefer"],
-            "the connector cannot require it; use `sslmode=verify-full`",
+            "the connector cannot require it; remove it, and use `sslmode=verify-full`",
         ),
         (
             "gssEncMode",

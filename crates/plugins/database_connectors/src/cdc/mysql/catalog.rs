@@ -426,7 +426,7 @@ pub(super) fn kind(name: &str, full_type: &str, length: i32, scale: i32, is_mari
 }
 
 /// Returns the texts in single quotes.
-fn literals(text: &str) -> Vec<String> {
+pub(super) fn literals(text: &str) -> Vec<String> {
     let mut all = Vec::new();
     let mut characters = text.chars().peekable();
     while characters.any(|character| character == '\'') {

@@ -9,11 +9,12 @@ use super::{
         names::TableId,
         shape::{Cascade, ColumnShape, Form, OlderRows, Shape},
     },
-    catalog::{default_value, kind, unless_denied},
+    catalog::{default_value, kind, literals, unless_denied},
     connection::Mysql,
 };
 use connect_api::Result;
 use std::collections::{BTreeMap, BTreeSet};
+use table::Collation;
 
 const SQL: Flavor = Flavor::Mysql;
 /// PostgreSQL adds this to a length or a scale in a type's modifier.
@@ -101,10 +102,10 @@ impl Mysql {
             "SELECT table_schema, table_name, column_key, column_name, data_type, column_type, \
              is_nullable, column_default IS NULL, column_default, CONCAT(extra, \
              COALESCE(generation_expression, '')), COALESCE(datetime_precision, \
-             numeric_precision, character_maximum_length), numeric_scale, character_set_name \
-             FROM information_schema.columns WHERE {place} ORDER BY ordinal_position"
+             numeric_precision, character_maximum_length), numeric_scale, character_set_name, \
+             collation_name FROM information_schema.columns WHERE {place} ORDER BY ordinal_position"
         );
-        for [namespace, table, key, facts @ ..] in records::<13>(self, &sql).await? {
+        for [namespace, table, key, facts @ ..] in records::<14>(self, &sql).await? {
             let id = TableId::new(&namespace, &table);
             let Some(shape) = shapes.get_mut(&id) else {
                 continue;
@@ -196,7 +197,7 @@ impl Mysql {
     }
 }
 
-fn column(facts: [String; 10], is_mariadb: bool) -> ColumnShape {
+fn column(facts: [String; 11], is_mariadb: bool) -> ColumnShape {
     let [
         name,
         data_type,
@@ -208,6 +209,7 @@ fn column(facts: [String; 10], is_mariadb: bool) -> ColumnShape {
         length,
         scale,
         charset,
+        collation_name,
     ] = facts;
     let length = length.parse().unwrap_or(0);
     let kind = kind(
@@ -236,6 +238,7 @@ fn column(facts: [String; 10], is_mariadb: bool) -> ColumnShape {
         _ => OlderRows::Unknown,
     };
 
+    let collation = collation(&data_type, &full_type, collation_name);
     let labels = match (data_type.as_str(), full_type.strip_suffix(')')) {
         ("enum" | "set", Some(list)) => format!("{list},"),
         _ => String::new(),
@@ -256,7 +259,25 @@ fn column(facts: [String; 10], is_mariadb: bool) -> ColumnShape {
         is_required,
         older_rows,
         form,
+        collation,
         ..ColumnShape::default()
+    }
+}
+
+/// `name` is empty for a type without collations.
+fn collation(data_type: &str, full_type: &str, name: String) -> Option<Collation> {
+    match data_type {
+        "enum" => {
+            // A value that was no label is stored as an empty text, which sorts first.
+            let mut labels = literals(full_type);
+            if !labels.iter().any(String::is_empty) {
+                labels.insert(0, String::new());
+            }
+            Some(Collation::MysqlEnum(labels))
+        }
+        "set" | "inet4" | "inet6" | "uuid" => Some(Collation::OtherOrder(data_type.to_owned())),
+        _ if name.is_empty() || name == "binary" || name.ends_with("_bin") => None,
+        _ => Some(Collation::OtherEquality(name)),
     }
 }
 

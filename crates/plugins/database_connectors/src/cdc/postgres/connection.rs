@@ -17,6 +17,7 @@ use super::{
     inventory::Inventory,
     pgoutput::{self, Message},
     position::{ChangeId, Position, is_visible, parse_lsn, precedes, show_lsn},
+    session::open,
     slot_creation,
 };
 use crate::database::driver::{
@@ -34,15 +35,6 @@ use std::{
     collections::{HashMap, HashSet, VecDeque},
     sync::Arc,
 };
-
-/// The forms of values that the conversion expects, and no limit that would end a snapshot or hide
-/// rows from it.
-const SESSION: &str = "SELECT pg_catalog.set_config(name, value, false) FROM pg_catalog.pg_settings JOIN (VALUES \
-     ('DateStyle', 'ISO'), ('TimeZone', 'UTC'), ('IntervalStyle', 'postgres'), \
-     ('extra_float_digits', '3'), ('bytea_output', 'hex'), ('row_security', 'off'), \
-     ('standard_conforming_strings', 'on'), ('statement_timeout', '0'), ('transaction_timeout', \
-     '0'), ('idle_session_timeout', '0'), ('idle_in_transaction_session_timeout', '0'), \
-     ('client_min_messages', 'warning'), ('jit', 'off')) AS wanted(name, value) USING (name)";
 
 /// More transactions than can wait between their commit in the log and its end.
 const MAX_RECENT: usize = 10_000;
@@ -89,14 +81,6 @@ pub(crate) struct Postgres {
     published_by: HashMap<TableId, u32>,
 }
 
-pub(super) async fn open(settings: &Settings, is_replication: bool) -> Result<TextSession> {
-    let mut session = TextSession::connect(&settings.address, is_replication)
-        .await
-        .map_err(explain)?;
-    session.run(SESSION).await.map_err(explain)?;
-    Ok(session)
-}
-
 impl Postgres {
     pub(crate) async fn connect(settings: &Arc<Settings>) -> Result<Self> {
         let patterns = |key| Patterns::parse(key, settings.config.string(key));
@@ -141,6 +125,16 @@ impl Postgres {
             )));
         }
         Ok(postgres)
+    }
+
+    /// Says what to do if a pooler is in between that passes no replication on.
+    pub(super) async fn pooler_problem(&mut self) -> Result<Option<String>> {
+        if !self.session.is_pooled().await.map_err(explain)? {
+            return Ok(None);
+        }
+        Ok(open(&self.settings, true).await.err().map(|error| {
+            format!("the url names a pooler, through which replication fails ({error}); name the server itself")
+        }))
     }
 
     /// `stage` is `insert`, or `flush` for the part that the server sends.
@@ -483,6 +477,7 @@ impl Postgres {
             "START_REPLICATION SLOT {slot} LOGICAL {lsn} (proto_version '1', publication_names \
              '{publication}'{messages})"
         );
+        self.enable_failover().await?;
         let stream = open(&self.settings, true)
             .await?
             .replicate(&command)

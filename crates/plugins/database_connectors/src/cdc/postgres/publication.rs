@@ -8,6 +8,7 @@ use super::{
         database::{records, rows, scalar},
         flavor::Flavor,
         shape::Shape,
+        tables::REPLICA_IDENTITY,
     },
     connection::Postgres,
     setup::run,
@@ -73,7 +74,30 @@ impl Postgres {
                 }
             }
         }
+        self.give_full_identities().await?;
         Ok(has_changed)
+    }
+
+    /// Obeys `replica_identity = 'full'`, with which a table stays writable while it has no key.
+    async fn give_full_identities(&mut self) -> Result<()> {
+        if self.settings.config.non_empty_string(REPLICA_IDENTITY) != Some("full") {
+            return Ok(());
+        }
+        let sql = include_str!("default_identities.sql")
+            .replace(
+                ":refuses_generated",
+                &self.refuses_generated_identity().to_string(),
+            )
+            .replace(":publication", &SQL.text(self.publication()));
+
+        for table in rows(self, &sql).await?.concat() {
+            // All users of the table queue behind this lock. The next review tries again.
+            let sql = format!("ALTER TABLE {table} REPLICA IDENTITY FULL");
+            if let Err(error) = rows(self, &format!("SET LOCAL lock_timeout = 100; {sql}")).await {
+                tracing::warn!(connector = self.settings.name, "{sql} has failed: {error}");
+            }
+        }
+        Ok(())
     }
 
     /// Whether it refuses updates if the replica identity has an unpublished generated column.
@@ -117,7 +141,7 @@ impl Postgres {
             records(self, FACTS).await?.pop().unwrap_or_default();
         let name = SQL.quote(self.publication());
 
-        let mut problems = Vec::new();
+        let mut problems = Vec::from_iter(self.pooler_problem().await?);
         if self.version < 13 {
             problems.push("a source needs PostgreSQL 13 or later".to_owned());
         }

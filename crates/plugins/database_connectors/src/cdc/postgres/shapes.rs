@@ -12,6 +12,7 @@ use super::{
 };
 use connect_api::{Error, Result};
 use serde::Deserialize;
+use table::{Collation, TableColumn};
 
 const SQL: Flavor = Flavor::Postgres;
 const QUERY: &str = include_str!("shapes.sql");
@@ -52,6 +53,12 @@ struct Attribute {
     is_required: bool,
     is_generated: bool,
     missing_value: Option<String>,
+    /// The name of its type without domains, and that of an array's elements.
+    base_name: String,
+    enum_order: Option<Vec<String>>,
+    /// Only a type with collations has these two.
+    locale: Option<String>,
+    is_deterministic: Option<bool>,
 }
 
 impl Postgres {
@@ -197,6 +204,7 @@ fn shape(facts: Facts) -> Shape {
 
 fn column(attribute: Attribute) -> ColumnShape {
     ColumnShape {
+        collation: collation(&attribute),
         identity: attribute.number.to_string(),
         name: attribute.name,
         type_name: attribute.type_name,
@@ -209,5 +217,37 @@ fn column(attribute: Attribute) -> ColumnShape {
             .missing_value
             .map_or(OlderRows::Null, OlderRows::Constant),
         ..ColumnShape::default()
+    }
+}
+
+fn collation(attribute: &Attribute) -> Option<Collation> {
+    /// The locales that order by code points, as the bytes of UTF-8 do.
+    const BYTE_ORDERS: [&str; 7] = [
+        "c",
+        "c.utf-8",
+        "c.utf8",
+        "pg_c_utf8",
+        "pg_unicode_fast",
+        "posix",
+        "ucs_basic",
+    ];
+
+    if let Some(labels) = &attribute.enum_order {
+        return Some(Collation::Enum(labels.clone()));
+    }
+
+    let base = &attribute.base_name;
+    let here = TableColumn::of_database(0, "", &attribute.type_name, -1).kind();
+    match &attribute.locale {
+        _ if base == "citext" || base == "money" => Some(Collation::OtherEquality(base.clone())),
+        Some(locale) if attribute.is_deterministic == Some(false) => {
+            Some(Collation::OtherEquality(locale.clone()))
+        }
+        Some(locale) if BYTE_ORDERS.contains(&locale.to_lowercase().as_str()) => None,
+        Some(locale) => Some(Collation::OtherOrder(locale.clone())),
+        None if here.element().unwrap_or(here).is_string() => {
+            Some(Collation::OtherOrder(base.clone()))
+        }
+        None => None,
     }
 }

@@ -77,8 +77,16 @@ details AS MATERIALIZED (
         LEFT JOIN pg_attribute ON attrelid = typrelid AND attnum > 0
     GROUP BY type),
 
+-- The columns that name the locale of a database depend on the version.
+locale AS MATERIALIZED (
+    SELECT coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale', datcollate::text) AS name
+    FROM pg_database d WHERE datname = current_database()),
+
 types AS MATERIALIZED (
     SELECT type, modifier, details, labels, t.oid < 16384 AS is_built_in,
+        ltrim(typname, '_') AS base_name,
+        (SELECT json_agg(enumlabel ORDER BY enumsortorder) FROM pg_enum
+            WHERE enumtypid IN (t.oid, typelem)) AS enum_order,
         CASE WHEN t.oid < 16384 THEN typname::text
             WHEN typcategory = 'A' AND typdelim = ',' THEN '_text' ELSE 'text' END AS type_name
     FROM bases JOIN pg_type t ON t.oid = base LEFT JOIN details USING (type) WHERE typtype <> 'd')
@@ -111,6 +119,12 @@ SELECT json_build_object(
             'number', attnum,
             'name', attname,
             'type_name', type_name,
+            'base_name', base_name,
+            'enum_order', enum_order,
+            'locale', (
+                SELECT CASE collprovider WHEN 'd' THEN (TABLE locale) ELSE collname::text END
+                FROM pg_collation l WHERE l.oid = attcollation),
+            'is_deterministic', (SELECT collisdeterministic FROM pg_collation l WHERE l.oid = attcollation),
             'modifier', CASE WHEN is_built_in THEN greatest(atttypmod, modifier) ELSE -1 END,
             'details', details,
             'labels', labels,

@@ -9,7 +9,7 @@ use super::{
         flavor::Flavor,
         settings::Settings,
     },
-    connection::open,
+    session::open,
 };
 use crate::database::driver::postgres::text::TextSession;
 use connect_api::{Error, Result};

@@ -22,6 +22,7 @@ use connect_api::{
 };
 use std::collections::BTreeSet;
 
+pub(in crate::cdc) const REPLICA_IDENTITY: &str = "mainstem.source.replica.identity";
 pub(in crate::cdc) const URL: &str = "mainstem.source.url";
 pub(super) const TABLES: &str = "mainstem.source.tables";
 const NAME: &str = "mainstem.source.name";
@@ -62,6 +63,10 @@ pub(in crate::cdc) fn keys() -> Vec<Key> {
         optional(
             "mainstem.source.id",
             "Tells the source from others of its name, in hexadecimal digits.",
+        ),
+        optional(
+            "mainstem.source.replica.identity",
+            "With `full`, the source gives that replica identity to the tables that it publishes.",
         ),
         secret(
             "mainstem.source.url",
@@ -115,6 +120,13 @@ pub(super) fn read(config: &Config, flavor: Flavor) -> Result<Settings> {
 
     settings.address = address;
     settings.report = Report::of_source(settings.name.clone()).into();
+    if settings.address.parameter("zeroDateTimeBehavior").is_some() {
+        settings.report.warn(
+            "zeroDateTimeBehavior has no effect on a source, whose zero date is -infinity; for \
+             NULL, give its sinks zero_dates = 'null'"
+                .to_owned(),
+        );
+    }
     settings.source = Some(source);
     Ok(settings)
 }

@@ -5,6 +5,7 @@ use super::{
     capture::Capture,
     guard::Guard,
     settings,
+    slots::SlotWatch,
     status::{Failure, SharedStatus},
 };
 use crate::cdc::{flavor::Flavor, settings::Settings};
@@ -44,6 +45,11 @@ pub(in crate::cdc) struct Task {
     work: Option<Step<'static, Infallible>>,
     /// Ends the guard when the task is dropped.
     guarding: JoinSet<Infallible>,
+    slots: Option<SlotWatch>,
+    /// Ends the watch when the task is dropped.
+    watching: JoinSet<Infallible>,
+    /// Tells the readers of a pause.
+    pausing: JoinSet<()>,
     is_preview: bool,
 }
 
@@ -71,8 +77,22 @@ impl Task {
             context,
             work: None,
             guarding: JoinSet::new(),
+            slots: None,
+            watching: JoinSet::new(),
+            pausing: JoinSet::new(),
             is_preview: false,
         })
+    }
+
+    /// Returns the watch over PostgreSQL's slots, if this call has started it.
+    fn start_slot_watch(&mut self) -> Option<SlotWatch> {
+        let settings = &self.context.settings;
+        if self.is_preview || self.slots.is_some() || settings.flavor != Flavor::Postgres {
+            return None;
+        }
+        let watch = self.slots.insert(SlotWatch::default());
+        self.watching.spawn(watch.clone().run(Arc::clone(settings)));
+        Some(watch.clone())
     }
 
     fn start_guard(&mut self) {
@@ -94,7 +114,12 @@ impl SourceTask for Task {
 
     fn poll(&mut self, _: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
         Box::pin(async {
-            if !self.is_preview {
+            // The first poll does nothing else, so `CREATE SOURCE` finds its result in the status.
+            if let Some(watch) = self.start_slot_watch() {
+                watch.refresh(&self.context.settings).await;
+            } else if !self.is_preview {
+                // Its writer would fence that of the capture.
+                self.pausing.shutdown().await;
                 self.start_guard();
                 let work = self
                     .work
@@ -108,6 +133,9 @@ impl SourceTask for Task {
     fn progress(&self) -> Progress {
         let mut progress = self.context.status.lock().progress();
         self.context.settings.report.add_to(&mut progress);
+        if let Some(slots) = &self.slots {
+            slots.add_to(&mut progress);
+        }
         progress
     }
 
@@ -122,6 +150,11 @@ impl SourceTask for Task {
     fn paused(&mut self) {
         self.work = None;
         self.context.settings.report.set_wait(None);
+        self.start_slot_watch();
+        if self.pausing.is_empty() {
+            self.pausing
+                .spawn(announce_pause(Arc::clone(&self.context.settings)));
+        }
     }
 
     fn will_be_shown(&mut self) {
@@ -217,6 +250,20 @@ impl Context {
             pending.answer(Err(Error::new(loss)));
         }
         std::future::pending().await
+    }
+}
+
+/// Puts a warning into the journal, where all readers and sinks find it.
+async fn announce_pause(settings: Arc<Settings>) {
+    let name = &Source::of(&settings).name;
+    let message = format!("the rows may be out of date, because the source {name} is paused");
+    loop {
+        if let Ok(mut writer) = open_writer(&settings).await
+            && writer.hold(message.clone()).await.is_ok()
+        {
+            return;
+        }
+        sleep(MAX_BACKOFF).await;
     }
 }
 

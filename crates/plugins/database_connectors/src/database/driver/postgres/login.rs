@@ -261,6 +261,7 @@ impl Login<'_> {
                         error
                     });
                 }
+                (b'K', mut body) => session.process_id = body.try_get_i32().ok(),
                 (b'Z', _) if authentication.scram.is_none() => return Ok(session),
                 (b'Z', _) => {
                     return Err(failed(io::Error::other(

@@ -23,6 +23,8 @@ pub(super) struct Session {
     reader: Reader,
     writer: WriteHalf<Stream>,
     pub(super) requests: BytesMut,
+    /// What the other end has called its process during the login.
+    pub(super) process_id: Option<i32>,
 }
 
 struct Reader {
@@ -105,6 +107,7 @@ impl Session {
             },
             writer,
             requests: BytesMut::new(),
+            process_id: None,
         }
     }
 

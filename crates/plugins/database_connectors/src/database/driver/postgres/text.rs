@@ -26,6 +26,7 @@ const MAX_BATCH_BYTES: usize = 256 << 10;
 pub(crate) struct TextSession {
     session: Session,
     is_reading: bool,
+    preamble: String,
 }
 
 impl TextSession {
@@ -33,7 +34,23 @@ impl TextSession {
         Ok(Self {
             session: login::connect(address, is_replication).await?,
             is_reading: false,
+            preamble: String::new(),
         })
+    }
+
+    /// Whether a pooler is in between, which makes up the process id that it tells at the login.
+    pub(crate) async fn is_pooled(&mut self) -> Result<bool, Error> {
+        let row = self.run("SELECT pg_catalog.pg_backend_pid()").await?;
+        let announced = self
+            .session
+            .process_id
+            .map(|it| Bytes::from(it.to_string()));
+        Ok(row != [announced])
+    }
+
+    /// Sets statements without a result that run before each query, in its transaction.
+    pub(crate) fn set_preamble(&mut self, statements: String) {
+        self.preamble = statements;
     }
 
     async fn send(&mut self, sql: &str) -> Result<(), Error> {
@@ -45,7 +62,12 @@ impl TextSession {
 
     /// Begins a query, and returns the names of its columns.
     pub(crate) async fn query(&mut self, sql: &str) -> Result<Vec<String>, Error> {
-        self.send(sql).await?;
+        // A transaction that has failed takes no statement before its end.
+        if self.preamble.is_empty() || sql.starts_with("ROLLBACK") || sql.starts_with("COMMIT") {
+            self.send(sql).await?;
+        } else {
+            self.send(&format!("{}{sql}", self.preamble)).await?;
+        }
         let Event::Fields(fields) = self.session.event().await? else {
             return Ok(Vec::new());
         };
