@@ -111,6 +111,21 @@ def test_a_sink_that_drops_a_views_key_warns(dev: Dev, tmp_path: Path) -> None:
     until("the file has its literal name", file.exists)
 
 
+def test_a_sink_that_drops_a_key_in_avro_warns(dev: Dev, tmp_path: Path) -> None:
+    execute(
+        dev,
+        "CREATE TABLE visits (city text, day int)",
+        "INSERT INTO visits VALUES ('Bern', 1)",
+        "CREATE MATERIALIZED VIEW daily WITH (format = 'avro') AS "
+        "SELECT city, day, count(*) n FROM visits GROUP BY city, day",
+    )
+    settings = {"connector.class": "FileStreamSink", "topics": "daily", "file": str(tmp_path / "f")}
+    settings["value.converter"] = "io.confluent.connect.avro.AvroConverter"
+    settings["value.converter.schema.registry.url"] = dev.addresses["registry"]
+    create(dev, "daily", settings)
+    await_finding(dev, "the column city of daily is only in the keys")
+
+
 def test_a_targets_own_key_stays(dev: Dev, origin: Server, postgres: Server) -> None:
     origin.query("CREATE SCHEMA c; CREATE TABLE c.t (id int PRIMARY KEY)")
     origin.query("INSERT INTO c.t VALUES (1)")

@@ -28,6 +28,7 @@ pub(crate) mod source;
 mod sql_events;
 mod sql_types;
 mod table_sink;
+pub(crate) mod target_paths;
 pub(crate) mod task;
 pub(crate) mod topics;
 pub(crate) mod worker;

@@ -312,7 +312,7 @@ impl Sender {
                 Command::Stop => return Ok(false),
                 Command::Pause => {
                     task.paused();
-                    Context::next_command(&mut self.context.commands).await;
+                    self.context.sit_out_pause(task).await;
                 }
             }
         }

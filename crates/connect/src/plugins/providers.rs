@@ -173,7 +173,8 @@ impl Provider {
                         "`allowlist.pattern` does not allow the variable {key}"
                     )));
                 }
-                std::env::var(key).map_err(|_| Error::new(format!("the variable {key} is not set")))
+                std::env::var(key).map_err(|_| Error::new(format!("the variable {key} is not set in the server's environment; set it where the \
+                         Connect worker starts, and restart that")))
             }
             Self::SqlVariables(allowed) if allowed.is_match(key)? => {
                 Self::Environment(None).look_up(key)

@@ -5,7 +5,11 @@
 //! credentials.
 
 use super::api::{Api, ApiResult, Call, ErrorResponse, endpoint};
-use crate::{config_def::Settings, plugins::lookup, runtime::context::isolated};
+use crate::{
+    config_def::Settings,
+    plugins::lookup,
+    runtime::{context::isolated, target_paths::TargetPaths},
+};
 use axum::{
     Json,
     http::StatusCode,
@@ -185,7 +189,9 @@ async fn visible(call: &Call, only: Option<&str>) -> ApiResult<Vec<ServedTable>>
         let only = only.map(str::to_owned);
         let served = isolated(Box::pin(async move {
             let settings = shared.resolve(&config).await?;
-            let settings = shared.with_kept_defaults(settings).await?;
+            let mut settings = shared.with_kept_defaults(settings).await?;
+            let paths = TargetPaths::find(&shared, &settings).await?;
+            settings.extend(paths.overrides);
             let mut connector = shared.connector(&settings)?;
             connector.served_tables(only.as_deref()).await
         }));

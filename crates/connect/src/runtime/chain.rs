@@ -476,6 +476,18 @@ impl Chain {
         Ok(())
     }
 
+    /// Decodes the key and the value of a record, if both are structs. A sink that ignores keys
+    /// seldom has their converter, so that of the values gets a try too.
+    pub(super) fn decode_structs(&self, raw: &ConsumedRecord) -> Option<(Data, Data)> {
+        let decode = |converter: &PluginInstance<dyn Converter>, is_key| {
+            let data = converter.decode_part(raw, is_key, true, false).ok()?;
+            data.value.as_struct().is_some().then_some(data)
+        };
+        let value = decode(&self.value, false)?;
+        let key = decode(&self.key, true).or_else(|| decode(&self.value, true))?;
+        Some((key, value))
+    }
+
     /// Converts what the steps or the reader look at.
     pub(crate) fn decode(&self, raw: &ConsumedRecord, reader: Parts) -> Result<Record, Failure> {
         if let Some(events) = &self.events {

@@ -38,6 +38,8 @@ pub(crate) struct Health {
     pub(crate) new_topics: Vec<String>,
     /// Warnings about settings whose default may have changed.
     pub(crate) doubtful_defaults: Vec<String>,
+    /// Warnings about relative paths that have meant another place before.
+    pub(crate) doubtful_paths: Vec<String>,
     /// How many offsets a sink is behind.
     pub(crate) consumer_lag: Option<u64>,
     /// When a call has last moved records.
@@ -177,6 +179,7 @@ impl Health {
             .map(|warning| &warning.text)
             .chain(&self.progress.warnings)
             .chain(&self.doubtful_defaults)
+            .chain(&self.doubtful_paths)
             .collect()
     }
 

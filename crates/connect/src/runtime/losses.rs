@@ -1,6 +1,6 @@
 //! Keeps the losses of a connector, so that they outlive restarts of tasks and workers. For a sink,
 //! it also keeps the ids of its topics, and the resets of its offsets. For each connector, it keeps
-//! the generation of its defaults.
+//! the generation of its defaults. For a sink of SQL, it keeps what its relative paths have meant.
 //!
 //! They are in the worker's store of source offsets, under a name that no connector has. Kafka
 //! Connect ignores them there.
@@ -24,6 +24,8 @@ use std::{
 /// The member of a key that names the topic of a reset. It is null for a reset of all topics.
 const RESET: &str = "reset";
 const DEFAULTS: &str = "defaults";
+/// The member of a key that names the setting of a [`RecordedPath`].
+const PATH: &str = "path_setting";
 /// The member of a key that names a topic for which a sink has committed an offset.
 const COMMITTED: &str = "committed_topic";
 /// The member of a key that names a topic to which a source has written.
@@ -36,6 +38,13 @@ const BACKOFF: Duration = Duration::from_secs(1);
 pub(crate) struct Losses<'a> {
     store: &'a dyn OffsetStore,
     connector: &'a str,
+}
+
+/// What a relative path has meant.
+pub(crate) struct RecordedPath {
+    /// The id of the sink, and the path as it is written.
+    pub(crate) origin: String,
+    pub(crate) absolute: String,
 }
 
 /// Which history of a topic has the records of a source.
@@ -133,7 +142,11 @@ impl<'a> Losses<'a> {
             self.entries()
                 .await?
                 .into_keys()
-                .filter(|key| !key.contains_key(RESET) && !key.contains_key(DEFAULTS))
+                .filter(|key| {
+                    ![RESET, DEFAULTS, PATH]
+                        .into_iter()
+                        .any(|it| key.contains_key(it))
+                })
                 .map(|key| (key, None))
                 .collect(),
         )
@@ -149,6 +162,28 @@ impl<'a> Losses<'a> {
     pub(crate) async fn store_generation(&self, generation: Generation) -> Result<()> {
         let key = document([(DEFAULTS, true.into())]);
         let value = document([("generation", generation.into())]);
+        self.change(vec![(key.into(), Some(value))]).await
+    }
+
+    pub(crate) async fn path(&self, setting: &str) -> Result<Option<RecordedPath>> {
+        let entries = self.entries().await?;
+        let found = entries
+            .iter()
+            .find(|(key, _)| text(key, PATH).as_deref() == Some(setting));
+        Ok(found.and_then(|(_, value)| {
+            Some(RecordedPath {
+                origin: text(value, "origin")?,
+                absolute: text(value, "absolute")?,
+            })
+        }))
+    }
+
+    pub(crate) async fn store_path(&self, setting: &str, path: &RecordedPath) -> Result<()> {
+        let key = document([(PATH, setting.into())]);
+        let value = document([
+            ("origin", path.origin.as_str().into()),
+            ("absolute", path.absolute.as_str().into()),
+        ]);
         self.change(vec![(key.into(), Some(value))]).await
     }
 

@@ -502,9 +502,9 @@ impl Sink {
         if self.looks_at.key || self.context.chain.looks_at.key {
             return;
         }
-        let warning =
-            self.dropped_keys
-                .warning(&raw.at.topic, raw.key.as_deref(), raw.value.as_deref());
+        let warning = self
+            .dropped_keys
+            .warning(raw, || self.context.chain.decode_structs(raw));
         if let Some(text) = warning {
             self.context.metrics.health().warn(text, None);
         }

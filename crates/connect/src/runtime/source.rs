@@ -220,8 +220,8 @@ impl Sender {
                 Command::Stop => return Ok(false),
                 Command::Pause => {
                     task.paused();
-                    let mut commands = self.context.commands.clone();
-                    self.meanwhile(Context::next_command(&mut commands)).await?;
+                    let pause = self.context.sit_out_pause(task);
+                    self.meanwhile(pause).await?;
                 }
             }
         }

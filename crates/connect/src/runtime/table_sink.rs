@@ -6,6 +6,7 @@
 //! take only records.
 
 mod comparison;
+mod conversion;
 mod delivery;
 mod inputs;
 mod record_target;
@@ -27,11 +28,17 @@ use inputs::Inputs;
 use record_target::RecordTarget;
 use records::RecordKind;
 use session::Session;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::{select, time::sleep};
 
 /// How often it looks for new moments.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How often it looks at the tables that are at rest, whose readers can lose their rights.
+const FULL_PASS_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(crate) struct TableSink {
     session: Session,
@@ -39,6 +46,7 @@ pub(crate) struct TableSink {
     requests: Requests,
     /// By the names of their tables in the target.
     deliveries: BTreeMap<String, Delivery>,
+    last_full_pass: Instant,
 }
 
 impl TableSink {
@@ -62,6 +70,7 @@ impl TableSink {
             inputs,
             requests: context.metrics.requests.open(&context.secrets),
             deliveries: BTreeMap::new(),
+            last_full_pass: Instant::now(),
             session: Session {
                 context,
                 target,
@@ -96,10 +105,9 @@ impl TableSink {
 
             let listed = Box::pin(self.list_tables()).await;
             self.session.note_listing(listed.as_ref().err());
-            for delivery in self.deliveries.values_mut().filter(|_| listed.is_ok()) {
-                Box::pin(delivery.advance(&mut self.session, &mut self.inputs)).await;
+            if listed.is_ok() {
+                Box::pin(self.advance_tables()).await;
             }
-            self.session.report();
 
             select! {
                 Some(pending) = self.requests.recv() => {
@@ -109,6 +117,38 @@ impl TableSink {
                 }
                 () = sleep(POLL_INTERVAL) => {}
             }
+        }
+    }
+
+    /// Without changes, its work hardly grows with the number of tables.
+    async fn advance_tables(&mut self) {
+        let now = Instant::now();
+        let is_full =
+            self.inputs.take_news().await || now >= self.last_full_pass + FULL_PASS_INTERVAL;
+        if is_full {
+            self.last_full_pass = now;
+        }
+
+        let mut needs_report = is_full;
+        for delivery in self.deliveries.values_mut() {
+            if is_full || !delivery.is_at_rest() {
+                delivery.advance(&mut self.session, &mut self.inputs).await;
+                needs_report = true;
+            }
+        }
+
+        // Idle tables take turns, because each round costs the target several queries.
+        let idle = self
+            .deliveries
+            .values_mut()
+            .filter_map(|it| Some((it.idle_since(now)?, it)));
+        if let Some((_, delivery)) = idle.min_by_key(|(since, _)| *since) {
+            delivery
+                .force_round(&mut self.session, &mut self.inputs)
+                .await;
+        }
+        if needs_report {
+            self.session.report();
         }
     }
 

@@ -181,6 +181,27 @@ impl Context {
         health.note_call(Instant::now().into_std(), call, error);
     }
 
+    /// Waits for the next command. Meanwhile it keeps the gauges of a paused source up to date,
+    /// because its database goes on retaining log.
+    pub(crate) fn sit_out_pause<'a>(
+        &self,
+        task: &'a mut dyn SourceTask,
+    ) -> impl Future<Output = ()> + use<'a> {
+        const INTERVAL: Duration = Duration::from_secs(2);
+
+        let mut commands = self.commands.clone();
+        let metrics = Arc::clone(&self.metrics);
+        async move {
+            while tokio::time::timeout(INTERVAL, Self::next_command(&mut commands))
+                .await
+                .is_err()
+            {
+                let gauges = task.progress().gauges;
+                metrics.health().progress.gauges = gauges;
+            }
+        }
+    }
+
     pub(crate) fn note_poll(&self, task: &dyn SourceTask, error: Option<&Error>) {
         let awaited = task.waits_for().map(|what| self.secrets.hide(&what));
         self.metrics.note_wait(awaited, task.wait_kind());

@@ -8,6 +8,7 @@ pub(crate) mod captured;
 pub(crate) mod connectors;
 pub(crate) mod definition;
 pub(crate) mod deployments;
+pub(crate) mod drift;
 pub(crate) mod functions;
 pub(crate) mod indexes;
 pub(crate) mod objects;

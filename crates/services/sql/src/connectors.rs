@@ -14,4 +14,5 @@ pub(crate) mod sink_settings;
 pub(crate) mod source_settings;
 pub(crate) mod source_state;
 mod source_tables;
+pub(crate) mod upstream;
 pub(crate) mod worker;

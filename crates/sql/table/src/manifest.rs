@@ -8,7 +8,10 @@ use crate::{
 };
 use client::{Cluster, admin::IsolationLevel::ReadCommitted, consumer::ConsumedRecord};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// Ends the name of the topic. The result logs of its service begin with the rest.
 pub const TOPIC_SUFFIX: &str = "sinks.manifest";
@@ -24,6 +27,21 @@ pub struct Manifest {
     /// The grants on these, by their topics.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub grants: BTreeMap<String, TableGrant>,
+    /// What only SQL knows about the state of these.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<Notice>,
+}
+
+/// Why the rows of some relations may be wrong or out of date.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Notice {
+    /// A sentence for the status of the sink.
+    pub message: String,
+    /// Whether they get no more changes. Such a message quotes no row.
+    pub is_error: bool,
+    /// Their names in the target.
+    pub relations: BTreeSet<String>,
 }
 
 /// Who may read a relation without a right on its topic. The worker judges it.
@@ -99,7 +117,7 @@ pub struct ManifestReader {
     log: Log,
     sink: String,
     position: i64,
-    latest: Option<Manifest>,
+    latest: Option<Arc<Manifest>>,
 }
 
 impl ManifestReader {
@@ -123,7 +141,7 @@ impl ManifestReader {
     }
 
     /// Reads to the end of the topic. Returns `None` if no server lists the sink.
-    pub async fn latest(&mut self) -> Result<Option<&Manifest>> {
+    pub async fn latest(&mut self) -> Result<Option<Arc<Manifest>>> {
         let Some(topic) = topics::find(&self.log.cluster, self.topic()).await? else {
             return Ok(None);
         };
@@ -150,12 +168,12 @@ impl ManifestReader {
                     .as_ref()
                     .is_none_or(|it| it.catalog_offset <= manifest.catalog_offset)
                 {
-                    self.latest = Some(manifest);
+                    self.latest = Some(Arc::new(manifest));
                 }
             }
             Ok(())
         };
         self.log.read(&mut self.position, end, apply).await?;
-        Ok(self.latest.as_ref())
+        Ok(self.latest.clone())
     }
 }

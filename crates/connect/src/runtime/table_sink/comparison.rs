@@ -35,10 +35,11 @@ pub(super) async fn compare(
     }
 
     let mut cursor = Bytes::new();
-    while let Some(rows) = feed
+    while let Some(mut rows) = feed
         .next_rows(&input.format, &mut cursor)
         .map_err(read_error)?
     {
+        input.convert(session, &mut rows);
         rows.iter()
             .try_for_each(|row| comparison.expect(row))
             .map_err(read_error)?;

@@ -17,11 +17,11 @@ use std::time::{Duration, Instant};
 use table::{
     Loss, TableState,
     feed::{Bookmark, Feed, Selection},
-    manifest::Relation,
+    manifest::{Origin, Relation},
 };
 use tokio::time::sleep;
 
-/// A table without changes has a round so often, which finds a target that was dropped or restored.
+/// A table without changes has a round at most so often. It finds a target that was dropped.
 const IDLE_INTERVAL: Duration = Duration::from_secs(15);
 /// Its bookmark is renewed at this age, so that it never looks older than the log's tombstones.
 const BOOKMARK_RENEWAL_MS: i64 = 6 * 3_600_000;
@@ -47,6 +47,8 @@ pub(super) struct Delivery {
     known_until_ms: Option<i64>,
     retry: Option<Retry>,
     is_refresh_requested: bool,
+    /// Whether the last look has found nothing to deliver.
+    is_caught_up: bool,
 }
 
 /// What the target lacks.
@@ -78,16 +80,33 @@ impl Delivery {
             known_until_ms: None,
             retry: None,
             is_refresh_requested: false,
+            is_caught_up: false,
         }
+    }
+
+    /// Whether only a new moment in its journal can give it work.
+    pub(super) fn is_at_rest(&self) -> bool {
+        self.is_caught_up && matches!(self.relation.origin, Origin::Table { .. })
+    }
+
+    /// Returns the time of its last round, if it has no changes and its target is due for a look.
+    pub(super) fn idle_since(&self, now: Instant) -> Option<Instant> {
+        self.last_round
+            .filter(|at| self.is_caught_up && now >= *at + IDLE_INTERVAL)
     }
 
     /// Makes a round if one is due. Its error goes into the status.
     pub(super) async fn advance(&mut self, session: &mut Session, inputs: &mut Inputs) {
-        let outcome = match self.is_due(session, inputs).await {
-            Ok(false) => return,
-            Ok(true) => self.round(session, inputs).await,
-            Err(error) => Err(error),
-        };
+        match self.is_due(session, inputs).await {
+            Ok(false) => {}
+            Ok(true) => self.force_round(session, inputs).await,
+            Err(error) => self.note(session, Some(&error)),
+        }
+        session.table(&self.relation).upstream = inputs.upstream(&self.relation);
+    }
+
+    pub(super) async fn force_round(&mut self, session: &mut Session, inputs: &mut Inputs) {
+        let outcome = Box::pin(self.round(session, inputs)).await;
         self.note(session, outcome.as_ref().err());
     }
 
@@ -100,6 +119,13 @@ impl Delivery {
         if action == TableAction::Refresh {
             self.backlog = None;
             self.is_refresh_requested = true;
+            session.table(&self.relation).rounding = None;
+        }
+
+        if action == TableAction::Check
+            && let Some(reason) = inputs.upstream(&self.relation).error
+        {
+            return Err(Error::new(reason));
         }
 
         let began = Instant::now();
@@ -123,9 +149,18 @@ impl Delivery {
             sleep(EPOCH_BACKOFF).await;
         }
 
+        let upstream = inputs.upstream(&self.relation);
+        session.table(&self.relation).upstream = upstream.clone();
         match (action, &self.input, &self.backlog) {
             (TableAction::Check, Some(input), Some(backlog)) => {
-                Box::pin(comparison::compare(session, input, backlog.feed.position())).await
+                let end = backlog.feed.position();
+                let mut found = Box::pin(comparison::compare(session, input, end)).await?;
+                // The target can equal a relation that is itself wrong.
+                found.examples.extend(upstream.warnings);
+                found
+                    .examples
+                    .extend(session.table(&self.relation).rounding.clone());
+                Ok(found)
             }
             _ => Ok(TableComparison::new(&self.relation.name)),
         }
@@ -141,10 +176,10 @@ impl Delivery {
         };
 
         let state = inputs.state(&self.relation).await?;
-        if input.describes(state.as_ref())
-            && backlog.end(state.as_ref()).await? == backlog.feed.position()
-        {
-            return Ok(idle_time >= IDLE_INTERVAL);
+        self.is_caught_up = input.describes(state.as_ref())
+            && backlog.end(state.as_ref()).await? == backlog.feed.position();
+        if self.is_caught_up {
+            return Ok(false);
         }
         session
             .table(&self.relation)
@@ -218,7 +253,7 @@ impl Delivery {
         }
 
         let mut warnings = session.target.warnings(&self.relation.name);
-        warnings.extend(state.and_then(|it| it.warning).or(backlog.feed.warning()));
+        warnings.extend(backlog.feed.warning());
         warnings.extend(backlog.lacks_deletions.then(|| HIDDEN_DELETIONS.to_owned()));
         let progress = session.table(&self.relation);
         progress.behind_since_ms = None;
@@ -230,6 +265,7 @@ impl Delivery {
     /// Notes how a round has ended.
     fn note(&mut self, session: &mut Session, error: Option<&Error>) {
         self.last_round = Some(Instant::now());
+        self.is_caught_up &= error.is_none();
         self.retry = error.map(|error| match self.retry {
             _ if !error.allows_restart() => Retry::OnRequest,
             Some(Retry::After(backoff)) => Retry::After((2 * backoff).min(MAX_BACKOFF)),
@@ -446,7 +482,7 @@ impl Backlog {
 
         let mut sent = 0;
         let mut cursor = Bytes::new();
-        while let Some(rows) =
+        while let Some(mut rows) =
             next_page(&mut self.feed, &input.format, &mut cursor).map_err(read_error)?
         {
             session.step().await?;
@@ -455,6 +491,7 @@ impl Backlog {
                 continue;
             }
 
+            input.convert(session, &mut rows);
             let began = Instant::now();
             session.context.metrics.read.add(count as u64);
             Context::within(

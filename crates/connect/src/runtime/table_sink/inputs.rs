@@ -1,6 +1,9 @@
 //! Finds the tables of a sink in its manifest, and their columns and moments in their journals.
 
-use super::session::read_error;
+use super::{
+    conversion::{Conversions, ValueOptions},
+    session::{Session, Upstream, read_error},
+};
 use crate::{
     Error, Result,
     config_def::Settings,
@@ -9,13 +12,16 @@ use crate::{
 use client::{Admin, Cluster, admin::DescribeClusterOptions};
 use connect_api::{
     managed,
-    table_sink::{MANIFEST, TableLayout, TargetColumn},
+    table_sink::{MANIFEST, TableLayout, TargetColumn, TextRow, owner},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use table::{
     Directory, Loss, RowCodec, TableState, TopicIdentity,
     feed::RowFormat,
-    manifest::{ManifestReader, Origin, Relation, is_result_log_of},
+    manifest::{Manifest, ManifestReader, Origin, Relation, is_result_log_of},
 };
 use web::Operation;
 
@@ -25,12 +31,16 @@ pub(super) struct Inputs {
     /// As in [`TableLayout::owner`].
     owner: String,
     manifest: ManifestReader,
-    relations: Vec<Relation>,
+    /// The manifest of this pass over the tables.
+    listed: Arc<Manifest>,
+    values: ValueOptions,
     /// The topics that a grant opens in this pass over the tables, and since when.
     granted: BTreeMap<String, i64>,
     journals: BTreeMap<TopicIdentity, Directory>,
     /// The journals that were read in this pass over the tables.
     fresh: BTreeSet<TopicIdentity>,
+    /// Whether the manifest or a journal has changed since [`Inputs::take_news`].
+    has_news: bool,
 }
 
 /// A relation with the columns of one version.
@@ -38,10 +48,20 @@ pub(super) struct Input {
     pub log: TopicIdentity,
     pub format: RowFormat,
     pub layout: TableLayout,
+    pub conversions: Conversions,
     version: u32,
 }
 
 impl Input {
+    /// Gives rows the values that the target gets.
+    pub(super) fn convert(&self, session: &mut Session, rows: &mut [TextRow]) {
+        if let Some(warning) = self.conversions.convert(&self.layout, rows)
+            && let Some(progress) = session.tables.get_mut(&self.layout.name)
+        {
+            progress.rounding.get_or_insert(warning);
+        }
+    }
+
     pub(super) fn describes(&self, state: Option<&TableState>) -> bool {
         state.is_none_or(|it| it.version == self.version && it.topic == self.log)
     }
@@ -56,16 +76,14 @@ impl Inputs {
         Ok(Self {
             cluster: cluster.clone(),
             guard,
-            owner: format!(
-                "{} in the cluster {}",
-                setting("name"),
-                described.cluster_id.unwrap_or_default()
-            ),
+            owner: owner(setting("name"), &described.cluster_id.unwrap_or_default()),
             manifest: ManifestReader::new(cluster, setting(MANIFEST), setting(managed::ID)),
-            relations: Vec::new(),
+            listed: Arc::default(),
+            values: ValueOptions::of(settings),
             granted: BTreeMap::new(),
             journals: BTreeMap::new(),
             fresh: BTreeSet::new(),
+            has_news: true,
         })
     }
 
@@ -89,17 +107,68 @@ impl Inputs {
             }
         }
 
-        if manifest.relations == self.relations {
+        if Arc::ptr_eq(&manifest, &self.listed) {
+            return Ok(None);
+        }
+        self.has_news = true;
+        let earlier = std::mem::replace(&mut self.listed, manifest);
+        if earlier.relations == self.listed.relations {
             return Ok(None);
         }
 
-        self.relations.clone_from(&manifest.relations);
         self.journals.retain(|known, _| {
-            self.relations
+            self.listed
+                .relations
                 .iter()
                 .any(|it| matches!(&it.origin, Origin::Table { journal, .. } if journal == known))
         });
-        Ok(Some(self.relations.clone()))
+        Ok(Some(self.listed.relations.clone()))
+    }
+
+    /// Reads the known journals. Returns whether any table may have changed since the last call.
+    pub(super) async fn take_news(&mut self) -> bool {
+        for journal in Vec::from_iter(self.journals.keys().cloned()) {
+            // Its tables meet the error again, and report it.
+            let has_failed = Box::pin(self.read_journal(&journal)).await.is_err();
+            self.has_news |= has_failed;
+        }
+        std::mem::take(&mut self.has_news)
+    }
+
+    /// Returns what the sources and views behind a relation say about its rows.
+    pub(super) fn upstream(&self, relation: &Relation) -> Upstream {
+        let mut upstream = Upstream::default();
+        let notices = self.listed.notices.iter();
+        for notice in notices.filter(|it| it.relations.contains(&relation.name)) {
+            if notice.is_error {
+                upstream.error = Some(notice.message.clone());
+            } else {
+                upstream.warnings.push(notice.message.clone());
+            }
+        }
+        // They name what a granted view may hide.
+        if !upstream.warnings.is_empty() && self.visible_since_ms(relation).is_some() {
+            upstream.warnings =
+                vec!["the rows may differ from their database; their owner sees why".to_owned()];
+        }
+
+        if let Origin::Table { journal, id } = &relation.origin
+            && let Some(moment) = self.journals.get(journal).map(Directory::moment)
+            && let Some(state) = moment
+                .tables
+                .get(id)
+                .filter(|it| it.topic.name == relation.topic)
+        {
+            upstream
+                .warnings
+                .extend(state.warning.iter().chain(&moment.warning).cloned());
+        }
+
+        let is_silent = upstream.error.is_none() && upstream.warnings.is_empty();
+        if is_silent || self.require_reader(relation).is_err() {
+            return Upstream::default();
+        }
+        upstream
     }
 
     /// Returns a table at the last moment. A view has its moments in its own log.
@@ -171,7 +240,7 @@ impl Inputs {
             modifier: column.modifier,
             missing_value: column.missing_value,
         });
-        let layout = TableLayout {
+        let mut layout = TableLayout {
             name: relation.name.clone(),
             owner: self.owner.clone(),
             topic: relation.topic.clone(),
@@ -182,6 +251,7 @@ impl Inputs {
         Ok(Input {
             log: log.clone(),
             format,
+            conversions: self.values.apply(&mut layout),
             layout,
             version,
         })
@@ -202,6 +272,7 @@ impl Inputs {
     }
 
     async fn read_journal(&mut self, journal: &TopicIdentity) -> table::Result<()> {
+        let earlier = self.journals.get(journal).map(Directory::moment_offset);
         // After an error it is read from its start, because it may have lost its end.
         let directory = match self.journals.remove(journal) {
             Some(mut known) => known.refresh().await.map(|()| known)?,
@@ -210,6 +281,7 @@ impl Inputs {
                 .filter(|it| it.journal() == journal)
                 .ok_or_else(|| Loss::Deleted(journal.name.clone()))?,
         };
+        self.has_news |= earlier != Some(directory.moment_offset());
         self.journals.insert(journal.clone(), directory);
         self.fresh.insert(journal.clone());
         Ok(())

@@ -163,7 +163,14 @@ impl RecordFormat {
 
         match parsed.and_then(|value| self.types.convert(&value, *kind, schema)) {
             Some(value) => Ok(value),
-            None => self.types.as_text(name, text),
+            None => self.types.as_text(name, text).map_err(|error| {
+                match table_sink::option_for(&kind.name(), text) {
+                    Some(option) => {
+                        Error::new(format!("{error}, or create the sink again with {option}"))
+                    }
+                    None => error,
+                }
+            }),
         }
     }
 }

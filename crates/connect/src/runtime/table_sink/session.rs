@@ -10,7 +10,10 @@ use crate::{
     },
 };
 use client::Cluster;
-use connect_api::{managed::TableStatus, table_sink::TableTarget};
+use connect_api::{
+    managed::{TablePhase, TableStatus},
+    table_sink::TableTarget,
+};
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
@@ -37,6 +40,38 @@ pub(super) struct TableProgress {
     pub behind_since_ms: Option<i64>,
     /// Why the last round has failed, if that can pass by itself.
     pub outage: Option<String>,
+    pub upstream: Upstream,
+    /// Says that an option has rounded a value, since the task began or the table was copied.
+    pub rounding: Option<String>,
+}
+
+/// What is wrong with a relation before it reaches the sink.
+#[derive(Clone, Default)]
+pub(super) struct Upstream {
+    /// Why it gets no more changes.
+    pub error: Option<String>,
+    pub warnings: Vec<String>,
+}
+
+impl TableProgress {
+    fn shown(&self, now_ms: i64) -> TableStatus {
+        let mut status = self.status.clone();
+        status
+            .warnings
+            .extend(self.upstream.warnings.iter().chain(&self.rounding).cloned());
+        if let Some(error) = &self.upstream.error {
+            status.phase = TablePhase::Stopped;
+            status.error.get_or_insert_with(|| error.clone());
+        }
+
+        // A table that fails may not even have looked for changes.
+        let is_working = status.error.is_none() && self.outage.is_none();
+        let delay_ms = self
+            .behind_since_ms
+            .map(|since| u64::try_from(now_ms - since).unwrap_or(0));
+        status.delay_ms = delay_ms.or(is_working.then_some(0));
+        status
+    }
 }
 
 impl Session {
@@ -50,7 +85,7 @@ impl Session {
                     ..TableStatus::default()
                 },
                 behind_since_ms: Some(host::clock::now_ms()),
-                outage: None,
+                ..TableProgress::default()
             })
     }
 
@@ -77,17 +112,9 @@ impl Session {
     pub(super) fn report(&self) {
         let now_ms = host::clock::now_ms();
         let mut progress = Progress::default();
-        for table in self.tables.values() {
-            // A table that fails may not even have looked for changes.
-            let is_working = table.status.error.is_none() && table.outage.is_none();
-            let delay_ms = table
-                .behind_since_ms
-                .map(|since| u64::try_from(now_ms - since).unwrap_or(0));
-            progress.tables.push(TableStatus {
-                delay_ms: delay_ms.or(is_working.then_some(0)),
-                ..table.status.clone()
-            });
-        }
+        progress
+            .tables
+            .extend(self.tables.values().map(|it| it.shown(now_ms)));
         progress.lag_time = progress
             .tables
             .iter()

@@ -22,6 +22,7 @@ use crate::{
             Source, lost_tails::TailCheck, restored_topics::TopicWatch, restores::RestoreCheck,
         },
         table_sink::TableSink,
+        target_paths::TargetPaths,
         task::{Command, Context, Event, Reports, stop_requested},
         topics::Topics,
     },
@@ -152,11 +153,17 @@ impl TaskRun {
         own.extend(kept.clone());
         settings.extend(kept);
 
+        let paths = Box::pin(TargetPaths::find(shared, &settings)).await?;
+        Box::pin(paths.record(shared, &self.id.connector)).await?;
+        own.extend(paths.overrides.clone());
+        settings.extend(paths.overrides);
+
         let config = shared.parse(&settings)?;
         let context = self.context(&config, secrets, guard.clone())?;
         let task = shared.task(&settings, &own)?;
         context.metrics.health().doubtful_defaults =
             defaults::doubts(generation, &settings, shared.config.settings());
+        context.metrics.health().doubtful_paths = paths.warnings;
         context.metrics.health().step(Instant::now(), false);
 
         let protection = QueueProtection::new(shared, &settings);

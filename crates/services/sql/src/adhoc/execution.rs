@@ -1,5 +1,6 @@
 //! One execution of an ad-hoc query: the tables that its caller may see, and its limits.
 
+mod collations;
 mod copies;
 mod one_moment;
 mod origins;
@@ -659,6 +660,15 @@ impl Database for Execution {
             )?)));
         }
         Ok(Box::new(RecordScan::open(table, request, self)?))
+    }
+
+    fn collations(
+        &self,
+        table: &Table,
+        context: &postgres_wire::Context,
+    ) -> Result<Vec<Option<query::Collation>>> {
+        self.view_of(table)
+            .map_or(Ok(Vec::new()), |view| self.collations_of(view, context))
     }
 
     fn indexes(&self, table: &Table) -> Vec<Index> {

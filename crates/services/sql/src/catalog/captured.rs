@@ -10,7 +10,7 @@ use super::{
     relation::{Input, Relation, RelationId, RelationKind},
     stored_table::StoredTable,
 };
-use query::{Error, Result, SqlState};
+use query::{Collation, Error, Result, SqlState};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, sync::Arc};
@@ -24,6 +24,9 @@ const MAX_TABLES_PER_COMMAND: usize = 20;
 pub(crate) struct Captured {
     /// Why the source no longer follows it.
     pub error: Option<String>,
+    /// How its database compares its columns, by their ids.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub collations: BTreeMap<u32, Collation>,
 }
 
 /// Why a generation of a materialized view cannot follow a captured table.
@@ -125,10 +128,10 @@ impl Objects {
         }
 
         let mut kept = view.clone();
-        if let RelationKind::Table(table) = &mut kept.kind {
-            table.captured = Some(Captured {
-                error: Some("it is gone from its database".to_owned()),
-            });
+        if let RelationKind::Table(table) = &mut kept.kind
+            && let Some(captured) = &mut table.captured
+        {
+            captured.error = Some("it is gone from its database".to_owned());
         }
         self.put(kept);
     }

@@ -6,6 +6,7 @@ mod json;
 
 use super::{
     definition::Definition,
+    drift::EnumOrder,
     indexes::Index,
     objects::{Privileges, ksql_name},
     sink::SinkView,
@@ -397,6 +398,9 @@ pub(crate) struct ViewQuery {
     pub inputs: Vec<Input>,
     /// The names and values after WITH.
     pub options: Vec<(String, String)>,
+    /// The enums by which its materialized plan orders.
+    #[serde(rename = "enumOrders", default, skip_serializing_if = "Vec::is_empty")]
+    pub enum_orders: Vec<EnumOrder>,
 }
 
 impl ViewQuery {

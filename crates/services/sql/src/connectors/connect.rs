@@ -25,6 +25,7 @@ pub(crate) struct ConnectorClient<'a> {
     pub(super) worker: Worker,
     pub(super) connector: &'a ManagedConnector,
     pub(super) manifest_topic: String,
+    pub(super) cluster_id: Option<String>,
 }
 
 pub(crate) struct ManagedStatus {
@@ -32,6 +33,8 @@ pub(crate) struct ManagedStatus {
     pub state: String,
     pub error: Option<String>,
     pub tables: Vec<TableStatus>,
+    /// Those that are about no single table.
+    pub warnings: Vec<String>,
 }
 
 /// Who has the connector's name in Connect.
@@ -44,11 +47,34 @@ pub(super) enum Presence {
 
 impl ConnectorClient<'_> {
     /// Lets the connector try its settings on the other system. `targets` are a sink's tables.
-    pub(crate) async fn validate(&self, targets: &[&str]) -> Result<()> {
+    ///
+    /// Returns warnings about the tables of a sink that has its name in another cluster.
+    pub(crate) async fn validate(&self, targets: &[&str]) -> Result<Vec<String>> {
         let mut settings = self.settings();
+        let mut warnings = Vec::new();
         if self.connector.delivers_tables() {
             settings.insert(table_sink::TARGETS.to_owned(), json!(targets).to_string());
+
+            let cluster_id = self.cluster_id.clone().unwrap_or_default();
+            settings.insert(table_sink::CLUSTER.to_owned(), cluster_id);
+            for problem in self.problems(&settings).await? {
+                warnings.push(format!("the sink cannot write yet, because {problem}"));
+            }
+            if warnings.is_empty() {
+                return Ok(warnings);
+            }
+            settings.remove(table_sink::CLUSTER);
         }
+
+        let problems = self.problems(&settings).await?;
+        if problems.is_empty() {
+            return Ok(warnings);
+        }
+        let message = format!("cannot create {}: {}", self.title(), problems.join("\n"));
+        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message))
+    }
+
+    async fn problems(&self, settings: &Settings) -> Result<Vec<String>> {
         let path = format!(
             "/connector-plugins/{}/config/validate",
             settings["connector.class"]
@@ -73,11 +99,7 @@ impl ConnectorClient<'_> {
                 });
             }
         }
-        if problems.is_empty() {
-            return Ok(());
-        }
-        let message = format!("cannot create {}: {}", self.title(), problems.join("\n"));
-        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message))
+        Ok(problems)
     }
 
     /// Fails if somebody else's connector has the name.
@@ -162,6 +184,7 @@ impl ConnectorClient<'_> {
                 state: "missing".to_owned(),
                 error: Some(self.missing()),
                 tables: Vec::new(),
+                warnings: Vec::new(),
             });
         }
         serde_json::from_value(success(response)?)
@@ -307,6 +330,7 @@ impl ManagedStatus {
             state: state.to_lowercase(),
             error: reason.cloned().or(awaited),
             tables: task.tables,
+            warnings: task.warnings,
         }
     }
 }

@@ -2,7 +2,7 @@
 use super::options::invalid;
 use connect_api::{
     config_def::Settings,
-    table_sink::{EVENT_TARGET, INTERVAL, NAMESPACE, VALUES},
+    table_sink::{DECIMALS, EVENT_TARGET, INTERVAL, NAMESPACE, VALUES, ZERO_DATES},
 };
 use query::{Column, Result, Type};
 
@@ -31,6 +31,12 @@ pub(crate) fn event_settings(
 ) -> Result<Settings> {
     if settings.contains_key(GROUP) {
         return Err(invalid(format!("the sink sets {GROUP} itself")).with_hint("Leave it out."));
+    }
+    if settings.contains_key(DECIMALS) || settings.contains_key(ZERO_DATES) {
+        let message = "the options decimals and zero_dates are only for sinks of tables";
+        return Err(
+            invalid(message.to_owned()).with_hint("Round or cast the columns in the query.")
+        );
     }
     let namespace = settings.remove(NAMESPACE);
     let interval = settings.remove(INTERVAL);

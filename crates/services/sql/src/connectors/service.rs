@@ -89,6 +89,7 @@ impl ManagedConnectors {
             worker: worker.map_err(|failure| system_error(failure.message))?,
             connector,
             manifest_topic: self.manifest_topic()?,
+            cluster_id: self.applications()?.cluster().metadata().cluster_id.clone(),
         })
     }
 
@@ -103,6 +104,7 @@ impl ManagedConnectors {
                 .values()
                 .filter_map(|view| grant_on(&engine, view))
                 .collect();
+            let notices = self.notices(engine.objects(), &views);
             let relations = views
                 .into_iter()
                 .filter_map(|(name, view)| self.relation(name, view));
@@ -112,6 +114,7 @@ impl ManagedConnectors {
                     catalog_offset: 0,
                     relations: relations.collect(),
                     grants,
+                    notices,
                 },
             );
         }
@@ -304,6 +307,8 @@ async fn watch_connectors(service: Weak<ManagedConnectors>) {
         let Some(service) = service.upgrade() else {
             return;
         };
+
+        Box::pin(service.find_halted_sources()).await;
 
         // SHOW meets the same error, and reports it.
         if service.is_active()

@@ -1,14 +1,18 @@
 //! Pure: the connector behind each kind of `CREATE SINK`.
 use super::options::{Options, invalid, only_for_plain_connectors};
+use crate::catalog::relation::Relation;
 use connect_api::{
     config_def::Settings,
-    table_sink::{INTERVAL, KEY_FIELD, NAMESPACE, RECORDS, TABLE_FIELD, VALUES},
+    table_sink::{
+        DECIMALS, INTERVAL, KEY_FIELD, NAMESPACE, RECORDS, TABLE_FIELD, VALUES, ZERO_DATES,
+    },
     tables::ICEBERG_SINK,
 };
 use query::{
-    Result,
+    Result, Type,
     definition::{CreateSink, SinkInput},
 };
+use std::collections::BTreeMap;
 
 const CLASS: &str = "connector.class";
 const SYSTEMS: &str = "KAFKA, JDBC, ICEBERG, FILES, HTTP, ELASTICSEARCH, OPENSEARCH, \
@@ -68,6 +72,8 @@ pub(crate) fn sink_settings(
         })?;
         sink.fix(INTERVAL, &interval);
     }
+    sink.choice("decimals", DECIMALS, &["exact", "round", "number"])?;
+    sink.choice("zero_dates", ZERO_DATES, &["keep", "null"])?;
     let table = sink.take("table");
     if table.as_deref() == Some("") {
         return Err(invalid("the option table is empty".to_owned()));
@@ -82,6 +88,25 @@ pub(crate) fn sink_settings(
         return Err(only_for_plain_connectors(key));
     }
     Ok((settings, table))
+}
+
+/// Warns of the first decimal that becomes text in SQLite, unless the statement has chosen that.
+pub(crate) fn decimals_warning(
+    settings: &Settings,
+    inputs: &BTreeMap<&str, &Relation>,
+) -> Option<String> {
+    let url = settings.get("connection.url")?.trim_start_matches("jdbc:");
+    if !url.starts_with("sqlite:") || settings.contains_key(DECIMALS) {
+        return None;
+    }
+
+    let mut columns = inputs.values().flat_map(|it| &it.query.columns);
+    let column = columns.find(|it| it.type_oid == Type::Numeric.oid())?;
+    Some(format!(
+        "SQLite gets decimals such as {} as text, which is exact but does not compare as a \
+         number; for numbers, add the option decimals = 'number'",
+        column.name
+    ))
 }
 
 /// Whether the connector has a setting that would have no effect on tables.
@@ -307,6 +332,20 @@ impl Translation {
         if let Some(value) = self.take(option) {
             self.fix(key, &value);
         }
+    }
+
+    fn choice(&mut self, option: &'static str, key: &str, allowed: &[&str]) -> Result<()> {
+        let Some(value) = self.take(option).map(|it| it.to_lowercase()) else {
+            return Ok(());
+        };
+        if !allowed.contains(&value.as_str()) {
+            return Err(invalid(format!(
+                "{option} is {value}, and must be one of {}",
+                allowed.join(", ")
+            )));
+        }
+        self.fix(key, &value);
+        Ok(())
     }
 
     fn fix(&mut self, key: &str, value: &str) {

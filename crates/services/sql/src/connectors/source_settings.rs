@@ -1,10 +1,12 @@
 //! Pure: the connector behind `CREATE SOURCE ... FROM POSTGRES | MYSQL`.
-use super::options::Options;
+use super::options::{Options, invalid};
 use connect_api::config_def::Settings;
 use query::{
     Result,
     definition::{CreateDatabaseSource, DatabaseSystem},
 };
+
+const REPLICA_IDENTITY: &str = "mainstem.source.replica.identity";
 
 pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<Settings> {
     let mut options = Options::new(&create.options)?;
@@ -12,6 +14,7 @@ pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<
     let class = match create.system {
         DatabaseSystem::Postgres => {
             optional.push(("publication", "mainstem.source.publication"));
+            optional.push(("replica_identity", REPLICA_IDENTITY));
             "io.debezium.connector.postgresql.PostgresConnector"
         }
         DatabaseSystem::Mysql => "io.debezium.connector.mysql.MySqlConnector",
@@ -53,5 +56,19 @@ pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<
             .entry(key.to_owned())
             .or_insert_with(|| "-".to_owned());
     }
+    check_replica_identity(&settings)?;
     Ok(settings)
+}
+
+fn check_replica_identity(settings: &Settings) -> Result<()> {
+    match settings.get(REPLICA_IDENTITY).map(String::as_str) {
+        Some("full") if settings.contains_key("mainstem.source.publication") => Err(invalid(
+            "a source with the option publication alters no table".to_owned(),
+        )
+        .with_hint("Leave replica_identity out, and set it in PostgreSQL.")),
+        None | Some("keep" | "full") => Ok(()),
+        Some(other) => Err(invalid(format!(
+            "replica_identity is {other}, and must be keep or full"
+        ))),
+    }
 }

@@ -6,12 +6,15 @@ use crate::catalog::{
     stored_table::{StoredTable, TableTopics},
 };
 use parking_lot::Mutex;
-use query::Result;
-use std::{collections::BTreeMap, time::Instant};
+use query::{Result, ViewCollations};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use table::{Directory, Moment, TableId};
 
 /// The last warnings about topics of events, by the user and the topic.
 pub(crate) type EventWarnings = Mutex<BTreeMap<(Option<String>, String), (Instant, Vec<String>)>>;
+
+/// The collations of materialized views, by the catalog's offset, the view and its generation.
+type CollationCache = BTreeMap<(i64, RelationId, u64), Arc<ViewCollations>>;
 
 /// What a server knows of all database sources, by their ids.
 #[derive(Default)]
@@ -20,6 +23,9 @@ pub(crate) struct SourceTables {
     pub(super) moments: Mutex<BTreeMap<u64, Moment>>,
     /// The last attempt of this server for each outdated view.
     pub rebuilds: Mutex<BTreeMap<RelationId, Rebuild>>,
+    /// Connect's state of those whose connectors have no task.
+    pub halted: Mutex<BTreeMap<u64, String>>,
+    pub collations: Mutex<CollationCache>,
 }
 
 pub(super) struct Journal {
@@ -57,6 +63,7 @@ impl Journal {
                     }),
                     captured: Some(Captured {
                         error: state.error.clone(),
+                        collations: self.directory.collations(&state.name),
                     }),
                 };
                 self.tables.insert(state.name.clone(), table);

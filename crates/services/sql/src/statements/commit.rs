@@ -245,6 +245,8 @@ pub(crate) fn define(
     if view.is_frozen_table() {
         // A table keeps its rows, whatever becomes of the relations that they came from.
         view.query.inputs.clear();
+    } else {
+        view.query.enum_orders = scope.objects().enum_orders(&view, &compiled.enum_orders);
     }
 
     let generation = |view: &Relation| Some(view.definition()?.generation);

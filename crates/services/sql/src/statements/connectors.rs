@@ -123,6 +123,7 @@ pub(super) fn sinks(scope: &Scope<'_>) -> Result<Rows> {
             mut state,
             error,
             tables,
+            ..
         } = visible_status(scope, sink)?;
         let has_phase = |phase| tables.iter().any(|it| it.phase == phase);
         if state == "running" && has_phase(TablePhase::Stopped) {
@@ -384,6 +385,7 @@ fn visible_status(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<Man
         state: "unknown".to_owned(),
         error: Some(error.message().to_owned()),
         tables: Vec::new(),
+        warnings: Vec::new(),
     });
     if let Some(view) = connector.own_view() {
         add_view_status(scope, &scope.objects().relations[&view], &mut status)?;

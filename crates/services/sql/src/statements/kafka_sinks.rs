@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     catalog::{relation::Relation, sink::KAFKA},
-    connectors::connect::ManagedStatus,
+    connectors::{connect::ManagedStatus, upstream::HIDDEN_WARNING},
     views::status::ViewStatus,
 };
 use postgres_wire::PUBLIC;
@@ -34,7 +34,7 @@ pub(super) fn list(scope: &Scope<'_>) -> Result<Vec<Vec<String>>> {
             state(&status),
             owner(&view.privileges),
             status.delay_ms.to_string(),
-            message(status),
+            message(scope, view, status)?,
         ]);
     }
     Ok(rows)
@@ -49,7 +49,7 @@ pub(super) fn topic_row(scope: &Scope<'_>, view: &Relation) -> Result<Vec<String
         state(&status),
         events.unwrap_or_default(),
         status.delay_ms.to_string(),
-        message(status),
+        message(scope, view, status)?,
     ])
 }
 
@@ -73,7 +73,7 @@ pub(super) fn add_view_status(
     if whole.state == "running" && view.definition().is_some() {
         whole.state = state(&status);
     }
-    let message = Some(message(status)).filter(|it| !it.is_empty());
+    let message = Some(message(scope, view, status)?).filter(|it| !it.is_empty());
     whole.error = whole.error.take().or(message);
     Ok(())
 }
@@ -93,11 +93,24 @@ fn state(status: &ViewStatus) -> String {
     .to_lowercase()
 }
 
-fn message(status: ViewStatus) -> String {
-    match (status.error, status.rejected_rows, status.failing_rows) {
+fn message(scope: &Scope<'_>, view: &Relation, status: ViewStatus) -> Result<String> {
+    let own = match (status.error, status.rejected_rows, status.failing_rows) {
         (Some(error), ..) => error,
         (None, count @ 1.., _) => format!("rejected rows: {count}"),
         (None, _, count @ 1..) => format!("failing rows: {count}"),
         _ => String::new(),
+    };
+
+    let mut parts = Vec::from_iter(Some(own).filter(|it| !it.is_empty()));
+    let upstream = scope
+        .client
+        .adhoc
+        .connectors
+        .upstream_warnings(scope.objects(), view);
+    if upstream.is_empty() || scope.execution.roles_as_owner(view)?.is_some() {
+        parts.extend(upstream);
+    } else {
+        parts.push(HIDDEN_WARNING.to_owned());
     }
+    Ok(parts.join("; "))
 }

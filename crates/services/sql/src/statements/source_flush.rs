@@ -31,6 +31,13 @@ pub(super) fn await_created(client: &Client, changes: &[ConnectorChange]) -> Res
             ));
         })?;
 
+        for warning in connectors::status(client, source)
+            .into_iter()
+            .flat_map(|it| it.warnings)
+        {
+            client.warn(warning);
+        }
+
         let engine = client.adhoc.engine.current();
         for (view, table) in engine
             .objects()
@@ -124,6 +131,13 @@ pub(super) fn flush(client: &Client, only: Option<&Relation>) -> Result<()> {
 
 pub(crate) fn flush_source(client: &Client, source: &ManagedConnector) -> Result<()> {
     connectors::ask(client, source, TableAction::Flush, None)?;
+    client
+        .adhoc
+        .connectors
+        .sources
+        .halted
+        .lock()
+        .remove(&source.id);
     connectors::follow(client, source)
 }
 
@@ -151,12 +165,14 @@ fn awaits_rebuild(client: &Client, id: RelationId) -> bool {
 }
 
 pub(super) fn is_outdated(objects: &Objects, view: &Relation) -> bool {
-    view.definition().is_some_and(|it| objects.is_outdated(it))
+    view.definition()
+        .is_some_and(|it| objects.is_outdated(it) || objects.has_old_enum_order(&view.query))
 }
 
 pub(super) fn is_being_replaced(objects: &Objects, view: &Relation) -> bool {
-    view.replacement()
-        .is_some_and(|it| !objects.is_outdated(&it.definition))
+    view.replacement().is_some_and(|it| {
+        !objects.is_outdated(&it.definition) && !objects.has_old_enum_order(&it.query)
+    })
 }
 
 pub(super) fn table_versions(objects: &Objects, view: &Relation) -> Vec<(TableId, u32)> {

@@ -202,6 +202,7 @@ impl<'a> Feed<'a> {
         };
 
         let mut warnings = snapshot.warnings;
+        warnings.extend(self.subscriber.upstream_warnings());
         warnings.extend(self.subscriber.warning_of(&self.bad_records));
         self.subscriber.warnings.push_new(&warnings, &self.warnings);
         self.warnings = warnings;

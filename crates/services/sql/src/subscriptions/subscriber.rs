@@ -7,6 +7,7 @@ use crate::{
     },
     catalog::relation::Relation,
     cluster::brokers::system_error,
+    connectors::upstream::HIDDEN_WARNING,
     relations::sources::{
         copy::row_definition,
         decoder::{BadRecords, SourceDecoder},
@@ -145,6 +146,19 @@ impl Subscriber {
 
         let sent = self.control.wait(self.rows.send(Ok(row)))?;
         sent.map_err(|_| client_has_left())
+    }
+
+    /// Says why the rows may differ from the databases that they come from.
+    pub(super) fn upstream_warnings(&self) -> Vec<String> {
+        let engine = self.adhoc.engine.current();
+        let objects = engine.objects();
+        let view = objects.relations.get(&self.view.id).unwrap_or(&self.view);
+
+        let warnings = self.adhoc.connectors.upstream_warnings(objects, view);
+        if !warnings.is_empty() && self.control.hides_records.load(Relaxed) {
+            return vec![HIDDEN_WARNING.to_owned()];
+        }
+        Vec::from_iter(warnings)
     }
 
     /// Returns the warnings about the records that a decoder has read so far.

@@ -193,6 +193,12 @@ impl MaterializedViews {
             .ok_or_else(gone)
     }
 
+    /// Whether a view has failed, or one that it reads.
+    pub(crate) fn has_stopped(&self, view: &Definition) -> bool {
+        self.known(view)
+            .is_some_and(|it| it.failure().is_some() || self.check_upstream(&it.view).is_err())
+    }
+
     /// Fails if a view does not run that this one reads, directly or through others.
     pub(super) fn check_upstream(&self, view: &Arc<Definition>) -> Result<()> {
         let mut seen = BTreeSet::new();

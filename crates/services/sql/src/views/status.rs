@@ -283,7 +283,18 @@ impl MaterializedViews {
                     Some("[hidden]; the reason needs Read on the view and its sources".to_owned());
             }
 
+            let objects = engine.objects();
+            let own = objects.writers_of(&view.topic).filter(|it| {
+                it.definition()
+                    .is_some_and(|it| it.is_same_generation(view))
+            });
+            let behind = objects.with_inputs(own.map(|it| &**it).collect());
+            let drift = Vec::from_iter(behind.values().flat_map(|it| objects.drift_of(it)));
+
             let mut entry = json!(status);
+            if !drift.is_empty() && !access.caller.has(&rights).await?.contains(&false) {
+                entry["drift"] = json!(drift);
+            }
             entry["name"] = json!(wanted.name);
             entry["kind"] = json!(wanted.kind.noun());
             entry["topic"] = json!(view.topic);

@@ -1,7 +1,10 @@
 //! Tells a statement why rows that come from a database or a topic may differ from it, also behind views.
 
 use super::Execution;
-use crate::catalog::{definition::ViewSource, relation::Target, source::Envelope};
+use crate::{
+    catalog::{definition::ViewSource, relation::Target, source::Envelope},
+    connectors::upstream::HIDDEN_WARNING,
+};
 use query::Result;
 use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed};
 
@@ -19,9 +22,7 @@ impl Execution {
         let mut warnings = BTreeSet::new();
         let mut event_topics = BTreeSet::new();
         for view in views.values() {
-            if let Some(source) = objects.database_source(&view.schema) {
-                warnings.extend(connectors.table_warnings(source, view));
-            }
+            warnings.extend(connectors.own_warnings(objects, view));
             for input in view.definition().iter().flat_map(|it| &it.sources) {
                 if let ViewSource::Topic(source) = input {
                     self.warn_of_running_findings(source)?;
@@ -54,9 +55,7 @@ impl Execution {
             );
         }
         if !warnings.is_empty() && self.control.hides_records.load(Relaxed) {
-            warnings =
-                ["the rows may differ from their database; the view's owner sees why".to_owned()]
-                    .into();
+            warnings = [HIDDEN_WARNING.to_owned()].into();
         }
         for warning in warnings {
             self.control.warnings.push(warning);

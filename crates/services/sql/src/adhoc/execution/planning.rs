@@ -13,7 +13,7 @@ use crate::{
 use incremental::{PlanOptions, Plans, ViewPlan};
 use postgres_wire::{Context, codes, shifted, system_table, without_offset};
 use query::{
-    Catalog, Column, Error, Options, Result, SqlState, Table, Type, Zone,
+    Catalog, Collation, Column, Error, Options, Result, SqlState, Table, Type, Zone,
     definition::{CreateView, Kind, Name, SqlFunction},
 };
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
@@ -25,6 +25,8 @@ pub(crate) struct CompiledView {
     /// See [`Plans::earlier`].
     pub earlier_plans: Vec<ViewPlan>,
     pub sources: Vec<ViewSource>,
+    /// The lists of labels by which it orders.
+    pub enum_orders: Vec<Vec<String>>,
 }
 
 /// A catalog that notes what each name of a query means.
@@ -75,6 +77,10 @@ impl Catalog for PlanningCatalog<'_> {
 
     fn note_streaming_call(&self, name: &str) {
         self.context.note_streaming_call(name);
+    }
+
+    fn collations(&self, table: &Table) -> Result<Vec<Option<Collation>>> {
+        self.context.collations(table)
     }
 
     fn event_time(&self, table: &Table) -> Option<usize> {
@@ -130,6 +136,7 @@ impl Execution {
             columns: named_columns(statement.columns(), &create.columns)?,
             inputs,
             options: create.options.clone(),
+            enum_orders: Vec::new(),
         })
     }
 
@@ -238,6 +245,7 @@ impl Execution {
             plan,
             earlier_plans,
             sources,
+            enum_orders: self.bind_collations(view, context)?.enum_orders,
         })
     }
 

@@ -10,7 +10,7 @@ use crate::{
     connectors::{
         clause::{options_clause, source_clause},
         options::plain_secrets,
-        sink_settings::{feeds_source, share_place, sink_settings},
+        sink_settings::{decimals_warning, feeds_source, share_place, sink_settings},
         source_settings::source_settings,
     },
     engine::object_changes::missing_schema,
@@ -328,9 +328,13 @@ impl Editor<'_> {
         {
             client.control.wait(remote.check_name())??;
         }
-        client
-            .control
-            .wait(remote.validate(&Vec::from_iter(inputs.into_keys())))??;
+        if connector.delivers_tables() {
+            self.warnings
+                .extend(decimals_warning(&connector.settings, &inputs));
+        }
+        let targets = Vec::from_iter(inputs.into_keys());
+        self.warnings
+            .extend(client.control.wait(remote.validate(&targets))??);
 
         let message = format!(
             "Created the {} {}.",

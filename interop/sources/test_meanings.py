@@ -1,0 +1,220 @@
+"""A query of a source's table gives its database's result, or says why it may not."""
+
+import contextlib
+
+import psycopg
+import pytest
+from stage import assert_same
+
+from suitekit.servers import folder
+from suitekit.waiting import until, until_matches
+from suitekit.web import fetch
+
+TICKETS = """
+    CREATE TYPE rank AS ENUM ('low', 'medium', 'high');
+    CREATE TABLE t (id int PRIMARY KEY, p rank, q rank, tags rank[]);
+    INSERT INTO t VALUES (1, 'low', 'high', '{high,low}'), (2, 'medium', 'low', '{medium}'),
+        (3, 'high', 'medium', NULL), (4, NULL, 'low', NULL), (5, 'high', 'high', NULL)
+"""
+# `@` stands for the source's schema.
+ENUM_QUERIES = [
+    "SELECT id, p >= 'high' a, p < q b, p BETWEEN 'low' AND 'medium' c FROM @t ORDER BY id",
+    "SELECT id, p FROM @t ORDER BY p DESC NULLS LAST, id LIMIT 3",
+    "SELECT p::text AS label FROM @t ORDER BY p LIMIT 2",
+    "SELECT p, upper(p::text), p::text < 'low' AS a FROM @t ORDER BY p::text LIMIT 1",
+    "SELECT q, min(p), max(p), count(*) FROM @t GROUP BY q HAVING max(p) > 'low' ORDER BY 1",
+    "SELECT id, greatest(p, q), least(p, 'medium'), (p, id) < (q, 9) a FROM @t ORDER BY id",
+    "SELECT array_agg(id ORDER BY p, id) a, array_agg(DISTINCT q) b FROM @t",
+    "SELECT percentile_disc(0.1) WITHIN GROUP (ORDER BY p), mode() WITHIN GROUP (ORDER BY q) FROM @t",
+    "SELECT id, rank() OVER (ORDER BY p), max(q) OVER (ORDER BY id DESC) FROM @t ORDER BY id",
+    "SELECT DISTINCT ON (q) q, id FROM @t ORDER BY q, p, id",
+    "SELECT DISTINCT q FROM @t ORDER BY q LIMIT 2",
+    "WITH a AS (SELECT p FROM @t UNION SELECT q FROM @t) SELECT p FROM a ORDER BY p LIMIT 2",
+    "SELECT max(coalesce(p, 'low')), min(CASE WHEN id > 1 THEN p ELSE 'high' END) FROM @t",
+    "SELECT id FROM @t WHERE p > (SELECT min(q) FROM @t) ORDER BY id",
+    "SELECT id FROM @t WHERE p >= ALL (SELECT q FROM @t) ORDER BY id",
+    "SELECT max(p) FROM @t a JOIN @t b USING (p) WHERE p IN ('low', 'high')",
+    "SELECT max(tag), min(tags[1]) FROM @t, unnest(tags) tag",
+]
+DIFFERS = "may differ from the database's"
+
+
+def here(source, query):
+    return query.replace("@", f"{source.name}.")
+
+
+def there(source, query):
+    return source.run(query.replace("@", ""))
+
+
+def materialize(source, name, query):
+    view = f"{source.name}_{name}"
+    source.platform.run(f"CREATE OR REPLACE MATERIALIZED VIEW {view} AS {here(source, query)}")
+    return view
+
+
+def test_enums_order_as_in_postgres(pg):
+    pg.run(TICKETS)
+    pg.create()
+    for number, query in enumerate(ENUM_QUERIES):
+        print(query)
+        assert pg.platform.run(here(pg, query)) == there(pg, query)
+        assert not pg.platform.warnings(here(pg, query))
+        view = materialize(pg, number, query)
+        assert_same(pg.platform.run(f"TABLE {view}"), there(pg, query))
+
+    as_text = here(pg, "SELECT pg_typeof(p)::text, length(p) FROM @t WHERE p > 'm'")
+    assert pg.platform.run(as_text) == [("text", "6")]
+    assert DIFFERS in pg.platform.warnings(as_text)
+
+
+def test_a_new_label_reaches_views_and_prepared_queries(pg):
+    pg.run(TICKETS)
+    pg.create()
+    inner = materialize(pg, "inner", "SELECT id, p FROM @t")
+    outer = materialize(pg, "outer", f"SELECT min(p), max(p) FROM {inner}")
+
+    with psycopg.connect(pg.platform.url, autocommit=True, prepare_threshold=0) as connection:
+        count = f"SELECT count(*) FROM {inner} WHERE p < %s"
+        assert connection.execute(count, ["high"]).fetchone() == (2,)
+        pg.run("ALTER TYPE rank ADD VALUE 'none' BEFORE 'low'")
+        pg.run("INSERT INTO t VALUES (6, 'none')")
+        pg.flush()
+        assert connection.execute(count, ["high"]).fetchone() == (3,)
+    assert pg.platform.run(f"TABLE {outer}") == [("none", "high")]
+    assert not pg.platform.warnings(f"TABLE {outer}")
+
+
+def test_mysql_sorts_enums_and_compares_them_as_text(maria):
+    maria.run("CREATE TABLE t (id int PRIMARY KEY, p enum('low', 'it''s, so', 'high'))")
+    maria.run("INSERT INTO t VALUES (1, 3), (2, 1), (3, 2)")
+    maria.create()
+    for query in [
+        "SELECT id, p FROM @t ORDER BY p",
+        "SELECT max(p), count(*) FROM @t WHERE p >= 'high'",
+    ]:
+        assert maria.platform.run(here(maria, query)) == there(maria, query)
+
+
+def check_warnings(source, warned, silent):
+    source.create()
+    for query in warned + silent:
+        assert (DIFFERS in source.platform.warnings(here(source, query))) == (query in warned), (
+            query
+        )
+
+
+def test_other_comparisons_of_postgres_warn(pg):
+    pg.run("""CREATE EXTENSION citext; CREATE TABLE t (id int PRIMARY KEY, mail citext, price money,
+        host inet, name text COLLATE "en-x-icu", code varchar(9))""")
+    warned = ["count(DISTINCT mail)", "max(price)", "min(host)", "name < 'b'", "mail LIKE 'a%'"]
+    silent = [
+        "*",
+        "lower(mail) = 'a'",
+        "name = 'a'",
+        'max(name COLLATE "C")',
+        "max(code)",
+        "max(id)",
+    ]
+    check_warnings(pg, *([f"SELECT {it} FROM @t" for it in each] for each in (warned, silent)))
+
+
+def test_collations_of_mysql_warn(maria):
+    maria.run(
+        "CREATE TABLE t (id int PRIMARY KEY, code varchar(9), exact text COLLATE utf8mb4_bin)"
+    )
+    warned = [
+        "CREATE MATERIALIZED VIEW codes AS SELECT code FROM @t a JOIN @t b USING (code)",
+        "SELECT DISTINCT code FROM codes",
+        "SELECT count(*) FROM @t GROUP BY trim(code)",
+        "SELECT id FROM @t WHERE code IN ('a', 'b')",
+    ]
+    silent = ["TABLE codes", "SELECT max(exact) FROM @t WHERE code::text = 'a'"]
+    check_warnings(maria, warned, silent)
+
+
+@pytest.fixture
+def total(pg):
+    """A view with a sink of its name. The sinks `_all` and `_topic` read the table."""
+    pg.run(
+        "CREATE TABLE t (id int PRIMARY KEY, amount int, wider int); INSERT INTO t VALUES (1, 5, 6)"
+    )
+    pg.create()
+    view = materialize(pg, "total", "SELECT id, sum(amount) FROM @t GROUP BY id")
+    for sink, rows in [(view, view), (f"{view}_all", f"SCHEMA {pg.name}")]:
+        pg.platform.run(f"CREATE SINK {sink} FROM {rows} INTO JDBC (url = 'sqlite:{folder()}/db')")
+        pg.platform.run(f"CHECK SINK {sink}")
+    pg.platform.run(f"CREATE SINK {view}_topic FROM {view} INTO KAFKA (topic = '{view}_topic')")
+    return view
+
+
+@contextlib.contextmanager
+def all_readers_learn(sql, view, text):
+    notices = []
+    with psycopg.connect(sql.url, autocommit=True) as connection:
+        connection.add_notice_handler(lambda it: notices.append(it.message_primary))
+        with contextlib.closing(
+            connection.cursor().stream(f"SUBSCRIBE {view} WITH (progress)")
+        ) as rows:
+            next(rows)
+            yield
+            until("a notice", lambda: next(rows) and text in str(notices))
+
+    assert text in sql.warnings(f"TABLE {view}")
+    for statement in [f"CHECK SINK {view}", f"SHOW SINK {view}", f"SHOW SINK {view}_topic"]:
+        assert text in str(sql.run(statement)), statement
+
+
+def test_a_replaced_column_reaches_all_readers(pg, total):
+    other = materialize(pg, "other", "SELECT count(*) FROM @t")
+    with all_readers_learn(pg.platform, total, "still reads the column"):
+        pg.run("ALTER TABLE t RENAME amount TO old; ALTER TABLE t RENAME wider TO amount")
+        pg.flush()
+    assert not pg.platform.warnings(f"TABLE {other}")
+    findings = pg.platform.addresses["console"] + "/api/findings"
+    until_matches(lambda: fetch(findings), "differs from its statement")
+
+    materialize(pg, "total", "SELECT id, sum(amount) FROM @t GROUP BY id")
+    pg.flush()
+    assert pg.platform.run(f"TABLE {total}") == [("1", "6")]
+    assert pg.platform.run(f"CHECK SINK {total}")[0][-1] == ""
+
+
+@pytest.mark.parametrize(("action", "text"), [("pause", "is paused"), ("stop", "has stopped")])
+def test_a_halted_source_reaches_all_readers(pg, total, action, text):
+    connector = f"{pg.platform.addresses['connect']}/connectors/{pg.name}-source"
+    with all_readers_learn(pg.platform, total, text):
+        fetch(f"{connector}/{action}", method="PUT")
+    until_matches(lambda: pg.platform.run(f"SHOW SINK {total}_all"), text)
+
+    fetch(f"{connector}/resume", method="PUT")
+    until("no warning", lambda: not pg.platform.warnings(f"TABLE {total}"))
+    until("no message", lambda: not pg.platform.run(f"SHOW SINK {total}")[0][-1])
+
+
+def test_a_stopped_view_stops_its_sink(pg, total):
+    pg.run("ALTER TABLE t DROP amount; INSERT INTO t VALUES (2, 1)")
+    until_matches(lambda: pg.platform.run(f"SHOW SINK {total}"), "does not run")
+    [(_, state, _, delay, _)] = pg.platform.run(f"SHOW SINK {total}")
+    assert (state, delay) == ("stopped", "")
+    assert pg.platform.run(f"CHECK SINK {total}")[0][1] == "error"
+
+    materialize(pg, "total", "SELECT id, sum(wider) FROM @t GROUP BY id")
+    until_matches(lambda: pg.platform.run(f"CHECK SINK {total}"), "equal")
+
+
+def test_values_of_mysql_that_postgres_lacks_are_named(maria, pg):
+    maria.run(
+        r"CREATE TABLE t (id int PRIMARY KEY, v text, d date); INSERT INTO t VALUES (7, 'a\0', '2024-00-00')"
+    )
+    url = maria.server.url(maria.name)
+    statement = maria.statement().replace(url, url + "?zeroDateTimeBehavior=convertToNull")
+    maria.platform.run(statement)
+    until_matches(maria.platform.doctor, "zero_dates = 'null'")
+
+    into = f"JDBC (url = '{pg.server.url(pg.name)}', zero_dates = 'null')"
+    maria.platform.run(f"CREATE SINK odd FROM SCHEMA {maria.name} INTO {into}")
+    error = maria.platform.run("CHECK SINK odd")[0][-1]
+    assert "NUL in v" in error and "id = 7" in error
+    maria.run("UPDATE t SET v = 'a'")
+    until_matches(lambda: pg.run("TABLE t"), [("7", "a", None)])
