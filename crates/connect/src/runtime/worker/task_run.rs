@@ -23,6 +23,7 @@ use crate::{
         },
         sql_events,
         table_sink::TableSink,
+        target_paths::TargetPaths,
         task::{Command, Context, Event, Reports, stop_requested},
         topics::Topics,
     },
@@ -153,11 +154,17 @@ impl TaskRun {
         own.extend(kept.clone());
         settings.extend(kept);
 
+        let paths = Box::pin(TargetPaths::find(shared, &settings)).await?;
+        Box::pin(paths.record(shared, &self.id.connector)).await?;
+        own.extend(paths.overrides.clone());
+        settings.extend(paths.overrides);
+
         let config = shared.parse(&settings)?;
         let context = self.context(&config, secrets, guard.clone())?;
         let task = shared.task(&settings, &own)?;
         context.metrics.health().doubtful_defaults =
             defaults::doubts(generation, &settings, shared.config.settings());
+        context.metrics.health().doubtful_paths = paths.warnings;
         context.metrics.health().step(Instant::now(), false);
 
         let protection = QueueProtection::new(shared, &settings);

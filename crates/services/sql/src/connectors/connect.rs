@@ -25,6 +25,7 @@ pub(crate) struct ConnectorClient<'a> {
     pub(super) worker: Worker,
     pub(super) connector: &'a ManagedConnector,
     pub(super) manifest_topic: String,
+    pub(super) cluster_id: Option<String>,
 }
 
 #[derive(Default)]
@@ -36,6 +37,8 @@ pub(crate) struct ManagedStatus {
     pub tables: Vec<TableStatus>,
     /// Only the SQL server knows that of a sink of events.
     pub event_delay_ms: Option<u64>,
+    /// Those that are about no single table.
+    pub warnings: Vec<String>,
 }
 
 /// Who has the connector's name in Connect.
@@ -48,11 +51,34 @@ pub(super) enum Presence {
 
 impl ConnectorClient<'_> {
     /// Lets the connector try its settings on the other system. `targets` are a sink's tables.
-    pub(crate) async fn validate(&self, targets: &[&str]) -> Result<()> {
+    ///
+    /// Returns warnings about the tables of a sink that has its name in another cluster.
+    pub(crate) async fn validate(&self, targets: &[&str]) -> Result<Vec<String>> {
         let mut settings = self.settings();
+        let mut warnings = Vec::new();
         if self.connector.delivers_tables() {
             settings.insert(table_sink::TARGETS.to_owned(), json!(targets).to_string());
+
+            let cluster_id = self.cluster_id.clone().unwrap_or_default();
+            settings.insert(table_sink::CLUSTER.to_owned(), cluster_id);
+            for problem in self.problems(&settings).await? {
+                warnings.push(format!("the sink cannot write yet, because {problem}"));
+            }
+            if warnings.is_empty() {
+                return Ok(warnings);
+            }
+            settings.remove(table_sink::CLUSTER);
         }
+
+        let problems = self.problems(&settings).await?;
+        if problems.is_empty() {
+            return Ok(warnings);
+        }
+        let message = format!("cannot create {}: {}", self.title(), problems.join("\n"));
+        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message))
+    }
+
+    async fn problems(&self, settings: &Settings) -> Result<Vec<String>> {
         let path = format!(
             "/connector-plugins/{}/config/validate",
             settings["connector.class"]
@@ -77,11 +103,7 @@ impl ConnectorClient<'_> {
                 });
             }
         }
-        if problems.is_empty() {
-            return Ok(());
-        }
-        let message = format!("cannot create {}: {}", self.title(), problems.join("\n"));
-        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message))
+        Ok(problems)
     }
 
     /// Fails if somebody else's connector has the name.
@@ -337,6 +359,7 @@ impl ManagedStatus {
             error: reason.cloned().or(awaited),
             tables: task.tables,
             event_delay_ms: None,
+            warnings: task.warnings,
         }
     }
 }

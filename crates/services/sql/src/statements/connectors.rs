@@ -140,6 +140,7 @@ pub(super) fn sinks(scope: &Scope<'_>) -> Result<Rows> {
             error,
             tables,
             event_delay_ms,
+            ..
         } = visible_status(scope, sink)?;
         let has_phase = |phase| tables.iter().any(|it| it.phase == phase);
         if state == "running" && has_phase(TablePhase::Stopped) {
