@@ -14,6 +14,7 @@ pub(crate) mod context;
 pub(crate) mod copy;
 pub(crate) mod creation;
 mod delivery;
+mod delivery_status;
 pub(crate) mod derived_topics;
 mod event_time;
 mod failing_row;

@@ -1,50 +1,26 @@
 //! Follows how far the connector of a sink has delivered the events of its topic.
-use super::{
-    context::ViewContext, generation::Generation, progress::Progress, service::MaterializedViews,
-};
+use super::{context::ViewContext, progress::Progress};
 use crate::{
     catalog::definition::Definition,
-    cluster::brokers::{Offsets, ends, has_unread_records, system_error, topic_id},
+    cluster::brokers::{Offsets, ends, has_unread_records, system_error},
 };
 use client::admin::IsolationLevel;
+use parking_lot::Mutex;
 use query::Result;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 const TRIM_INTERVAL: Duration = Duration::from_secs(15);
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl MaterializedViews {
-    /// Returns the ends of the events that a sink has given to its connector so far.
-    pub(crate) async fn written_events(&self, view: &Definition) -> Result<Offsets> {
-        written(&self.context, view).await
-    }
-
-    /// Whether the target has all events before these ends.
-    pub(crate) async fn has_delivered(&self, view: &Definition, ends: &Offsets) -> Result<bool> {
-        has_delivered(&self.context, view, ends).await
-    }
-
-    /// Whether dropping a sink would delete events that its target lacks.
-    pub(super) async fn has_waiting_events(&self, view: &Definition) -> Result<bool> {
-        let context = &self.context;
-        if group_of(view).is_none() || topic_id(context.cluster(), &view.topic).await?.is_none() {
-            return Ok(false);
-        }
-        Ok(!has_delivered(context, view, &written(context, view).await?).await?)
-    }
-
-    /// Returns for how long, at least, an event has waited for the connector, if the brokers tell.
-    pub(crate) async fn delivery_delay(&self, view: &Definition) -> Option<Duration> {
-        let generation = self.current(view).ok()?;
-        let measured = Box::pin(measure_delay(&self.context, &generation));
-        timeout(LOOKUP_TIMEOUT, measured).await.ok()?.ok()
-    }
-}
+/// Ends of the topic, and when this server has seen them.
+pub(super) type DeliveryBacklog = Mutex<Option<(Offsets, Instant)>>;
 
 /// Deletes the events that the connector has delivered. Never returns.
-pub(super) async fn keep_trimming(context: &ViewContext, generation: &Generation) {
-    let view = &*generation.view;
+pub(super) async fn keep_trimming(
+    context: &ViewContext,
+    view: &Definition,
+    backlog: &DeliveryBacklog,
+) {
     let Some(group) = group_of(view) else {
         return std::future::pending().await;
     };
@@ -68,7 +44,7 @@ pub(super) async fn keep_trimming(context: &ViewContext, generation: &Generation
         delivered.retain(|at, _| *at.topic == *view.topic);
 
         // A delay must also count while nobody asks for it.
-        if let Err(error) = measure_delay(context, generation).await {
+        if let Err(error) = measure_delay(context, view, backlog).await {
             tracing::debug!("cannot measure the delay of {group}: {error}");
         }
     }
@@ -82,20 +58,24 @@ async fn trim(context: &ViewContext, before: &Offsets) -> Result<()> {
 }
 
 /// Events keep their own timestamps, so only earlier looks at the topic tell their age.
-async fn measure_delay(context: &ViewContext, generation: &Generation) -> Result<Duration> {
-    let last_look = generation.delivery_backlog.lock().clone();
+pub(super) async fn measure_delay(
+    context: &ViewContext,
+    view: &Definition,
+    backlog: &DeliveryBacklog,
+) -> Result<Duration> {
+    let last_look = backlog.lock().clone();
     if let Some((ends, seen)) = last_look
-        && !has_delivered(context, &generation.view, &ends).await?
+        && !has_delivered(context, view, &ends).await?
     {
         return Ok(seen.elapsed());
     }
 
-    let ends = written(context, &generation.view).await?;
-    *generation.delivery_backlog.lock() = Some((ends, Instant::now()));
+    let ends = written(context, view).await?;
+    *backlog.lock() = Some((ends, Instant::now()));
     Ok(Duration::ZERO)
 }
 
-async fn written(context: &ViewContext, view: &Definition) -> Result<Offsets> {
+pub(super) async fn written(context: &ViewContext, view: &Definition) -> Result<Offsets> {
     ends(
         context.cluster(),
         &[&view.topic],
@@ -104,7 +84,11 @@ async fn written(context: &ViewContext, view: &Definition) -> Result<Offsets> {
     .await
 }
 
-async fn has_delivered(context: &ViewContext, view: &Definition, ends: &Offsets) -> Result<bool> {
+pub(super) async fn has_delivered(
+    context: &ViewContext,
+    view: &Definition,
+    ends: &Offsets,
+) -> Result<bool> {
     let Some(group) = group_of(view) else {
         return Ok(true);
     };
@@ -113,7 +97,7 @@ async fn has_delivered(context: &ViewContext, view: &Definition, ends: &Offsets)
 }
 
 /// Returns the consumer group of its connector, if it gives events to one.
-fn group_of(view: &Definition) -> Option<String> {
+pub(super) fn group_of(view: &Definition) -> Option<String> {
     let connector = view.connector.as_ref().filter(|_| view.plan.emits())?;
     Some(format!("connect-{connector}"))
 }

@@ -3,7 +3,7 @@ use super::{
     awaited_moment::AwaitedMoment,
     connector_feed,
     context::{SUSPENSION_MS, ViewContext, namespace},
-    delivery,
+    delivery::{self, DeliveryBacklog},
     fencing::{delete_kept_topics, delete_topics, retire, take_over},
     handover::until_drained_is,
     launch::launch,
@@ -74,7 +74,7 @@ pub(super) struct Generation {
     /// Ends of its sources that it had not reached at some moment.
     pub backlog: Mutex<Option<(Offsets, Instant)>>,
     /// The same for the connector that reads its topic.
-    pub delivery_backlog: Mutex<Option<(Offsets, Instant)>>,
+    pub delivery_backlog: DeliveryBacklog,
     /// What statements that also read other views have waited for.
     pub awaited: Mutex<AwaitedMoment>,
 }
@@ -221,6 +221,7 @@ impl Generation {
 
         let mut outcome = Ok(());
         let new_limits = output_limits::until_changed(&self.context, &wanted.definition, limits);
+        let trimming = delivery::keep_trimming(&self.context, &self.view, &self.delivery_backlog);
         let end = async {
             tokio::select! {
                 () = until_outdated(targets.clone(), wanted) => {}
@@ -228,7 +229,7 @@ impl Generation {
                 () = Box::pin(provide_log(&self.context, &wanted.definition, &gate)) => {}
                 () = Box::pin(sink_retention::keep_removing(&self.context, wanted)) => {}
                 () = Box::pin(new_limits) => {}
-                () = Box::pin(delivery::keep_trimming(&self.context, self)) => {}
+                () = Box::pin(trimming) => {}
                 () = self.report_recovery(&handle) => {}
                 () = Box::pin(keep_current(&self.context, &self.view, &horizon)) => {}
                 ended = Box::pin(self.publish(wanted, targets.clone(), &gate)) => outcome = ended,
