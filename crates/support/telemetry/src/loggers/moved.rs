@@ -32,6 +32,7 @@ const MOVED: &[(&str, &str)] = &[
     ("mainstem_sql::reading::watermarks", "mainstem_sql::server::watermarks"),
     ("mainstem_sql::reading::workers", "mainstem_sql::server::select::workers"),
     ("mainstem_sql::runtime::processing_log", "mainstem_sql::server::processing_log"),
+    ("mainstem_sql::runtime::result_retention", "mainstem_sql::server::retention"),
     ("mainstem_sql::runtime::storage", "mainstem_sql::server::storage"),
     ("mainstem_sql::tables::reader", "mainstem_sql::server::tables"),
     ("mainstem_sql::tables::views::follower", "mainstem_sql::server::views::follower"),
