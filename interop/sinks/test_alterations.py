@@ -105,7 +105,8 @@ def test_indexes_views_triggers_and_columns_stay(dev, target, name, migrate):
     ]:
         assert migrate(statement) == "equal", statement
         assert f"{name}_mine" in indexes(target, name), statement
-    assert message(dev, name) == ""
+    assert "did not fit" not in message(dev, name)
+    assert message(dev, name).count("others have added (note)") == 1
     assert [row["note"] for row in target.read(name)] == ["a,(b"] * 4
     assert len(target.read(f"{name}_view")) == 4
     assert target.query(f"SELECT id FROM {name}_log WHERE id = 7")

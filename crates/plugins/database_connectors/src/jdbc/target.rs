@@ -334,7 +334,7 @@ impl Connection {
     /// Alters the table, unless that must wait for a copy. If it needs one, it has no bookmark.
     async fn open_own(
         &mut self,
-        state: State,
+        mut state: State,
         layout: &TableLayout,
         table: Table,
     ) -> Result<Round> {
@@ -351,6 +351,9 @@ impl Connection {
 
         let types = self.present_types(layout).await?;
         let migration = Migration::plan(&self.sql, &state, layout, &table, &types);
+        if !migration.keeps_rows {
+            state.note_refill(&table);
+        }
         if migration.needs_staged_rows() {
             return Ok(Round {
                 state: State {

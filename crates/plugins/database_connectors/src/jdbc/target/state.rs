@@ -5,6 +5,7 @@ use crate::{
     database::{
         cell::Cell,
         driver::{Error, Write},
+        table::Table,
     },
     jdbc::{
         select::placeholder,
@@ -75,13 +76,33 @@ impl State {
     }
 
     pub(super) fn note_dropped(&mut self, title: &str, definition: &str) {
+        self.warn(&format!(
+            "{title} did not fit a migration, and was dropped ({definition})"
+        ));
+    }
+
+    /// Notes that the rows of a table are replaced, if it has columns that are not the sink's.
+    pub(super) fn note_refill(&mut self, table: &Table) {
+        let names = table.columns.iter().map(|it| it.name.as_str());
+        let added = Vec::from_iter(
+            names.filter(|name| self.layout.columns.iter().all(|it| it.name != *name)),
+        );
+        if !added.is_empty() {
+            self.warn(&format!(
+                "a migration writes all rows again, which resets the columns that others have \
+                 added ({})",
+                added.join(", ")
+            ));
+        }
+    }
+
+    fn warn(&mut self, text: &str) {
+        let warning = format!("{text}; REFRESH SINK ends this warning");
+        self.warnings.retain(|it| *it != warning);
         if self.warnings.len() >= MAX_WARNINGS {
             self.warnings.remove(0);
         }
-        self.warnings.push(format!(
-            "{title} did not fit a migration, and was dropped ({definition}); REFRESH SINK ends \
-             this warning"
-        ));
+        self.warnings.push(warning);
     }
 
     pub(super) fn read(table: &str, json: &Cell) -> Result<Self, Error> {
