@@ -127,6 +127,11 @@ def test_a_slot_survives_a_failover(platform, postgres_server):
     hosts = f"127.0.0.1:{primary.port},127.0.0.1:{port}/moved?targetServerType=primary"
     platform.run(f"CREATE SOURCE moved FROM POSTGRES (url = 'postgres://ada@{hosts}')")
     until("a copy of the slot", has_copy, 120, ignoring=(psycopg.OperationalError,))
+
+    source.run("SELECT pg_create_physical_replication_slot('away')")
+    source.run("ALTER SYSTEM SET synchronized_standby_slots = standby, away")
+    source.run("SELECT pg_reload_conf()")
+    until_matches(lambda: platform.run("SHOW SOURCE moved"), "the standby of the slot away")
     source.run("ALTER SYSTEM SET synchronized_standby_slots = standby")
     source.run("SELECT pg_reload_conf(); INSERT INTO items VALUES (3, 3)")
     source.flush()

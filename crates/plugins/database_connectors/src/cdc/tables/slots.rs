@@ -5,7 +5,8 @@
 
 use super::Source;
 use crate::cdc::{
-    database::{self, records},
+    database::{self, records, rows},
+    flavor::Flavor,
     settings::Settings,
 };
 use connect_api::{Result, progress::Progress};
@@ -29,6 +30,13 @@ const SLOTS: &str = "SELECT slot_name, database, active, bytes, pg_catalog.pg_si
     WHERE slot_name ~ '^mainstem_.*_[0-9a-f]{16}$' AND NOT temporary \
     AND (is_standby AND pg_catalog.to_jsonb(s) ->> 'synced' = 'true') IS NOT TRUE ORDER BY 1";
 
+/// The slots of standbys that are away, and for which the slot `:own` waits.
+const AWAITED_SLOTS: &str = "SELECT name FROM pg_catalog.regexp_split_to_table(\
+    lower(pg_catalog.current_setting('synchronized_standby_slots', true)), '[ ,\"]+') name \
+    JOIN pg_catalog.pg_replication_slots s ON slot_name = :own \
+    WHERE name <> '' AND pg_catalog.to_jsonb(s) ->> 'failover' = 'true' \
+    AND name NOT IN (SELECT slot_name::text FROM pg_catalog.pg_replication_slots WHERE active)";
+
 #[derive(Clone, Default)]
 pub(super) struct SlotWatch(Arc<Mutex<Slots>>);
 
@@ -37,6 +45,7 @@ struct Slots {
     /// What the source's own slot keeps.
     retained_bytes: Option<u64>,
     warnings: Vec<String>,
+    urgent: Vec<String>,
 }
 
 impl SlotWatch {
@@ -56,6 +65,7 @@ impl SlotWatch {
     pub(super) fn add_to(&self, progress: &mut Progress) {
         let slots = self.lock();
         progress.warnings.extend_from_slice(&slots.warnings);
+        progress.urgent.extend_from_slice(&slots.urgent);
         if let Some(bytes) = slots.retained_bytes {
             progress.gauges.retain(|(name, _)| *name != RETAINED_GAUGE);
             progress
@@ -75,6 +85,15 @@ async fn read(settings: &Arc<Settings>) -> Result<Slots> {
     let mut connection = database::connect(settings).await?;
 
     let mut slots = Slots::default();
+    let awaited = AWAITED_SLOTS.replace(":own", &Flavor::Postgres.text(&own));
+    for name in rows(&mut *connection, &awaited).await?.concat() {
+        slots.urgent.push(format!(
+            "PostgreSQL sends no changes until the standby of the slot {name} has them; start it, \
+             or take it out of synchronized_standby_slots. A source that is created with \
+             \"slot.failover\" = 'false' does not wait"
+        ));
+    }
+
     let mut unread = Vec::new();
     for [name, database, is_active, bytes, size] in records(&mut *connection, SLOTS).await? {
         if name == own {
