@@ -8,7 +8,7 @@ from decimal import Decimal
 
 import psycopg
 import pytest
-from sinks import DurableDev, await_finding, await_status, execute, results
+from sinks import DurableDev, await_finding, await_status, results
 from targets import Iceberg, MariaDb, MySql, Sqlite
 
 from suitekit.servers import folder
@@ -117,7 +117,7 @@ def test_a_start_in_another_folder_keeps_the_targets():
     first, second, data = folder(), folder(), folder()
     with started_in(first, data) as dev:
         create_local_sinks(dev)
-        dev.query("CREATE SINK files FROM t INTO FILES (url = 'out', interval_ms = 0)")
+        dev.query("CREATE SINK files FROM t INTO FILES (url = './out', interval_ms = 0)")
         await_status(dev, "files", "following")
         add_row(dev, 1, first)
     with started_in(second, data) as dev:

@@ -85,6 +85,33 @@ def test_a_new_label_reaches_views_and_prepared_queries(pg):
     assert not pg.platform.warnings(f"TABLE {outer}")
 
 
+def test_a_new_label_stops_nothing_that_has_a_history(pg):
+    sql = pg.platform
+    pg.run(TICKETS)
+    pg.create()
+    sql.run("CREATE SOURCE calls (id int) FROM WEBHOOK")
+    joined = (
+        "FROM calls c JOIN @t FOR SYSTEM_TIME AS OF proctime() t ON t.id = c.id WHERE p > 'low'"
+    )
+    view = materialize(pg, "calls", f"SELECT count(*) {joined}")
+    sql.run(
+        here(pg, f"CREATE SINK urgent FROM (SELECT c.id {joined}) INTO KAFKA (topic = 'urgent')")
+    )
+
+    def call(number):
+        sql.run("FLUSH")
+        fetch(f"{sql.addresses['sql']}/sources/calls", {"id": number})
+        sql.run("FLUSH")
+
+    call(3)
+    pg.run("UPDATE t SET q = 'low'; ALTER TYPE rank ADD VALUE 'top'")
+    pg.run("INSERT INTO t VALUES (6, 'top')")
+    call(6)
+    assert sql.run(f"TABLE {view}") == [("2",)]
+    assert "new labels of an enum last" in sql.warnings(f"TABLE {view}")
+    assert sql.run("SELECT id FROM topics.urgent ORDER BY id") == [("3",), ("6",)]
+
+
 def test_mysql_sorts_enums_and_compares_them_as_text(maria):
     maria.run("CREATE TABLE t (id int PRIMARY KEY, p enum('low', 'it''s, so', 'high'))")
     maria.run("INSERT INTO t VALUES (1, 3), (2, 1), (3, 2)")
@@ -151,14 +178,19 @@ def total(pg):
 @contextlib.contextmanager
 def all_readers_learn(sql, view, text):
     notices = []
-    with psycopg.connect(sql.url, autocommit=True) as connection:
+
+    def has_rows():
+        """Reads what has arrived, without waiting for more."""
+        connection.pgconn.consume_input()
+        return not connection.pgconn.is_busy() and connection.pgconn.get_result()
+
+    with contextlib.closing(psycopg.connect(sql.url)) as connection:
         connection.add_notice_handler(lambda it: notices.append(it.message_primary))
-        with contextlib.closing(
-            connection.cursor().stream(f"SUBSCRIBE {view} WITH (progress)")
-        ) as rows:
-            next(rows)
-            yield
-            until("a notice", lambda: next(rows) and text in str(notices))
+        connection.pgconn.send_query(f"SUBSCRIBE {view} WITH (progress)".encode())
+        connection.pgconn.set_single_row_mode()
+        until("the first row", has_rows)
+        yield
+        until("a notice", lambda: not has_rows() and text in str(notices))
 
     assert text in sql.warnings(f"TABLE {view}")
     for statement in [f"CHECK SINK {view}", f"SHOW SINK {view}", f"SHOW SINK {view}_topic"]:

@@ -11,6 +11,9 @@ use std::{path::PathBuf, process::Command};
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     pytest::check(session, &mut python(session.tools), "test_example.py");
     pytest::check(session, &mut python(session.tools), "test_secrets.py");
+
+    let policies = "test_alterations.py::test_policies_and_grants_stay";
+    pytest::check(session, &mut python(session.tools), policies);
     Ok(())
 }
 
@@ -18,6 +21,8 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
     for tests in [
         "test_statements.py",
         "test_tables.py",
+        "test_alterations.py",
+        "test_values.py",
         "test_foreign_tables.py",
         "test_cluster.py",
         "test_records.py",
@@ -81,5 +86,8 @@ fn python_with(tools: &Tools, helpers: &str) -> Command {
         )
         .env("SAMPLES", tools.root.join("samples"))
         .env("PYTHONPATH", libraries);
+    if let Some(mysqld) = tools.mysqld() {
+        python.env("MAINSTEM_TEST_MYSQLD", mysqld);
+    }
     python
 }

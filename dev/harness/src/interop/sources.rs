@@ -12,6 +12,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         "test_postgres.py::test_cheap_migrations_need_no_snapshot",
         "test_slots.py::test_an_abandoned_slot_goes[pause]",
         "test_mysql_locks.py::test_no_lock_is_requested_beside_a_long_query[process]",
+        "test_meanings.py::test_a_new_label_reaches_views_and_prepared_queries",
         "test_flushes.py::test_webhooks_and_manifests_survive_a_power_cut",
     ] {
         check(session, tests);
@@ -23,6 +24,8 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
     for tests in [
         "test_postgres.py",
         "test_mariadb.py",
+        "test_meanings.py",
+        "test_unattended.py",
         "test_indexes.py",
         "test_plain.py",
         "test_traces.py",
