@@ -3,8 +3,8 @@ use crate::{
     commands::{
         acl, audit, backup, cluster, completion, config, connect, console, consume, container, dev,
         doctor, dump, group, link, load, log_dirs, mirror, module, perf, produce, profile, quota,
-        registry, restore, schema, security, server, sql, storage, streams, tier, token, top,
-        topic, txn, undo, user,
+        registry, restore, schema, security, server, sql, standby, storage, streams, tier, token,
+        top, topic, txn, undo, user,
     },
     output,
 };
@@ -84,6 +84,8 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Backup(backup::Command),
     Restore(restore::Arguments),
+    #[command(subcommand)]
+    Standby(standby::Command),
     #[command(subcommand)]
     Tier(tier::Command),
     Dump(dump::Arguments),

@@ -33,6 +33,7 @@ pub(crate) mod schema;
 pub(crate) mod security;
 pub(crate) mod server;
 pub(crate) mod sql;
+pub(crate) mod standby;
 pub(crate) mod storage;
 pub(crate) mod streams;
 pub(crate) mod tier;

@@ -4,8 +4,8 @@ use crate::{
     commands::{
         acl, audit, backup, cluster, completion, config, connect, console, consume, container, dev,
         doctor, dump, group, link, load, log_dirs, mirror, module, perf, produce, profile, quota,
-        registry, restore, schema, security, server, sql, storage, streams, tier, token, top,
-        topic, txn, undo, user,
+        registry, restore, schema, security, server, sql, standby, storage, streams, tier, token,
+        top, topic, txn, undo, user,
     },
     failure::Failure,
     output,
@@ -46,6 +46,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::Storage(command) => storage::run(command),
         Command::Backup(command) => block_on(backup::run(command)),
         Command::Restore(arguments) => block_on(restore::run(arguments)),
+        Command::Standby(command) => block_on(standby::run(command)),
         Command::Tier(command) => block_on(tier::run(command)),
         Command::Dump(arguments) => dump::run(&arguments),
         Command::Perf(command) => block_on(perf::run(command)),

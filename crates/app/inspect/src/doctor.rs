@@ -11,6 +11,7 @@ mod offsets;
 mod partitions;
 mod progress;
 mod rules;
+mod standbys;
 mod state;
 #[cfg(test)]
 mod tests;

@@ -97,7 +97,7 @@ impl Repository {
     }
 
     /// Returns all objects that a point refers to: its chunks, its indexes and its metadata.
-    async fn objects_of(&self, point: &Point) -> Result<BTreeSet<ObjectId>, Error> {
+    pub(crate) async fn objects_of(&self, point: &Point) -> Result<BTreeSet<ObjectId>, Error> {
         let logs = self.logs(point).await?;
         let chunks = logs
             .values()
@@ -109,7 +109,7 @@ impl Repository {
             .collect_set())
     }
 
-    async fn delete(&self, keys: Vec<String>) -> Result<(), Error> {
+    pub(crate) async fn delete(&self, keys: Vec<String>) -> Result<(), Error> {
         for batch in keys.chunks(PARALLEL_DELETES) {
             let mut requests = Vec::new();
             for key in batch {

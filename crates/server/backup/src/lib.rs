@@ -14,9 +14,11 @@
 //! backup/tiered/TIMELINE/KEY             a copy of the tiered object KEY, if that is turned on
 //! ```
 //!
+//! A [`standby`] adds three folders.
+//!
 //! Invariants:
-//! - Outside `custody`, no object is changed, and no name is used twice. A point is written after
-//!   everything that it refers to.
+//! - Outside `custody` and `reports`, no object is changed, and no name is used twice. A point is
+//!   written after everything that it refers to.
 //! - A point refers only to its own objects and those of the point before it. So an object is
 //!   garbage if it is not newer than the oldest point, and that point does not refer to it.
 //! - Every byte that a restore reads has a checksum.
@@ -40,8 +42,10 @@ pub mod repair;
 mod repository;
 mod restore;
 mod retention;
+pub mod standby;
 #[cfg(test)]
 mod tests;
+mod thinning;
 mod tiered;
 pub mod topic;
 mod upload;

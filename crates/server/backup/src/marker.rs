@@ -14,6 +14,8 @@ pub(crate) const FILE: &str = "mainstem-restore";
 /// The content of the file while a restore runs. The finished restore replaces it with its plan,
 /// which is the options of `mainstem restore`.
 pub(crate) const UNFINISHED: &str = "unfinished";
+/// The content while a standby sets the data of a replaced cluster aside.
+pub(crate) const SETTING_ASIDE: &str = "replaced";
 
 /// Returns the log directories, and the metadata directory if it is a separate one.
 pub(crate) fn folders(config: &ServerConfig) -> Vec<PathBuf> {
@@ -45,6 +47,10 @@ pub(crate) fn write(fs: &dyn FileSystem, folder: &Path, text: &str) -> io::Resul
 
 /// Refuses log directories whose restore was interrupted. The error says why, and what to do.
 pub fn check_finished(fs: &dyn FileSystem, config: &ServerConfig) -> Result<(), String> {
+    let is_replaced = |folder: &PathBuf| read(fs, folder).as_deref() == Some(SETTING_ASIDE);
+    if folders(config).iter().any(is_replaced) {
+        return Err("another site has replaced its cluster; set mainstem.site again".to_owned());
+    }
     if is_unfinished(fs, config) {
         return Err("its restore has not finished; run `mainstem restore` again".to_owned());
     }

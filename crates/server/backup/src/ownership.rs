@@ -26,23 +26,8 @@ impl Repository {
         let store = &self.store;
         let id = Bytes::from(cluster_id.to_owned());
         store.prepare().await?;
-        let found = match Error::unless_damaged(self.get(CLUSTER).await)? {
-            Some(found) => found,
-            None => {
-                self.create(CLUSTER.to_owned(), id.clone()).await?;
-                id.clone()
-            }
-        };
-
-        if found != id {
-            let other = String::from_utf8_lossy(&found[..found.len().min(MAX_QUOTED_BYTES)])
-                .escape_debug()
-                .to_string();
-            return Err(Error::Refused(format!(
-                "{store} has the restore points of cluster `{other}`, and this is cluster \
-                 `{cluster_id}`; set mainstem.backup.url to another prefix, \
-                 or get that cluster back with `mainstem restore`"
-            )));
+        if !self.check_cluster(cluster_id).await? {
+            self.create(CLUSTER.to_owned(), id.clone()).await?;
         }
 
         // The object exists by now, so a store with conditional writes must refuse to create it.
@@ -53,6 +38,26 @@ impl Repository {
                 "{store} ignores conditional writes; use a store that supports If-None-Match"
             ))),
         }
+    }
+
+    /// Refuses the bucket of another cluster. Returns whether this one has claimed it.
+    pub(crate) async fn check_cluster(&self, cluster_id: &str) -> Result<bool, Error> {
+        let store = &self.store;
+        let Some(found) = Error::unless_damaged(self.get(CLUSTER).await)? else {
+            return Ok(false);
+        };
+
+        if found != cluster_id {
+            let other = String::from_utf8_lossy(&found[..found.len().min(MAX_QUOTED_BYTES)])
+                .escape_debug()
+                .to_string();
+            return Err(Error::Refused(format!(
+                "{store} has the restore points of cluster `{other}`, and this is cluster \
+                 `{cluster_id}`; set mainstem.backup.url to another prefix, \
+                 or get that cluster back with `mainstem restore`"
+            )));
+        }
+        Ok(true)
     }
 
     /// Refuses a cluster that has only its id in common with the newest point. Its empty points

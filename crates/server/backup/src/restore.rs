@@ -3,8 +3,8 @@
 //! Each node does this by itself, and all come to the same placement of replicas. A broker
 //! downloads its own, so the cluster starts in sync.
 mod buckets;
-mod folders;
-mod logs;
+pub(crate) mod folders;
+pub(crate) mod logs;
 mod options;
 
 pub use options::{RestoreOptions, RestoreProgress};
@@ -23,7 +23,7 @@ use metadata::{ConfigResource, MAIN_TIMELINE, MetadataImage, Record};
 use std::time::UNIX_EPOCH;
 
 /// How many tiered partitions send their requests at the same time.
-const PARALLEL_PARTITIONS: usize = 16;
+pub(crate) const PARALLEL_PARTITIONS: usize = 16;
 
 /// What a restore has done on one node.
 #[derive(Debug, Default)]
@@ -146,6 +146,7 @@ pub async fn restore(
             repository,
             point,
             name: &options.name,
+            site: config.backup().mainstem_site,
             earlier_owners: earlier_owners.len(),
             tier: store,
             needs_tier: writer.tiered.is_some(),

@@ -1,4 +1,6 @@
 //! Logs on a real disk go to a folder, and come back.
+mod standby;
+
 use crate::{
     Error, LogCut, Point, Repository, RestoreOptions, Uploader, check_finished, repository::DATA,
     restore,

@@ -8,8 +8,10 @@
 //! Everything here runs on a thread of its own, which exists only if backups are on. The crate
 //! `backup` has the objects in the bucket.
 mod coordinator;
+mod expiry;
 mod messages;
 mod participant;
+mod standbys;
 mod status;
 
 pub(crate) use messages::BACKUP_REQUEST;
@@ -19,11 +21,13 @@ use crate::{
     context::{NodeContext, error::StartError},
     partitions::topics::Topics,
 };
-use backup::{Point, Repository};
+use backup::{Point, Repository, standby::Sites};
 use bucket::WriteGuard;
+use config::BackupConfig;
 use host::threads::TaskThread;
 use messages::{Inbox, Request};
 use parking_lot::Mutex;
+use protocol::problems::BrokerProblem;
 use status::Status;
 use std::{
     sync::Arc,
@@ -31,6 +35,9 @@ use std::{
 };
 use telemetry::{Encoder, Kind};
 use tier::custody::Purpose;
+
+/// The entry of DescribeConfigs that has [`Backups::confirm_delay`].
+pub(crate) const CONFIRM_DELAY: &str = "mainstem.broker.confirm.delay.ms";
 
 /// How long a start waits for the bucket. An outage must not keep a broker down.
 const START_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,7 +48,8 @@ const FIRST_TIMEOUT: Duration = Duration::from_secs(30);
 /// What handlers see of backups.
 #[derive(Debug)]
 pub(crate) struct Backups {
-    pub status: Arc<Mutex<Status>>,
+    config: BackupConfig,
+    status: Arc<Mutex<Status>>,
     inbox: Inbox,
     repository: Repository,
     thread: Mutex<Option<TaskThread>>,
@@ -166,7 +174,18 @@ impl BackupTarget {
             guard.clone(),
         )));
         thread.spawn(Box::pin(keep_custody(guard, status.clone())));
+
+        let sites =
+            Sites::open(&node.host, &node.config).map_err(|error| refusal(error.to_string()))?;
+        if let Some(sites) = sites {
+            thread.spawn(Box::pin(standbys::watch(
+                node.clone(),
+                sites,
+                status.clone(),
+            )));
+        }
         Ok(Backups {
+            config: node.config.backup(),
             status,
             inbox,
             repository,
@@ -189,6 +208,35 @@ impl Backups {
 
         let response = self.inbox.call(Request::parse(key)?).await;
         Some(messages::encode_response(response))
+    }
+
+    /// Returns how long ago a source must have committed a position before its database may forget
+    /// the log up to there. `None` without a standby.
+    pub(crate) fn confirm_delay(&self, now_ms: i64) -> Option<Duration> {
+        self.config.mainstem_site.as_ref()?;
+        let limit = self.config.mainstem_site_max_confirm_delay_ms;
+        Some(self.status.lock().confirm_delay(now_ms, limit))
+    }
+
+    /// Returns the problems for `mainstem doctor`.
+    pub(crate) fn problems(&self, node: &NodeContext) -> Vec<BrokerProblem> {
+        let now_ms = node.now_ms();
+        let is_coordinator = messages::coordinator(&node.image()) == Some(node.node_id);
+        let status = self.status.lock();
+        let mut problems = status.problems(now_ms);
+
+        let age = status.age_of_complete_point(now_ms);
+        if let Some(site) = self
+            .config
+            .mainstem_site
+            .as_ref()
+            .filter(|_| is_coordinator)
+            && age > self.config.mainstem_site_max_confirm_delay_ms
+        {
+            let line = format!("standby unprotected {site} {}", age.as_secs());
+            problems.push(BrokerProblem::Unknown(line));
+        }
+        problems
     }
 
     pub(crate) fn write_metrics(&self, now_ms: i64, encoder: &mut Encoder) {

@@ -24,7 +24,16 @@ pub(super) fn run(
     aborted: fn() -> Failure,
     start: impl AsyncFnOnce(&mut Node) -> Result<String, Failure>,
 ) -> Result<(), Failure> {
-    crate::runtime::block_on(async {
+    run_until(std::future::pending(), aborted, start)
+}
+
+/// As [`run`], but drops the roles without a graceful shutdown when `fatal` is ready.
+pub(super) fn run_until(
+    fatal: impl Future<Output = Failure>,
+    aborted: fn() -> Failure,
+    start: impl AsyncFnOnce(&mut Node) -> Result<String, Failure>,
+) -> Result<(), Failure> {
+    let running = Box::pin(async {
         // Before anything is opened, so that a signal during the start is handled too.
         let mut signals = listen_for_signals()?;
         let mut node = Node::default();
@@ -33,6 +42,13 @@ pub(super) fn run(
             _ = signals.next() => None,
         };
         supervise(node, started, signals, aborted).await
+    });
+
+    crate::runtime::block_on(async {
+        tokio::select! {
+            result = running => result,
+            failure = fatal => Err(failure),
+        }
     })
 }
 

@@ -1,6 +1,7 @@
 //! `mainstem server`: runs a broker, a controller or both, with Kafka's settings. The other parts
 //! can run in the same process.
 pub(super) mod parts;
+mod site;
 mod supervisor;
 
 use super::{build_note, roles};
@@ -16,7 +17,8 @@ use broker::{DeclaredTopic, StartError};
 use clap::Args;
 use config::{Properties, ServerConfig, WithoutEffect};
 use jiff::Zoned;
-use parts::PartSettings;
+use parts::{Part, PartSettings};
+use site::Site;
 use std::{io, net::SocketAddr, path::PathBuf, thread};
 use supervisor::Supervisor;
 
@@ -152,14 +154,32 @@ fn serve_with_parts(
     }
 
     let banner = Banner::of(settings.config());
-    roles::run(roles::broker_aborted, async move |node| {
-        let mut broker = start(settings, options).await?;
+    let site = Site::of(settings.config())?;
+    let site = site.as_ref();
+    let replaced = async {
+        match site {
+            Some(site) => site.replaced().await,
+            None => std::future::pending().await,
+        }
+    };
+
+    roles::run_until(replaced, roles::broker_aborted, async move |node| {
+        let starting = Box::pin(start(settings, options));
+        let mut broker = match site {
+            Some(site) => site.start(starting).await?,
+            None => starting.await?,
+        };
         broker.declare_topics(&options.topics).await;
         let listeners = broker.listeners();
         let states = broker.part_states();
         node.add(broker);
         for (part, start) in parts.into_iter().zip(starts) {
-            node.add(Supervisor::start(part, start, states.clone())?);
+            // Only connectors change other systems.
+            let lease = site
+                .filter(|_| part.part == Part::Connect)
+                .map(Site::lease)
+                .unwrap_or_default();
+            node.add(Supervisor::start(part, start, states.clone(), lease)?);
         }
         Ok(banner.lines(&listeners, &Zoned::now()) + "\n")
     })

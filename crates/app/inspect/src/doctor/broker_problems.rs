@@ -2,6 +2,7 @@
 use super::{
     ClusterState, Diagnosis, Finding,
     Severity::{Broken, Note, Warning},
+    standbys,
 };
 use base::Offset;
 use protocol::problems::{BrokerProblem, LogProblem};
@@ -34,6 +35,11 @@ pub(super) fn findings(state: &ClusterState) -> Vec<Finding> {
 
 /// Explains one problem that `broker` has reported.
 pub(super) fn finding(state: &ClusterState, broker: i32, problem: &BrokerProblem) -> Finding {
+    if let BrokerProblem::Unknown(line) = problem
+        && let Some(finding) = standbys::finding(line)
+    {
+        return finding;
+    }
     diagnose(state, broker, problem).about(subject(broker, problem))
 }
 

@@ -4,6 +4,8 @@
 mod catalog;
 mod column_types;
 #[cfg(feature = "postgres")]
+mod confirmations;
+#[cfg(feature = "postgres")]
 pub(super) mod connection;
 #[cfg(feature = "postgres")]
 mod coverage;

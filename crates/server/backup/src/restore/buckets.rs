@@ -22,6 +22,8 @@ pub(super) struct Adoption<'a> {
     pub repository: &'a Repository,
     pub point: &'a Point,
     pub name: &'a str,
+    /// The site that becomes the active one, if the cluster has a standby.
+    pub site: Option<String>,
     pub earlier_owners: usize,
     pub tier: Option<Store>,
     /// Whether this node has tiered replicas. Other nodes may lack the login of the tier's store.
@@ -41,6 +43,9 @@ impl Adoption<'_> {
                  must, unless that store is lost: {error}"
             )),
             outcome => outcome?,
+        }
+        if let Some(site) = &self.site {
+            repository.record_site(self.name, site).await?;
         }
         repository.add_owner(self.earlier_owners, self.name).await?;
 

@@ -2,6 +2,7 @@
 use crate::{
     Error,
     marker::{self, UNFINISHED},
+    standby::REPLACED_FOLDER,
 };
 use base::BrokerEpoch;
 use config::{ServerConfig, TopicConfig};
@@ -16,19 +17,21 @@ use storage::{LogConfig, LogManager, StorageOptions};
 const METADATA_LOG: &str = "__cluster_metadata-0";
 /// The file that says what the restore writes into a directory.
 const CONTENT: &str = "mainstem-restore-content";
-const META_PROPERTIES: &str = "meta.properties";
+pub(crate) const META_PROPERTIES: &str = "meta.properties";
 /// The entries that an unused directory may have: those of a new file system, and those of
-/// `kafka-storage format`, with which operators set the first voters of a dynamic quorum.
-const FORMATTED: [&str; 5] = [
+/// `kafka-storage format`, with which operators set the first voters of a dynamic quorum. What
+/// a standby has set aside stays too.
+const FORMATTED: [&str; 6] = [
     "lost+found",
     ".lock",
     META_PROPERTIES,
     "bootstrap.checkpoint",
     METADATA_LOG,
+    REPLACED_FOLDER,
 ];
 
 /// Refuses directories that hold data, or that are formatted for another cluster.
-pub(super) fn check_unused(
+pub(crate) fn check_unused(
     fs: &dyn FileSystem,
     config: &ServerConfig,
     cluster_id: &str,
@@ -77,16 +80,13 @@ pub(super) fn check_unused(
 
 /// Locks and formats the folders. The logs of an unfinished restore stay if it had the same
 /// `content`, which is a text that names the point and the replicas.
-pub(super) fn begin(
+pub(crate) fn begin(
     host: &Host,
     config: &ServerConfig,
     cluster_id: &str,
     content: Option<&str>,
 ) -> Result<LogManager, Error> {
-    let mut options = StorageOptions::new(config.log_dirs());
-    options.file_system = host.files.clone();
-    options.threads = host.threads.clone();
-    options.metadata_directory = Some(config.metadata_log_dir());
+    let options = storage_options(host, config);
 
     // Opening takes the directories' locks, so that nothing is deleted under a running node.
     let lock = LogManager::open(options.clone())?;
@@ -99,6 +99,14 @@ pub(super) fn begin(
     storage.format(cluster_id, config.node.node_id)?;
     storage.load(0, &|_| LogConfig::new(&TopicConfig::default(), 1))?;
     Ok(storage)
+}
+
+pub(crate) fn storage_options(host: &Host, config: &ServerConfig) -> StorageOptions {
+    let mut options = StorageOptions::new(config.log_dirs());
+    options.file_system = host.files.clone();
+    options.threads = host.threads.clone();
+    options.metadata_directory = Some(config.metadata_log_dir());
+    options
 }
 
 /// Marks a directory as unfinished, and clears it unless it has a part of the same content.
@@ -121,7 +129,7 @@ fn prepare(fs: &dyn FileSystem, folder: &Path, content: Option<&str>) -> io::Res
 }
 
 /// Removes everything that formatting has not written.
-fn clear(fs: &dyn FileSystem, folder: &Path) -> io::Result<()> {
+pub(crate) fn clear(fs: &dyn FileSystem, folder: &Path) -> io::Result<()> {
     for entry in fs.list(folder)? {
         if entry.name == marker::FILE || FORMATTED.contains(&entry.name.as_str()) {
             continue;

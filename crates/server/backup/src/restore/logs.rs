@@ -15,7 +15,7 @@ use records::BatchHeader;
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 use storage::{CreateLog, Durability, Log, LogConfig, LogManager};
 
-pub(super) struct LogWriter<'a> {
+pub(crate) struct LogWriter<'a> {
     pub host: &'a Host,
     pub config: &'a ServerConfig,
     pub storage: &'a LogManager,
@@ -28,7 +28,7 @@ pub(super) struct LogWriter<'a> {
 
 impl LogWriter<'_> {
     /// Creates the log of each partition, and adds the outcome to the report.
-    pub(super) async fn write_all(
+    pub(crate) async fn write_all(
         &self,
         repository: &Repository,
         sources: &[PartitionCopy<'_>],
@@ -125,10 +125,12 @@ impl LogWriter<'_> {
         let topic =
             retention::topic_config(self.image, &self.config.properties, &source.topic.name);
 
-        // The restore flushes each log once, at its end.
+        // The restore flushes each log once, at its end. Only the point says what is deleted.
         let config = LogConfig {
             durability: Durability::Os,
             flush_messages: i64::MAX,
+            retention_ms: None,
+            retention_bytes: None,
             ..LogConfig::new(&topic, 1)
         };
         let create = CreateLog {
@@ -137,7 +139,11 @@ impl LogWriter<'_> {
             config,
             directory: None,
         };
-        self.storage.get_or_create(create, self.now_ms)
+        let log = self.storage.get_or_create(create, self.now_ms)?;
+
+        // A log from an earlier run was opened with the defaults.
+        log.set_config(config);
+        Ok(log)
     }
 }
 

@@ -1,5 +1,5 @@
 //! The options of a restore: their checks, and their form as a command line.
-use crate::{Error, Point, Repository, check_name};
+use crate::{Error, Point, Repository, check_name, standby::follower};
 use config::ServerConfig;
 use std::{
     fmt::Write,
@@ -28,6 +28,8 @@ pub struct RestoreOptions {
     pub skips_tiered: bool,
     /// Shows the caller how far this node has come.
     pub progress: Arc<RestoreProgress>,
+    /// Whether a standby has brought the logs to this very point.
+    pub(crate) continues_standby: bool,
 }
 
 /// The bytes of batches that a restore handles on one node.
@@ -108,6 +110,10 @@ impl RestoreOptions {
     /// Returns a text that is equal for restores that write the same logs, so that one can resume
     /// the other. One that skips damage begins anew, in order to report all of it.
     pub(super) fn content(&self, point: &Point) -> Option<String> {
+        if self.continues_standby {
+            return Some(follower::CONTENT.to_owned());
+        }
+
         let Self {
             brokers,
             replication_factor,

@@ -4,6 +4,7 @@
 //! the bucket accepts the point of only one. The other brokers only read the bucket, so that they
 //! can report when no new points appear.
 use super::{
+    expiry::Expiry,
     messages::{self, Command, Inbox, LeaderState, Request, Response},
     status::{FAILURE_TOLERANCE, Status},
 };
@@ -15,7 +16,6 @@ use ::metadata::{ConfigResourceType, MetadataImage};
 use backup::{Error, ObjectId, Point, Repository};
 use base::{CollectOrdered, NodeId};
 use bucket::WriteGuard;
-use config::BackupConfig;
 use parking_lot::Mutex;
 use protocol::{
     DescribeConfigsRequest, DescribeConfigsResponse,
@@ -31,16 +31,12 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 /// Longest pause after uploads have failed slowly.
 const MAX_PAUSE: Duration = Duration::from_secs(120);
-/// Each expiry lists all objects, so only this many run in one retention period.
-const EXPIRIES_PER_RETENTION: u32 = 100;
-const MAX_EXPIRY_INTERVAL: Duration = Duration::from_secs(3600);
 /// A deletion horizon that lets tiered storage delete nothing, because it is unknown what restore
 /// points need.
 const KEEP_EVERYTHING: i64 = i64::MIN;
 
 struct Coordinator {
     node: Arc<NodeContext>,
-    config: BackupConfig,
     repository: Repository,
     status: Arc<Mutex<Status>>,
     inbox: Inbox,
@@ -51,7 +47,7 @@ struct Coordinator {
     leaderless_since: Option<Instant>,
     /// How long the last attempt has pinned the logs.
     pinned: Duration,
-    last_expiry: Option<Instant>,
+    expiry: Expiry,
 }
 
 pub(super) async fn run(
@@ -65,10 +61,10 @@ pub(super) async fn run(
     let config = node.config.backup();
     let other_brokers = OtherBrokers::new(node.clone());
     let interval = config.mainstem_backup_interval_ms;
+    let expiry = Expiry::new(config, repository.clone(), status.clone());
     let mut backoff = FIRST_BACKOFF;
     let mut coordinator = Coordinator {
         node,
-        config,
         repository,
         status,
         inbox,
@@ -77,7 +73,7 @@ pub(super) async fn run(
         guard,
         leaderless_since: None,
         pinned: Duration::ZERO,
-        last_expiry: None,
+        expiry,
     };
 
     loop {
@@ -151,7 +147,7 @@ impl Coordinator {
 
         tracing::debug!(number, bytes = point.bytes, "a restore point is written");
         self.status.lock().note_point(begun, &point);
-        self.expire(&point).await;
+        self.expiry.run_if_due(point).await;
         Ok(())
     }
 
@@ -186,7 +182,7 @@ impl Coordinator {
 
         let damaged_objects = repository.damaged_objects().await?.len();
         let mut status = self.status.lock();
-        status.newest = newest;
+        status.set_newest(newest);
         status.points = numbers.len();
         status.damaged_objects = damaged_objects;
 
@@ -282,28 +278,6 @@ impl Coordinator {
             responses.push((id, value));
         }
         Ok(responses)
-    }
-
-    async fn expire(&mut self, newest: &Point) {
-        let interval = MAX_EXPIRY_INTERVAL
-            .min(self.config.mainstem_backup_retention_ms / EXPIRIES_PER_RETENTION);
-        if self
-            .last_expiry
-            .is_some_and(|last| last.elapsed() < interval)
-        {
-            return;
-        }
-
-        let failure = self
-            .repository
-            .expire(newest, self.config.retained_since_ms(newest.time_ms))
-            .await
-            .err();
-        match &failure {
-            Some(error) => tracing::warn!(%error, "old restore points were not deleted"),
-            None => self.last_expiry = Some(Instant::now()),
-        }
-        self.status.lock().expiry_failure = failure.map(|error| error.to_string());
     }
 }
 

@@ -1,5 +1,6 @@
 //! What a broker knows about the backups of its cluster, for metrics, `mainstem doctor` and the
 //! log.
+use super::standbys::Standbys;
 use backup::{
     Error, Point,
     on_demand::{Request, Response},
@@ -21,7 +22,12 @@ pub(crate) struct Status {
     started_ms: i64,
     /// The same moment as `started_ms`.
     started: Option<Instant>,
-    pub(super) newest: Option<Point>,
+    newest: Option<Point>,
+    /// The time of the newest known point that lacks no partition.
+    complete_ms: Option<i64>,
+    /// When this process began its last such point.
+    own_complete_point: Option<Instant>,
+    pub(super) standbys: Standbys,
     /// When this process began its last point, and the response that announces it.
     own_point: Option<(Instant, Response)>,
     pub(super) points: usize,
@@ -40,13 +46,21 @@ pub(crate) struct Status {
 
 impl Status {
     pub(super) fn new(interval: Duration, started_ms: i64, newest: Option<Point>) -> Self {
-        Self {
+        let mut status = Self {
             interval,
             started_ms,
             started: Some(Instant::now()),
-            newest,
             ..Self::default()
+        };
+        status.set_newest(newest);
+        status
+    }
+
+    pub(super) fn set_newest(&mut self, newest: Option<Point>) {
+        if let Some(point) = newest.as_ref().filter(|it| it.describe_lacks().is_none()) {
+            self.complete_ms = Some(point.time_ms);
         }
+        self.newest = newest;
     }
 
     pub(super) fn note_attempt(&mut self, begun: Instant, failure: Option<Error>) {
@@ -76,7 +90,25 @@ impl Status {
             lacks: point.describe_lacks().unwrap_or_default(),
         };
         self.own_point = Some((begun, written));
-        self.newest = Some(point.clone());
+        if point.describe_lacks().is_none() {
+            self.own_complete_point = Some(begun);
+        }
+        self.set_newest(Some(point.clone()));
+    }
+
+    pub(super) fn age_of_complete_point(&self, now_ms: i64) -> Duration {
+        let since_ms = self.complete_ms.unwrap_or(self.started_ms);
+        Duration::from_millis(u64::try_from(now_ms - since_ms).unwrap_or(0))
+    }
+
+    /// Returns the age from which all commits are in a point, or zero if points are overdue by
+    /// more than `limit`. Only this process's points count, so clocks need not agree.
+    pub(super) fn confirm_delay(&self, now_ms: i64, limit: Duration) -> Duration {
+        if self.age_of_complete_point(now_ms) > limit {
+            return Duration::ZERO;
+        }
+        self.own_complete_point
+            .map_or(limit, |begun| begun.elapsed().min(limit))
     }
 
     /// Returns a time in milliseconds since 1970, as if nobody had set the clock since the start.
@@ -149,10 +181,15 @@ impl Status {
         if let objects @ 1.. = self.damaged_objects as u64 {
             problems.push(BrokerProblem::BackupDamaged { objects });
         }
+
+        let of_standbys = self.standbys.problems(now_ms, max_age);
+        problems.extend(of_standbys.into_iter().map(BrokerProblem::Unknown));
         problems
     }
 
     pub(crate) fn write_metrics(&self, now_ms: i64, encoder: &mut Encoder) {
+        self.standbys.write_metrics(now_ms, encoder);
+
         let help = "Age of the newest restore point that this broker knows. Without one, the time since \
              its start.";
         encoder.gauge(

@@ -11,12 +11,13 @@ use super::{
     servers::{Placement, Server},
 };
 use crate::{
-    failure::Failure,
+    failure::{Exit, Failure},
     output, profiles,
     secrets::{self, unwritable, write_private},
 };
 use clap::Args;
-use settings::Machine;
+use config::Properties;
+use settings::{Machine, PRIMARY, STANDBY};
 use std::path::{self, Path, PathBuf};
 use terminal::word;
 
@@ -41,6 +42,7 @@ const SERVICE_FILES: [(&str, &str); 3] = [
 #[command(before_help = "Examples:
   mainstem cluster init prod --node host-1 --node host-2 --node host-3
   mainstem cluster init prod --node host-1 --bucket s3://backups/prod
+  mainstem cluster init prod --node a --standby b --bucket s3://backups/prod
   mainstem cluster init trial --node localhost")]
 pub(crate) struct Arguments {
     /// New or empty directory for the files.
@@ -53,6 +55,10 @@ pub(crate) struct Arguments {
     /// Bucket for restore points. Default: the cluster makes none.
     #[arg(long, value_name = "URL", value_parser = bucket_url)]
     bucket: Option<String>,
+    /// A machine at a second site, which follows the bucket and can take over. Name one for each
+    /// --node.
+    #[arg(long = "standby", requires = "bucket", value_name = "HOST[:PORT]", value_parser = Node::parse)]
+    standbys: Vec<Node>,
     /// Name of the first administrator.
     #[arg(long, value_name = "NAME", default_value = "admin", value_parser = admin_name)]
     admin: String,
@@ -71,22 +77,74 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let Arguments {
         folder,
         nodes,
+        standbys,
         admin,
         ..
     } = arguments;
     let token_secret = secrets::new_password() + &secrets::new_password();
-    let plan = Plan::new(nodes, admin, token_secret)?;
-    let machines = Machine::all(nodes)?;
+    let plan = Plan::new(nodes, admin, token_secret.clone())?;
+    let standby_plan = Plan::new(standbys, admin, token_secret)?;
+    check_sites(nodes, standbys)?;
     let root = path::absolute(folder).map_err(|error| unwritable(folder, &error))?;
     check_placement(&plan, &root, None)?;
 
+    let bucket = arguments.bucket.as_deref();
+    let site = (!standbys.is_empty()).then_some(PRIMARY);
     let cluster = NewCluster::create(folder, &plan, arguments.validity.days)?;
-    cluster.write_admin(&root, &machines[0].profile())?;
+    write_site(&cluster, &plan, &root, &settings::of_broker(bucket, site))?;
 
-    let is_installed = !plan.shares_hosts() && !nodes[0].is_loopback();
+    if site.is_some() {
+        let cluster = cluster.at_site(&standby_plan);
+        let root = root.join(STANDBY);
+        cluster.create_folder(&root)?;
+        write_site(
+            &cluster,
+            &standby_plan,
+            &root,
+            &settings::of_broker(bucket, Some(STANDBY)),
+        )?;
+    }
+
+    output::say(&format!(
+        "made a certificate authority and the administrator `{admin}` in {}",
+        folder.display()
+    ))?;
+    print_steps("node", &plan, folder)?;
+    print_steps("standby node", &standby_plan, &folder.join(STANDBY))?;
+    print_profile_step(folder, admin)
+}
+
+/// Refuses a standby of another size, and machines that need the same port.
+fn check_sites(nodes: &[Node], standbys: &[Node]) -> Result<(), Failure> {
+    if !standbys.is_empty() && standbys.len() != nodes.len() {
+        let what = format!(
+            "there are {} of --node, and {} of --standby",
+            nodes.len(),
+            standbys.len()
+        );
+        return Err(Failure::new(Exit::Usage, what).next_step("name one standby for each node"));
+    }
+    Machine::all(&[nodes, standbys].concat()).map(drop)
+}
+
+fn is_installed(plan: &Plan<'_>) -> bool {
+    !plan.shares_hosts() && !plan.nodes.iter().any(Node::is_loopback)
+}
+
+/// Writes the administrator's profile for one site, and the folder of each machine.
+fn write_site(
+    cluster: &NewCluster<'_>,
+    plan: &Plan<'_>,
+    root: &Path,
+    of_broker: &[(&'static str, Properties)],
+) -> Result<(), Failure> {
+    let machines = Machine::all(plan.nodes)?;
+    cluster.write_admin(root, &machines[0].profile())?;
+
+    let is_installed = is_installed(plan);
     for (id, machine) in (1..).zip(&machines) {
         let own = root.join(node_folder(id));
-        write_credentials(&cluster, &own, &machine.console.host)?;
+        write_credentials(cluster, &own, &machine.console.host)?;
         if is_installed {
             for (name, text) in SERVICE_FILES {
                 write_private(&own.join(name), text)?;
@@ -99,23 +157,21 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             &own
         };
         let mut sections = plan.settings(id, home);
-        sections.extend(settings::of_broker(arguments.bucket.as_deref()));
-        let parts = Server::ALL.map(|server| part_text(&cluster, machine, server, home));
+        sections.extend_from_slice(of_broker);
+        let parts = Server::ALL.map(|server| part_text(cluster, machine, server, home));
         write_private(
             &own.join(NODE_SETTINGS),
             &(sections_text(&sections) + &parts.concat()),
         )?;
     }
-    cluster.format_nodes(&root)?;
+    cluster.format_nodes(root)
+}
 
-    output::say(&format!(
-        "made a certificate authority and the administrator `{admin}` in {}",
-        folder.display()
-    ))?;
-    for (id, node) in (1..).zip(nodes) {
+fn print_steps(kind: &str, plan: &Plan<'_>, folder: &Path) -> Result<(), Failure> {
+    for (id, node) in (1..).zip(plan.nodes) {
         let name = node_folder(id);
         let own = folder.join(&name);
-        let step = if is_installed {
+        let step = if is_installed(plan) {
             format!(
                 "copy {} there, and run `sudo sh {name}/install.sh`",
                 own.display()
@@ -124,9 +180,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             let file = word(&own.join(NODE_SETTINGS).to_string_lossy());
             format!("run `mainstem server {file}`")
         };
-        output::say(&format!("node {id} on {}: {step}", node.host))?;
+        output::say(&format!("{kind} {id} on {}: {step}", node.host))?;
     }
-    print_profile_step(folder, admin)
+    Ok(())
 }
 
 fn write_credentials(cluster: &NewCluster<'_>, folder: &Path, host: &str) -> Result<(), Failure> {

@@ -59,6 +59,11 @@ impl<'a> NewCluster<'a> {
         })
     }
 
+    /// Returns the same cluster on the nodes of another site.
+    pub(super) fn at_site(self, plan: &'a Plan<'a>) -> Self {
+        Self { plan, ..self }
+    }
+
     /// Writes the administrator's login, and `more` after it.
     pub(super) fn write_admin(&self, root: &Path, more: &Properties) -> Result<(), Failure> {
         let connection = self.connection("ssl.truststore.certificates", &self.trusted);

@@ -2,7 +2,10 @@
 //!
 //! A part fails if its topics cannot be created or read, for example while other machines are still
 //! starting. Ending the process for that would take a broker and a controller with it.
-use super::parts::{PartSettings, Start};
+use super::{
+    parts::{PartSettings, Start},
+    site::Lease,
+};
 use crate::{failure::Failure, output};
 use broker::PartStates;
 use node::{Error, Node, Role, RoleFuture};
@@ -32,6 +35,7 @@ impl Supervisor {
         settings: PartSettings,
         start: Start,
         states: PartStates,
+        lease: Lease,
     ) -> Result<Self, Error> {
         let mut node = Node::default();
         let ready_text = start(&mut node)?;
@@ -41,7 +45,7 @@ impl Supervisor {
         let (stop, stopped) = oneshot::channel();
         let task = tokio::spawn(async move {
             tokio::select! {
-                () = keep_running(&settings, &mut node, ready_text, &states) => {}
+                () = keep_running(&settings, &mut node, ready_text, &states, lease) => {}
                 _ = stopped => {}
             }
             timeout(STOP_TIMEOUT, node.stop()).await.unwrap_or_else(|_| {
@@ -63,16 +67,23 @@ async fn keep_running(
     node: &mut Node,
     ready_text: String,
     states: &PartStates,
+    mut lease: Lease,
 ) {
     let name = settings.part.name();
     let mut started = Ok(ready_text);
     loop {
-        let failure = match announce_when_ready(node, started).await {
-            Ok(()) => {
-                states.set(name, true);
-                Failure::from(node.next_failure().await)
+        let running = async {
+            match announce_when_ready(node, started).await {
+                Ok(()) => {
+                    states.set(name, true);
+                    Failure::from(node.next_failure().await)
+                }
+                Err(failure) => failure,
             }
-            Err(failure) => failure,
+        };
+        let failure = tokio::select! {
+            failure = running => failure,
+            failure = lease.expired() => failure,
         };
         states.set(name, false);
         let place = format!("the part `{name}` starts again in {RESTART_DELAY:?}");
@@ -81,6 +92,7 @@ async fn keep_running(
         // That ends its threads, and closes its ports.
         *node = Node::default();
         sleep(RESTART_DELAY).await;
+        lease.renewed().await;
         started = settings.review().and_then(|start| Ok(start(node)?));
     }
 }

@@ -12,6 +12,7 @@ use super::{
         shape::Shape,
         table::Description,
     },
+    confirmations::Confirmations,
     coverage::Coverage,
     history::{History, LastCommit, Replay, Verdict},
     inventory::Inventory,
@@ -74,6 +75,7 @@ pub(crate) struct Postgres {
     replication_origin: Option<(Text, u64)>,
     /// What the slot was told last. It never moves back.
     confirmed: u64,
+    confirmations: Confirmations,
     /// The last transactions of the log, unless a query is known to see them.
     recent: VecDeque<u32>,
     mark: u64,
@@ -122,6 +124,7 @@ impl Postgres {
             in_transaction: false,
             replication_origin: None,
             confirmed: 0,
+            confirmations: Confirmations::new(),
             recent: VecDeque::new(),
             mark: 0,
             oldest_open: String::new(),
@@ -399,6 +402,13 @@ impl Postgres {
         }
     }
 
+    fn confirm_released(&mut self) {
+        if let Some(lsn) = self.confirmations.take_released() {
+            self.confirmed = self.confirmed.max(lsn);
+            self.send_confirmation();
+        }
+    }
+
     fn send_confirmation(&self) {
         if let (Some(stream), None) = (&self.stream, &self.replay) {
             stream.confirm(self.confirmed);
@@ -468,6 +478,8 @@ impl Postgres {
     }
 
     async fn start_stream(&mut self) -> Result<()> {
+        self.confirmations.start(&self.settings);
+
         let publication = Flavor::Postgres
             .quote(self.publication())
             .replace('\'', "''");
@@ -768,6 +780,7 @@ impl Database for Postgres {
 
     fn wait(&mut self) -> Step<'_, Result<()>> {
         Box::pin(async {
+            self.confirm_released();
             if let Some(stream) = self.stream.as_mut().filter(|_| self.pending.is_empty()) {
                 let malformed =
                     || Error::new("the server has sent a message that is not one of pgoutput");
@@ -860,8 +873,8 @@ impl Database for Postgres {
     fn confirm(&mut self, offset: &Document) {
         let commit = Position::of(offset).commit;
         if (self.confirmed..=self.done.commit).contains(&commit) {
-            self.confirmed = commit;
-            self.send_confirmation();
+            self.confirmations.push(commit);
+            self.confirm_released();
         }
     }
 

@@ -49,7 +49,7 @@ pub(in crate::cdc) struct Source {
     pub(in crate::cdc) tables: BTreeSet<TableId>,
     pub(in crate::cdc) owns_publication: bool,
     /// The settings of its Kafka client.
-    pub(super) clients: connect_api::clients::ClientSettings,
+    pub(in crate::cdc) clients: connect_api::clients::ClientSettings,
 }
 
 pub(in crate::cdc) fn keys() -> Vec<Key> {

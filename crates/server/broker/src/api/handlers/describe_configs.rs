@@ -13,7 +13,7 @@
 use super::*;
 use crate::{
     api::{log_levels, progress_report, services::Services},
-    backups::BACKUP_REQUEST,
+    backups::{BACKUP_REQUEST, CONFIRM_DELAY},
     cluster::features,
     context::{config_view, contact::Contact},
     coordinators::transactions::INQUIRY,
@@ -185,6 +185,17 @@ fn entries(
             if is_named(BROKER_PROBLEMS) {
                 entries.push(broker_problems(context.services()));
             }
+            if is_named(CONFIRM_DELAY)
+                && let Some(backups) = context.services().backups.get()
+                && let Some(delay) = backups.confirm_delay(node.now_ms())
+            {
+                let about = "The age from which a standby would have a committed position.";
+                entries.push(report(
+                    CONFIRM_DELAY,
+                    &[delay.as_micros().div_ceil(1000)],
+                    about,
+                ));
+            }
             if is_named(OWN_CONTROLLERS) {
                 let are_own = features::has_own_controllers(node);
                 let about = "Whether the controllers run Mainstem.";
@@ -270,7 +281,7 @@ fn broker_problems(services: &Services) -> Entry {
     }
 
     if let Some(backups) = services.backups.get() {
-        problems.extend(backups.status.lock().problems(services.node.now_ms()));
+        problems.extend(backups.problems(&services.node));
     }
     for log in services.storage.logs() {
         problems.extend(log_damage(&log));

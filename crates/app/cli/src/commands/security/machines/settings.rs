@@ -14,6 +14,8 @@ use crate::{
 use config::Properties;
 
 const POSTGRES_PORT: u16 = 15432;
+pub(super) const PRIMARY: &str = "primary";
+pub(super) const STANDBY: &str = "standby";
 
 pub(super) struct Machine {
     /// The host, with the port of the console.
@@ -124,7 +126,10 @@ impl Machine {
 }
 
 /// Returns the further sections of the broker.
-pub(super) fn of_broker(bucket: Option<&str>) -> Vec<(&'static str, Properties)> {
+pub(super) fn of_broker(
+    bucket: Option<&str>,
+    site: Option<&str>,
+) -> Vec<(&'static str, Properties)> {
     let mut sections = vec![
         (
             "Records are on the disks before they are acknowledged. A topic can set `os` instead.",
@@ -139,6 +144,17 @@ pub(super) fn of_broker(bucket: Option<&str>) -> Vec<(&'static str, Properties)>
         sections.push((
             "The bucket for restore points.",
             properties(&[("mainstem.backup.url", url)]),
+        ));
+    }
+    if let Some(site) = site {
+        sections.push((
+            "The bucket says which site is active. The other one follows its restore points.",
+            properties(&[
+                ("mainstem.sites", &format!("{PRIMARY},{STANDBY}")),
+                ("mainstem.site", site),
+                ("mainstem.backup.interval.ms", "2000"),
+                ("mainstem.backup.thinning.ms", "900000"),
+            ]),
         ));
     }
 

@@ -1,0 +1,129 @@
+//! Which site is active, and how another one becomes that.
+use crate::{Error, OWNER_CHECK_INTERVAL, Point, Repository};
+use config::ServerConfig;
+use host::Host;
+use metadata::MAIN_TIMELINE;
+
+const SITES: &str = "sites";
+const TAKEOVERS: &str = "takeovers";
+
+/// The sites of a cluster, as one of them sees the bucket.
+#[derive(Clone, Debug)]
+pub struct Sites {
+    /// The restore points. A failed request is not repeated.
+    pub repository: Repository,
+    /// The site of these settings.
+    pub own: String,
+    /// All sites. The first is active until another takes over.
+    pub all: Vec<String>,
+}
+
+/// Who runs the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ownership {
+    /// The active site.
+    pub site: String,
+    /// The restores that have adopted the timeline, in order.
+    pub(super) owners: Vec<String>,
+}
+
+impl Ownership {
+    /// Returns the name of the restore that made the present cluster, or nothing.
+    pub fn owner(&self) -> &str {
+        self.owners.last().map_or("", String::as_str)
+    }
+
+    /// Whether a takeover made the present cluster, and no `mainstem restore`.
+    pub fn is_takeover(&self) -> bool {
+        self.owner() == takeover_name(self.owners.len())
+    }
+}
+
+/// The name has no site, so that only one of two simultaneous takeovers can record its own.
+fn takeover_name(number: usize) -> String {
+    format!("takeover-{number}")
+}
+
+impl Sites {
+    /// Returns `None` if the settings name no site. It sends no request.
+    pub fn open(host: &Host, config: &ServerConfig) -> Result<Option<Self>, Error> {
+        let backup = config.backup();
+        let Some((own, url)) = backup.mainstem_site.zip(backup.mainstem_backup_url) else {
+            return Ok(None);
+        };
+        for name in &backup.mainstem_sites {
+            crate::check_name(name)
+                .map_err(|why| Error::Refused(format!("mainstem.sites has `{name}`: {why}")))?;
+        }
+
+        let store =
+            tier::open_backup_store(&url, &config.properties, host).map_err(Error::Refused)?;
+        Ok(Some(Self {
+            repository: Repository::new(store, MAIN_TIMELINE),
+            own,
+            all: backup.mainstem_sites,
+        }))
+    }
+
+    /// Reads who runs the cluster.
+    pub async fn ownership(&self) -> Result<Ownership, Error> {
+        let owners = self.repository.owners().await?;
+        let recorded = match owners.last() {
+            Some(owner) => self.repository.text(SITES, owner).await?,
+            None => None,
+        };
+        Ok(Ownership {
+            site: recorded.unwrap_or_else(|| self.all[0].clone()),
+            owners,
+        })
+    }
+
+    /// Makes this site the active one. The nodes of both sites do the rest by themselves.
+    pub async fn take_over(&self, from: &Ownership) -> Result<Ownership, Error> {
+        let earlier_owners = from.owners.len();
+        let name = takeover_name(earlier_owners + 1);
+        self.repository.record_site(&name, &self.own).await?;
+        self.repository.add_owner(earlier_owners, &name).await?;
+        self.ownership().await
+    }
+
+    /// Returns the point of a takeover. Whoever asks first chooses it.
+    pub async fn point_of(&self, takeover: &Ownership) -> Result<Point, Error> {
+        let repository = &self.repository;
+        let key = repository.key(TAKEOVERS, &takeover.owner());
+        let chosen = || repository.text(TAKEOVERS, takeover.owner());
+
+        if chosen().await?.is_none() {
+            // The old site can finish a point for this long.
+            tokio::time::sleep(OWNER_CHECK_INTERVAL).await;
+            let newest = repository.point_at(None).await?.number.to_string();
+
+            // The inner error says that somebody else has chosen another one.
+            let store = &repository.store;
+            let _ = store.create_or_confirm(&key, newest.into()).await?;
+        }
+
+        let number = chosen().await?.and_then(|text| text.parse().ok());
+        let number = number.ok_or(Error::Damaged(key, "names no restore point"))?;
+        repository.point(number).await
+    }
+
+    /// Returns the ids of the brokers in a point. A standby needs the same ones.
+    pub async fn brokers_of(&self, point: &Point) -> Result<Vec<i32>, Error> {
+        let image = self.repository.image(point).await?;
+        Ok(image.brokers().map(|broker| broker.id.0).collect())
+    }
+}
+
+impl Repository {
+    /// Notes the site of a restore, before that adopts the timeline.
+    pub(crate) async fn record_site(&self, owner: &str, site: &str) -> Result<(), Error> {
+        self.create(self.key(SITES, &owner), site.to_owned().into())
+            .await
+    }
+
+    async fn text(&self, kind: &str, name: &str) -> Result<Option<String>, Error> {
+        let content = Error::unless_damaged(self.get(&self.key(kind, &name)).await)?;
+        Ok(content.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+    }
+}

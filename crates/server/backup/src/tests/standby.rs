@@ -1,0 +1,104 @@
+//! A standby follows a log through all that can happen to it, and thinning keeps whole points.
+use super::*;
+use crate::standby::follower::Follower;
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use std::collections::BTreeMap;
+
+impl Fixture {
+    fn change_at_random(&mut self, random: &mut StdRng, step: u8) {
+        let start = self.log.log_start_offset().0;
+        let offset = Offset(random.random_range(start..=self.log.log_end_offset().0));
+        match random.random_range(0..20) {
+            0..3 if self.log.config().compact => {
+                self.write(&[step % 5], 0);
+                self.clean(i64::from(step) * 10);
+                self.write(&[9], 1);
+                self.clean(i64::from(step) * 10 + 5);
+            }
+            0 => {
+                self.log.truncate_to(offset).unwrap();
+                self.epoch = LeaderEpoch(self.epoch.0 + 1);
+                (0..20).for_each(|_| self.write(&[step], 10));
+            }
+            1 => _ = self.log.increment_log_start_offset(offset).unwrap(),
+            3 => self.write(&[step], LARGE),
+            _ => self.write(&[step % 5], 10),
+        }
+    }
+}
+
+/// Returns the log of the standby's node, after that has applied these points.
+async fn follow(fixture: &Fixture, points: &[Point]) -> Content {
+    let host = Host::default();
+    let path = fixture.folder.path().join("standby");
+    let config = settings(&path);
+    let mut follower = Follower::open(&host, &config, &fixture.repository, "cluster").unwrap();
+    for point in points {
+        Box::pin(follower.apply(point)).await.unwrap();
+    }
+    follower.close().unwrap();
+
+    let (storage, log) = open(&path, false);
+    let found = content(&log);
+    storage.shutdown(base::BrokerEpoch::NONE).unwrap();
+    found
+}
+
+async fn restored(fixture: &Fixture, point: &Point) -> Content {
+    let folder = TempDir::new().unwrap();
+    fixture
+        .restore_to(folder.path(), point, |_| {})
+        .await
+        .unwrap()
+}
+
+#[tokio::test]
+async fn a_standby_and_thinned_points_have_what_a_restore_had() {
+    for (seed, policy) in (0..4).zip(["delete", "compact"].into_iter().cycle()) {
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut fixture = Fixture::new(policy == "compact").await;
+        let partition = PartitionRecord {
+            partition_id: 0,
+            topic_id: TOPIC.0,
+            replicas: vec![1],
+            ..Default::default()
+        };
+        let topic = metadata::ConfigResource::topic("t");
+        let setting = crate::retention::setting(&topic, "cleanup.policy", policy);
+        fixture
+            .image
+            .apply_all(&[partition.into(), setting])
+            .unwrap();
+
+        let mut expected = BTreeMap::new();
+        let mut seen = Vec::new();
+        for step in 1..=60 {
+            fixture.change_at_random(&mut random, step);
+            let point = fixture.point().await;
+            if step % 5 == 4 {
+                seen.push(point.clone());
+                let found = follow(&fixture, &std::mem::take(&mut seen)).await;
+                assert_eq!(
+                    found,
+                    restored(&fixture, &point).await,
+                    "seed {seed}, step {step}"
+                );
+                expected.insert(point.number, found);
+            } else if random.random() {
+                seen.push(point);
+            }
+        }
+
+        let repository = &fixture.repository;
+        let objects = repository.objects(DATA).await.unwrap().len();
+        repository.thin(Duration::from_millis(10)).await.unwrap();
+        let kept: Vec<_> = [1, 9, 19, 29, 39, 49].into_iter().chain(51..=60).collect();
+        assert_eq!(repository.numbers().await.unwrap(), kept);
+        assert!(repository.objects(DATA).await.unwrap().len() < objects / 2);
+
+        for number in kept.iter().filter(|it| expected.contains_key(it)) {
+            let point = repository.point(*number).await.unwrap();
+            assert_eq!(restored(&fixture, &point).await, expected[number]);
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! What the coordinator of restore points knows about the other sites, for the health view.
+use super::{messages, status::Status};
+use crate::context::NodeContext;
+use backup::standby::{SiteReport, Sites};
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use telemetry::{Encoder, Kind};
+
+const READ_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The last reports of each standby site.
+#[derive(Debug, Default)]
+pub(super) struct Standbys(BTreeMap<String, SiteReport>);
+
+/// Reads the reports while this broker is the coordinator.
+pub(super) async fn watch(node: Arc<NodeContext>, sites: Sites, status: Arc<Mutex<Status>>) {
+    loop {
+        let image = node.image();
+        let brokers: Vec<_> = image.brokers().map(|broker| broker.id.0).collect();
+        let is_coordinator = messages::coordinator(&image) == Some(node.node_id);
+        drop(image);
+
+        for site in sites.all.iter().filter(|site| **site != sites.own) {
+            if !is_coordinator {
+                status.lock().standbys.0.remove(site);
+                continue;
+            }
+
+            // In an outage, the last reports grow old, and the failed points name the cause.
+            if let Ok(reports) = sites.reports(site, &brokers).await {
+                status.lock().standbys.0.insert(site.clone(), reports);
+            }
+        }
+        tokio::time::sleep(READ_INTERVAL).await;
+    }
+}
+
+impl Standbys {
+    /// Returns lines of the form `standby KIND SITE DETAILS` for `mainstem doctor`.
+    pub(super) fn problems(&self, now_ms: i64, max_delay: Duration) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (site, reports) in &self.0 {
+            if let Some(delay) = delay(reports, now_ms) {
+                let kind = if delay > max_delay { "late" } else { "delay" };
+                lines.push(format!("standby {kind} {site} {}", delay.as_secs()));
+            }
+
+            for (node, report) in reports {
+                if let Some(obstacle) = report.obstacle(now_ms) {
+                    lines.push(format!("standby node {site} {node} {obstacle}"));
+                } else if report.point_ms.is_none() {
+                    lines.push(format!("standby node {site} {node} is still downloading"));
+                }
+                if let Some(folder) = &report.replaced_data {
+                    lines.push(format!("standby replaced {site} {folder} on node {node}"));
+                }
+            }
+        }
+        lines
+    }
+
+    pub(super) fn write_metrics(&self, now_ms: i64, encoder: &mut Encoder) {
+        if self.0.is_empty() {
+            return;
+        }
+
+        let help = "Age of the newest restore point that all nodes of a standby site have.";
+        let mut family = encoder.family("mainstem_standby_delay_seconds", Kind::Gauge, help);
+        for (site, reports) in &self.0 {
+            let seconds = delay(reports, now_ms).map_or(f64::INFINITY, |it| it.as_secs_f64());
+            family.sample(&[("site", site.as_str())], seconds);
+        }
+    }
+}
+
+/// Returns the delay of the slowest node, or `None` if a node has no point.
+fn delay(reports: &SiteReport, now_ms: i64) -> Option<Duration> {
+    reports
+        .values()
+        .try_fold(Duration::ZERO, |longest, report| {
+            Some(longest.max(report.delay(now_ms)?))
+        })
+}
