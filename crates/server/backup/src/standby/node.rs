@@ -174,8 +174,8 @@ impl<'a> SiteNode<'a> {
         let repository = &self.sites.repository;
         let name = ownership.owner();
 
-        // A cluster makes its first point when all partitions have leaders. So it needs nothing
-        // from a node that comes later.
+        // A cluster makes its first point when all partitions have leaders, because an incomplete
+        // one needs a predecessor (see `partial`). So it needs nothing from a node that is later.
         if repository.point_at(None).await?.owner == name {
             follower.take().map(Follower::close).transpose()?;
             disk::discard_downloads(self.host, self.config)?;
@@ -209,6 +209,7 @@ impl<'a> SiteNode<'a> {
 
         self.with_report(|report| {
             report.takeover = Some(name.to_owned());
+            report.failure = None;
             report.warnings = restored.warnings;
         });
         self.send_report().await;

@@ -10,8 +10,9 @@ use backup::{
     standby::{Ownership, SiteReport, Sites},
 };
 use clap::Args;
+use config::ServerConfig;
 use host::clock::now_ms;
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, time::Duration};
 use tokio::time::{sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -75,9 +76,12 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
         time(point.time_ms)
     ))?;
 
-    let started = wait_for_point(&sites, POINT_TIMEOUT, |it| it.owner == ownership.owner()).await;
+    let started = tokio::select! {
+        first = wait_for_point(&sites, POINT_TIMEOUT, |it| it.owner == ownership.owner()) => first,
+        never = show_failures(&sites, &nodes, &config) => match never {},
+    };
     warn_of_nodes(&sites.reports(own, &nodes).await?, &ownership);
-    output::say(&remaining_steps(&point))?;
+    remaining_steps(&point).lines().try_for_each(output::say)?;
     if started.is_none() {
         let what = format!("the site `{own}` is the active one, but has made no restore point yet");
         return Err(Failure::new(Exit::Other, what).next_step(
@@ -162,6 +166,28 @@ async fn wait_for_point(
         }
     };
     timeout(limit, polling).await.ok()
+}
+
+/// Prints each failure of a node at once, because the platform is down until somebody mends it.
+async fn show_failures(sites: &Sites, nodes: &[i32], config: &ServerConfig) -> Infallible {
+    let url = config.backup().mainstem_backup_url.unwrap_or_default();
+    let advice = if url.starts_with("file:") {
+        "; if you are not the nodes' user, give them the bucket's new files with `chown -R`"
+    } else {
+        ""
+    };
+
+    let mut shown = BTreeSet::new();
+    loop {
+        sleep(POLL_INTERVAL).await;
+        for (node, report) in sites.reports(&sites.own, nodes).await.unwrap_or_default() {
+            if let Some(failure) = report.failure
+                && shown.insert((node, failure.clone()))
+            {
+                note!("warning: node {node} keeps trying: {failure}{advice}");
+            }
+        }
+    }
 }
 
 fn warn_of_nodes(reports: &SiteReport, ownership: &Ownership) {
