@@ -36,6 +36,7 @@ mod java_worker;
 mod kcat;
 mod libraries;
 pub mod librdkafka;
+mod machines;
 mod million;
 mod mirror;
 mod mixed;

@@ -7,9 +7,9 @@ use super::{
     acls, backup, batches, broker::Kind, capture, chaos, client, cloud, cluster, compaction,
     configs, confluent_rust, connect, converters, coordinators, databases, deployment, disks, dist,
     events, files, folder, functions, iceberg, java, java_worker, kcat, libraries, librdkafka,
-    million, mirror, mixed, mongodb, moving, page, pipeline, plugins, postgres_clients, programs,
-    provision::Need, registry, released, schemas, search, security, session::Session, shells,
-    sinks, sources, sql, streams, systems, tools, tutorials, undo, views,
+    machines, million, mirror, mixed, mongodb, moving, page, pipeline, plugins, postgres_clients,
+    programs, provision::Need, registry, released, schemas, search, security, session::Session,
+    shells, sinks, sources, sql, streams, systems, tools, tutorials, undo, views,
 };
 use anyhow::{Context, Result};
 use short_forms::{SHORT_FORMS, ShortForm};
@@ -591,6 +591,21 @@ const SUITES: &[Suite] = &[
         minutes: 4,
         placement: Placement::Shared,
         run: views::run,
+    },
+    Suite {
+        name: "machines",
+        about: "three machines from one file each survive a power cut, and the loss of their site",
+        set: Set::All,
+        needs: &[
+            Need::Databases,
+            Need::Hosts,
+            Need::PythonClient,
+            Need::PostgresClients,
+            Need::Pytest,
+        ],
+        minutes: 30,
+        placement: Placement::Shared,
+        run: machines::run,
     },
     Suite {
         name: "sources",

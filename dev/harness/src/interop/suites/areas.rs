@@ -323,6 +323,21 @@ const AREAS: &[Area] = &[
         reads: &["docs/connect/mongodb.md", "interop/mongodb"],
     },
     Area {
+        suites: &["machines"],
+        covers: &[
+            "crates/app",
+            "crates/connect",
+            "crates/plugins/database_connectors",
+            "crates/server",
+        ],
+        reads: &[
+            "interop/machines",
+            "interop/sources",
+            "interop/undo",
+            "packaging/mainstem.service",
+        ],
+    },
+    Area {
         suites: &["sources", "sources-long", "sources-transfers"],
         covers: &[
             "crates/connect",

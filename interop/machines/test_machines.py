@@ -200,6 +200,7 @@ def test_a_wrong_setting_of_a_part_stops_the_start(tmp_path, setting, reason):
         ("--node=localhost:9095", "need the port 8083"),
         ("--node=localhost:65000", "out of range"),
         ("--bucket=backups", "begins with s3://"),
+        ("--standby=localhost:9192", "--bucket"),
     ],
 )
 def test_a_wrong_option_leaves_no_files(tmp_path, option, reason):
@@ -216,8 +217,3 @@ def test_the_unit_differs_from_the_package_only_in_its_files(tmp_path):
     run(MAINSTEM, "cluster", "init", tmp_path, "--node=host-1")
     packaged = Path(__file__).parents[2] / "packaging/mainstem.service"
     assert directives(tmp_path / "node-1/mainstem.service") == directives(packaged)
-
-
-def test_machines_are_installed_and_one_is_replaced(tmp_path):
-    namespaces = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
-    run(*namespaces, "sh", Path(__file__).with_name("install_machines.sh"), MAINSTEM, tmp_path)
