@@ -1,15 +1,17 @@
 """A standby with logins and few rights, with many partitions, and after an operator's mistake."""
 
+import re
 from collections.abc import Iterator
+from types import SimpleNamespace
 
 import pytest
 from clusters import AUTHORIZER, Cluster, attempt, log_path
 from mirrors import Mirror
 
 from suitekit.ports import free_port
-from suitekit.processes import kill, run, start
-from suitekit.servers import MAINSTEM, folder
-from suitekit.waiting import TIMEOUT_S, until, until_matches
+from suitekit.processes import kill, run, start, stop
+from suitekit.servers import MAINSTEM, SqlServer, folder
+from suitekit.waiting import TIMEOUT_S, eventually, until, until_matches
 
 SCRAM = "SCRAM-SHA-256"
 JAAS = "org.apache.kafka.common.security.scram.ScramLoginModule required"
@@ -227,7 +229,11 @@ def test_a_deleted_topic_does_not_break_the_standby(old: Cluster, new: Cluster) 
 
         # The old copy keeps the new topic from being copied.
         old.create("scratch")
-        until_matches(mirror.health, "does not copy `scratch`")
+        until_matches(mirror.health, "created again, such as `scratch`")
+        until("a sound mirror", lambda: '"broken"' not in mirror.health())
+        command(new, "topic", "delete", "scratch")
+        old.write("scratch", range(3))
+        mirror.catch_up("scratch")
 
 
 @pytest.mark.parametrize("options", [[], ["--force"]])
@@ -251,3 +257,72 @@ def test_state_that_cannot_move_is_named(new: Cluster, start_dev, tmp_path, opti
     assert done.returncode == 0, done
     for text in ["tables in the schema public", "materialized views", "whose sinks", "twice"]:
         assert done.stdout.count(text) == 1, done.stdout
+
+
+def test_tables_and_views_are_named_one_by_one(new: Cluster, start_dev, tmp_path) -> None:
+    dev = start_dev()
+    for table in ["items", "dropped", "renamed"]:
+        dev.query(f"CREATE TABLE {table} (id int PRIMARY KEY)")
+    dev.query("DROP TABLE dropped")
+    dev.query("ALTER TABLE renamed RENAME TO prices")
+    dev.query("CREATE VIEW plain AS SELECT id FROM items")
+    dev.query("CREATE MATERIALIZED VIEW total AS SELECT count(*) FROM items")
+    dev.query(f"CREATE SINK copy FROM items INTO JDBC (url = 'jdbc:sqlite:{tmp_path}/copy')")
+
+    source = SimpleNamespace(name="dev", address=dev.addresses["kafka"])
+    with Mirror(source, new, ".*") as mirror:
+        until_matches(mirror.status, "_command_topic is copied to its end")
+        status = mirror.status()
+
+    for text in [status, mirror.command("finish", "--force").stdout]:
+        assert re.findall(r"public\.(\w+) +is a (.*) of the SQL service", text) == [
+            ("copy", "sink"),
+            ("items", "table"),
+            ("prices", "table"),
+            ("total", "materialized view"),
+        ], text
+
+
+@pytest.mark.parametrize("is_forced", [True, False])
+def test_an_exactly_once_query_reports_a_forced_promotion(
+    old: Cluster, new: Cluster, is_forced
+) -> None:
+    def start_server(cluster: Cluster) -> SqlServer:
+        settings = ["processing.guarantee=exactly_once_v2", "auto.offset.reset=earliest"]
+        return SqlServer(cluster.address, *(f"ksql.streams.{it}" for it in settings))
+
+    def sql(statement: str) -> str:
+        return run(MAINSTEM, "sql", "--url", server.http, "-e", statement)
+
+    def total() -> str:
+        return eventually(sql, "SELECT total FROM counted;")
+
+    def health() -> str:
+        return attempt("doctor", "-b", new.address, "--sql", server.http, "-o", "ndjson").stdout
+
+    old.create("events")
+    old.write("events", [7] * 1000)
+    server = start_server(old)
+    sql("CREATE STREAM events (n STRING) WITH (KAFKA_TOPIC='events', VALUE_FORMAT='DELIMITED');")
+    sql("CREATE TABLE counted AS SELECT n, COUNT(*) AS total FROM events GROUP BY n EMIT CHANGES;")
+    until_matches(total, "1000")
+    stop(server.process)
+
+    [group] = [it for it in old.tool("consumer-groups", "--list").split() if "COUNTED" in it]
+    with Mirror(old, new, ".*") as mirror:
+        mirror.catch_up("events")
+        until("the offsets", lambda: new.committed(group, "events").offset == 1000)
+        if is_forced:
+            assert mirror.command("finish", "--force").returncode == 0
+        else:
+            mirror.finish()
+
+    server = start_server(new)
+    new.write("events", [7] * 10)
+    until_matches(total, "1010")
+    if is_forced:
+        until_matches(health, "has lost its position")
+        sql(re.search(r"ALTER QUERY \w+ REBUILD;", health())[0])
+    until("a sound query", lambda: "has lost its position" not in health())
+    until_matches(total, "1010")
+    stop(server.process)

@@ -60,6 +60,9 @@ pub struct Progress {
     /// Whether the source has deleted the topic, so that no further report is due.
     #[serde(default)]
     pub is_source_deleted: bool,
+    /// Whether the source has another topic of this name now, which the copy keeps from being copied.
+    #[serde(default)]
+    pub is_source_replaced: bool,
 }
 
 /// Why a copy cannot be made equal to its source.

@@ -11,11 +11,12 @@
 //! | copy the offsets of groups, after the records that their programs wrote | `groups` |
 //! | follow what the source removes | `created_acls`, `orphans` |
 //! | run all that, and report it | `running`, `progress`, `ledger` |
-//! | compare the clusters, and end the copying | `status`, `promotion` |
+//! | compare the clusters, and end the copying | `status`, `promotion`, `forced_offsets` |
 //!
 //! A copy is never truncated, and never deleted with its source: it may be the only one left.
 mod batches;
 mod created_acls;
+mod forced_offsets;
 mod groups;
 mod history;
 mod lane;

@@ -3,7 +3,7 @@
 use super::{
     logs::offsets,
     outputs::max_ahead_ms,
-    positions::{check_state_without_offsets, check_topic},
+    positions::{check_promotion, check_state_without_offsets, check_topic},
     restored_topics::{check_inputs, check_outputs},
     restoring,
 };
@@ -107,6 +107,7 @@ pub(crate) async fn open(
     let mut starts = Vec::with_capacity(first_offsets.len());
     for (at, start) in first_offsets {
         has_lost_position |= check_topic(&shared, &mut task, &at, committed.get(&at))?;
+        has_lost_position |= check_promotion(&shared, &at, committed.get(&at))?;
         task.resume_at(
             &at,
             start,

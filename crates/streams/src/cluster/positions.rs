@@ -101,6 +101,24 @@ pub(super) fn check_topic(
     Ok(is_lost)
 }
 
+/// Returns whether a mirror may have copied results without their offset, and reports that. A task
+/// without transactions repeats records after any crash, so it has lost nothing.
+pub(super) fn check_promotion(
+    shared: &Shared,
+    at: &TopicPartition,
+    committed: Option<&CommittedOffset>,
+) -> Result<bool, Error> {
+    let is_lost = shared.config.is_exactly_once()
+        && committed.is_some_and(|it| Task::is_promoted_by_force(&it.metadata));
+    if is_lost {
+        let loss = format!(
+            "{at} is a copy that was promoted by force, so the results can count records twice"
+        );
+        report_loss(shared, &loss)?;
+    }
+    Ok(is_lost)
+}
+
 async fn has_had_records(shared: &Shared, inputs: &[TopicPartition]) -> Result<bool, Error> {
     let ends = offsets(
         shared,

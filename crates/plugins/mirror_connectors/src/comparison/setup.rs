@@ -24,9 +24,10 @@ impl Comparison {
 
     pub(super) async fn name_state(&self, report: &mut Report) -> Result<String> {
         let topics = self.copied_topics().await?;
+        let names = topics.iter().map(|topic| &*topic.name).collect();
         report
             .findings
-            .extend(state::findings(topics.iter().map(|topic| &*topic.name)));
+            .extend(state::findings(&self.topics.source, &names).await);
         Ok(String::new())
     }
 

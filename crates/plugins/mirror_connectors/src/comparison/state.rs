@@ -1,13 +1,23 @@
-//! Pure: names the state that a mirror cannot move, by the topics that hold it.
+//! Names the state that a mirror cannot move.
 //!
 //! SQL stores positions with the ids of their cluster and topic, and copies have other ids. And a
 //! mirror copies each topic and group in its own time, so only stopped programs have state that
 //! fits their offsets.
+mod catalog;
+
 use super::{Area, Finding, Report, Severity};
-use std::collections::BTreeSet;
+use catalog::Catalog;
+use client::{
+    Admin,
+    admin::IsolationLevel,
+    consumer::{self, Replay},
+};
+use std::{collections::BTreeSet, time::Duration};
+use tokio::time::timeout;
 
 const SQL_PREFIX: &str = "_confluent-ksql-";
-const USE_RESTORE: &str = "only a restore point moves them";
+const USE_RESTORE: &str = "only a restore point moves that";
+const CATALOG_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum State<'a> {
@@ -27,10 +37,29 @@ enum State<'a> {
     },
 }
 
-/// Returns a note for each state in these topics.
-pub(crate) fn findings<'a>(topics: impl IntoIterator<Item = &'a str>) -> Vec<Finding> {
-    let states: BTreeSet<_> = topics.into_iter().filter_map(State::of).collect();
+/// Returns a note for each state in these topics of a cluster.
+pub(crate) async fn findings(admin: &Admin, topics: &BTreeSet<&str>) -> Vec<Finding> {
+    let mut states: BTreeSet<_> = topics.iter().copied().filter_map(State::of).collect();
     let mut report = Report::new(Area::State);
+
+    for topic in topics {
+        let name = topic.strip_prefix(SQL_PREFIX);
+        let Some(service) = name.and_then(|it| it.strip_suffix("_command_topic")) else {
+            continue;
+        };
+
+        // Without its catalog, the service's other topics still tell what kinds of state it has.
+        let read = timeout(CATALOG_TIMEOUT, Box::pin(read_catalog(admin, topic))).await;
+        let Ok(Ok(catalog)) = read else { continue };
+        for (name, kind) in catalog.objects() {
+            let message = format!(
+                "is a {kind} of the SQL service {service}, and stops in the target; {USE_RESTORE}"
+            );
+            report.add(Severity::Note, name, &message);
+            states.retain(|state| state.service() != Some(service));
+        }
+    }
+
     for state in states {
         let (name, message) = state.describe();
         report.add(Severity::Note, name, &message);
@@ -38,7 +67,31 @@ pub(crate) fn findings<'a>(topics: impl IntoIterator<Item = &'a str>) -> Vec<Fin
     report.findings
 }
 
+async fn read_catalog(admin: &Admin, topic: &str) -> Result<Catalog, client::Error> {
+    let config = consumer::Config {
+        isolation: IsolationLevel::ReadCommitted,
+        allow_auto_create_topics: false,
+        ..consumer::Config::default()
+    };
+    let mut replay = Replay::open(admin.cluster(), [topic], config).await?;
+
+    let mut catalog = Catalog::default();
+    replay
+        .catch_up(|record| catalog.apply(&record.value.unwrap_or_default()))
+        .await?;
+    Ok(catalog)
+}
+
 impl<'a> State<'a> {
+    fn service(self) -> Option<&'a str> {
+        match self {
+            Self::Tables { service, .. } | Self::Views { service } | Self::Sinks { service } => {
+                Some(service)
+            }
+            Self::Changelog { .. } => None,
+        }
+    }
+
     fn of(topic: &'a str) -> Option<Self> {
         let changelog = topic
             .ends_with("-changelog")

@@ -31,7 +31,7 @@ pub(super) type Groups = BTreeMap<String, Group>;
 pub(super) struct Group {
     is_share_group: bool,
     has_members: bool,
-    offsets: GroupOffsets,
+    pub offsets: GroupOffsets,
 }
 
 impl Group {
@@ -194,7 +194,7 @@ fn copied_names(pairs: &[Pair]) -> BTreeSet<&str> {
         .collect_set()
 }
 
-async fn read_groups(
+pub(super) async fn read_groups(
     admin: &Admin,
     side: &str,
     is_wanted: &dyn Fn(&str) -> bool,

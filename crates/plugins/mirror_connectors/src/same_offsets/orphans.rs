@@ -1,17 +1,20 @@
 //! Marks the copies whose topic the source has deleted. Otherwise their lack of progress would look
 //! like a mirror that has stopped.
-use super::OffsetMirror;
+use super::{OffsetMirror, pairs::identity};
 use client::ErrorCode;
 use connect_api::Result;
 use copies::ledger::Entry;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 impl OffsetMirror {
-    /// Also removes the mark when the source has a topic of that name again.
+    /// Also removes the mark when an undo has brought the topic back.
     pub(super) async fn mark_orphans(&self) -> Result<()> {
         let topics = self.topics();
         let sources = topics.source.list_topics().await?;
-        let sources: BTreeSet<_> = sources.iter().map(|topic| &topic.name).collect();
+        let sources: BTreeMap<_, _> = sources
+            .iter()
+            .map(|topic| (&topic.name, identity(&topics.source, topic)))
+            .collect();
         let targets = topics.target.list_topics().await?;
         let mut ledger = self.standby.ledger.read(&targets).await?;
 
@@ -24,13 +27,18 @@ impl OffsetMirror {
         for copy in targets.iter().filter(|topic| topics.is_copied(&topic.name)) {
             let id = copy.id.to_string();
             let progress = ledger.progress.remove(&id);
-            let Some(mut progress) = progress.filter(|_| ledger.links.contains_key(&id)) else {
+            let Some((mut progress, link)) = progress.zip(ledger.links.get(&id)) else {
                 continue;
             };
 
-            let is_deleted = !sources.contains(&copy.name)
+            let origin = sources.get(&copy.name);
+            let is_replaced = origin.is_some_and(|origin| *origin != link.origin);
+            let is_deleted = origin.is_none()
                 && (progress.is_source_deleted || self.is_unknown_in_source(&copy.name).await);
-            if progress.is_source_deleted != is_deleted {
+            if progress.is_source_deleted != is_deleted
+                || progress.is_source_replaced != is_replaced
+            {
+                progress.is_source_replaced = is_replaced;
                 progress.is_source_deleted = is_deleted;
                 entries.push(Entry::Progress(id, progress));
             }

@@ -108,7 +108,7 @@ impl OffsetMirror {
     }
 }
 
-fn identity(admin: &Admin, topic: &Topic) -> String {
+pub(super) fn identity(admin: &Admin, topic: &Topic) -> String {
     format!("{}:{}", cluster_id(admin).unwrap_or_default(), topic.id)
 }
 

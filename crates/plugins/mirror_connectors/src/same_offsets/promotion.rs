@@ -1,6 +1,6 @@
 //! Turns copies into ordinary topics: after a check of both clusters, or by force.
 use super::{
-    OffsetMirror,
+    OffsetMirror, forced_offsets,
     ledger::LedgerTopic,
     pairs::{copied_sources, origins},
     requests::{self, Leader},
@@ -21,7 +21,7 @@ use copies::{
     COPY_OF, NOT_A_COPY, PartitionWrite,
     ledger::{self, Entry, Link},
 };
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -99,8 +99,11 @@ impl Standby {
 
         let ledger = self.ledger.read(&self.admin.list_topics().await?).await?;
         let mut report = Report::new(Area::Records);
-        let state = state::findings(copies.iter().map(|(copy, _)| &*copy.name));
-        for (copy, link) in copies {
+        let names: BTreeSet<_> = copies.iter().map(|(copy, _)| &*copy.name).collect();
+
+        // An interrupted command must leave no promoted topic without the marks.
+        Box::pin(forced_offsets::mark(&self.admin, &names)).await;
+        for (copy, link) in copies.clone() {
             let ends = requests::ends(&self.admin, &[&*copy]).await?;
             if *copy.name == *schemas::TOPIC && self.has_copies {
                 schema_ids::jump(self.admin.cluster(), &copy, &link.origin).await?;
@@ -120,7 +123,14 @@ impl Standby {
             };
             report.add(Severity::Note, &copy.name, &message);
         }
-        report.findings.extend(state);
+
+        // A mirror that still reaches its source has replaced the first marks.
+        report
+            .findings
+            .extend(Box::pin(forced_offsets::mark(&self.admin, &names)).await);
+        report
+            .findings
+            .extend(state::findings(&self.admin, &names).await);
         Ok(report.findings)
     }
 

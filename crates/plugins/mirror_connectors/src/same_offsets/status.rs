@@ -116,7 +116,10 @@ impl OffsetMirror {
             Area::Groups => self.compare_groups(pairs, &mut report).await,
             Area::Settings => self.compare_settings(pairs, &mut report).await,
             Area::Acls => self.compare_acls(&mut report).await,
-            Area::State => return state::findings(pairs.iter().map(|pair| &*pair.source.name)),
+            Area::State => {
+                let names = pairs.iter().map(|pair| &*pair.source.name).collect();
+                return state::findings(&self.topics().source, &names).await;
+            }
             Area::Quotas => self.comparison.compare_quotas(&mut report).await,
             Area::Users => self.comparison.compare_users(&mut report).await,
             Area::Defaults => {

@@ -27,6 +27,13 @@ impl Task {
         earlier.is_some_and(|earlier| log.replaces(LogFingerprint(earlier)))
     }
 
+    /// Whether the metadata of a commit says that its topic is a copy that was promoted by force.
+    pub(crate) fn is_promoted_by_force(metadata: &str) -> bool {
+        OffsetMetadata::decode(metadata)
+            .get(TimeEntry::ForcedLog)
+            .is_some()
+    }
+
     /// Sets how often the outputs were restored from a backup, which is committed with the offsets.
     pub(crate) fn set_output_restores(&mut self, count: i64) {
         self.output_restores = count;

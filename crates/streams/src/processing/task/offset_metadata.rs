@@ -52,6 +52,8 @@ pub(crate) enum TimeEntry<'a> {
     BeforeCut,
     /// No time, but the fingerprint of the topic that the offset belongs to.
     Log,
+    /// What `mainstem mirror finish --force` renames [`Self::Log`] to.
+    ForcedLog,
     /// No time, but how often the outputs were restored from a backup. Absent for none.
     OutputRestores,
 }
@@ -68,6 +70,7 @@ impl TimeEntry<'_> {
             Self::LastLoss => "~lost".to_owned(),
             Self::ResultLag => "~lag".to_owned(),
             Self::Log => "~log".to_owned(),
+            Self::ForcedLog => "~frc".to_owned(),
             Self::OutputRestores => "~res".to_owned(),
             Self::BeforeCut => "~cut".to_owned(),
             Self::Skipped(name) => format!("{SKIPPED}{name}"),

@@ -42,13 +42,32 @@ pub(super) async fn check(
     let findings = by_source.into_iter().flat_map(|(source, copies)| {
         let (orphans, copies): (Vec<_>, Vec<_>) =
             copies.into_iter().partition(|(_, it)| it.is_source_deleted);
-        let found = [diagnose(&copies, now_ms), diagnose_orphans(&orphans)];
+        let (replaced, copies): (Vec<_>, Vec<_>) = copies
+            .into_iter()
+            .partition(|(_, it)| it.is_source_replaced);
+        let found = [
+            diagnose(&copies, now_ms),
+            diagnose_replaced(&replaced),
+            diagnose_orphans(&orphans),
+        ];
         found
             .into_iter()
             .flatten()
             .map(move |it| it.about(format!("mirror from cluster `{source}`")))
     });
     Ok(findings.map(|it| Problem::of(Part::Mirrors, it)).collect())
+}
+
+/// The mirror deletes no copy, because that may have the only records left after a mistake.
+fn diagnose_replaced(replaced: &[(&str, &Progress)]) -> Option<Diagnosis> {
+    let (first, _) = replaced.first()?;
+    let what = format!(
+        "has only the old records of {} that the source has created again, such as `{first}`",
+        counted(replaced.len() as u64, "topic")
+    );
+    let next_step =
+        "`mainstem mirror status` names each; delete its copy, and the new topic is copied";
+    Some(Diagnosis::new(Warning, what, next_step))
 }
 
 /// Deleting topics is ordinary work. SQL does it whenever it rebuilds a view.
