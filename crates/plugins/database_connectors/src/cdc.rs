@@ -41,6 +41,7 @@ mod table;
 mod table_set;
 mod tables;
 mod task;
+mod watermark;
 
 use connect_api::{
     Result,

@@ -41,6 +41,15 @@ pub enum Error {
     /// A source's change does not fit the rows that were written before.
     #[error("a change is of a row that the table does not have")]
     UnknownRow,
+    /// A source cannot tell whether it should take a row.
+    #[error("a column of its WHERE has a value that SQL cannot read")]
+    UnreadableCondition,
+    /// One of the tables is held at a moment that the reader's copy of another one has passed.
+    #[error("a table stays at an earlier moment while its source reads it")]
+    PastHold,
+    /// The tables can be read together only when their source has released a held one.
+    #[error("the tables have no common moment while their source reads one of them")]
+    NoCommonMoment,
     /// The response to a commit was lost, and so was the answer in the journal.
     #[error("it is not known whether the transaction was committed")]
     InDoubt(#[source] client::Error),
@@ -67,7 +76,11 @@ impl Error {
     pub fn is_of_one_table(&self) -> bool {
         matches!(
             self,
-            Self::UnknownRow | Self::DamagedTable(_) | Self::TooLarge { .. } | Self::Host(_)
+            Self::UnknownRow
+                | Self::UnreadableCondition
+                | Self::DamagedTable(_)
+                | Self::TooLarge { .. }
+                | Self::Host(_)
         )
     }
 }
@@ -106,12 +119,14 @@ impl From<Error> for sql_values::Error {
                 "Drop the table and create it again, or run REFRESH TABLE if a source writes it. \
                  Until then, the schema topics shows the records that are left.",
             ),
-            Error::Stopped(_) | Error::UnknownRow => {
+            Error::Stopped(_) | Error::UnknownRow | Error::UnreadableCondition => {
                 ("55000", "The other tables of its source go on.")
             }
-            Error::Conflict | Error::NewerVersion | Error::ChangedColumn(_) => {
-                ("40001", "Run the transaction again.")
-            }
+            Error::Conflict
+            | Error::PastHold
+            | Error::NoCommonMoment
+            | Error::NewerVersion
+            | Error::ChangedColumn(_) => ("40001", "Run the transaction again."),
             Error::Dropped => ("42P01", "Another session has dropped it."),
             Error::InDoubt(_) => ("40003", "Read the table to find out."),
             Error::DuplicateKey(_) => ("23505", "Correct the row, or choose another key."),

@@ -8,6 +8,8 @@
 //! A source can commit rows before their moment, and marks their table in the last one. After
 //! compaction, a reader waits for a moment without that mark.
 //!
+//! While a source holds one of the tables, the moment to reach is the earlier one of that hold.
+//!
 //! The journal is compacted too, so its listed end may no longer follow a moment. A moment is known
 //! to be recent enough if it lies beyond that end, or if the journal has not grown since.
 //!
@@ -44,6 +46,9 @@ pub struct Follower {
     recency: Recency,
     has_met_compaction: bool,
     tables: BTreeMap<TableId, Progress>,
+    /// The offset of the earlier moment to reach, if one of the tables is held there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    hold: Option<i64>,
 }
 
 /// Whether the last moment that was taken is recent enough to be shown.
@@ -69,6 +74,9 @@ struct Progress {
     counted: u64,
     /// The offset after the last record that was read.
     next_offset: i64,
+    /// Whether the table had no whole state at the hold.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    misses_hold: bool,
 }
 
 impl Follower {
@@ -105,7 +113,7 @@ impl Follower {
             // A reader that cannot look ahead has taken a record of a later moment.
             let is_past_moment = progress.next_offset > wanted.end;
             let may_lack_rows = self.has_met_compaction && target.has_later_rows;
-            if is_past_moment || may_lack_rows || target.error.is_some() {
+            if is_past_moment || may_lack_rows || progress.misses_hold || target.error.is_some() {
                 return Ok(Step::ReadJournal {
                     until: journal_position + 1,
                 });
@@ -148,13 +156,32 @@ impl Follower {
 
     /// Makes the moment at this offset of the journal the one to reach.
     pub fn take_moment(&mut self, offset: i64, moment: &Moment) {
+        self.hold = moment.hold_of(self.tables.keys());
         for (table, progress) in &mut self.tables {
-            progress.target = moment.tables.get(table).cloned();
+            let latest = moment.tables.get(table);
+            let target = latest.and_then(|it| it.at_hold(self.hold));
+            progress.misses_hold = latest.is_some() && target.is_none();
+            progress.target = target.or_else(|| latest?.at_hold(None));
         }
 
         if matches!(self.recency, Recency::Listed { first, .. } if offset >= first) {
             self.recency = Recency::Proven;
         }
+    }
+
+    /// Returns the offset of the moment to reach, if that is not the last one that was taken.
+    pub fn hold(&self) -> Option<i64> {
+        self.hold
+    }
+
+    /// Whether the last moment that was taken is recent enough to be shown.
+    pub(crate) fn is_recent(&self) -> bool {
+        self.recency == Recency::Proven
+    }
+
+    /// Returns the state that a table is to reach.
+    pub(crate) fn target(&self, table: &TableId) -> Result<&TableState> {
+        self.tables[table].target.as_ref().ok_or(Error::Dropped)
     }
 
     /// Whether a table is before the end of the moment to reach.

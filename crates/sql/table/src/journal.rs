@@ -57,6 +57,13 @@ pub struct Moment {
     /// Why a source stays at this moment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+    /// Whether a source has not finished its first copy, so that a missing table may still come.
+    #[serde(
+        rename = "lacksTables",
+        default,
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub lacks_tables: bool,
 }
 
 impl Default for Moment {
@@ -67,6 +74,7 @@ impl Default for Moment {
             tables: BTreeMap::new(),
             time_ms: None,
             warning: None,
+            lacks_tables: false,
         }
     }
 }
@@ -109,6 +117,15 @@ pub struct TableState {
     /// Whether its topic has committed rows of a moment that is yet to come.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_later_rows: bool,
+    /// Whether its error only says that it was dropped in its database.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_dropped: bool,
+    /// The offset of the earlier moment at which it stays while its source reads it again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub held_at: Option<i64>,
+    /// Its state at each moment at which a table is held, where that differs from the present one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub earlier: BTreeMap<i64, Option<PartitionState>>,
 }
 
 impl TableState {

@@ -47,7 +47,8 @@ impl Snapshot {
         let to = later.partition();
         let is_alike = later.topic == self.state.topic
             && later.version == self.state.version
-            && later.error.is_none();
+            && later.error.is_none()
+            && later.held_at.is_none();
         if !is_alike
             || to.records.saturating_sub(from.records) as usize > MAX_BYTES / CHANGE_OVERHEAD_BYTES
         {

@@ -33,6 +33,7 @@ mod error;
 pub mod events;
 pub mod feed;
 mod follower;
+mod holds;
 pub mod journal;
 mod later;
 mod log;

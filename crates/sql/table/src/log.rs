@@ -105,6 +105,10 @@ impl Log {
                 apply(&records)?;
                 *position = after.clamp(*position, end);
                 last_batch = Instant::now();
+                if *position < end {
+                    // Prefetched batches would keep other tasks off this thread for seconds.
+                    tokio::task::yield_now().await;
+                }
             } else if let Some(next) = consumer.position(&self.partition()) {
                 *position = next.offset.clamp(*position, end);
             }

@@ -64,19 +64,31 @@ impl Reader {
             for (id, codec) in tables {
                 indexes.push(self.prepare_copy(id, codec, host).await?);
             }
-            self.catch_up(tables).await?;
+            let follower = self.catch_up(tables).await?;
 
             // Each table is looked at, so that all wrong copies start again together.
             let mut found = Vec::new();
             for (id, wanted) in tables.keys().zip(&indexes) {
                 self.copy_of(id).rows.update_indexes(wanted).await?;
-                found.push(self.verified_snapshot(id, host).map(|it| (id.clone(), it)));
+                found.push(
+                    self.verified_snapshot(id, &follower, host)
+                        .map(|it| (id.clone(), it)),
+                );
             }
             match found.into_iter().collect() {
                 Err(Error::Loss(Loss::Shortened(_))) if attempts < COPY_ATTEMPTS => attempts += 1,
                 outcome => return outcome,
             }
         }
+    }
+
+    /// Whether the last moment that it has seen has a held table.
+    pub fn has_holds(&self) -> bool {
+        self.tail
+            .moment
+            .tables
+            .values()
+            .any(|it| it.held_at.is_some())
     }
 
     /// Closes the copies of the tables that are no longer wanted.
@@ -123,7 +135,7 @@ impl Reader {
         Ok(indexes)
     }
 
-    async fn catch_up(&mut self, tables: &Tables) -> Result<()> {
+    async fn catch_up(&mut self, tables: &Tables) -> Result<Follower> {
         let mut follower = Follower::default();
         for id in tables.keys() {
             follower.follow(id.clone(), *self.copies[id].rows.checkpoint());
@@ -131,6 +143,9 @@ impl Reader {
         follower.take_moment(self.tail.moment_offset, &self.tail.moment);
 
         loop {
+            if follower.is_recent() {
+                self.check_hold(tables, &follower)?;
+            }
             let step = follower.step(self.tail.position, &|id| self.copies[id].position)?;
             match step {
                 Step::ListJournalEnd(isolation) => {
@@ -141,7 +156,7 @@ impl Reader {
                     follower.take_journal_end(end, self.tail.position);
                 }
                 Step::ReadJournal { until } => {
-                    self.check_running(tables, until).await?;
+                    self.check_running(tables, &follower, until).await?;
                     self.tail.read(&self.journal, until).await?;
                     follower.take_moment(self.tail.moment_offset, &self.tail.moment);
                 }
@@ -158,11 +173,21 @@ impl Reader {
         for id in tables.keys() {
             self.log_of(id).check_identity().await?;
         }
+        Ok(follower)
+    }
+
+    /// Fails if a copy has passed the moment at which another table is held.
+    fn check_hold(&self, tables: &Tables, follower: &Follower) -> Result<()> {
+        for id in tables.keys().filter(|_| follower.hold().is_some()) {
+            if self.copies[id].position > follower.target(id)?.partition().end {
+                return Err(Error::PastHold);
+            }
+        }
         Ok(())
     }
 
     /// Waits until the journal reaches an offset. Fails if only a repair would bring it there.
-    async fn check_running(&self, tables: &Tables, until: i64) -> Result<()> {
+    async fn check_running(&self, tables: &Tables, follower: &Follower, until: i64) -> Result<()> {
         let states = || {
             tables
                 .keys()
@@ -175,6 +200,10 @@ impl Reader {
         }
         if let Some(error) = states().find_map(|it| it.error.clone()) {
             return Err(Error::Stopped(error));
+        }
+        // A hold can last for hours, and the readers of other tables need this one meanwhile.
+        if follower.hold().is_some() && follower.is_recent() {
+            return Err(Error::NoCommonMoment);
         }
         if states().any(|it| it.has_later_rows) {
             self.journal.until_stable(until).await?;
@@ -189,7 +218,7 @@ impl Reader {
         follower: &mut Follower,
     ) -> Result<()> {
         let log = self.log_of(id);
-        let end = self.state_of(id).partition().end;
+        let end = follower.target(id)?.partition().end;
         let copy = self.copy_of(id);
         if copy.position < end {
             log.check_identity().await?;
@@ -218,8 +247,13 @@ impl Reader {
 
     /// Returns a table that has caught up. A copy that has missed records must have as many rows
     /// as the moment says. It has more if a tombstone has expired, and fewer if a row was deleted.
-    fn verified_snapshot(&mut self, id: &TableId, host: &dyn ReaderHost) -> Result<Snapshot> {
-        let state = self.state_of(id).clone();
+    fn verified_snapshot(
+        &mut self,
+        id: &TableId,
+        follower: &Follower,
+        host: &dyn ReaderHost,
+    ) -> Result<Snapshot> {
+        let state = follower.target(id)?.clone();
         let wanted = state.partition();
         let copy = &mut self.copy_of(id).rows;
         let rows = copy.snapshot()?;
@@ -235,7 +269,7 @@ impl Reader {
         Ok(Snapshot {
             rows,
             versions: self.tail.versions(id, state.version).map(Arc::new),
-            moment_offset: self.tail.moment_offset,
+            moment_offset: follower.hold().unwrap_or(self.tail.moment_offset),
             source_warning: self.tail.moment.warning.clone(),
             state,
         })

@@ -1,23 +1,36 @@
-//! Writes the tables of a database, whose transactions and snapshots can have any size.
+//! Writes the tables of a database, whose transactions and tables can have any size.
 //!
 //! [`SourceWriter`] collects rows in bounded memory, and commits them to Kafka whenever that is
 //! full. Only [`SourceWriter::publish`] adds a moment, with the position in the database's log. A
 //! new writer resumes at that position. It names the tables that have got rows since, and its
-//! caller replaces these from a snapshot. So no change is ever applied twice.
+//! caller reads these again. So no change is ever applied twice.
 //!
 //! Most changes are written without a look at the old row. The others need a local copy of the
 //! table, which is read from its topic at first need: an update that leaves out a large value, an
-//! update or a deletion without a key, and a replacement.
+//! update or a deletion without a key, and one of a table with a filter. While a large copy is
+//! read, the changes of its table wait in a `backlog`, and the other tables go on.
+//!
+//! `merge` combines the changes with the chunks in which the caller reads a table.
 
+mod backlog;
+mod chunk;
 mod copy;
+mod filter;
+mod merge;
+mod requests;
 mod scratch;
 mod table;
 pub(crate) mod topics;
 mod writer;
 
 pub use self::table::{Mismatch, RowChange, SourceTable};
+pub use chunk::{ChunkEncoder, ChunkRow};
+pub use filter::RowFilter;
+pub use merge::{Goal, Sweep};
+pub use requests::{CHOICE_SETTING, FlushScope, choice_from_setting, choice_to_setting};
 pub use scratch::Scratch;
-pub use writer::{Comparison, SourceWriter};
+pub use sql_values::choice;
+pub use writer::SourceWriter;
 
 /// The maximum size of a row with its key.
 const MAX_ROW_BYTES: usize = 8_000_000;

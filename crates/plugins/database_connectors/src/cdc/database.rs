@@ -6,6 +6,7 @@ use super::{
     settings::Settings,
     shape::{Alteration, Cascade, Shape},
     table::{Description, Raw, Row},
+    watermark::{Commits, Inclusion, SnapshotBounds, Watermark},
 };
 use crate::database::driver::{self, ErrorClass};
 use bytes::Bytes;
@@ -119,6 +120,14 @@ pub(super) struct Review {
     pub(super) retained_bytes: Option<u64>,
 }
 
+/// A transaction of PostgreSQL that has not ended.
+#[derive(Debug)]
+pub(super) struct OpenWriter {
+    /// The object id of a table that it may have written. `None` stands for any.
+    pub(super) table: Option<u32>,
+    pub(super) transaction: String,
+}
+
 pub(super) trait Database: Send + Sync {
     /// Begins a query, and returns the names of its columns. All of its rows must be read before
     /// the next call.
@@ -149,8 +158,13 @@ pub(super) trait Database: Send + Sync {
         Box::pin(async { Ok(Vec::new()) })
     }
 
-    /// Whether a snapshot would wait for a transaction that was open at the last call already.
-    fn has_long_transaction(&mut self) -> Step<'_, Result<bool>> {
+    /// Returns the open transactions that may have written tables before those were published.
+    fn open_writers(&mut self) -> Step<'_, Result<Vec<OpenWriter>>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Whether only a new connection is sure to get the changes of a table that was just published.
+    fn needs_new_stream(&mut self) -> Step<'_, Result<bool>> {
         Box::pin(async { Ok(false) })
     }
 
@@ -228,6 +242,38 @@ pub(super) trait Database: Send + Sync {
     /// Whether a query sees all changes that were read. The log has a commit a moment before other
     /// sessions see it.
     fn sees_log(&mut self) -> Step<'_, Result<bool>>;
+
+    /// Does the same, but need not see so many of the last transactions. It takes nothing on trust
+    /// on a server without GTIDs.
+    fn sees_log_except(&mut self, _last: u64) -> Step<'_, Result<bool>> {
+        self.sees_log()
+    }
+
+    /// Whether changes were read whose transaction is only prepared.
+    fn has_prepared_rows(&self) -> bool {
+        false
+    }
+
+    /// Returns the id of the log's open transaction, if the catalog has such ids too.
+    fn xid(&self) -> Option<u32> {
+        None
+    }
+
+    /// Lets queries see one state until [`Database::end_snapshot`], and waits for no transaction.
+    /// If it must, it locks the given table for an instant.
+    fn open_snapshot<'a>(
+        &'a mut self,
+        lockable: Option<&'a TableId>,
+    ) -> Step<'a, Result<SnapshotBounds>>;
+
+    /// Returns whether a snapshot has the log's open transaction.
+    fn inclusion(&self, snapshot: &SnapshotBounds) -> Inclusion;
+
+    /// Returns where the log ends now.
+    fn watermark(&mut self, commits: Commits) -> Step<'_, Result<Watermark>>;
+
+    /// Whether all transactions before a watermark were read.
+    fn has_reached(&self, watermark: &Watermark) -> bool;
 
     /// Notes where the log ends now.
     fn mark_end(&mut self) -> Step<'_, Result<()>>;

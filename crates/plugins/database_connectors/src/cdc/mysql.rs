@@ -15,7 +15,7 @@ mod json;
 mod lock;
 pub(super) mod log;
 mod lookahead;
-mod position;
+pub(super) mod position;
 #[cfg(feature = "mariadb")]
 mod shapes;
 #[cfg(feature = "mariadb")]
@@ -23,6 +23,8 @@ mod snapshot_watch;
 mod statement;
 mod table_map;
 mod values;
+#[cfg(feature = "mariadb")]
+mod visibility;
 
 /// The rest of an event. Each method returns `None` if too few bytes are left.
 #[derive(Clone, Copy, Debug)]

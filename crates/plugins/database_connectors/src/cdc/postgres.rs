@@ -11,7 +11,7 @@ mod history;
 #[cfg(feature = "postgres")]
 mod inventory;
 pub(super) mod pgoutput;
-mod position;
+pub(super) mod position;
 #[cfg(feature = "postgres")]
 mod publication;
 #[cfg(feature = "postgres")]
@@ -22,3 +22,5 @@ mod setup;
 mod shapes;
 #[cfg(feature = "postgres")]
 mod slot_creation;
+#[cfg(feature = "postgres")]
+mod visibility;

@@ -24,7 +24,7 @@ struct State {
     findings: Vec<String>,
     divergence: Option<String>,
     dropped: u64,
-    /// What the next snapshot of a source waits for.
+    /// What a source, or one of its tables, waits for.
     wait: Option<String>,
 }
 

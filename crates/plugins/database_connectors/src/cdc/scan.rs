@@ -1,10 +1,10 @@
 //! Reads the rows of a table in the order of its key, from any key on. Both kinds of snapshots do
-//! that.
+//! that, and so do sources.
 
 use super::{
     database::Database,
     flavor::Flavor,
-    table::{Raw, Row, Table},
+    table::{Description, Raw, Row, Table},
 };
 use base::hex::{from_hex, to_hex};
 use connect_api::Result;
@@ -43,6 +43,46 @@ pub(super) fn key_from_json(json: Option<&Json>) -> Option<Key> {
         .collect()
 }
 
+/// Returns the query for some columns of the rows after a key, in the order of that key's columns.
+pub(super) fn select(
+    flavor: Flavor,
+    table: &Description,
+    columns: &[usize],
+    order: &[usize],
+    after: Option<&Key>,
+    condition: Option<&str>,
+) -> String {
+    let columns = Vec::from_iter(
+        columns
+            .iter()
+            .map(|it| flavor.selected(&table.columns[*it])),
+    );
+    let after = after.filter(|key| !key.is_empty() && key.len() == order.len());
+    let after = after.map(|key| flavor.after(table, order, key));
+    let mut sql = format!("SELECT {} FROM {}", columns.join(", "), table.from);
+    let conditions = [after.as_deref(), condition, table.condition.as_deref()]
+        .into_iter()
+        .flatten();
+
+    for (index, condition) in conditions.enumerate() {
+        sql += &format!(
+            " {} ({condition})",
+            if index == 0 { "WHERE" } else { "AND" }
+        );
+    }
+
+    for (index, column) in order.iter().enumerate() {
+        sql += if index == 0 { " ORDER BY " } else { ", " };
+        // The name alone could mean an expression of the result, which has no index.
+        sql += &format!(
+            "{}.{}",
+            flavor.quote(&table.id.name),
+            flavor.quote(&table.columns[*column].name)
+        );
+    }
+    sql
+}
+
 pub(super) struct Scan {
     pub(super) table: Table,
     /// The columns that order the rows. Without any, the scan cannot be resumed.
@@ -78,33 +118,14 @@ impl Scan {
         let table = &self.table.description;
         let used = (0..table.columns.len())
             .filter(|index| self.table.uses(*index) || self.order.contains(index));
-        let columns: Vec<_> = used
-            .map(|index| flavor.selected(&table.columns[index]))
-            .collect();
-        let after = after.filter(|key| !key.is_empty() && key.len() == self.order.len());
-        let after = after.map(|key| flavor.after(table, &self.order, key));
-        let mut sql = format!("SELECT {} FROM {}", columns.join(", "), table.from);
-        let conditions = [after.as_deref(), condition, table.condition.as_deref()]
-            .into_iter()
-            .flatten();
-
-        for (index, condition) in conditions.enumerate() {
-            sql += &format!(
-                " {} ({condition})",
-                if index == 0 { "WHERE" } else { "AND" }
-            );
-        }
-
-        for (index, column) in self.order.iter().enumerate() {
-            sql += if index == 0 { " ORDER BY " } else { ", " };
-            // The name alone could mean an expression of the result, which has no index.
-            sql += &format!(
-                "{}.{}",
-                flavor.quote(&table.id.name),
-                flavor.quote(&table.columns[*column].name)
-            );
-        }
-        sql
+        select(
+            flavor,
+            table,
+            &Vec::from_iter(used),
+            &self.order,
+            after,
+            condition,
+        )
     }
 
     pub(super) async fn begin(&mut self, database: &mut dyn Database, sql: &str) -> Result<()> {

@@ -288,6 +288,13 @@ impl Settings {
         !is_system && self.namespaces.allows(&id.namespace) && self.tables.allows(&id.to_string())
     }
 
+    /// Whether a source only looks at a table in the catalog, to notice when it is renamed.
+    pub(super) fn is_excepted(&self, id: &TableId) -> bool {
+        self.source
+            .as_ref()
+            .is_some_and(|it| it.except_tables.contains(id))
+    }
+
     /// Returns the converter's setting without which a null becomes the default of its field,
     /// unless the connector has it.
     pub(super) fn missing_null_setting(&self) -> Option<&'static str> {

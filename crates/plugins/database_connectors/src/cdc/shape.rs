@@ -5,6 +5,7 @@
 
 use super::names::TableId;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use table::{Description, TableColumn};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +38,10 @@ pub(super) struct Relation {
     pub(super) partitions: String,
     /// The object ids of those partitions.
     pub(super) members: Vec<u32>,
+    /// What tells for each of them whether it is still the same.
+    pub(super) attachments: BTreeMap<u32, Attachment>,
+    /// Stands for the publication's row filter and list of columns, if it has any.
+    pub(super) restriction: Option<String>,
     /// The constraint or index of its key. Between two of them, the log can have duplicates.
     pub(super) key_origin: Option<u32>,
     /// Its entry in the publication, if it is published. The log has a gap between two entries.
@@ -44,6 +49,15 @@ pub(super) struct Relation {
     /// Whether the application could still write it if it were published.
     pub(super) is_publishable: bool,
     pub(super) is_owned: bool,
+}
+
+/// How a partition belongs to its table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Attachment {
+    /// At first it equals the object id. It is 0 for a partition that only has further ones.
+    pub(super) file: u32,
+    /// The transaction that has attached it.
+    pub(super) xid: u32,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +75,14 @@ pub(super) struct ColumnShape {
     pub(super) details: String,
     /// Stands for the labels of its enums. A new one makes it longer.
     pub(super) labels: String,
+    /// For an enum of PostgreSQL, or an array of one: each label, and the transaction that named it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) label_origins: BTreeMap<String, u32>,
+    /// The name by which the source's statement means it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) chosen_as: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_left_out: bool,
     /// The transaction that has last changed its row in PostgreSQL's catalog.
     pub(super) revision: String,
     pub(super) is_required: bool,
@@ -127,6 +149,8 @@ pub(super) struct Alteration {
     pub(super) moved: Vec<TableId>,
     /// The old and the new identity of columns. The new one of a dropped column is empty.
     pub(super) renamed: Vec<(String, String)>,
+    /// The old and the new name of tables, in the order in which they are renamed.
+    pub(super) renamed_tables: Vec<[TableId; 2]>,
     pub(super) reach: Reach,
 }
 
@@ -165,6 +189,43 @@ impl Shape {
 
     pub(super) fn oid(&self) -> Option<u32> {
         self.relation.as_ref().map(|it| it.oid)
+    }
+
+    pub(super) fn entry(&self) -> Option<&str> {
+        self.relation.as_ref()?.entry.as_deref()
+    }
+
+    /// Returns the columns that are not left out.
+    pub(super) fn taken_columns(&self) -> impl Iterator<Item = &ColumnShape> {
+        self.columns.iter().filter(|it| !it.is_left_out)
+    }
+
+    pub(super) fn has_names_of(&self, other: &Self) -> bool {
+        self.columns
+            .iter()
+            .map(|it| &it.name)
+            .eq(other.columns.iter().map(|it| &it.name))
+    }
+
+    /// Whether a later shape may leave out columns or rows that this one has.
+    pub(super) fn shows_more_than(&self, new: &Self) -> bool {
+        let [before, after] = [self, new].map(|it| it.relation.as_ref()?.restriction.as_ref());
+        after.is_some() && after != before
+            || self
+                .kept(new)
+                .any(|(old, new)| new.is_left_out && !old.is_left_out)
+    }
+
+    /// Returns the partitions with rows that only a later shape has.
+    pub(super) fn added_partitions(&self, new: &Self) -> Vec<u32> {
+        let (Some(old), Some(new)) = (&self.relation, &new.relation) else {
+            return Vec::new();
+        };
+        let leaves = new.attachments.iter().filter(|(_, it)| it.file != 0);
+        leaves
+            .map(|(oid, _)| *oid)
+            .filter(|oid| old.members.binary_search(oid).is_err())
+            .collect()
     }
 
     pub(super) fn column_ids(&self) -> Vec<u32> {
@@ -218,6 +279,9 @@ impl Shape {
     pub(super) fn description(&self) -> Description {
         let mut description = Description::default();
         for (index, shape) in self.columns.iter().enumerate() {
+            if shape.is_left_out {
+                continue;
+            }
             let mut column =
                 TableColumn::of_database(shape.id, &shape.name, &shape.type_name, shape.modifier);
             if self.key.contains(&index) && !column.can_be_key() {
@@ -242,18 +306,23 @@ impl Shape {
         let is_ambiguous = has_dropped && !added.is_empty();
         let is_same_table = match (&self.relation, &new.relation) {
             (Some(old), Some(new)) => {
-                (old.oid, &old.entry, &old.partitions) == (new.oid, &new.entry, &new.partitions)
+                (old.oid, &old.entry) == (new.oid, &new.entry)
+                    && old.keeps_partitions_in(new)
                     && old.key_origin == new.key_origin
                     && old.attributes + added.len() == new.attributes
             }
             _ => true,
         };
 
-        // A new label may have had another name in the log.
-        let has_same_labels = self.kept(new).all(|(old, new)| old.labels == new.labels);
+        // PostgreSQL's log may have a new label under an earlier name. That shows only in a column
+        // whose values can be compared with the labels.
+        let has_known_labels = new.relation.is_none()
+            || self
+                .kept(new)
+                .all(|(old, new)| old.labels == new.labels || !new.label_origins.is_empty());
 
         let keeps_rows = new.error.is_none()
-            && has_same_labels
+            && has_known_labels
             && is_same_table
             && !is_ambiguous
             && self.key_identities() == new.key_identities()
@@ -317,7 +386,7 @@ impl Shape {
     }
 
     /// Returns what a column of a later shape was here. Between two tables, only names can tell.
-    fn predecessor(&self, new: &Self, column: &ColumnShape) -> Option<&ColumnShape> {
+    pub(super) fn predecessor(&self, new: &Self, column: &ColumnShape) -> Option<&ColumnShape> {
         if self.oid() == new.oid() {
             self.columns
                 .iter()
@@ -350,7 +419,46 @@ impl Shape {
     }
 }
 
+impl Relation {
+    /// Whether partitions were at most added. The log lacks the truncation of one, also of a new one.
+    fn keeps_partitions_in(&self, new: &Self) -> bool {
+        let is_kept = |oid: &u32| {
+            self.attachments
+                .get(oid)
+                .is_some_and(|it| new.attachments.get(oid) == Some(it))
+        };
+        self.partitions == new.partitions
+            || self.members.iter().all(is_kept)
+                && new
+                    .attachments
+                    .iter()
+                    .all(|(oid, it)| is_kept(oid) || [0, *oid].contains(&it.file))
+    }
+}
+
 impl ColumnShape {
+    pub(super) fn leave_out(&mut self) {
+        self.is_left_out = true;
+        self.older_rows = OlderRows::Null;
+    }
+
+    /// Whether a value has only labels of [`Self::label_origins`] whose transactions are accepted.
+    pub(super) fn has_labels_of(&self, value: &[u8], accepts: impl Fn(u32) -> bool) -> bool {
+        let text = String::from_utf8_lossy(value);
+        let is_label = |label: &str| {
+            self.label_origins
+                .get(label)
+                .is_some_and(|xid| accepts(*xid))
+        };
+        if !self.type_name.starts_with('_') {
+            return is_label(&text);
+        }
+
+        // An array's bounds can precede it. Only labels without these characters are listed.
+        let mut elements = text.split(['{', ',', '}']).skip(1);
+        elements.all(|it| matches!(it, "" | "NULL") || is_label(it.trim_matches('"')))
+    }
+
     /// Whether each value has the same text in the later type.
     fn widens_to(&self, new: &Self) -> bool {
         /// The part of a decimal's modifier that has its scale.

@@ -24,6 +24,9 @@ const MAX_TABLES_PER_COMMAND: usize = 20;
 pub(crate) struct Captured {
     /// Why the source no longer follows it.
     pub error: Option<String>,
+    /// Whether that is only because it is gone. A sink of its schema then goes on without it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_dropped: bool,
 }
 
 /// Why a generation of a materialized view cannot follow a captured table.
@@ -62,6 +65,12 @@ impl Relation {
         self.stored().is_some_and(|it| it.captured.is_some())
     }
 
+    pub(crate) fn is_dropped_at_source(&self) -> bool {
+        self.stored()
+            .and_then(|it| it.captured.as_ref())
+            .is_some_and(|it| it.is_dropped)
+    }
+
     /// Refuses to change the rows, the columns or the existence of a source's table.
     pub(crate) fn check_not_captured(&self) -> Result<()> {
         if !self.is_captured() {
@@ -82,6 +91,7 @@ impl Objects {
         &mut self,
         source: &ManagedConnector,
         listed: &BTreeMap<String, StoredTable>,
+        lacks_tables: bool,
     ) {
         let own = self
             .relations
@@ -103,7 +113,8 @@ impl Objects {
             }
         }
 
-        for gone in known.values() {
+        // A source that has lost its journal lists its tables anew, which must keep their grants.
+        for gone in known.values().filter(|_| !lacks_tables) {
             self.forget_table(gone);
         }
         for (mut view, table) in changed.into_iter().take(MAX_TABLES_PER_COMMAND) {
@@ -127,7 +138,8 @@ impl Objects {
         let mut kept = view.clone();
         if let RelationKind::Table(table) = &mut kept.kind {
             table.captured = Some(Captured {
-                error: Some("it is gone from its database".to_owned()),
+                error: Some("it is gone from its database, or no longer chosen".to_owned()),
+                is_dropped: true,
             });
         }
         self.put(kept);

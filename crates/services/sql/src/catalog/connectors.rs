@@ -59,6 +59,14 @@ pub(crate) struct ConnectorChange {
 }
 
 impl ConnectorChange {
+    /// Returns the connector if it is new, or has other settings.
+    pub(crate) fn configured(&self) -> Option<&ManagedConnector> {
+        let earlier = self.before.as_ref().map(|it| &it.settings);
+        self.after
+            .as_ref()
+            .filter(|it| Some(&it.settings) != earlier)
+    }
+
     pub(crate) fn created(&self) -> Option<&ManagedConnector> {
         self.after.as_ref().filter(|_| self.before.is_none())
     }
@@ -160,7 +168,7 @@ impl Objects {
             Role::RelationSink { input, target } if *input == view.id => {
                 Some((target.as_str(), &**view))
             }
-            Role::SchemaSink { input } if *input == view.schema => {
+            Role::SchemaSink { input } if *input == view.schema && !view.is_dropped_at_source() => {
                 Some((view.name.as_str(), &**view))
             }
             _ => None,

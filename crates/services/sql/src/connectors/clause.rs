@@ -10,12 +10,7 @@ pub(crate) const PLACEHOLDER: &str = "env:EXPORTED_";
 
 pub(crate) fn source_clause(create: &CreateDatabaseSource) -> String {
     let options = options_clause(&create.name, &create.options);
-    if create.tables.is_empty() {
-        return options;
-    }
-
-    let tables = Vec::from_iter(create.tables.iter().map(ToString::to_string));
-    format!("{options} FOR TABLES ({})", tables.join(", "))
+    format!("{options}{}", create.choice)
 }
 
 /// Returns the options in parentheses after a space, or nothing if there are none.

@@ -105,8 +105,11 @@ pub(crate) fn share_place(one: &Settings, other: &Settings) -> bool {
 /// Whether a source would capture the tables of its schema's sink, and so on without end. It
 /// notices only a database that both name alike.
 pub(crate) fn feeds_source(sink: &Settings, source: &Settings) -> bool {
+    let tables = source
+        .get(table::source::CHOICE_SETTING)
+        .map(String::as_str);
     let follows_all_schemas = source.contains_key("database.dbname")
-        && !source.contains_key("mainstem.source.tables")
+        && table::source::choice_from_setting(tables).is_ok_and(|it| it.tables.is_empty())
         && !source.contains_key("mainstem.source.publication");
     let urls = sink
         .get("connection.url")

@@ -1,14 +1,20 @@
 //! Pure: the connector behind `CREATE SOURCE ... FROM POSTGRES | MYSQL`.
 use super::options::Options;
+use crate::catalog::connectors::ManagedConnector;
 use connect_api::config_def::Settings;
 use query::{
-    Result,
+    Error, Result, SqlState,
     definition::{CreateDatabaseSource, DatabaseSystem},
 };
+use table::source::{CHOICE_SETTING, choice::Choice, choice_from_setting, choice_to_setting};
 
 pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<Settings> {
     let mut options = Options::new(&create.options)?;
-    let mut optional = vec![("user", "database.user"), ("password", "database.password")];
+    let mut optional = vec![
+        ("user", "database.user"),
+        ("password", "database.password"),
+        ("connections", "mainstem.source.connections"),
+    ];
     let class = match create.system {
         DatabaseSystem::Postgres => {
             optional.push(("publication", "mainstem.source.publication"));
@@ -29,16 +35,7 @@ pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<
         known.push(option);
     }
 
-    if !create.tables.is_empty() {
-        let names = create.tables.iter().map(|table| match &table.schema {
-            Some(schema) => format!("{schema}.{}", table.name),
-            None => table.name.clone(),
-        });
-        own.push((
-            "mainstem.source.tables",
-            serde_json::Value::from_iter(names).to_string(),
-        ));
-    }
+    own.extend(choice_to_setting(&create.choice).map(|it| (CHOICE_SETTING, it)));
 
     let mut settings = options.finish(&known)?;
     settings.extend(own.into_iter().map(|(key, value)| (key.to_owned(), value)));
@@ -54,4 +51,15 @@ pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<
             .or_insert_with(|| "-".to_owned());
     }
     Ok(settings)
+}
+
+/// Returns what a source takes from its database.
+pub(crate) fn choice_of(source: &ManagedConnector) -> Result<Choice> {
+    choice_from_setting(source.settings.get(CHOICE_SETTING).map(String::as_str)).map_err(|error| {
+        let message = format!(
+            "a later release has chosen the tables of {}: {error}",
+            source.name
+        );
+        Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+    })
 }

@@ -26,6 +26,8 @@ pub(super) struct Journal {
     pub(super) directory: Directory,
     /// The tables of its last moment, by their names.
     pub(super) tables: BTreeMap<String, StoredTable>,
+    /// The offset of the next command when the catalog was found to have just these tables.
+    pub(super) matched_at: Option<i64>,
 }
 
 pub(crate) struct Rebuild {
@@ -57,6 +59,7 @@ impl Journal {
                     }),
                     captured: Some(Captured {
                         error: state.error.clone(),
+                        is_dropped: state.is_dropped,
                     }),
                 };
                 self.tables.insert(state.name.clone(), table);

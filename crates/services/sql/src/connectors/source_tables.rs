@@ -39,15 +39,23 @@ impl ManagedConnectors {
             if journal.directory.moment().number == 0 {
                 return Ok(false);
             }
+            if journal.matched_at == Some(engine.next_offset()) {
+                return Ok(true);
+            }
             self.sources
                 .moments
                 .lock()
                 .insert(id, journal.directory.moment().clone());
 
             let mut after = before.clone();
-            after.follow_source(source, &journal.tables);
+            after.follow_source(
+                source,
+                &journal.tables,
+                journal.directory.moment().lacks_tables,
+            );
             let edit = Edit::new("", before, &after);
             if !edit.has_changes() {
+                journal.matched_at = Some(engine.next_offset());
                 return Ok(true);
             }
 
@@ -94,9 +102,14 @@ impl ManagedConnectors {
         source: &ManagedConnector,
         known: Option<Journal>,
     ) -> Result<Option<Journal>> {
+        let known_offset = known.as_ref().map(|it| it.directory.moment_offset());
         let mut journal = if let Some(mut journal) = known
             && journal.directory.refresh().await.is_ok()
         {
+            if known_offset == Some(journal.directory.moment_offset()) {
+                return Ok(Some(journal));
+            }
+            journal.matched_at = None;
             journal
         } else {
             let name = journal_name(&source.schema, source.id);
@@ -107,6 +120,7 @@ impl ManagedConnectors {
             Journal {
                 directory,
                 tables: BTreeMap::new(),
+                matched_at: None,
             }
         };
 

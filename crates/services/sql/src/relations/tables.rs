@@ -2,6 +2,7 @@
 //!
 //! Each schema has a journal. Any server writes it, and thereby fences the one that did before.
 pub(crate) mod file;
+mod held;
 pub(crate) mod journals;
 mod topics;
 pub(crate) mod transaction;

@@ -65,7 +65,7 @@ pub(super) fn release_changed(client: &Client, changes: &[ConnectorChange]) -> R
     for change in changes {
         let Some(old) = &change.before else { continue };
         if let Some(new) = &change.after
-            && new.delivers_events()
+            && !new.delivers_tables()
             && new.settings != old.settings
         {
             client.control.wait(reach(client, new)?.update())??;

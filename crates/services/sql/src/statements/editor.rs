@@ -10,6 +10,7 @@ mod remove;
 mod revise;
 mod sink;
 pub(crate) mod source;
+mod source_choice;
 mod source_star;
 mod table;
 

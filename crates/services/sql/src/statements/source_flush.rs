@@ -7,21 +7,21 @@ use crate::{
         objects::Objects,
         relation::{Relation, RelationId},
     },
-    connectors::source_state::Rebuild,
+    connectors::{source_settings::choice_of, source_state::Rebuild},
 };
 use connect_api::managed::TableAction;
 use query::Result;
 use std::{collections::BTreeSet, time::Duration};
-use table::TableId;
+use table::{TableId, source::FlushScope};
 use tokio::time::sleep;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Waits for the first snapshot of each new source, and names the tables that it cannot follow.
+/// Waits for the tables of each new or altered source, and names those that it cannot follow.
 pub(super) fn await_created(client: &Client, changes: &[ConnectorChange]) -> Result<()> {
     for source in changes
         .iter()
-        .filter_map(ConnectorChange::created)
+        .filter_map(ConnectorChange::configured)
         .filter(|it| it.is_source())
     {
         flush_source(client, source).inspect_err(|_| {
@@ -105,7 +105,14 @@ pub(super) fn flush(client: &Client, only: Option<&Relation>) -> Result<()> {
         if schemas.contains(&source.schema)
             || only.is_none() && scope.execution.roles()?.owns(&source.privileges)
         {
-            outcome = outcome.and(flush_source(client, source));
+            let own = views
+                .values()
+                .filter(|it| only.is_some() && it.schema == source.schema);
+            let scope = FlushScope {
+                tables: own.map(|it| it.name.clone()).collect(),
+                choice: None,
+            };
+            outcome = outcome.and(flush_scope(client, source, &scope));
             client.control.check()?;
         }
         if outcome
@@ -122,8 +129,26 @@ pub(super) fn flush(client: &Client, only: Option<&Relation>) -> Result<()> {
     outcome
 }
 
+/// Waits for all tables that the catalog's entry of a source chooses.
 pub(crate) fn flush_source(client: &Client, source: &ManagedConnector) -> Result<()> {
-    connectors::ask(client, source, TableAction::Flush, None)?;
+    let latest = client
+        .adhoc
+        .engine
+        .current()
+        .objects()
+        .connectors
+        .get(&source.id)
+        .cloned();
+    let scope = FlushScope {
+        tables: BTreeSet::new(),
+        choice: latest.map(|it| choice_of(&it)).transpose()?,
+    };
+    flush_scope(client, source, &scope)
+}
+
+fn flush_scope(client: &Client, source: &ManagedConnector, scope: &FlushScope) -> Result<()> {
+    let scope = serde_json::json!(scope).to_string();
+    connectors::ask(client, source, TableAction::Flush, Some(scope))?;
     connectors::follow(client, source)
 }
 

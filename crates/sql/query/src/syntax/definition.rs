@@ -1,6 +1,7 @@
 //! The statements about schemas, tables and views.
 //!
 //! The query of a view stays text here. So parsing does not recurse, and needs no large stack.
+mod choice;
 mod connector;
 mod function;
 mod grammar;
@@ -9,6 +10,7 @@ mod table;
 mod tree;
 mod watermark;
 
+pub use choice::ChoiceChange;
 pub use connector::{CreateDatabaseSource, CreateSink, DatabaseSystem, SinkInput, Subject};
 pub use function::{CreateFunction, DropFunction, SqlFunction};
 pub use source::{CreateSource, OptionValue, SourceSystem};

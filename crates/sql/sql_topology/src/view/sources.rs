@@ -331,7 +331,8 @@ impl Sources {
     fn note(&mut self, index: usize, record: &InputRecord) -> Result<()> {
         for journal in &mut self.journals {
             if journal.note(index, record)? {
-                self.alignment.note_record(index, record.offset);
+                let moment = journal.follower.hold().unwrap_or(record.offset);
+                self.alignment.note_record(index, moment);
             }
         }
 

@@ -4,12 +4,13 @@
 use super::{MAX_KEY_BYTES, Member, Members, RowCodec, RowRecord, check_size, write_string};
 use crate::{Error, Loss, Result};
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use sql_values::{Type, Value, canonical_number};
 use std::borrow::Cow;
 
 /// One value of a row that comes from a database.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Cell<'a> {
     /// SQL's NULL.
     Null,

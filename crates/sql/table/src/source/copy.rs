@@ -4,9 +4,12 @@
 //! and a comparison with the database removes its rows one by one. So it must not outlive its task.
 
 use super::scratch::Scratch;
-use crate::{Loss, Result, RowCodec, RowRecord, journal::PartitionState, log::Log};
+use crate::{
+    Error, Loss, Result, RowCodec, RowRecord, Versions, journal::PartitionState, log::Log,
+};
 use bytes::{Buf, Bytes};
 use client::consumer::ConsumedRecord;
+use tokio::task::{JoinError, JoinSet};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Precedes the hash of a content, in the entry with the number of such rows.
@@ -22,6 +25,46 @@ pub(super) struct TableCopy {
     cursor: Bytes,
 }
 
+/// What a copy has of each row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Content {
+    Keys,
+    Rows,
+}
+
+/// A task that reads a copy. It ends when this is dropped.
+#[derive(Debug)]
+pub(super) struct Loading(JoinSet<Result<TableCopy>>);
+
+impl Loading {
+    pub(super) fn start(
+        log: Log,
+        written: PartitionState,
+        versions: &Versions,
+        content: Content,
+    ) -> Self {
+        let codec = RowCodec::new(versions);
+        let mut task = JoinSet::new();
+        task.spawn(async move { Box::pin(TableCopy::load(&log, written, &codec, content)).await });
+        Self(task)
+    }
+
+    /// Removes a task that has ended, and returns its outcome.
+    pub(super) fn take_finished(loading: &mut Option<Self>) -> Option<Result<TableCopy>> {
+        let joined = loading.as_mut()?.0.try_join_next()?;
+        *loading = None;
+        Some(Self::outcome(joined))
+    }
+
+    pub(super) async fn finish(mut self) -> Result<TableCopy> {
+        Self::outcome(self.0.join_next().await.expect("it has one task"))
+    }
+
+    fn outcome(joined: Result<Result<TableCopy>, JoinError>) -> Result<TableCopy> {
+        joined.map_err(|error| Error::Disk(error.into()))?
+    }
+}
+
 impl Default for TableCopy {
     fn default() -> Self {
         Self {
@@ -32,15 +75,32 @@ impl Default for TableCopy {
 }
 
 impl TableCopy {
+    #[cfg(test)]
+    pub(super) fn in_memory() -> Self {
+        Self {
+            entries: Scratch::in_memory(),
+            ..Self::default()
+        }
+    }
+
     /// Reads all that was committed to a topic.
-    pub(super) async fn load(log: &Log, written: PartitionState, codec: &RowCodec) -> Result<Self> {
+    async fn load(
+        log: &Log,
+        written: PartitionState,
+        codec: &RowCodec,
+        content: Content,
+    ) -> Result<Self> {
         let mut by_key = Self::default();
         let mut count = 0;
         let apply = |records: &[ConsumedRecord]| {
             count += records.len() as u64;
             for record in records {
                 let row = RowRecord::read(record)?;
-                by_key.set(&row.key, row.version, row.value.as_deref())?;
+                let value = row.value.as_deref().map(|value| match content {
+                    Content::Keys => &[],
+                    Content::Rows => value,
+                });
+                by_key.set(&row.key, row.version, value)?;
             }
             Ok(())
         };
@@ -70,6 +130,10 @@ impl TableCopy {
     pub(super) fn set(&mut self, key: &[u8], version: u32, row: Option<&[u8]>) -> Result<()> {
         let entry = row.map(|row| [&version.to_be_bytes(), row].concat().into());
         self.entries.set(key, entry)
+    }
+
+    pub(super) fn get(&self, key: &Bytes) -> Result<Option<RowRecord>> {
+        Ok(self.entries.get(key)?.map(|entry| record_of(key, entry)))
     }
 
     /// Removes the row with a primary key, and returns it.

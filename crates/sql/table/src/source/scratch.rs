@@ -17,7 +17,7 @@ const MAX_RECENT_BYTES: usize = if cfg!(test) { 1024 } else { 16 << 20 };
 /// About what an entry takes in memory besides its bytes.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 const DISK_CACHE_BYTES: u64 = 32 << 20;
-const PAGE_BYTES: usize = 1 << 20;
+const PAGE_BYTES: usize = if cfg!(test) { 1024 } else { 1 << 20 };
 const FOLDER_PREFIX: &str = "mainstem-source-";
 const LOCK_FILE: &str = "in-use";
 
@@ -28,6 +28,8 @@ pub struct Scratch {
     recent: BTreeMap<Bytes, Option<Bytes>>,
     recent_bytes: usize,
     disk: Option<Disk>,
+    #[cfg(test)]
+    stays_in_memory: bool,
 }
 
 /// The fields are dropped in this order.
@@ -39,6 +41,15 @@ struct Disk {
 }
 
 impl Scratch {
+    /// Returns one for a simulation, which would otherwise spend its time on opening files.
+    #[cfg(test)]
+    pub(super) fn in_memory() -> Self {
+        Self {
+            stays_in_memory: true,
+            ..Self::default()
+        }
+    }
+
     /// Returns the value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         match (self.recent.get(key), &self.disk) {
@@ -60,6 +71,10 @@ impl Scratch {
         };
         self.recent_bytes -= earlier.as_ref().map_or(0, size);
 
+        #[cfg(test)]
+        if self.stays_in_memory {
+            return Ok(());
+        }
         if self.recent_bytes >= MAX_RECENT_BYTES {
             self.spill().map_err(Error::Disk)?;
         }

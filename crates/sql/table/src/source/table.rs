@@ -1,15 +1,23 @@
-//! Reduces the changes and the snapshots of one table to whole rows and deletions.
+//! Reduces the changes and the chunks of one table to whole rows and deletions.
 
-use super::{MAX_ROW_BYTES, copy::TableCopy};
+use super::{
+    ChunkEncoder, ChunkRow, Goal, MAX_ROW_BYTES, RowFilter, Sweep,
+    backlog::Backlog,
+    copy::{Loading, TableCopy},
+    merge::Merge,
+};
 use crate::{
     Cell, Description, Error, Result, RowCodec, RowRecord, TableId, TableState, Versions,
     draft::ROW_COUNTER,
     rows::{check_size, row_number_key},
 };
 use bytes::Bytes;
+use std::collections::BTreeMap;
 
 /// About what a pending record takes in memory besides its bytes.
 const RECORD_OVERHEAD_BYTES: usize = 128;
+/// The other tables wait while a topic with up to so many records is read.
+const MAX_SMALL_RECORDS: u64 = 20_000;
 
 /// An insertion, an update or a deletion, with a cell for each column of the latest version.
 #[derive(Clone, Copy, Debug)]
@@ -18,6 +26,14 @@ pub struct RowChange<'a> {
     pub before: Option<&'a [Cell<'a>]>,
     /// The new row.
     pub after: Option<&'a [Cell<'a>]>,
+}
+
+impl RowChange<'_> {
+    /// Whether the new row lacks a value.
+    pub(super) fn has_gaps(self) -> bool {
+        self.after
+            .is_some_and(|row| row.iter().any(|it| matches!(it, Cell::Unchanged)))
+    }
 }
 
 /// How the table differs from its database for one row, with the row's key or content.
@@ -44,6 +60,16 @@ pub struct SourceTable {
     pub(super) copy: Option<TableCopy>,
     /// Whether its topic has lost records, so that it needs another one.
     pub(super) is_damaged: bool,
+    pub(super) filter: Option<RowFilter>,
+    pub(super) keeps_copy: bool,
+    pub(super) loading_copy: Option<Loading>,
+    pub(super) merge: Option<Merge>,
+    pub(super) loading_old: Option<Loading>,
+    /// Whether its rows are of no moment.
+    is_incomplete: bool,
+    pub(super) backlog: Backlog,
+    /// Whether its backlog waits for the end of a merge.
+    pub(super) is_frozen: bool,
 }
 
 impl SourceTable {
@@ -52,6 +78,8 @@ impl SourceTable {
             id,
             state: TableState {
                 has_later_rows: false,
+                held_at: None,
+                earlier: BTreeMap::new(),
                 ..state
             },
             codec: RowCodec::new(versions),
@@ -59,6 +87,14 @@ impl SourceTable {
             new_bytes: 0,
             copy: None,
             is_damaged: false,
+            filter: None,
+            keeps_copy: false,
+            loading_copy: None,
+            merge: None,
+            loading_old: None,
+            is_incomplete: false,
+            backlog: Backlog::default(),
+            is_frozen: false,
         }
     }
 
@@ -87,6 +123,145 @@ impl SourceTable {
         self.state.warning = warning;
     }
 
+    /// Sets [`TableState::is_dropped`] for the next moment.
+    pub fn set_dropped(&mut self, is_dropped: bool) {
+        self.state.is_dropped = is_dropped;
+    }
+
+    /// Chooses the rows that it takes. Each new description needs its own filter.
+    pub fn set_filter(&mut self, filter: Option<RowFilter>) {
+        self.filter = filter;
+    }
+
+    /// Compares all further changes with its rows. That keeps their number right if the database's
+    /// log lacks changes.
+    pub fn keep_copy(&mut self) {
+        self.keeps_copy = true;
+    }
+
+    /// Makes it begin in another topic with its next description.
+    pub fn discard_topic(&mut self) {
+        self.is_damaged = true;
+        self.pending.clear();
+    }
+
+    /// Whether reading its topic takes too long for other tables to wait.
+    pub fn is_large(&self) -> bool {
+        self.state.partition().records > MAX_SMALL_RECORDS
+    }
+
+    /// Whether nothing was ever written to it.
+    pub fn is_unwritten(&self) -> bool {
+        self.state.partition().records == 0 && self.pending.is_empty()
+    }
+
+    /// Whether moments repeat its last whole state.
+    pub fn is_held(&self) -> bool {
+        (self.is_incomplete || self.has_backlog()) && self.state.error.is_none()
+    }
+
+    /// Whether some of its changes wait.
+    pub fn has_backlog(&self) -> bool {
+        !self.backlog.is_empty()
+    }
+
+    /// Ends all work on it, and holds it until a merge has replaced its rows.
+    pub fn abandon(&mut self) {
+        self.cancel_merge();
+        self.is_incomplete = true;
+        self.backlog = Backlog::default();
+        // The copy can have half of a change that has failed.
+        self.copy = None;
+        self.loading_copy = None;
+    }
+
+    /// Keeps [deferred](Self::defer) changes back until the end of the next merge.
+    pub fn freeze(&mut self) {
+        assert!(!self.has_backlog(), "no change may overtake an earlier one");
+        self.is_frozen = true;
+    }
+
+    /// Puts a change into its backlog.
+    pub fn defer(&mut self, change: RowChange<'_>) -> Result<()> {
+        self.backlog.push(change)
+    }
+
+    /// Begins to merge its changes with chunks. Without a key, it must be frozen.
+    pub fn begin_merge(&mut self, goal: Goal) {
+        let mut merge = Merge::new(goal);
+        merge.old = self.is_unwritten().then(TableCopy::default);
+        self.merge = Some(merge);
+        self.loading_old = None;
+        self.is_incomplete |= goal.holds();
+        if !self.has_key() && goal != Goal::Check {
+            self.copy = None;
+        }
+    }
+
+    /// Ends its merge, and lets its backlog go on.
+    pub fn cancel_merge(&mut self) {
+        self.merge = None;
+        self.loading_old = None;
+        self.is_frozen = false;
+    }
+
+    /// Whether all rows that the chunks have covered are written, so that a new writer could go on
+    /// after them. `is_repeating` says that the chunks have not reached those of an earlier writer.
+    pub fn can_resume(&self, is_repeating: bool) -> bool {
+        let Some(merge) = &self.merge else {
+            return false;
+        };
+
+        // With a filter, neither a partial row nor a bare key says whether its chunk has taken it.
+        let is_filtered = self.filter.is_some();
+        let may_miss_row = merge.partial_rows > 0 && (is_repeating || is_filtered);
+        let has_goal = merge.goal == Goal::Complete || merge.goal == Goal::Replace && !is_filtered;
+        has_goal && !may_miss_row && merge.lost_rows == 0 && !self.has_backlog()
+    }
+
+    /// Returns the encoder for chunks of its latest version.
+    pub fn encoder(&self) -> ChunkEncoder {
+        ChunkEncoder {
+            codec: RowCodec::new(self.versions()),
+            filter: self.filter.clone(),
+        }
+    }
+
+    pub(super) fn merge_mut(&mut self) -> &mut Merge {
+        self.merge.as_mut().expect("a merge has begun")
+    }
+
+    pub(super) fn put(
+        &mut self,
+        rows: Vec<ChunkRow>,
+        note: &mut dyn FnMut(Mismatch),
+    ) -> Result<()> {
+        self.with_merge(|merge, table| {
+            for row in rows {
+                if let Some(mismatch) = merge.put(table, row)? {
+                    note(mismatch);
+                }
+            }
+            Ok(())
+        })
+    }
+
+    pub(super) fn sweep(&mut self, note: &mut dyn FnMut(Mismatch)) -> Result<Sweep> {
+        let sweep = self.with_merge(|merge, table| merge.sweep(table, note))?;
+        if sweep == Sweep::Finished {
+            self.cancel_merge();
+            self.is_incomplete = false;
+        }
+        Ok(sweep)
+    }
+
+    fn with_merge<T>(&mut self, work: impl FnOnce(&mut Merge, &mut Self) -> T) -> T {
+        let mut merge = self.merge.take().expect("a merge has begun");
+        let outcome = work(&mut merge, self);
+        self.merge = Some(merge);
+        outcome
+    }
+
     pub(super) fn describe(&mut self, description: Description) {
         let mut versions = self.versions().clone();
         versions.push(description);
@@ -101,25 +276,29 @@ impl SourceTable {
         }
     }
 
-    /// Whether a change can be applied only with the old rows at hand.
-    pub(super) fn needs_copy(&self, change: RowChange<'_>) -> bool {
+    /// Whether a change can be applied only with the old rows, which are not at hand.
+    pub(super) fn lacks_copy(&self, change: RowChange<'_>) -> bool {
+        if self.copy.is_some() {
+            return false;
+        }
         if !self.has_key() {
             return change.before.is_some();
         }
-        change
-            .after
-            .is_some_and(|row| row.iter().any(|it| matches!(it, Cell::Unchanged)))
+        self.keeps_copy || self.filter.is_some() || change.has_gaps()
     }
 
     pub(super) fn apply(&mut self, change: RowChange<'_>) -> Result<()> {
-        if self.has_key() {
-            self.apply_by_key(change)
-        } else {
+        if !self.has_key() {
             self.apply_by_content(change)
+        } else if self.merge.is_some() {
+            self.with_merge(|merge, table| merge.apply(table, change))
+        } else {
+            self.apply_by_key(change)
         }
     }
 
-    fn apply_by_key(&mut self, change: RowChange<'_>) -> Result<()> {
+    /// Returns the old and the new key.
+    pub(super) fn keys_of(&self, change: RowChange<'_>) -> Result<(Option<Bytes>, Option<Bytes>)> {
         let old_key = change
             .before
             .map(|it| self.codec.key_json(it))
@@ -128,35 +307,56 @@ impl SourceTable {
             Some(row) if change.before.is_some_and(|it| std::ptr::eq(it, row)) => old_key.clone(),
             row => row.map(|it| self.codec.key_json(it)).transpose()?,
         };
+        Ok((old_key, new_key))
+    }
+
+    pub(super) fn apply_by_key(&mut self, change: RowChange<'_>) -> Result<()> {
+        let (mut old_key, new_key) = self.keys_of(change)?;
 
         let mut earlier = Vec::new();
-        if let Some(key) = old_key {
-            if let Some(copy) = &mut self.copy {
-                let record = copy.take(&key)?.ok_or(Error::UnknownRow)?;
-                if self.needs_copy(change) {
-                    earlier = self.codec.texts(&record)?;
-                }
+        if let Some((key, copy)) = old_key.as_ref().zip(self.copy.as_mut()) {
+            match copy.take(key)? {
+                Some(record) if change.has_gaps() => earlier = self.codec.texts(&record)?,
+                Some(_) => {}
+                None if self.filter.is_some() => old_key = None,
+                None => return Err(Error::UnknownRow),
             }
+        }
+        let row = match change.after {
+            Some(cells) => self.whole_row(cells, &earlier)?,
+            None => None,
+        };
+
+        if let Some(key) = old_key {
             self.count_removal()?;
-            if new_key.as_ref() != Some(&key) {
+            if row.is_none() || new_key.as_ref() != Some(&key) {
                 self.write(key, None)?;
             }
         }
-
-        let Some((key, cells)) = new_key.zip(change.after) else {
+        let Some(key) = new_key else {
             return Ok(());
         };
-        let row = self.codec.row_json(cells, &earlier)?;
-        let mut is_new = true;
-        if let Some(copy) = &mut self.copy {
-            is_new = copy.take(&key)?.is_none();
-            copy.set(&key, self.codec.versions().number(), Some(&row))?;
+
+        // If the log lacks a deletion, the new key may still have a row.
+        if let Some(copy) = &self.copy
+            && copy.get(&key)?.is_some()
+        {
+            self.count_removal()?;
         }
-        self.state.partitions[0].rows += u64::from(is_new);
-        self.write(key, Some(row))
+        self.state.partitions[0].rows += u64::from(row.is_some());
+        self.store(key, row)
     }
 
-    fn apply_by_content(&mut self, change: RowChange<'_>) -> Result<()> {
+    fn apply_by_content(&mut self, mut change: RowChange<'_>) -> Result<()> {
+        for row in [&mut change.before, &mut change.after] {
+            if row.map(|it| self.rejects(it)).transpose()? == Some(true) {
+                *row = None;
+            }
+        }
+        if change.before.is_none() && change.after.is_none() {
+            return Ok(());
+        }
+
         let key = match change.before.zip(self.copy.as_mut()) {
             Some((cells, copy)) => {
                 let key = copy.pop(&self.codec.row_json(cells, &[])?)?;
@@ -177,37 +377,42 @@ impl SourceTable {
         self.write(key, row)
     }
 
-    /// Takes a row of a snapshot out of the old rows, and writes it if it differs and `repairs`.
-    pub(super) fn compare(
-        &mut self,
-        old: &mut TableCopy,
+    /// Returns the JSON of a row, unless it is left out. `earlier` has its unchanged values.
+    pub(super) fn whole_row(
+        &self,
         cells: &[Cell<'_>],
-        repairs: bool,
-    ) -> Result<Option<Mismatch>> {
-        let row = self.codec.row_json(cells, &[])?;
-        self.state.partitions[0].rows += u64::from(repairs);
-
-        if !self.has_key() {
-            if old.pop(&row)?.is_some() {
+        earlier: &[Option<String>],
+    ) -> Result<Option<Bytes>> {
+        if let Some(filter) = &self.filter {
+            let mut filled = cells.to_vec();
+            for (cell, text) in filled.iter_mut().zip(earlier) {
+                if matches!(cell, Cell::Unchanged) {
+                    *cell = text.as_ref().map_or(Cell::Null, |it| Cell::Text(it.into()));
+                }
+            }
+            if filter.rejects(&filled)? {
                 return Ok(None);
             }
-            if repairs {
-                let key = self.next_row_key();
-                self.write(key, Some(row.clone()))?;
-            }
-            return Ok(Some(Mismatch::Missing(row)));
         }
+        self.codec.row_json(cells, earlier).map(Some)
+    }
 
-        let key = self.codec.key_json(cells)?;
-        let mismatch = match old.take(&key)? {
-            Some(record) if self.codec.latest_json(&record)? == row => return Ok(None),
-            Some(_) => Mismatch::Different(key.clone()),
-            None => Mismatch::Missing(key.clone()),
-        };
-        if repairs {
-            self.write(key, Some(row))?;
+    pub(super) fn rejects(&self, cells: &[Cell<'_>]) -> Result<bool> {
+        self.filter
+            .as_ref()
+            .map_or(Ok(false), |it| it.rejects(cells))
+    }
+
+    /// Writes a row or its deletion, also to the copy.
+    pub(super) fn store(&mut self, key: Bytes, row: Option<Bytes>) -> Result<()> {
+        if let Some(copy) = &mut self.copy {
+            // A tombstone would reveal the key of a row that is left out.
+            if row.is_none() && copy.get(&key)?.is_none() {
+                return Ok(());
+            }
+            copy.set(&key, self.codec.versions().number(), row.as_deref())?;
         }
-        Ok(Some(mismatch))
+        self.write(key, row)
     }
 
     pub(super) fn write(&mut self, key: Bytes, value: Option<Bytes>) -> Result<()> {
@@ -223,19 +428,19 @@ impl SourceTable {
         Ok(())
     }
 
-    fn count_removal(&mut self) -> Result<()> {
+    pub(super) fn count_removal(&mut self) -> Result<()> {
         let rows = &mut self.state.partitions[0].rows;
         *rows = rows.checked_sub(1).ok_or(Error::UnknownRow)?;
         Ok(())
     }
 
-    fn next_row_key(&mut self) -> Bytes {
+    pub(super) fn next_row_key(&mut self) -> Bytes {
         let number = self.state.counters.entry(ROW_COUNTER).or_default();
         *number += 1;
         row_number_key(*number).into()
     }
 
-    fn has_key(&self) -> bool {
+    pub(super) fn has_key(&self) -> bool {
         !self.versions().current().key.is_empty()
     }
 }
@@ -245,7 +450,6 @@ mod tests {
     use super::*;
     use crate::TableColumn;
     use sql_values::Type;
-    use std::collections::BTreeMap;
 
     fn cells(id: u32, text: &str) -> [Cell<'_>; 2] {
         [Cell::Text(id.to_string().into()), Cell::Text(text.into())]
@@ -271,13 +475,14 @@ mod tests {
             })?;
         }
 
-        let mut old = table.copy.take().unwrap();
+        let old = table.copy.take();
+        table.begin_merge(Goal::Replace);
+        table.merge_mut().old = old;
         for id in 15..45 {
-            table.compare(&mut old, &cells(id, "NaN"), true)?;
+            let row = table.encoder().row(&cells(id, "NaN"))?;
+            table.put(Vec::from_iter(row), &mut drop)?;
         }
-        for key in old.next_keys()? {
-            table.write(key, None)?;
-        }
+        while table.sweep(&mut drop)? == Sweep::Unfinished {}
 
         let mut texts = Vec::<String>::new();
         let latest: BTreeMap<_, _> = table.pending.iter().map(|it| (&it.key, it)).collect();

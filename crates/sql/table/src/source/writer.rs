@@ -3,8 +3,6 @@
 mod commit;
 mod rows;
 
-pub use rows::Comparison;
-
 use super::{MAX_BATCH_BYTES, SourceTable, topics};
 use crate::{
     Description, Loss, Moment, Result, TableId, TableState, Versions,
@@ -36,6 +34,8 @@ struct Position {
     resume: Json,
     /// The tables that have changed since that moment.
     ahead: BTreeMap<TableId, TableState>,
+    /// Those of them that are held, and have got nothing after the position of that moment.
+    resumable: BTreeSet<TableId>,
     /// The topics that are being created. They were missing, so they are the source's own.
     reserved: BTreeSet<String>,
     /// The tables whose topics are deleted once no moment has them.
@@ -53,6 +53,10 @@ pub struct SourceWriter {
     producer: TransactionalProducer,
     /// What readers see.
     shown: Moment,
+    shown_offset: i64,
+    lacks_tables: bool,
+    /// The name of the source.
+    schema: String,
     position: Position,
     /// By their names.
     tables: BTreeMap<String, SourceTable>,
@@ -118,7 +122,10 @@ impl SourceWriter {
             journal_end,
             topic_prefix,
             producer,
+            lacks_tables: tail.moment.number == 0 || tail.moment.lacks_tables,
             shown: tail.moment,
+            shown_offset: tail.moment_offset,
+            schema: schema.to_owned(),
             position,
             tables,
             origins,
@@ -137,6 +144,11 @@ impl SourceWriter {
         &self.position.resume
     }
 
+    /// Says that the next moment has all tables of the database.
+    pub fn end_first_copy(&mut self) {
+        self.lacks_tables = false;
+    }
+
     /// Returns all tables by their names.
     pub fn tables(&self) -> &BTreeMap<String, SourceTable> {
         &self.tables
@@ -149,7 +161,12 @@ impl SourceWriter {
             .expect("a table is described before it is written")
     }
 
-    /// Whether a table has committed changes after the last moment.
+    /// Whether a held table has just the changes up to the position.
+    pub fn is_resumable(&self, table: &SourceTable) -> bool {
+        self.position.resumable.contains(&table.id)
+    }
+
+    /// Whether a table is held, or has committed changes after the last moment.
     pub fn is_ahead(&self, table: &SourceTable) -> bool {
         self.position.ahead.contains_key(&table.id)
     }
@@ -167,8 +184,8 @@ impl SourceWriter {
         }
     }
 
-    /// Gives a table its columns. It begins empty in a new topic if it is new, if it has other
-    /// keys now, or if its topic is damaged.
+    /// Gives a table its columns. It begins empty and held in a new topic if it is new, if it has
+    /// other keys now, or if its topic is damaged.
     pub async fn describe(&mut self, name: &str, description: Description) -> Result<()> {
         if let Some(table) = self.tables.get_mut(name)
             && !table.is_damaged
@@ -189,10 +206,9 @@ impl SourceWriter {
             name: name.to_owned(),
             ..TableState::default()
         };
-        self.tables.insert(
-            name.to_owned(),
-            SourceTable::new(id, state, &Versions::new(description)),
-        );
+        let mut table = SourceTable::new(id, state, &Versions::new(description));
+        table.abandon();
+        self.tables.insert(name.to_owned(), table);
         Ok(())
     }
 
@@ -213,8 +229,7 @@ impl SourceWriter {
         let mut names = Vec::new();
         for (name, table) in &mut self.tables {
             if !table.is_damaged && damaged.contains(&table.state.topic.name) {
-                table.is_damaged = true;
-                table.pending.clear();
+                table.discard_topic();
                 names.push(name.clone());
             }
         }

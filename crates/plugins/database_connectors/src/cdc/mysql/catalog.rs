@@ -316,6 +316,7 @@ impl Mysql {
 
         let has_snapshot = settings.snapshot_mode != SnapshotMode::NoData;
         let locks = has_snapshot
+            && settings.source.is_none()
             && !self.is_mariadb
             && settings.config.lowercase("snapshot.locking.mode") != "none";
         let needs = [

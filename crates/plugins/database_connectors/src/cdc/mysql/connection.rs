@@ -11,6 +11,7 @@ use super::{
         settings::Settings,
         shape::{Cascade, Shape},
         table::{Description, Raw},
+        watermark::{Commits, Inclusion, Seen, SnapshotBounds, Watermark},
     },
     gtid::GtidSet,
     history,
@@ -142,6 +143,19 @@ impl Mysql {
         self.position(&file, &pos, gtids).await
     }
 
+    /// Returns a position that is not before the end of the log.
+    async fn present_end(&mut self) -> Result<Position> {
+        let [file, pos, _, _, mut gtids] = self.log_status().await?;
+        // `BINLOG_GTID_POS` would read the whole file for each chunk.
+        if self.is_mariadb {
+            gtids = scalar(self, "SELECT @@global.gtid_binlog_pos").await?;
+        }
+        Ok(Position {
+            gtids: GtidSet::parse(&gtids).filter(|gtids| !gtids.is_empty()),
+            ..Position::at(&file, pos.parse().unwrap_or(0))
+        })
+    }
+
     /// Returns the file and position of the log's end, the logged and the ignored databases, and
     /// MySQL's GTIDs.
     pub(super) async fn log_status(&mut self) -> Result<[String; 5]> {
@@ -209,7 +223,7 @@ impl Mysql {
         })
     }
 
-    async fn begin_transaction(&mut self) -> Result<()> {
+    pub(super) async fn begin_transaction(&mut self) -> Result<()> {
         rows(self, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
         rows(
             self,
@@ -272,8 +286,14 @@ impl Mysql {
 
         self.done = match stored.or_else(|| self.snapshot_at.clone()) {
             Some(position) => position,
+            // A source's queries must see all that is before its start.
+            None if self.is_mariadb && self.settings.source.is_some() => {
+                let [file, pos] = self.visible_end().await?;
+                self.position(&file, &pos, String::new()).await?
+            }
             None => self.end_of_log().await?,
         };
+        self.log.follows_snapshot |= offset.is_none() && self.settings.source.is_some();
         if offset.is_none() && self.settings.follows_log() {
             self.done.file_time = Some(self.file_time(&self.done.file).await?);
         }
@@ -624,18 +644,52 @@ impl Database for Mysql {
         })
     }
 
+    fn sees_log_except(&mut self, last: u64) -> Step<'_, Result<bool>> {
+        Box::pin(async move {
+            Ok(!self.has_prepared_rows()
+                && self.has_committed(self.done.gtids.clone(), last).await?)
+        })
+    }
+
+    fn has_prepared_rows(&self) -> bool {
+        self.log.has_prepared_rows()
+    }
+
+    fn open_snapshot<'a>(
+        &'a mut self,
+        lockable: Option<&'a TableId>,
+    ) -> Step<'a, Result<SnapshotBounds>> {
+        Box::pin(self.begin_bounded_snapshot(lockable))
+    }
+
+    fn inclusion(&self, snapshot: &SnapshotBounds) -> Inclusion {
+        match &snapshot.seen {
+            _ if self.has_reached(&snapshot.high) => Inclusion::Excluded,
+            Seen::Before(low) if !self.has_reached(low) => Inclusion::Included,
+            _ => Inclusion::Unknown,
+        }
+    }
+
+    fn watermark(&mut self, _: Commits) -> Step<'_, Result<Watermark>> {
+        Box::pin(async { self.present_end().await.map(Watermark::Mysql) })
+    }
+
+    fn has_reached(&self, watermark: &Watermark) -> bool {
+        let Watermark::Mysql(end) = watermark else {
+            return false;
+        };
+
+        // MySQL adds a GTID to its set only after queries see the transaction. But until the stream
+        // has had a change, the file and position can be those of another server.
+        let is_before_in_file = !self.is_mariadb
+            && self.last_change.is_some()
+            && self.done.is_before(&Position::at(&end.file, end.pos));
+        !self.done.is_before(end) && !is_before_in_file
+    }
+
     fn mark_end(&mut self) -> Step<'_, Result<()>> {
         Box::pin(async {
-            let [file, pos, _, _, mut gtids] = self.log_status().await?;
-            // `BINLOG_GTID_POS` would read the whole file for each chunk.
-            if self.is_mariadb {
-                gtids = scalar(self, "SELECT @@global.gtid_binlog_pos").await?;
-            }
-            let gtids = GtidSet::parse(&gtids).filter(|gtids| !gtids.is_empty());
-            self.mark = Position {
-                gtids,
-                ..Position::at(&file, pos.parse().unwrap_or(0))
-            };
+            self.mark = self.present_end().await?;
             Ok(())
         })
     }

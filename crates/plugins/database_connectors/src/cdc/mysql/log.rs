@@ -128,6 +128,11 @@ impl Log {
         self.position = position;
     }
 
+    /// Whether it has read rows of an XA transaction that is not committed yet.
+    pub(super) fn has_prepared_rows(&self) -> bool {
+        self.prepared.values().any(|has_rows| *has_rows)
+    }
+
     /// Whether [`Log::next_row`] must be called before the next event.
     pub(crate) fn has_rows(&self) -> bool {
         self.rows.is_some()

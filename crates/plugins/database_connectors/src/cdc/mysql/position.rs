@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 pub(super) type RowId = (u64, u64);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Position {
+pub(in crate::cdc) struct Position {
     pub(super) file: Text,
     /// When the server began that file, in seconds since 1970.
     pub(super) file_time: Option<u32>,

@@ -34,7 +34,7 @@ impl Mysql {
             let id = TableId::new(&namespace, &name);
             let error = match (table_type.as_str(), has_transactions.as_str()) {
                 ("SYSTEM VERSIONED", _) => Some(format!(
-                    "the table {id} has its history in the log; leave it out with FOR TABLES"
+                    "the table {id} has its history in the log; leave it out with EXCEPT TABLES"
                 )),
                 (_, "NO") => Some(format!(
                     "the table {id} has no transactions; in the database, run: ALTER TABLE {} \

@@ -13,7 +13,7 @@ use super::{
     catalog::unless_denied,
     connection::{Mysql, explain_log, random_server_id},
     position::Position,
-    statement::{Query, defined_names, swapped_names},
+    statement::{Query, swapped_names},
 };
 use crate::database::driver::mysql::text::Binlog;
 use connect_api::{Error, Result};
@@ -56,14 +56,8 @@ impl SnapshotWatch {
                 );
             } else if let Some(Query { sql, .. }) = Query::read(kind, body) {
                 self.has_xa_commit |= sql.starts_with(b"XA COMMIT");
-                // A source takes the columns from the catalog, which is no part of a snapshot either.
-                let names = if mysql.settings.source.is_some() {
-                    defined_names
-                } else {
-                    swapped_names
-                };
                 self.swapped_names
-                    .extend(names(&String::from_utf8_lossy(sql)));
+                    .extend(swapped_names(&String::from_utf8_lossy(sql)));
             }
         }
         Ok(())

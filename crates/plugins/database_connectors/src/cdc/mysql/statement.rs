@@ -2,7 +2,7 @@
 
 mod alteration;
 
-pub(super) use alteration::{alteration, defined_names};
+pub(super) use alteration::alteration;
 
 use super::{super::names::TableId, Input};
 

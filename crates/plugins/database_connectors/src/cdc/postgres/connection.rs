@@ -3,14 +3,15 @@
 use super::{
     super::{
         database::{
-            Database, Entry, GAP, IMPASSABLE_GAP, Operation, Origin, Review, TextRow, explain, now,
-            rows, scalar,
+            Database, Entry, GAP, IMPASSABLE_GAP, OpenWriter, Operation, Origin, Review, TextRow,
+            explain, now, rows, scalar,
         },
         flavor::Flavor,
         names::{Filter, Patterns, TableId},
         settings::Settings,
         shape::Shape,
         table::Description,
+        watermark::{Commits, Inclusion, Seen, SnapshotBounds, Watermark},
     },
     coverage::Coverage,
     history::{History, LastCommit, Replay, Verdict},
@@ -46,6 +47,8 @@ const SESSION: &str = "SELECT pg_catalog.set_config(name, value, false) FROM pg_
 
 /// More transactions than can wait between their commit in the log and its end.
 const MAX_RECENT: usize = 10_000;
+/// The member of a source's offset with the transactions that were read, and may not be visible.
+const UNSEEN: &str = "mainstem_unseen";
 
 pub(crate) struct Postgres {
     pub(super) settings: Arc<Settings>,
@@ -77,8 +80,6 @@ pub(crate) struct Postgres {
     /// The last transactions of the log, unless a query is known to see them.
     recent: VecDeque<u32>,
     mark: u64,
-    /// The oldest open transaction at the last look, if there was one.
-    oldest_open: String,
     history: History,
     /// Nothing is sent or confirmed until it has ended.
     replay: Option<Replay>,
@@ -124,7 +125,6 @@ impl Postgres {
             confirmed: 0,
             recent: VecDeque::new(),
             mark: 0,
-            oldest_open: String::new(),
             history: History::default(),
             replay: None,
             coverage: Coverage::default(),
@@ -201,6 +201,10 @@ impl Postgres {
 
     async fn start_at(&mut self, offset: Option<&Document>, snapshot: bool) -> Result<()> {
         self.read = offset.map(Position::of).unwrap_or_default();
+        let unseen = offset.and_then(|it| it.get(UNSEEN)).cloned();
+        self.recent = unseen
+            .and_then(|it| serde_json::from_value(it).ok())
+            .unwrap_or_default();
         if !self.settings.follows_log() {
             if snapshot {
                 self.read = Position {
@@ -691,14 +695,12 @@ impl Database for Postgres {
         Box::pin(self.removals_of_blocked_tables())
     }
 
-    fn has_long_transaction(&mut self) -> Step<'_, Result<bool>> {
-        const OLDEST: &str = "SELECT backend_xid FROM pg_catalog.pg_stat_activity WHERE backend_xid IS NOT NULL \
-             ORDER BY pg_catalog.age(backend_xid) DESC LIMIT 1";
-        Box::pin(async {
-            let oldest = scalar(self, OLDEST).await?;
-            let earlier = std::mem::replace(&mut self.oldest_open, oldest);
-            Ok(!earlier.is_empty() && earlier == self.oldest_open)
-        })
+    fn open_writers(&mut self) -> Step<'_, Result<Vec<OpenWriter>>> {
+        Box::pin(self.list_writers())
+    }
+
+    fn needs_new_stream(&mut self) -> Step<'_, Result<bool>> {
+        Box::pin(self.has_stale_publications())
     }
 
     fn gap<'a>(&'a mut self, offset: &'a Document) -> Step<'a, Result<Option<String>>> {
@@ -802,6 +804,9 @@ impl Database for Postgres {
         self.history.store(&mut offset, self.done.commit);
         self.coverage.store(&mut offset);
         self.inventory.store(&mut offset);
+        if self.settings.source.is_some() && !self.recent.is_empty() {
+            offset.insert(UNSEEN.to_owned(), self.recent.iter().copied().collect());
+        }
         offset
     }
 
@@ -844,6 +849,41 @@ impl Database for Postgres {
             self.recent.retain(|xid| !is_visible(*xid, &snapshot));
             Ok(self.recent.is_empty())
         })
+    }
+
+    fn xid(&self) -> Option<u32> {
+        Some(self.change.xid)
+    }
+
+    fn open_snapshot<'a>(&'a mut self, _: Option<&'a TableId>) -> Step<'a, Result<SnapshotBounds>> {
+        Box::pin(self.begin_bounded_snapshot())
+    }
+
+    fn inclusion(&self, snapshot: &SnapshotBounds) -> Inclusion {
+        let commit = self.history.last.lsn;
+        match (&snapshot.seen, &snapshot.high) {
+            (Seen::Transactions(seen), _) if is_visible(self.change.xid, seen) => {
+                Inclusion::Included
+            }
+            (Seen::Transactions(_), _) => Inclusion::Excluded,
+            (Seen::Before(Watermark::Postgres(low)), _) if commit < *low => Inclusion::Included,
+            // The record at a standby's position may be half replayed.
+            (_, Watermark::Postgres(high)) if commit > *high => Inclusion::Excluded,
+            _ => Inclusion::Unknown,
+        }
+    }
+
+    fn watermark(&mut self, commits: Commits) -> Step<'_, Result<Watermark>> {
+        Box::pin(async move {
+            Ok(Watermark::Postgres(match commits {
+                Commits::Flushed => self.end_of_log("flush").await?,
+                Commits::Visible => self.visible_end().await?,
+            }))
+        })
+    }
+
+    fn has_reached(&self, watermark: &Watermark) -> bool {
+        matches!(watermark, Watermark::Postgres(lsn) if self.done.commit >= *lsn)
     }
 
     fn mark_end(&mut self) -> Step<'_, Result<()>> {

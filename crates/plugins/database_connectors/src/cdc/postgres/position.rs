@@ -99,7 +99,7 @@ pub(super) fn show_lsn(lsn: u64) -> String {
 }
 
 /// Compares transaction ids, which wrap around.
-pub(super) fn precedes(xid: u32, other: u32) -> bool {
+pub(in crate::cdc) fn precedes(xid: u32, other: u32) -> bool {
     xid.wrapping_sub(other).cast_signed() < 0
 }
 

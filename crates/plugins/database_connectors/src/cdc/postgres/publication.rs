@@ -111,21 +111,13 @@ impl Postgres {
     /// Checks what a source needs beyond a plain connector.
     pub(super) async fn check_source(&mut self) -> Result<Vec<Finding>> {
         const FACTS: &str = "SELECT pg_catalog.has_database_privilege(current_database(), 'CREATE'), \
-             current_database(), current_user, current_setting('max_replication_slots')::int - \
-             count(*), count(*) + 10 FROM pg_catalog.pg_replication_slots";
-        let [may_create, database, user, free_slots, more_slots] =
-            records(self, FACTS).await?.pop().unwrap_or_default();
+             current_database(), current_user";
+        let [may_create, database, user] = records(self, FACTS).await?.pop().unwrap_or_default();
         let name = SQL.quote(self.publication());
 
         let mut problems = Vec::new();
         if self.version < 13 {
             problems.push("a source needs PostgreSQL 13 or later".to_owned());
-        }
-        if free_slots == "1" && self.slot().await?.is_none() {
-            problems.push(format!(
-                "a source needs a second slot for its snapshots; run: ALTER SYSTEM SET \
-                 max_replication_slots = {more_slots}; and restart the server"
-            ));
         }
 
         if self.has_publication().await? {
@@ -161,6 +153,7 @@ impl Postgres {
         let shapes = self.read_shapes(None).await?;
         let foreign = shapes
             .iter()
+            .filter(|it| !self.settings.is_excepted(&it.id()))
             .flat_map(|it| &it.relation)
             .filter(|it| !it.is_owned);
         let sql = format!(

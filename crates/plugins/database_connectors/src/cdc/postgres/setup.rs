@@ -380,6 +380,7 @@ impl Postgres {
             settings.snapshot_mode != SnapshotMode::NoData
                 && self.is_captured(table, exists)
                 && settings.snapshots(&table.id)
+                && !settings.is_excepted(&table.id)
         };
         let grant = |table: &Candidate| {
             let schema = SQL.quote(&table.id.namespace);

@@ -5,13 +5,14 @@ use super::{
         database::rows,
         flavor::Flavor,
         names::TableId,
-        shape::{ColumnShape, OlderRows, Relation, Shape},
+        shape::{Attachment, ColumnShape, OlderRows, Relation, Shape},
     },
     connection::Postgres,
     setup::run,
 };
 use connect_api::{Error, Result};
 use serde::Deserialize;
+use std::collections::BTreeMap;
 
 const SQL: Flavor = Flavor::Postgres;
 const QUERY: &str = include_str!("shapes.sql");
@@ -26,11 +27,14 @@ struct Facts {
     attributes: usize,
     partitions: Option<String>,
     members: Option<Vec<u32>>,
+    attachments: Option<BTreeMap<u32, Attachment>>,
+    restriction: Option<String>,
     entry: Option<String>,
     is_filtered: bool,
     is_owned: bool,
     owner: String,
     may_select: bool,
+    may_select_some: bool,
     has_heirs: bool,
     key: Option<Vec<i32>>,
     key_origin: Option<u32>,
@@ -48,6 +52,7 @@ struct Attribute {
     modifier: i32,
     details: Option<String>,
     labels: Option<String>,
+    label_origins: Option<BTreeMap<String, u32>>,
     revision: String,
     is_required: bool,
     is_generated: bool,
@@ -101,6 +106,16 @@ impl Postgres {
             run(tables.iter().map(|it| format!("ALTER TABLE {it} {action}")))
         };
 
+        let chooses_columns = self.settings.source.iter().any(|it| it.chooses_columns(id));
+        let may_select = facts.may_select || chooses_columns && facts.may_select_some;
+        let is_published = |number: &i32| {
+            facts
+                .columns
+                .iter()
+                .flatten()
+                .any(|it| it.number == *number)
+        };
+
         let (problem, remedy) = if let Some(tables) = &facts.unlogged {
             ("is unlogged", alter(tables, "SET LOGGED"))
         } else if let Some(tables) = &facts.without_identity
@@ -119,7 +134,7 @@ impl Postgres {
                 "has no key in the log",
                 alter(tables, "REPLICA IDENTITY FULL"),
             )
-        } else if !facts.may_select {
+        } else if !may_select {
             let schema = SQL.quote(&id.namespace);
             (
                 "may not be read",
@@ -138,11 +153,11 @@ impl Postgres {
                 "is not published yet",
                 format!("run: ALTER PUBLICATION {publication} ADD TABLE {table};"),
             )
-        } else if facts.is_filtered {
+        } else if facts.is_filtered || !facts.key.iter().flatten().all(is_published) {
             (
                 "is published only in part",
                 format!(
-                    "give {publication} all its rows, columns and operations, and set \
+                    "give {publication} its key and all operations, and set \
                      publish_via_partition_root"
                 ),
             )
@@ -186,6 +201,8 @@ fn shape(facts: Facts) -> Shape {
             attributes: facts.attributes,
             partitions: facts.partitions.unwrap_or_default(),
             members: facts.members.unwrap_or_default(),
+            attachments: facts.attachments.unwrap_or_default(),
+            restriction: facts.restriction,
             key_origin: facts.key_origin,
             entry: facts.entry,
             is_publishable: facts.without_identity.is_none() && facts.unlogged.is_none(),
@@ -203,6 +220,7 @@ fn column(attribute: Attribute) -> ColumnShape {
         modifier: attribute.modifier,
         details: attribute.details.unwrap_or_default(),
         labels: attribute.labels.unwrap_or_default(),
+        label_origins: attribute.label_origins.unwrap_or_default(),
         revision: attribute.revision,
         is_required: attribute.is_required,
         older_rows: attribute

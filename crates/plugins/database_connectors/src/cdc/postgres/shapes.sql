@@ -34,6 +34,8 @@ members AS MATERIALIZED (
         md5(string_agg(concat_ws(':', member, relfilenode, attachment), ',' ORDER BY member)
             FILTER (WHERE member <> root)) AS partitions,
         json_agg(member::int8 ORDER BY member) FILTER (WHERE member <> root) AS member_ids,
+        json_object_agg(member, json_build_object('file', relfilenode::int8, 'xid', nullif(attachment, '')::int8))
+            FILTER (WHERE member <> root) AS attachments,
         json_agg(member::regclass::text ORDER BY member)
             FILTER (WHERE relpersistence = 'u' OR kind = 'f') AS unlogged,
         json_agg(member::regclass::text ORDER BY member)
@@ -79,6 +81,8 @@ details AS MATERIALIZED (
 
 types AS MATERIALIZED (
     SELECT type, modifier, details, labels, t.oid < 16384 AS is_built_in,
+        (SELECT json_object_agg(enumlabel, e.xmin::text::int8) FROM pg_enum e WHERE enumtypid IN (t.oid, typelem)
+            HAVING typelem = 0 OR bool_and(enumlabel !~ '[{},"\\]')) AS label_origins,
         CASE WHEN t.oid < 16384 THEN typname::text
             WHEN typcategory = 'A' AND typdelim = ',' THEN '_text' ELSE 'text' END AS type_name
     FROM bases JOIN pg_type t ON t.oid = base LEFT JOIN details USING (type) WHERE typtype <> 'd')
@@ -88,16 +92,20 @@ SELECT json_build_object(
     'name', relname,
     'oid', r.oid::int8,
     'file', concat(relfilenode, partitions),
-    'attributes', relnatts,
+    'attributes', coalesce(cardinality(published), relnatts),
     'partitions', partitions,
     'members', member_ids,
+    'attachments', attachments,
+    'restriction', md5(nullif(concat(to_jsonb(e) ->> 'prqual', published), '')),
     'entry', CASE WHEN e.oid IS NOT NULL OR is_covered THEN concat_ws(':', p.oid, p.revision, e.oid) END,
     'is_filtered', (NOT (pubinsert AND pubupdate AND pubdelete AND pubtruncate)
-        OR relkind = 'p' AND to_jsonb(p) ->> 'pubviaroot' IS DISTINCT FROM 'true'
-        OR coalesce(to_jsonb(e) ->> 'prqual', to_jsonb(e) ->> 'prattrs') IS NOT NULL) IS TRUE,
+        OR relkind = 'p' AND to_jsonb(p) ->> 'pubviaroot' IS DISTINCT FROM 'true') IS TRUE,
     'is_owned', pg_has_role(relowner, 'USAGE'),
     'owner', relowner::regrole::text,
-    'may_select', (has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(r.oid, 'SELECT')) IS TRUE,
+    'may_select', (has_schema_privilege(relnamespace, 'USAGE') AND (has_table_privilege(r.oid, 'SELECT')
+        OR (SELECT bool_and(has_column_privilege(r.oid, number, 'SELECT')) FROM unnest(published) number))) IS TRUE,
+    'may_select_some', (has_schema_privilege(relnamespace, 'USAGE')
+        AND has_any_column_privilege(r.oid, 'SELECT')) IS TRUE,
     'key', key,
     'key_origin', (
         SELECT coalesce(k.oid, indexrelid)::int8
@@ -114,6 +122,7 @@ SELECT json_build_object(
             'modifier', CASE WHEN is_built_in THEN greatest(atttypmod, modifier) ELSE -1 END,
             'details', details,
             'labels', labels,
+            'label_origins', label_origins,
             'revision', a.xmin::text,
             'is_required', attnotnull,
             'is_generated', attgenerated <> '',
@@ -122,7 +131,11 @@ SELECT json_build_object(
                 WHERE leaf.attrelid = first_leaf AND leaf.attname = a.attname AND leaf.atthasmissing)
         ) ORDER BY attnum)
         FROM pg_attribute a JOIN types ON type = atttypid
-        WHERE attrelid = r.oid AND attnum > 0 AND NOT attisdropped))
+        WHERE attrelid = r.oid AND attnum > 0 AND NOT attisdropped AND (attnum = ANY (published)) IS NOT FALSE))
 FROM roots r JOIN members ON root = r.oid LEFT JOIN publication p ON true
     LEFT JOIN pg_publication_rel e ON prpubid = p.oid AND prrelid = r.oid
+    -- The publication's list of columns, which versions before 15 lack.
+    CROSS JOIN LATERAL (
+        SELECT CASE WHEN :is_source
+            THEN translate(to_jsonb(e) ->> 'prattrs', '[]', '{}')::int2[] END AS published) list
 ORDER BY nspname <> 'public', nspname, relname

@@ -1,23 +1,33 @@
 //! Follows the log, and decides between two transactions whether readers get a moment.
 //!
 //! `changes` writes the log's rows, and `migrations` compares the catalog with the stored shapes.
-//! Either can find a table *stale*. Its changes are then skipped, and there is no moment until
-//! `snapshots` has replaced it. `requests` has the statements that wait for all that.
+//! Either can find a table *stale*. It is then held at its last whole state while the others go
+//! on: `stale` prepares it, and `reads` reads it in chunks. `discovery` decides which tables there
+//! are, and `requests` has the statements that wait for all that.
 
 mod cascades;
 mod changes;
+mod discovery;
 mod migrations;
+mod reads;
 mod requests;
-mod snapshots;
+mod stale;
 mod table;
 
-use self::{changes::LoggedTable, requests::OpenRequests, table::Followed};
+use self::{
+    changes::LoggedTable,
+    requests::OpenRequests,
+    table::{EXCEPTIONS_ORIGIN, Followed, unreadable},
+};
 use super::{
     Source,
+    choice::Exceptions,
+    fetch::Session,
     task::{Context, write_failure},
 };
 use crate::cdc::{
-    database::{self, Database, GAP, now},
+    database::{self, Database, GAP, now, scalar},
+    flavor::Flavor,
     names::TableId,
     shape::Cascade,
 };
@@ -27,7 +37,7 @@ use connect_api::{
 };
 use futures_util::FutureExt;
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     convert::Infallible,
     time::Duration,
 };
@@ -37,13 +47,19 @@ use tokio::time::{Instant, sleep, timeout};
 const MOMENT_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the log is awaited before other work gets its turn.
 const IDLE_TIME: Duration = Duration::from_millis(25);
+/// The same while chunks keep coming.
+const CHUNK_POLL_TIME: Duration = Duration::from_millis(2);
+const CHUNK_PAUSE: Duration = Duration::from_millis(500);
 const MAX_SILENCE_TIMEOUT: Duration = Duration::from_secs(3600);
-/// The catalog is read this often, and less often if that takes more than a twentieth of the time.
+/// The catalog is read this often, and less often if that takes more than a hundredth of the time.
 const MIN_REVIEW_INTERVAL: Duration = Duration::from_secs(2);
-const REVIEW_PAUSE_FACTOR: u32 = 20;
+const REVIEW_PAUSE_FACTOR: u32 = 100;
 /// How often the topics and the server are checked, and a position without changes is stored.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(10);
-/// A query may have to wait for a lock, and a new snapshot for open transactions.
+const OLDEST_TRANSACTION: &str = "SELECT pg_catalog.format('; the oldest is that of the process %s in the database %s', pid, \
+     datname) FROM pg_catalog.pg_stat_activity WHERE backend_xid IS NOT NULL ORDER BY \
+     pg_catalog.age(backend_xid) DESC LIMIT 1";
+/// A query may have to wait for a lock, and a new slot for open transactions.
 const QUERY_TIMEOUT_FACTOR: u32 = 6;
 
 pub(super) struct Capture<'a> {
@@ -51,9 +67,25 @@ pub(super) struct Capture<'a> {
     database: Box<dyn Database>,
     writer: SourceWriter,
     tables: BTreeMap<TableId, Followed>,
+    exceptions: Exceptions,
     log: LogState,
+    /// How many transactions of the log it has begun to read.
+    transactions: u64,
+    /// The connections that have read a table, while further ones may follow.
+    sessions: Vec<Session>,
+    activity: Activity,
     requests: OpenRequests,
     schedule: Schedule,
+}
+
+/// What there is to do besides reading the log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Activity {
+    /// All is published, and nothing waits. So no turn needs to look at each table.
+    Idle,
+    Waiting,
+    /// The last turn has got further with some table, and the next one may too.
+    Working,
 }
 
 /// What belongs to one connection.
@@ -65,7 +97,10 @@ struct LogState {
     /// before its first row, which has the number of the whole table.
     just_described: Option<u32>,
     cascades: Vec<Cascade>,
-    is_following: bool,
+    /// The tables without a key that the open transaction has changed before their snapshot, and
+    /// those for which that is unknown.
+    included: BTreeSet<TableId>,
+    undecided: BTreeSet<TableId>,
     is_in_transaction: bool,
     /// How long it was awaited since its last message.
     silence: Duration,
@@ -76,23 +111,38 @@ struct Schedule {
     position: Instant,
     review: Instant,
     upkeep: Instant,
+    writers: Instant,
+    /// Until then, another chunk is likely to come.
+    chunks: Instant,
 }
 
 impl<'a> Capture<'a> {
     /// `refresh` is the request that has accepted a loss.
     pub(super) async fn run(
         context: &'a mut Context,
-        writer: SourceWriter,
+        mut writer: SourceWriter,
         refresh: Option<PendingRequest>,
     ) -> Result<Infallible> {
         let now = Instant::now();
+        let exceptions = writer
+            .origins()
+            .get(EXCEPTIONS_ORIGIN)
+            .cloned()
+            .map(serde_json::from_value);
         let mut capture = Self {
             database: within(
                 context.silence_timeout,
                 database::connect(&context.settings),
             )
             .await?,
-            tables: Followed::all(&writer)?,
+            tables: Followed::all(&mut writer)?,
+            exceptions: exceptions
+                .transpose()
+                .map_err(unreadable)?
+                .unwrap_or_default(),
+            transactions: 0,
+            sessions: Vec::new(),
+            activity: Activity::Waiting,
             context,
             writer,
             log: LogState::default(),
@@ -102,6 +152,8 @@ impl<'a> Capture<'a> {
                 position: now,
                 review: now,
                 upkeep: now,
+                writers: now,
+                chunks: now,
             },
         };
 
@@ -112,30 +164,58 @@ impl<'a> Capture<'a> {
 
     async fn work(&mut self, refresh: Option<PendingRequest>) -> Result<Infallible> {
         let mut offset = serde_json::from_value::<Document>(self.writer.position().clone()).ok();
-        if let Some(request) = refresh {
+        if refresh.is_some() {
             offset = None;
-            self.take_request(request);
             self.database.skip_log().await?;
         }
 
+        self.follow_choice();
         self.find_damage().await?;
-        if offset.is_some() {
-            self.start(offset.as_ref(), false).await?;
-        } else {
-            self.review_catalog().await?;
-            Box::pin(self.take_snapshot(None)).await?;
+        match &offset {
+            Some(offset) => self.start(Some(offset)).await?,
+            None => Box::pin(self.start_anew()).await?,
         }
+        if let Some(request) = refresh {
+            self.review_catalog().await?;
+            self.take_request(request).await?;
+        }
+        self.resume_reads();
 
         loop {
+            self.read_log().await?;
             if !self.log.is_in_transaction {
                 Box::pin(self.between_transactions()).await?;
             }
-            self.read_log().await?;
         }
     }
 
-    /// Goes to an offset, on a connection that has not read the log yet.
-    async fn start(&mut self, offset: Option<&Document>, takes_snapshot: bool) -> Result<()> {
+    /// Begins at the present end of the log. The publication must be older than the slot.
+    async fn start_anew(&mut self) -> Result<()> {
+        for table in self.tables.values_mut() {
+            table.make_stale("the log begins anew");
+        }
+        self.publish_tables().await?;
+
+        if self.context.settings.flavor != Flavor::Postgres {
+            return self.start(None).await;
+        }
+
+        let limit = self.query_timeout();
+        let oldest = within(limit, scalar(&mut *self.database, OLDEST_TRANSACTION)).await?;
+        let wait = format!("the open transactions, which a new slot must outlast{oldest}");
+        self.context.settings.report.set_wait(Some(wait.clone()));
+
+        let began = Instant::now();
+        let started = self.start(None).await;
+        self.context.settings.report.set_wait(None);
+        if started.is_err() && began.elapsed() >= limit {
+            return Err(Error::retriable(format!("the source waits for {wait}")));
+        }
+        started
+    }
+
+    /// Opens the log at an offset, on a connection that has not read it yet.
+    async fn start(&mut self, offset: Option<&Document>) -> Result<()> {
         let limit = self.query_timeout();
         if let Some(offset) = offset
             && let Some(gap) = within(limit, self.database.gap(offset)).await?
@@ -144,54 +224,61 @@ impl<'a> Capture<'a> {
         }
 
         self.log = LogState::default();
+        within(limit, self.database.start(offset, false)).await?;
         self.read_cascades().await?;
-        within(limit, self.database.start(offset, takes_snapshot)).await?;
-        within(limit, self.database.mark_end()).await
+        within(limit, self.database.mark_end()).await?;
+        self.follow().await
     }
 
-    async fn reconnect(&mut self, offset: Option<&Document>, takes_snapshot: bool) -> Result<()> {
+    async fn reconnect(&mut self) -> Result<()> {
+        let offset = self.database.offset();
         self.database = within(
             self.query_timeout(),
             database::connect(&self.context.settings),
         )
         .await?;
-        self.start(offset, takes_snapshot).await
+        self.start(Some(&offset)).await
     }
 
     /// Opens the log. The server needs a moment to notice that its last reader has left the slot.
     async fn follow(&mut self) -> Result<()> {
         let began = Instant::now();
-        while !self.log.is_following {
+        loop {
             match within(self.query_timeout(), self.database.follow()).await {
-                Ok(()) => self.log.is_following = true,
                 Err(error) if error.is_retriable() && began.elapsed() < Duration::from_secs(3) => {
                     sleep(MOMENT_INTERVAL).await;
                 }
-                Err(error) => return Err(error),
+                outcome => return outcome,
             }
         }
-        Ok(())
     }
 
-    /// Reads for a short time, if possible up to the end of a transaction. It stops at a snapshot.
+    /// Reads for a short time, if possible up to the end of a transaction.
     async fn read_log(&mut self) -> Result<()> {
         const ENTRIES_PER_TURN: u32 = 4096;
 
-        self.follow().await?;
-        let until = self.schedule.moment.max(Instant::now() + IDLE_TIME / 5);
-        let ends_at_snapshot = self.database.is_before_snapshot();
+        let began = Instant::now();
+        let (pause, until) = match self.activity {
+            Activity::Working => (Duration::ZERO, began + MOMENT_INTERVAL),
+            _ if began < self.schedule.chunks => (CHUNK_POLL_TIME, began + CHUNK_POLL_TIME),
+            _ => (IDLE_TIME, self.schedule.moment.max(began + IDLE_TIME / 5)),
+        };
 
         for _ in 0..ENTRIES_PER_TURN {
-            if !self.await_entry().await? {
+            if !self
+                .await_entry(if self.log.is_in_transaction {
+                    IDLE_TIME
+                } else {
+                    pause
+                })
+                .await?
+            {
                 break;
             }
             self.read_entry().await?;
+            self.activity = Activity::Waiting;
 
-            let is_due = || {
-                self.writer.is_half_full()
-                    || until <= Instant::now()
-                    || ends_at_snapshot && !self.database.is_before_snapshot()
-            };
+            let is_due = || self.writer.is_half_full() || until <= Instant::now();
             if !self.log.is_in_transaction && is_due() {
                 break;
             }
@@ -203,9 +290,9 @@ impl<'a> Capture<'a> {
         Ok(())
     }
 
-    async fn await_entry(&mut self) -> Result<bool> {
+    async fn await_entry(&mut self, pause: Duration) -> Result<bool> {
         let arrived = match self.database.wait().now_or_never() {
-            None => timeout(IDLE_TIME, self.database.wait()).await.ok(),
+            None if !pause.is_zero() => timeout(pause, self.database.wait()).await.ok(),
             arrived => arrived,
         };
         if arrived.transpose()?.is_some() {
@@ -213,7 +300,7 @@ impl<'a> Capture<'a> {
             return Ok(true);
         }
 
-        self.log.silence += IDLE_TIME;
+        self.log.silence += pause.max(Duration::from_micros(1));
         let limit = self.context.silence_timeout;
         if self.log.silence < limit {
             return Ok(false);
@@ -224,9 +311,24 @@ impl<'a> Capture<'a> {
 
     async fn between_transactions(&mut self) -> Result<()> {
         let began = Instant::now();
+        if self.context.guard.take_news() {
+            self.schedule.review = began;
+        }
+        let next_work = self
+            .schedule
+            .review
+            .min(self.schedule.upkeep)
+            .min(self.schedule.position);
+        if self.activity == Activity::Idle
+            && began < next_work
+            && self.context.requests.lock().await.is_empty()
+        {
+            return Ok(());
+        }
+
         self.take_requests().await?;
-        if self.context.guard.take_news() || self.schedule.review <= began {
-            self.review_unasked().await?;
+        if self.schedule.review <= began {
+            self.review_catalog().await?;
         }
         if self.schedule.upkeep <= began {
             self.find_damage().await?;
@@ -235,10 +337,12 @@ impl<'a> Capture<'a> {
             self.schedule.upkeep = Instant::now() + UPKEEP_INTERVAL;
         }
 
-        while self.needs_snapshot() {
-            let offset = self.database.offset();
-            Box::pin(self.take_snapshot(Some(&offset))).await?;
+        self.activity = Activity::Waiting;
+        if Box::pin(self.advance_reads()).await? {
+            self.activity = Activity::Working;
+            self.schedule.chunks = Instant::now() + CHUNK_PAUSE;
         }
+        self.hold_stale_tables();
 
         if self.database.is_at_mark() {
             self.settle();
@@ -246,19 +350,35 @@ impl<'a> Capture<'a> {
         let is_due = self.schedule.moment <= began || self.writer.is_half_full();
         if is_due && self.tables.values().all(Followed::is_settled) {
             self.publish().await?;
+            self.note_idleness();
         }
         Ok(())
     }
 
+    /// Must be called when all that was read is published.
+    fn note_idleness(&mut self) {
+        let is_idle = |table: &Followed| table.is_idle(&self.writer) && table.doubt.is_none();
+        if self.requests.is_empty() && self.tables.values().all(is_idle) {
+            self.sessions.clear();
+            if self.context.status.lock().behind_since.is_none() {
+                self.activity = Activity::Idle;
+            }
+        }
+    }
+
     async fn publish(&mut self) -> Result<()> {
         let began = Instant::now();
-        let has_news = self.writer.has_news();
-        // Only the log itself shows that the server is still the one whose history was read.
-        if !self.log.is_following {
-            return Ok(());
+        self.store_progress();
+        if !self.tables.values().any(|it| it.is_held(&self.writer)) {
+            self.writer.end_first_copy();
         }
+        let has_news = self.writer.has_news();
 
         if has_news || self.schedule.position <= began {
+            if self.context.settings.flavor == Flavor::Postgres {
+                // The offset lists the transactions that the next task's queries must wait for.
+                within(self.query_timeout(), self.database.sees_log()).await?;
+            }
             let offset = self.database.offset();
             let position = serde_json::json!(offset);
             if has_news || position != *self.writer.position() {
@@ -273,6 +393,13 @@ impl<'a> Capture<'a> {
 
             self.schedule.moment = began + MOMENT_INTERVAL;
             self.schedule.position = began + UPKEEP_INTERVAL;
+        } else if self
+            .tables
+            .values()
+            .any(|it| it.is_stale() || it.read.is_some())
+        {
+            self.report_tables();
+            self.schedule.moment = began + MOMENT_INTERVAL;
         }
 
         let is_busy = has_news && self.log.silence.is_zero();
@@ -304,9 +431,15 @@ impl<'a> Capture<'a> {
         status.tables = self
             .tables
             .values()
+            // Whatever reads a dropped table reports that itself.
+            .filter(|it| it.dropped_micros.is_none())
             .map(|it| it.status(&self.writer))
             .collect();
         status.behind_since.get_or_insert_with(now);
+    }
+
+    fn table(&mut self, id: &TableId) -> &mut Followed {
+        self.tables.get_mut(id).expect("the table is followed")
     }
 
     fn source(&self) -> &Source {

@@ -2,10 +2,11 @@
 
 use super::{
     Source, URL,
+    choice::TableChoice,
     settings::{self, TABLES},
     task::{open_writer, write_failure},
 };
-use crate::cdc::{database, flavor::Flavor, settings::Settings};
+use crate::cdc::{database, flavor::Flavor, settings::Settings, shape::Shape};
 use connect_api::{
     Result,
     config_def::{self, Config},
@@ -13,7 +14,7 @@ use connect_api::{
     resources::{self, Resource},
     transactions::ExactlyOnceSupport,
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 use table::source::{journal_name, topic_prefix};
 
 pub(in crate::cdc) struct SourceConnector {
@@ -58,13 +59,27 @@ impl SourceConnector {
         let mut findings = Vec::from_iter(database.check().await?.into_iter().map(as_sentence));
 
         let shapes = database.shapes(None).await?;
-        for id in &Source::of(&self.settings).tables {
-            if shapes.iter().all(|it| it.id() != *id) {
-                let message = format!(
+        let source = Source::of(&self.settings);
+        for id in BTreeSet::from_iter(source.exceptions().chain(source.tables.iter().cloned())) {
+            let problem = match shapes.iter().find(|it| it.id() == id).cloned() {
+                Some(mut shape) => {
+                    let outcome = source.choice_of(&id).apply(
+                        &mut shape,
+                        &Shape::default(),
+                        &TableChoice::default(),
+                    );
+                    outcome
+                        .err()
+                        .map(|misfit| format!("the table {id} {misfit}"))
+                }
+                None if !self.settings.captures(&id) => {
+                    Some(format!("EXCEPT names the table {id}, which is not chosen"))
+                }
+                None => Some(format!(
                     "the database has no table {id}; views and single partitions do not count"
-                );
-                findings.push(Finding::new(TABLES, message));
-            }
+                )),
+            };
+            findings.extend(problem.map(|it| Finding::new(TABLES, it)));
         }
         Ok(findings)
     }

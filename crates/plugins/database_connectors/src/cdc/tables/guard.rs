@@ -1,7 +1,7 @@
 //! Takes a table out of the publication as soon as PostgreSQL refuses its updates.
 //!
-//! It has a connection of its own, because the capture can be busy with a snapshot, be paused, or
-//! wait for Kafka or for `REFRESH`.
+//! It has a connection of its own, because the capture can be busy with a large transaction, be
+//! paused, or wait for Kafka or for `REFRESH`.
 
 use crate::cdc::{
     database::{self, Database, rows},

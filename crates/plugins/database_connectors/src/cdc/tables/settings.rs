@@ -1,5 +1,6 @@
 //! Translates the few settings of a source into those of the capture connector.
 
+use super::choice::TableChoice;
 use crate::{
     cdc::{
         flavor::Flavor,
@@ -21,9 +22,15 @@ use connect_api::{
     connector::Finding,
 };
 use std::collections::BTreeSet;
+use table::source::{
+    choice::{Choice, TableName},
+    choice_from_setting,
+};
 
 pub(in crate::cdc) const URL: &str = "mainstem.source.url";
-pub(super) const TABLES: &str = "mainstem.source.tables";
+pub(super) const TABLES: &str = table::source::CHOICE_SETTING;
+const CONNECTIONS: &str = "mainstem.source.connections";
+const DEFAULT_CONNECTIONS: usize = 4;
 const NAME: &str = "mainstem.source.name";
 const ID: &str = "mainstem.source.id";
 const PUBLICATION: &str = "mainstem.source.publication";
@@ -32,7 +39,7 @@ const FROM_URL: &str = "-";
 /// Begins the tables in which a sink keeps its state and builds its copies.
 const SINK_PREFIX: &str = "_mainstem_";
 
-/// Debezium's settings that choose or change rows. A table has all of them as they are.
+/// Debezium's settings that choose or change rows. A source has clauses of its own for that.
 const REFUSED_PREFIXES: &str = "column. table. schema. database.include database.exclude message. skip signal. \
      snapshot.mode snapshot.select snapshot.include snapshot.locking gtid. event. replica. \
      heartbeat. topic. transforms slot.name publi offset.";
@@ -47,6 +54,11 @@ pub(in crate::cdc) struct Source {
     home: String,
     /// Those after `FOR TABLES`.
     pub(in crate::cdc) tables: BTreeSet<TableId>,
+    /// Those after `EXCEPT TABLES`. The catalog lists them, so that a new name is noticed.
+    pub(in crate::cdc) except_tables: BTreeSet<TableId>,
+    pub(super) choice: Choice,
+    /// How many tables it reads at once.
+    pub(super) connections: usize,
     pub(in crate::cdc) owns_publication: bool,
     /// The settings of its Kafka client.
     pub(super) clients: connect_api::clients::ClientSettings,
@@ -69,7 +81,11 @@ pub(in crate::cdc) fn keys() -> Vec<Key> {
         ),
         optional(
             "mainstem.source.tables",
-            "A JSON array of the tables to follow. The default is all.",
+            "The tables, columns and rows to follow, in JSON. The default is all.",
+        ),
+        optional(
+            "mainstem.source.connections",
+            "How many tables a source reads at once. The default is 4.",
         ),
         optional(
             "mainstem.source.publication",
@@ -87,7 +103,7 @@ pub(super) fn read(config: &Config, flavor: Flavor) -> Result<Settings> {
     if let Some(key) = config.settings().keys().find(is_refused) {
         return Err(Finding::new(
             key,
-            format!("is not for a source, which copies whole tables; remove {key}"),
+            format!("is not for a source, which chooses with FOR TABLES and EXCEPT; remove {key}"),
         )
         .into());
     }
@@ -168,23 +184,47 @@ fn capture_config(config: &Config, flavor: Flavor, source: &Source) -> Result<Co
     Ok(definition(flavor).parse(&settings)?)
 }
 
+fn table_id(name: &TableName, home: &str) -> TableId {
+    TableId::new(name.schema.as_deref().unwrap_or(home), &name.name)
+}
+
 impl Source {
     fn read(config: &Config, home: &str) -> Result<Self, Finding> {
         let id = u64::from_str_radix(config.non_empty_string(ID).unwrap_or_default(), 16)
             .map_err(|_| Finding::new(ID, "must have up to 16 hexadecimal digits"))?;
-        let names: Vec<String> =
-            serde_json::from_str(config.non_empty_string(TABLES).unwrap_or("[]"))
-                .map_err(|_| Finding::new(TABLES, "must be a JSON array of names"))?;
-        let table = |name: &String| {
-            let (namespace, name) = name.split_once('.').unwrap_or((home, name));
-            TableId::new(namespace, name)
+        let choice = choice_from_setting(config.non_empty_string(TABLES)).map_err(|_| {
+            Finding::new(
+                TABLES,
+                "must be a JSON array of names, or what CREATE SOURCE has set",
+            )
+        })?;
+        let connections = match config.non_empty_string(CONNECTIONS).map(str::parse) {
+            None => DEFAULT_CONNECTIONS,
+            Some(Ok(count @ 1..=64)) => count,
+            Some(_) => {
+                return Err(Finding::new(
+                    CONNECTIONS,
+                    "connections must be a number from 1 to 64",
+                ));
+            }
         };
 
         Ok(Self {
             name: config.non_empty_string(NAME).unwrap_or_default().to_owned(),
             id,
             home: home.to_owned(),
-            tables: names.iter().map(table).collect(),
+            tables: choice
+                .tables
+                .iter()
+                .map(|it| table_id(&it.name, home))
+                .collect(),
+            except_tables: choice
+                .except_tables
+                .iter()
+                .map(|it| table_id(it, home))
+                .collect(),
+            choice,
+            connections,
             owns_publication: config.non_empty_string(PUBLICATION).is_none(),
             clients: config.clients().cloned().unwrap_or_default(),
         })
@@ -214,6 +254,44 @@ impl Source {
     /// Changes of other tables matter too: they can cascade, and a table can be renamed and back.
     pub(in crate::cdc) fn reads(&self, id: &TableId, flavor: Flavor) -> bool {
         flavor == Flavor::Postgres || self.namespaces().any(|it| it == id.namespace.as_str())
+    }
+
+    pub(super) fn choice_of(&self, id: &TableId) -> TableChoice {
+        let is_meant = |name: &TableName| table_id(name, &self.home) == *id;
+        let chosen = self
+            .choice
+            .tables
+            .iter()
+            .find(|it| !it.is_whole() && is_meant(&it.name));
+        let excepted = self
+            .choice
+            .except_columns
+            .iter()
+            .filter(|(table, _)| is_meant(table));
+        TableChoice {
+            columns: chosen.map(|it| it.columns.clone()).unwrap_or_default(),
+            except_columns: excepted.map(|(_, column)| column.clone()).collect(),
+            condition: chosen.and_then(|it| it.condition.clone()),
+        }
+    }
+
+    pub(in crate::cdc) fn chooses_columns(&self, id: &TableId) -> bool {
+        let choice = self.choice_of(id);
+        !choice.columns.is_empty() || !choice.except_columns.is_empty()
+    }
+
+    /// Returns the tables that `EXCEPT` names, wholly or with a column.
+    pub(super) fn exceptions(&self) -> impl Iterator<Item = TableId> {
+        let of_columns = self
+            .choice
+            .except_columns
+            .iter()
+            .map(|(table, _)| table_id(table, &self.home));
+        self.except_tables.iter().cloned().chain(of_columns)
+    }
+
+    pub(super) fn has_exception(&self, id: &TableId) -> bool {
+        self.exceptions().any(|it| it == *id)
     }
 
     /// Returns how a statement names one of its tables.

@@ -39,18 +39,6 @@ impl SharedStatus {
 }
 
 impl Status {
-    pub(super) fn note_copied(&mut self, table: &str, rows: u64) {
-        self.last_contact = Some(Instant::now());
-        self.failure = None;
-        if let Some(status) = self
-            .tables
-            .iter_mut()
-            .find(|it| it.name == table && it.phase == TablePhase::Copying)
-        {
-            status.rows = Some(rows);
-        }
-    }
-
     pub(super) fn progress(&self) -> Progress {
         let mut progress = Progress::default();
         progress.last_contact = self.last_contact;
@@ -88,7 +76,7 @@ impl Status {
         for table in progress
             .tables
             .iter_mut()
-            .filter(|it| it.phase != TablePhase::Stopped)
+            .filter(|it| it.phase == TablePhase::Following)
         {
             table.delay_ms = Some(micros / 1000);
         }

@@ -1,5 +1,7 @@
 //! The readers and writers of a server, one of each for a journal.
+use super::held::HeldReader;
 use crate::{
+    cluster::brokers::pause,
     context::{environment::Environment, shared_engine::SharedEngine},
     runtime::{applications::ApplicationHost, member::ServiceMember, storage::Storage},
 };
@@ -27,6 +29,7 @@ pub(crate) struct StoredTables {
 #[derive(Clone)]
 struct Journal {
     reader: Arc<AsyncMutex<Reader>>,
+    held: Arc<HeldReader>,
     writer: Arc<AsyncMutex<Writer>>,
 }
 
@@ -46,14 +49,30 @@ impl StoredTables {
         }
     }
 
-    /// Returns some tables of a journal at its latest moment. It blocks on the disk.
+    /// Returns some tables of a journal at their latest common moment. It blocks on the disk.
     pub(crate) async fn snapshots(
         &self,
         journal: &TopicIdentity,
         tables: &BTreeMap<TableId, Arc<RowCodec>>,
     ) -> Result<BTreeMap<TableId, Snapshot>> {
-        let mut reader = self.journal(journal)?.reader.lock_owned().await;
-        Ok(Box::pin(reader.snapshots(tables, self)).await?)
+        let Journal { reader, held, .. } = self.journal(journal)?;
+        let began = tokio::time::Instant::now();
+        loop {
+            let mut latest = reader.lock().await;
+            let mut outcome = Box::pin(latest.snapshots(tables, self)).await;
+            if !latest.has_holds() {
+                held.release();
+            }
+            drop(latest);
+
+            if matches!(outcome, Err(table::Error::PastHold)) {
+                outcome = held.snapshots(tables, &self.storage, self).await;
+            }
+            match outcome {
+                Err(table::Error::PastHold | table::Error::NoCommonMoment) => pause(began).await,
+                outcome => return Ok(outcome?),
+            }
+        }
     }
 
     /// Waits until no other session of this server writes a journal.
@@ -96,6 +115,7 @@ impl StoredTables {
         let mut journals = self.journals.lock();
         let journal = journals.entry(topic.clone()).or_insert_with(|| Journal {
             reader: Arc::new(Reader::new(cluster, topic).into()),
+            held: Arc::new(HeldReader::new(cluster, topic)),
             writer: Arc::new(Writer::new(cluster, topic).into()),
         });
         Ok(journal.clone())

@@ -52,6 +52,11 @@ impl Editor<'_> {
                 return Err(unsupported("the columns of a source cannot change")
                     .with_hint("Give it the new ones with CREATE OR REPLACE SOURCE."));
             }
+            Alteration::Choice(_) => {
+                return Err(unsupported(
+                    "only a source that follows a database has tables",
+                ));
+            }
             Alteration::Options(options) => view = self.with_options(view, options)?,
             Alteration::SkipRecord(record) => view = self.with_skipped_record(view, record)?,
             Alteration::Columns(actions) => self.alter_columns(&mut view, actions)?,

@@ -192,6 +192,9 @@ impl Editor<'_> {
         connector: &ManagedConnector,
         alteration: &Alteration,
     ) -> Result<()> {
+        if let Alteration::Choice(change) = alteration {
+            return self.alter_choice(connector, change);
+        }
         let Alteration::Owner(role) = alteration else {
             return Err(unsupported(format!(
                 "only the owner of this {} can be changed",

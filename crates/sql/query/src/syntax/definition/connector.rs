@@ -4,8 +4,9 @@ use super::{
     tree::{Existing, Name},
 };
 use crate::{Result, error::fail, syntax::parser::Parser};
+use sql_values::choice::Choice;
 
-/// `CREATE SOURCE name FROM POSTGRES | MYSQL (options) [FOR TABLES (names)]`.
+/// `CREATE SOURCE name FROM POSTGRES | MYSQL (options) [FOR TABLES (...)] [EXCEPT ...]`.
 #[derive(Clone, Debug)]
 pub struct CreateDatabaseSource {
     /// Its name, which is also that of its schema.
@@ -16,8 +17,8 @@ pub struct CreateDatabaseSource {
     pub system: DatabaseSystem,
     /// The names and values after that.
     pub options: Vec<(String, OptionValue)>,
-    /// The tables in the database. None stands for all.
-    pub tables: Vec<Name>,
+    /// What it takes from the database.
+    pub choice: Choice,
 }
 
 /// A kind of database that a source can follow.
@@ -89,7 +90,7 @@ impl Parser<'_> {
         if existing == Existing::Replace {
             fail!(
                 FEATURE_NOT_SUPPORTED,
-                "a source cannot be replaced; drop it first"
+                "a source cannot be replaced; drop it first, or choose other tables with ALTER SOURCE"
             );
         }
 
@@ -97,19 +98,12 @@ impl Parser<'_> {
         self.expect("from")?;
         let system = self.choose(DATABASES).ok_or_else(|| self.unexpected())?;
         let options = self.system_options()?;
-
-        let tables = if self.eat("for tables") {
-            self.list_in_parentheses(Self::object_name)?
-        } else {
-            self.eat("for all tables");
-            Vec::new()
-        };
         Ok(CreateDatabaseSource {
             name,
             existing,
             system,
             options,
-            tables,
+            choice: self.choice()?,
         })
     }
 

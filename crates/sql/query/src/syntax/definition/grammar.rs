@@ -308,11 +308,16 @@ impl Parser<'_> {
             Alteration::Options(self.option_list()?)
         } else if kind == Kind::MaterializedView && self.eat("skip record") {
             Alteration::SkipRecord(self.option_value()?)
+        } else if kind == Kind::Source
+            && let Some(change) = self.choice_change()?
+        {
+            Alteration::Choice(change)
         } else if kind == Kind::Table {
             Alteration::Columns(self.list(Self::table_action)?)
         } else {
             fail!(FEATURE_NOT_SUPPORTED @ self.at(), "ALTER has only RENAME TO, SET SCHEMA and OWNER TO, \
-                and for a materialized view SET (...) and SKIP RECORD")
+                and for a materialized view SET (...) and SKIP RECORD, and for a source of a \
+                database ADD TABLE, DROP TABLE, FOR TABLES and FOR ALL TABLES")
         };
         Ok(Some(Change::Alter {
             kind,

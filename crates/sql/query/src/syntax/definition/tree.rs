@@ -1,5 +1,6 @@
 //! The syntax tree of the statements about schemas and views.
 use super::{
+    choice::ChoiceChange,
     connector::{CreateDatabaseSource, CreateSink, Subject},
     function::{CreateFunction, DropFunction},
     source::CreateSource,
@@ -256,6 +257,8 @@ pub enum Alteration {
     Options(Vec<(String, String)>),
     /// `SKIP RECORD 'topic-partition@offset'` of a materialized view.
     SkipRecord(String),
+    /// Other tables, columns or rows for a source that follows a database.
+    Choice(ChoiceChange),
     /// `OWNER TO`.
     Owner(String),
     /// `COMMENT ON`.

@@ -12,6 +12,7 @@ use serde_json::Value as Json;
 use std::{collections::BTreeMap, mem::take};
 
 type Tables = BTreeMap<String, SourceTable>;
+type States = BTreeMap<TableId, TableState>;
 /// Keys and values for the journal.
 type Entries = Vec<(String, Option<Vec<u8>>)>;
 
@@ -28,12 +29,20 @@ impl SourceWriter {
     pub fn has_news(&self) -> bool {
         self.pending_bytes > 0
             || self.shown.number == 0
+            || self.shown.lacks_tables != self.lacks_tables
             || self.shown.warning.is_some()
             || !self.changed_origins.is_empty()
-            || self
-                .tables
-                .values()
-                .any(|it| self.shown.tables.get(&it.id) != Some(&it.state))
+            || self.tables.values().any(|it| self.has_news_of(it))
+    }
+
+    fn has_news_of(&self, table: &SourceTable) -> bool {
+        if table.is_held() {
+            return !self.is_resumable(table);
+        }
+        match self.shown.tables.get(&table.id) {
+            Some(shown) if shown.earlier.is_empty() => *shown != table.state,
+            shown => shown.and_then(|it| it.at_hold(None)).as_ref() != Some(&table.state),
+        }
     }
 
     /// Commits all rows with a moment, which is at this position in the database's log.
@@ -46,8 +55,13 @@ impl SourceWriter {
         };
         Box::pin(self.commit(visibility)).await?;
 
-        for state in take(&mut self.position.retired).values() {
-            topics::delete(&self.journal.cluster, &state.topic).await?;
+        // The readers of a held table still need its old topic.
+        for (id, state) in take(&mut self.position.retired) {
+            if self.shown.tables.contains_key(&id) {
+                self.position.retired.insert(id, state);
+            } else {
+                topics::delete(&self.journal.cluster, &state.topic).await?;
+            }
         }
         Ok(())
     }
@@ -79,18 +93,25 @@ impl SourceWriter {
     async fn commit(&mut self, visibility: Visibility) -> Result<()> {
         // A producer would let the broker create a missing topic anew.
         self.journal.check_identity().await?;
+        let is_moment = matches!(visibility, Visibility::NewMoment(_));
+        self.note_resumable(is_moment);
         let mut entries = new_descriptions(&mut self.tables);
-        if matches!(visibility, Visibility::NewMoment(_)) {
-            entries.extend(self.entries_of_moment());
+        let held = self.held_states();
+        if is_moment {
+            entries.extend(self.entries_of_moment(&held));
         }
 
         let transaction = self.producer.begin().await?;
         send_pending(&transaction, &mut self.tables).await?;
 
-        let moment = next_moment(&self.shown, &self.tables, visibility);
+        let mut moment = next_moment(&self.shown, &self.tables, held, visibility);
+        if is_moment {
+            moment.lacks_tables = self.lacks_tables;
+        }
         self.position.ahead = tables_ahead(&moment, &self.tables);
         entries.push((POSITION_KEY.to_owned(), Some(to_json(&self.position))));
-        if moment != self.shown {
+        let is_changed = moment != self.shown;
+        if is_changed {
             entries.push((MOMENT_KEY.to_owned(), Some(to_json(&moment))));
         }
 
@@ -104,12 +125,54 @@ impl SourceWriter {
 
         self.journal_end = end;
         self.shown = moment;
+        if is_changed {
+            self.shown_offset = end - 1;
+        }
         self.pending_bytes = 0;
         Ok(())
     }
 
+    fn note_resumable(&mut self, is_moment: bool) {
+        let stays = |table: &&SourceTable| {
+            if is_moment {
+                return table.is_held();
+            }
+            self.is_resumable(table)
+                && table.pending.is_empty()
+                && table.versions().number() == table.state.version
+        };
+        self.position.resumable = self
+            .tables
+            .values()
+            .filter(stays)
+            .map(|it| it.id.clone())
+            .collect();
+    }
+
+    /// A held table keeps its last state, also if that is in another topic. A new one has none.
+    fn held_states(&self) -> States {
+        let mut states = States::new();
+        for (id, shown) in &self.shown.tables {
+            if self
+                .tables
+                .get(&shown.name)
+                .is_some_and(SourceTable::is_held)
+            {
+                let mut state = shown.clone();
+                state.held_at.get_or_insert(self.shown_offset);
+                state.warning = Some(format!(
+                    "{0}.{1} and the tables that are read with it stay at an earlier moment while \
+                     the source reads it; SHOW SOURCE {0} has the progress",
+                    self.schema, shown.name
+                ));
+                states.insert(id.clone(), state);
+            }
+        }
+        states
+    }
+
     /// Returns the changed origins, and the tombstones of descriptions that nobody needs any more.
-    fn entries_of_moment(&mut self) -> Entries {
+    fn entries_of_moment(&mut self, held: &States) -> Entries {
         let mut entries = Entries::new();
         for name in take(&mut self.changed_origins) {
             entries.push((
@@ -117,7 +180,8 @@ impl SourceWriter {
                 self.origins.get(&name).map(to_json),
             ));
         }
-        for (id, state) in &self.position.retired {
+        let retired = self.position.retired.iter();
+        for (id, state) in retired.filter(|(id, _)| !held.contains_key(id)) {
             entries.extend((1..=state.version).map(|number| (description_key(id, number), None)));
         }
         entries
@@ -183,38 +247,41 @@ async fn send_pending(transaction: &Transaction<'_>, tables: &mut Tables) -> Res
     Ok(())
 }
 
-fn next_moment(shown: &Moment, tables: &Tables, visibility: Visibility) -> Moment {
-    match visibility {
-        Visibility::NewMoment(time_ms) => Moment {
-            number: shown.number + 1,
-            tables: tables
+fn next_moment(shown: &Moment, tables: &Tables, held: States, visibility: Visibility) -> Moment {
+    let mut moment = match visibility {
+        Visibility::NewMoment(time_ms) => {
+            let current = tables
                 .values()
-                .map(|it| (it.id.clone(), it.state.clone()))
-                .collect(),
-            time_ms,
-            ..Moment::default()
-        },
-        Visibility::SameRows(warning) => {
+                .filter(|it| !it.is_held())
+                .map(|it| (it.id.clone(), it.state.clone()));
             let mut moment = Moment {
-                warning,
-                ..shown.clone()
+                number: shown.number + 1,
+                tables: current.chain(held).collect(),
+                time_ms,
+                ..Moment::default()
             };
-            for table in tables.values() {
-                if let Some(state) = moment.tables.get_mut(&table.id) {
-                    state.has_later_rows = table.state.partition().end > state.partition().end;
-                }
-            }
+            moment.keep_earlier_states(shown);
             moment
         }
+        Visibility::SameRows(warning) => Moment {
+            warning,
+            ..shown.clone()
+        },
+    };
+
+    for table in tables.values() {
+        if let Some(state) = moment.tables.get_mut(&table.id) {
+            state.has_later_rows = table.state.partition().end > state.partition().end;
+        }
     }
+    moment
 }
 
 fn tables_ahead(moment: &Moment, tables: &Tables) -> BTreeMap<TableId, TableState> {
     let is_ahead = |table: &&SourceTable| {
-        moment
-            .tables
-            .get(&table.id)
-            .is_none_or(|shown| shown.has_later_rows || shown.version != table.state.version)
+        moment.tables.get(&table.id).is_none_or(|shown| {
+            shown.has_later_rows || shown.held_at.is_some() || shown.version != table.state.version
+        })
     };
     tables
         .values()

@@ -21,6 +21,9 @@ pub(in crate::cdc::mysql) fn alteration(table: TableId, database: &str, sql: &st
         ..Alteration::default()
     };
 
+    if is(0, "RENAME ALTER") {
+        found.renamed_tables = found.moved.as_chunks().0.to_vec();
+    }
     if is(0, "ALTER") {
         let mut name = (1..)
             .find(|it| !is(*it, "ONLINE IGNORE TABLE IF EXISTS"))
@@ -49,21 +52,6 @@ pub(in crate::cdc::mysql) fn alteration(table: TableId, database: &str, sql: &st
         found.reach = Reach::Rows;
     }
     found
-}
-
-/// Returns all words of a statement that can define or empty tables, in lower case.
-pub(in crate::cdc::mysql) fn defined_names(sql: &str) -> Vec<String> {
-    let sql = without_variables(sql);
-    if !is_keyword(
-        words(sql, 1).first(),
-        "CREATE ALTER DROP RENAME TRUNCATE OPTIMIZE",
-    ) {
-        return Vec::new();
-    }
-    words(sql, usize::MAX)
-        .iter()
-        .map(|(word, _)| word.to_lowercase())
-        .collect()
 }
 
 fn clauses(words: &[Word]) -> impl Iterator<Item = &[Word]> {

@@ -1,8 +1,10 @@
-//! Warns of the tables that a foreign key may have changed, which MySQL does not log.
+//! Finds the tables that a foreign key may have changed, which MySQL does not log. They have a
+//! warning until they are read again.
 
 use super::{Capture, within};
 use crate::cdc::{database::Change, names::TableId};
 use connect_api::Result;
+use tokio::time::Instant;
 
 impl Capture<'_> {
     /// Adds the present cascades. A dropped one stays, because the log can be older than that.
@@ -54,15 +56,15 @@ impl Capture<'_> {
                 }
             }
 
-            if let Some(table) = self
-                .tables
-                .get_mut(child)
-                .filter(|it| it.is_following() && it.doubt.is_none())
-            {
+            let Some(table) = self.tables.get_mut(child).filter(|it| it.takes_changes()) else {
+                continue;
+            };
+            table.cascaded_at = Some(Instant::now());
+            if table.doubt.is_none() {
                 let name = super::Source::of(&self.context.settings).qualified(&table.name);
                 table.doubt = Some(format!(
                     "{name} may be wrong, because the log lacks what a change of {} has cascaded \
-                     into it; run: REFRESH TABLE {name};",
+                     into it; the source reads it again soon, and at once for: FLUSH {name};",
                     parent.id
                 ));
                 table.store(&mut self.writer);

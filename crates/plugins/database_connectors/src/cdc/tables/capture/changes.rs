@@ -1,10 +1,13 @@
 //! Writes the entries of the log to the tables.
 
-use super::{Capture, Followed, within, write_failure};
+use super::{Capture, Followed, reads::Failure, table::Phase, within, write_failure};
 use crate::cdc::{
     database::{Change, Entry, Operation},
+    names::TableId,
+    postgres::position::precedes,
     shape::{ColumnShape, OlderRows},
     table::{Description, Raw, Row},
+    watermark::Inclusion,
 };
 use connect_api::{Error, Result};
 use table::{Cell, source::RowChange};
@@ -29,6 +32,7 @@ impl Capture<'_> {
         match within(self.query_timeout(), self.database.next()).await? {
             Entry::Begin => {
                 self.log.is_in_transaction = true;
+                self.transactions += 1;
                 self.log.just_described = None;
                 self.context
                     .status
@@ -36,7 +40,7 @@ impl Capture<'_> {
                     .behind_since
                     .get_or_insert(self.database.commit_time());
             }
-            Entry::Commit => self.log.is_in_transaction = false,
+            Entry::Commit => Box::pin(self.end_transaction()).await?,
             Entry::Table(number, description) => {
                 self.log.just_described = Some(number);
                 self.log.tables.insert(
@@ -51,7 +55,7 @@ impl Capture<'_> {
             Entry::Truncate(number) => Box::pin(self.truncate(number)).await?,
             Entry::Alteration(alteration) => Box::pin(self.follow_alteration(&alteration)).await?,
             Entry::Unreadable(id) => {
-                if let Some(table) = self.tables.get_mut(&id).filter(|it| it.is_following()) {
+                if let Some(table) = self.tables.get_mut(&id).filter(|it| it.takes_changes()) {
                     table.make_stale("the log's rows cannot be read");
                 }
             }
@@ -62,8 +66,29 @@ impl Capture<'_> {
         if !self.log.is_in_transaction
             && let Some(reason) = self.context.settings.report.take_divergence()
         {
-            for table in self.tables.values_mut().filter(|it| it.is_following()) {
+            for table in self.tables.values_mut().filter(|it| it.takes_changes()) {
                 table.make_stale(&reason);
+            }
+        }
+        Ok(())
+    }
+
+    async fn end_transaction(&mut self) -> Result<()> {
+        self.log.is_in_transaction = false;
+
+        for id in std::mem::take(&mut self.log.undecided) {
+            let reason = Error::retriable(
+                "it has no key, and was written just when its snapshot began; if that goes on, \
+                 give it a primary key, or in MySQL grant LOCK TABLES",
+            );
+            self.note_failure(&id, Failure::Query(reason)).await?;
+        }
+
+        // A snapshot lacks a transaction that was only prepared before it.
+        for id in std::mem::take(&mut self.log.included) {
+            if self.database.has_prepared_rows() {
+                let reason = Error::retriable("an XA transaction was prepared at its snapshot");
+                self.note_failure(&id, Failure::Query(reason)).await?;
             }
         }
         Ok(())
@@ -72,6 +97,9 @@ impl Capture<'_> {
     async fn write_change(&mut self, mut change: Change) -> Result<()> {
         if matches!(self.logged(change.table)?.binding, Binding::Unchecked) {
             Box::pin(self.check_logged(change.table)).await?;
+        }
+        if self.has_unknown_label(&change) {
+            Box::pin(self.check_labels(&change)).await?;
         }
         self.note_cascades(&change);
         let partition = self
@@ -88,12 +116,15 @@ impl Capture<'_> {
         let Some(table) = self
             .tables
             .get_mut(&logged.description.id)
-            .filter(|it| it.is_following())
+            .filter(|it| it.takes_changes())
         else {
             return Ok(());
         };
         if let (Some(partition), Some(relation)) = (partition, &table.shape.relation)
-            && !relation.members.contains(&partition)
+            && !relation
+                .attachments
+                .get(&partition)
+                .is_some_and(|it| had_happened(it.xid, table, self.database.xid()))
         {
             table.make_stale("a partition has come and gone");
             return Ok(());
@@ -126,23 +157,72 @@ impl Capture<'_> {
             after: after.as_deref(),
         };
 
-        let mut outcome = Ok(());
-        if table.doubt.is_some() {
-            outcome = Box::pin(self.writer.keep_copy(&table.name)).await;
+        if let Some(read) = table.read.as_mut().filter(|_| table.shape.key.is_empty()) {
+            read.must_see = self.transactions;
+            let id = logged.description.id.clone();
+            match read.snapshot.as_ref().map(|it| self.database.inclusion(it)) {
+                Some(Inclusion::Excluded) => {
+                    let outcome = self.writer.table_mut(&table.name).defer(rows);
+                    return note_outcome(table, outcome);
+                }
+                Some(Inclusion::Included) => drop(self.log.included.insert(id)),
+                Some(Inclusion::Unknown) => drop(self.log.undecided.insert(id)),
+                None => {}
+            }
+            if table.phase == Phase::Copying {
+                return Ok(());
+            }
         }
-        if outcome.is_ok() {
-            outcome = self.writer.apply(&table.name, rows).await;
-        }
+
+        let outcome = self.writer.apply(&table.name, rows).await;
         note_outcome(table, outcome)
+    }
+
+    /// Whether a row of PostgreSQL has a label that the shape of its table does not explain.
+    fn has_unknown_label(&self, change: &Change) -> bool {
+        let logged = &self.log.tables[&change.table];
+        let (Some(table), Some(row)) = (self.tables.get(&logged.description.id), &change.after)
+        else {
+            return false;
+        };
+        let is_enum = |column: &ColumnShape| !column.label_origins.is_empty();
+        if !table.takes_changes() || !table.shape.columns.iter().any(is_enum) {
+            return false;
+        }
+
+        let places = match &logged.binding {
+            Binding::Places(places) => places,
+            _ => &places(table, change.table, &logged.description).unwrap_or_default(),
+        };
+        let accepts = |xid: u32| had_happened(xid, table, self.database.xid());
+        table.shape.columns.iter().zip(places).any(|(column, place)| {
+            matches!(place.and_then(|it| row.get(it)), Some(Raw::Text(value)) if is_enum(column) && !column.has_labels_of(value, accepts))
+        })
+    }
+
+    async fn check_labels(&mut self, change: &Change) -> Result<()> {
+        let id = self.logged(change.table)?.description.id.clone();
+        self.compare_with_catalog(&id).await?;
+        if self.has_unknown_label(change) {
+            self.table(&id)
+                .make_stale("a label may have had another name");
+        }
+        Ok(())
     }
 
     async fn truncate(&mut self, number: u32) -> Result<()> {
         self.log.just_described = None;
         self.check_logged(number).await?;
         let id = self.logged(number)?.description.id.clone();
-        let Some(table) = self.tables.get_mut(&id).filter(|it| it.is_following()) else {
+        let Some(table) = self.tables.get_mut(&id).filter(|it| it.takes_changes()) else {
             return Ok(());
         };
+
+        // Deleting each row of a large table must not hold up the others.
+        if !table.is_idle(&self.writer) || self.writer.tables()[&table.name].is_large() {
+            table.make_stale("it was truncated");
+            return Ok(());
+        }
 
         let outcome = self.writer.truncate(&table.name).await;
         note_outcome(table, outcome)
@@ -154,6 +234,18 @@ impl Capture<'_> {
                 "the log has a row of the table {number} without its columns"
             ))
         })
+    }
+
+    /// Makes the next change of a table look at the catalog.
+    pub(super) fn recheck(&mut self, id: &TableId) {
+        for logged in self
+            .log
+            .tables
+            .values_mut()
+            .filter(|it| it.description.id == *id)
+        {
+            logged.binding = Binding::Unchecked;
+        }
     }
 
     /// Must be called when a table has got another shape.
@@ -169,13 +261,18 @@ impl Capture<'_> {
     }
 }
 
-/// A row that does not fit may be gone by now. If it is not, the snapshot stops the table.
-fn note_outcome(table: &mut Followed, outcome: table::Result<()>) -> Result<()> {
+/// A row that does not fit may be gone by now. If it is not, its chunk stops the table.
+pub(super) fn note_outcome(table: &mut Followed, outcome: table::Result<()>) -> Result<()> {
     match outcome {
         Err(error) if error.is_of_one_table() => table.make_stale(&error.to_string()),
         outcome => outcome.map_err(write_failure)?,
     }
     Ok(())
+}
+
+/// Whether what a transaction has put into the catalog was there for a transaction of the log.
+fn had_happened(catalog_xid: u32, table: &Followed, log_xid: Option<u32>) -> bool {
+    table.is_settled() || log_xid.is_none_or(|it| !precedes(it, catalog_xid))
 }
 
 /// Finds the columns of a table in the log's rows. Returns `None` in doubt.
@@ -224,7 +321,7 @@ fn places(table: &Followed, number: u32, logged: &Description) -> Option<Vec<Opt
 
 fn cells<'a>(columns: &'a [ColumnShape], places: &[Option<usize>], row: &'a Row) -> Vec<Cell<'a>> {
     let mut cells = Vec::with_capacity(columns.len());
-    for (column, place) in columns.iter().zip(places) {
+    for (column, place) in columns.iter().zip(places).filter(|(it, _)| !it.is_left_out) {
         cells.push(match (place.map(|it| row.get(it)), &column.older_rows) {
             (Some(Some(Raw::Text(raw))), _) => Cell::Text(column.form.text(raw)),
             (Some(Some(Raw::Unchanged | Raw::Absent) | None), _) => Cell::Unchanged,

@@ -6,62 +6,39 @@
 
 use super::{
     Capture, MIN_REVIEW_INTERVAL, REVIEW_PAUSE_FACTOR, UPKEEP_INTERVAL,
-    changes::Binding,
-    table::{Followed, Phase, fingerprint},
+    changes::{Binding, note_outcome},
+    reads::VISIBILITY_INTERVAL,
+    table::{Phase, fingerprint},
     within, write_failure,
 };
 use crate::cdc::{
+    database::rows,
     names::TableId,
     shape::{Action, Alteration, Reach, Shape},
+    tables::Source,
 };
 use connect_api::{Error, Result};
-use std::collections::BTreeMap;
-use tokio::time::Instant;
+use std::{collections::BTreeMap, time::Duration};
+use table::source::Goal;
+use tokio::time::{Instant, sleep};
+
+const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) type Shapes = BTreeMap<TableId, Shape>;
 
-#[derive(Clone, Copy, PartialEq)]
-enum NewTables {
-    Copy,
-    Postpone,
-}
-
 impl Capture<'_> {
     pub(super) async fn review_catalog(&mut self) -> Result<()> {
-        self.review(NewTables::Copy).await
-    }
-
-    /// A snapshot would hold up all tables until a long transaction has ended. Nobody waits for a
-    /// new table yet, so that waits instead.
-    pub(super) async fn review_unasked(&mut self) -> Result<()> {
-        let is_busy = within(
-            self.context.silence_timeout,
-            self.database.has_long_transaction(),
-        )
-        .await?;
-        self.review(if is_busy {
-            NewTables::Postpone
-        } else {
-            NewTables::Copy
-        })
-        .await
-    }
-
-    async fn review(&mut self, new_tables: NewTables) -> Result<()> {
         let began = Instant::now();
-        let mut shapes = within(self.context.silence_timeout, self.database.shapes(None)).await?;
-        if within(self.query_timeout(), self.database.publish(&shapes)).await? {
-            shapes = within(self.query_timeout(), self.database.shapes(None)).await?;
-        }
-        shapes.retain(|it| new_tables == NewTables::Copy || self.tables.contains_key(&it.id()));
+        let shapes = self.publish_tables().await?;
         self.compare_catalog(shapes).await?;
+        self.forget_leftovers();
 
         self.schedule.review = Instant::now()
             + (began.elapsed() * REVIEW_PAUSE_FACTOR).clamp(MIN_REVIEW_INTERVAL, UPKEEP_INTERVAL);
         Ok(())
     }
 
-    pub(super) async fn compare_catalog(&mut self, listed: Vec<Shape>) -> Result<Shapes> {
+    async fn compare_catalog(&mut self, listed: Vec<Shape>) -> Result<()> {
         let mut shapes = Shapes::new();
         for shape in listed {
             self.discover(&shape.id());
@@ -77,7 +54,9 @@ impl Capture<'_> {
                     table.make_stale("it has changed since its error");
                 }
                 // MySQL's migrations are in its log.
-                Phase::Following if table.shape.relation.is_some() => followed.push(id.clone()),
+                Phase::Following | Phase::Copying if table.shape.relation.is_some() => {
+                    followed.push(id.clone())
+                }
                 _ => {}
             }
         }
@@ -85,42 +64,8 @@ impl Capture<'_> {
             self.compare(id, shapes.get(id)).await?;
         }
 
-        // These need no snapshot.
-        for (id, shape) in &shapes {
-            if let Some(error) = shape.error.clone().filter(|_| self.tables[id].is_stale()) {
-                self.stop(id, Some(shape), error).await?;
-            }
-        }
-        Ok(shapes)
-    }
-
-    /// Adds a new table, which is stale.
-    fn discover(&mut self, id: &TableId) {
-        if self.tables.contains_key(id) {
-            return;
-        }
-
-        let mut name = self.source().table_name(id);
-        while self
-            .tables
-            .values()
-            .any(|it| it.name.eq_ignore_ascii_case(&name))
-        {
-            name.push('_');
-        }
-        let shape = Shape {
-            namespace: id.namespace.to_string(),
-            name: id.name.to_string(),
-            ..Shape::default()
-        };
-        self.tables.insert(
-            id.clone(),
-            Followed {
-                name,
-                shape,
-                ..Followed::default()
-            },
-        );
+        self.begin_preparations(shapes);
+        Ok(())
     }
 
     /// Looks at the catalog, because PostgreSQL describes a table anew after each migration.
@@ -129,7 +74,7 @@ impl Capture<'_> {
         logged.binding = Binding::Unbound;
         let id = logged.description.id.clone();
 
-        for (own_id, table) in self.tables.iter_mut().filter(|(_, it)| it.is_following()) {
+        for (own_id, table) in self.tables.iter_mut().filter(|(_, it)| it.takes_changes()) {
             if table
                 .shape
                 .oid()
@@ -141,15 +86,19 @@ impl Capture<'_> {
         if !self
             .tables
             .get(&id)
-            .is_some_and(|it| it.is_following() && it.shape.relation.is_some())
+            .is_some_and(|it| it.takes_changes() && it.shape.relation.is_some())
         {
             return Ok(());
         }
 
-        if !within(self.query_timeout(), self.database.sees_log()).await? {
-            return Err(Error::retriable(
-                "a transaction in the log still waits for a synchronous standby",
-            ));
+        let began = Instant::now();
+        while !within(self.query_timeout(), self.database.sees_log()).await? {
+            if began.elapsed() >= VISIBILITY_TIMEOUT {
+                return Err(Error::retriable(
+                    "a transaction in the log still waits for a synchronous standby",
+                ));
+            }
+            sleep(VISIBILITY_INTERVAL).await;
         }
         self.compare_with_catalog(&id).await
     }
@@ -163,6 +112,11 @@ impl Capture<'_> {
         };
         for (_, table) in self.tables.iter_mut().filter(|(id, _)| is_moved(id)) {
             table.make_stale("a statement has moved its rows");
+        }
+
+        let settings = self.context.settings.clone();
+        for [old, new] in &alteration.renamed_tables {
+            self.change_exceptions(|it| it.rename(Source::of(&settings), old, new));
         }
 
         let id = &alteration.table;
@@ -182,7 +136,7 @@ impl Capture<'_> {
             Reach::Columns => table.is_settled(),
             Reach::Rows => false,
         };
-        if !is_explained || !table.is_following() {
+        if !is_explained || !table.takes_changes() {
             table.make_stale("a migration may have changed its rows");
             return Ok(());
         }
@@ -192,7 +146,7 @@ impl Capture<'_> {
         within(self.query_timeout(), self.database.mark_end()).await
     }
 
-    async fn compare_with_catalog(&mut self, id: &TableId) -> Result<()> {
+    pub(super) async fn compare_with_catalog(&mut self, id: &TableId) -> Result<()> {
         let shapes = within(self.query_timeout(), self.database.shapes(Some(id))).await?;
         self.compare(id, shapes.first()).await
     }
@@ -203,7 +157,16 @@ impl Capture<'_> {
             table.make_stale("a migration may have changed its rows");
             return Ok(());
         };
-        let next = table.successor(new, &self.writer);
+        let mut next = table.successor(new, &self.writer);
+        if table
+            .choice
+            .apply(&mut next, &table.shape, &table.choice)
+            .is_err()
+            || table.shape.shows_more_than(&next)
+        {
+            table.make_stale("a migration has changed what is left out");
+            return Ok(());
+        }
         if next == table.shape {
             return Ok(());
         }
@@ -214,13 +177,33 @@ impl Capture<'_> {
             table.make_stale("its key has another type");
             return Ok(());
         }
-        let is_altered = description != earlier;
+        if description != earlier {
+            table.interrupt_read(&mut self.writer, "a migration has overtaken its query");
+            if table.takes_changes() {
+                let outcome = self.writer.finish_backlog(&table.name).await;
+                note_outcome(table, outcome)?;
+            }
+            if table.is_stale() {
+                return Ok(());
+            }
+        }
+
+        let partitions = table.shape.added_partitions(&next);
+        let has_same_labels = next.columns.iter().map(|it| &it.labels).eq(table
+            .shape
+            .columns
+            .iter()
+            .map(|it| &it.labels));
+        let is_altered = description != earlier
+            || !table.shape.has_names_of(&next)
+            || !has_same_labels
+            || !partitions.is_empty();
         table
             .earlier_layouts
             .extend(is_altered.then(|| table.shape.column_ids()));
         table.shape = next;
-        self.writer
-            .describe(&table.name, description)
+        table
+            .describe(&mut self.writer)
             .await
             .map_err(write_failure)?;
         table.store(&mut self.writer);
@@ -228,6 +211,35 @@ impl Capture<'_> {
         if is_altered {
             self.unbind();
             within(self.query_timeout(), self.database.mark_end()).await?;
+        }
+        self.add_partitions(id, partitions).await
+    }
+
+    /// Reads the rows that have come with new partitions.
+    async fn add_partitions(&mut self, id: &TableId, partitions: Vec<u32>) -> Result<()> {
+        if partitions.is_empty() {
+            return Ok(());
+        }
+
+        // A file that is empty, and was never vacuumed, has never had a row.
+        let list = Vec::from_iter(partitions.iter().map(u32::to_string)).join(",");
+        let sql = format!(
+            "SET LOCAL lock_timeout = 100; SELECT oid FROM pg_catalog.pg_class WHERE oid IN \
+             ({list}) AND reltuples < 0 AND pg_catalog.pg_relation_size(oid) = 0"
+        );
+        let empty = within(self.query_timeout(), async {
+            Ok(rows(&mut *self.database, &sql).await)
+        })
+        .await?;
+        if empty.is_ok_and(|it| it.len() == partitions.len()) {
+            return Ok(());
+        }
+
+        let table = self.table(id);
+        if table.shape.key.is_empty() || table.phase == Phase::Copying {
+            table.make_stale("it has got a partition with rows");
+        } else {
+            self.begin_read(id, Goal::Complete).partitions = partitions;
         }
         Ok(())
     }

@@ -1,38 +1,74 @@
-//! `FLUSH`, `CHECK` and `REFRESH`. Each is answered when readers see a moment after its arrival.
+//! `FLUSH`, `CHECK` and `REFRESH`. Each is answered when readers see its tables at a moment after
+//! its arrival. None waits for another one.
 
-use super::{Capture, within, write_failure};
-use crate::cdc::names::TableId;
+use super::{Capture, reads::Read, within, write_failure};
+use crate::cdc::{
+    names::TableId,
+    watermark::{Commits, Watermark},
+};
 use connect_api::{
     Error, Result,
     managed::{PendingRequest, TableAction, TableComparison},
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use table::source::{FlushScope, Goal};
+use tokio::time::Instant;
 
 #[derive(Default)]
 pub(super) struct OpenRequests(Vec<OpenRequest>);
 
 struct OpenRequest {
     pending: PendingRequest,
-    /// The tables that no snapshot has read for it yet.
-    unread: BTreeSet<TableId>,
-    found: Vec<TableComparison>,
+    /// The end of the log at its arrival, and when a moment has reached that.
+    end: Watermark,
+    reached_at: Option<Instant>,
+    /// The tables that readers have not seen whole since then.
+    awaited: BTreeSet<TableId>,
+    /// The tables that have yet to be read for it, with their names in SQL.
+    unread: BTreeMap<TableId, String>,
+    found: BTreeMap<TableId, TableComparison>,
+}
+
+impl OpenRequest {
+    fn wants(&self, action: TableAction, id: &TableId) -> bool {
+        self.pending.request.action == action && self.unread.contains_key(id)
+    }
 }
 
 impl OpenRequests {
-    pub(super) fn wants(&self, id: &TableId) -> bool {
-        self.0.iter().any(|it| it.unread.contains(id))
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn awaits(&self, id: &TableId) -> bool {
+        self.0
+            .iter()
+            .any(|it| it.reached_at.is_some() && it.awaited.contains(id))
+    }
+
+    /// A check is about the table as readers get it, so migrations are followed first.
+    pub(super) fn checks(&self, id: &TableId) -> bool {
+        self.0
+            .iter()
+            .any(|it| it.wants(TableAction::Check, id) && !it.awaited.contains(id))
     }
 
     pub(super) fn refreshes(&self, id: &TableId) -> bool {
-        self.0
-            .iter()
-            .any(|it| it.pending.request.action == TableAction::Refresh && it.unread.contains(id))
+        self.0.iter().any(|it| it.wants(TableAction::Refresh, id))
     }
 
-    pub(super) fn note(&mut self, id: &TableId, found: &TableComparison) {
+    /// Takes the result of a finished read.
+    pub(super) fn note(&mut self, id: &TableId, read: &Read) {
         for request in &mut self.0 {
-            if request.unread.remove(id) {
-                request.found.push(found.clone());
+            let is_answer = if read.goal == Goal::Check {
+                request.wants(TableAction::Check, id)
+                    && request.reached_at.is_some_and(|it| it <= read.began)
+            } else {
+                request.wants(TableAction::Refresh, id)
+            };
+            if is_answer {
+                request.unread.remove(id);
+                request.found.insert(id.clone(), read.found.clone());
             }
         }
     }
@@ -46,66 +82,110 @@ impl OpenRequests {
 
 impl Capture<'_> {
     pub(super) async fn take_requests(&mut self) -> Result<()> {
-        // All requests share the mark. If each new one moved it, the log might never reach it.
-        if !self.requests.0.is_empty() || self.context.requests.lock().await.is_empty() {
+        let count = self.context.requests.lock().await.len();
+        if count == 0 {
             return Ok(());
         }
 
-        // A check is about the tables as readers get them, so migrations are followed first.
+        // Those that come during the review need another one.
         self.review_catalog().await?;
-        if self.needs_snapshot() {
-            return Ok(());
-        }
-
         let requests = self.context.requests.clone();
-        while let Ok(pending) = requests.lock().await.try_recv() {
-            self.take_request(pending);
+        for _ in 0..count {
+            if let Ok(pending) = requests.lock().await.try_recv() {
+                self.take_request(pending).await?;
+            }
         }
-        if self.requests.0.len() > 1 {
-            // The later ones may have come after the review.
-            self.review_catalog().await?;
-        }
-        within(self.query_timeout(), self.database.mark_end()).await
+        Ok(())
     }
 
-    pub(super) fn take_request(&mut self, pending: PendingRequest) {
-        let request = &pending.request;
-        let mut unread = BTreeSet::new();
+    pub(super) async fn take_request(&mut self, pending: PendingRequest) -> Result<()> {
+        let action = pending.request.action;
+        let scope = match (action, pending.request.table.clone()) {
+            (TableAction::Flush, Some(json)) => serde_json::from_str(&json).unwrap_or_default(),
+            (_, name) => FlushScope {
+                tables: name.into_iter().collect(),
+                choice: None,
+            },
+        };
+        if scope.choice.is_some_and(|it| it != self.source().choice) {
+            // A dropped request is sent again, and then reaches the next task.
+            return Ok(());
+        }
+
+        let mut awaited = BTreeSet::new();
+        let mut unread = BTreeMap::new();
         for (id, table) in &mut self.tables {
-            if request.action != TableAction::Flush
-                && request.table.as_ref().is_none_or(|it| *it == table.name)
-            {
-                unread.insert(id.clone());
-                if request.action == TableAction::Refresh {
+            let is_named = scope.tables.contains(&table.name);
+            let is_ignored = action == TableAction::Check && table.dropped_micros.is_some();
+            if is_named || scope.tables.is_empty() && !is_ignored {
+                awaited.insert(id.clone());
+                if action != TableAction::Flush {
+                    unread.insert(id.clone(), table.name.clone());
+                }
+                if action == TableAction::Refresh {
                     table.make_stale("REFRESH asks for it");
                 }
             }
         }
 
-        if let Some(name) = request
-            .table
-            .as_ref()
-            .filter(|_| unread.is_empty() && request.action != TableAction::Flush)
+        if let Some(name) = scope
+            .tables
+            .first()
+            .filter(|_| unread.is_empty() && action != TableAction::Flush)
         {
             let message = format!("the source {} has no table {name}", self.source().name);
-            return pending.answer(Err(Error::new(message)));
+            pending.answer(Err(Error::new(message)));
+            return Ok(());
         }
+        let end = within(
+            self.query_timeout(),
+            self.database.watermark(Commits::Flushed),
+        )
+        .await?;
         self.requests.0.push(OpenRequest {
             pending,
+            end,
+            reached_at: None,
+            awaited,
             unread,
-            found: Vec::new(),
+            found: BTreeMap::new(),
         });
+        Ok(())
     }
 
     /// Must be called when all that was read is published.
     pub(super) async fn answer_requests(&mut self) -> Result<()> {
-        if self.requests.0.is_empty() || !self.database.is_at_mark() {
-            return Ok(());
+        for request in &mut self.requests.0 {
+            if !self.database.has_reached(&request.end) {
+                continue;
+            }
+            let reached_at = *request.reached_at.get_or_insert_with(Instant::now);
+            request.awaited.retain(|id| {
+                self.tables
+                    .get(id)
+                    .is_some_and(|it| it.lags(reached_at, &self.writer))
+            });
+
+            let has_ended = |id: &TableId, _: &mut String| {
+                self.tables.get(id).is_none_or(|it| it.error().is_some())
+            };
+            for (id, name) in request.unread.extract_if(.., has_ended) {
+                let mut found = TableComparison::new(name);
+                found.error = self.tables.get(&id).and_then(|it| it.error());
+                request.found.insert(id, found);
+            }
         }
 
-        self.writer.until_visible().await.map_err(write_failure)?;
-        for request in self.requests.0.drain(..) {
-            request.pending.answer(Ok(request.found));
+        let is_done = |it: &OpenRequest| {
+            it.reached_at.is_some() && it.awaited.is_empty() && it.unread.is_empty()
+        };
+        if self.requests.0.iter().any(is_done) {
+            self.writer.until_visible().await.map_err(write_failure)?;
+        }
+        for request in self.requests.0.extract_if(.., |it| is_done(it)) {
+            request
+                .pending
+                .answer(Ok(request.found.into_values().collect()));
         }
         Ok(())
     }

@@ -1,17 +1,28 @@
 //! What a source knows about one table besides its rows.
 
-use crate::cdc::{names::TableId, shape::Shape};
+use super::{
+    reads::{Progress, Read},
+    stale::Preparation,
+};
+use crate::cdc::{database::now, names::TableId, shape::Shape, tables::choice::TableChoice};
 use connect_api::{
     Error, Result,
     managed::{TablePhase, TableStatus},
 };
 use crc_fast::{CrcAlgorithm::Crc64Nvme, checksum};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 use table::source::SourceWriter;
+use tokio::time::Instant;
+
+/// The origin that has the source's exceptions. No table has this name.
+pub(super) const EXCEPTIONS_ORIGIN: &str = "";
+/// Unasked repairs of a table take at most a tenth of the time.
+const REPAIR_PAUSE_FACTOR: u32 = 9;
+const MIN_REPAIR_PAUSE: Duration = Duration::from_secs(1);
 
 /// The journal has it as the table's origin, so this is a stored format.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Followed {
     /// Its name in SQL.
@@ -21,20 +32,44 @@ pub(super) struct Followed {
     /// Why the log may lack some of its changes.
     pub(super) doubt: Option<String>,
     pub(super) phase: Phase,
+    /// What was applied to its shape.
+    pub(super) choice: TableChoice,
+    /// Whether it has stopped because the statement's choice does not fit it.
+    pub(super) is_misfit: bool,
+    pub(super) progress: Option<Progress>,
+    /// When it was found to be gone from the database.
+    pub(super) dropped_micros: Option<i64>,
     /// The ids of its columns before each migration that the log may not have reached yet.
     #[serde(skip)]
     pub(super) earlier_layouts: Vec<Vec<u32>>,
-    /// How many snapshots in a row have failed at it.
+    /// A stale table gets it with the next look at the catalog.
     #[serde(skip)]
-    pub(super) attempts: u32,
+    pub(super) preparation: Option<Preparation>,
+    #[serde(skip)]
+    pub(super) read: Option<Read>,
+    /// How many attempts to read it have failed in a row.
+    #[serde(skip)]
+    pub(super) failures: u32,
+    #[serde(skip)]
+    pub(super) last_failure: Option<String>,
+    #[serde(skip)]
+    pub(super) retry_at: Option<Instant>,
+    /// When the log had the last reason for its doubt.
+    #[serde(skip)]
+    pub(super) cascaded_at: Option<Instant>,
+    /// The time of the last read that has corrected its rows.
+    #[serde(skip)]
+    pub(super) last_repair: Option<std::ops::Range<Instant>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Phase {
-    /// It must be replaced from a snapshot.
+    /// Its changes are skipped, and it must be read again.
     #[default]
     Stale,
+    /// It is held, and gets both its changes and chunks.
+    Copying,
     Following,
     /// It is tried again when its shape has another [`fingerprint`].
     Stopped {
@@ -45,26 +80,44 @@ pub(super) enum Phase {
 
 impl Followed {
     /// Returns the tables of the last moment.
-    pub(super) fn all(writer: &SourceWriter) -> Result<BTreeMap<TableId, Self>> {
+    pub(super) fn all(writer: &mut SourceWriter) -> Result<BTreeMap<TableId, Self>> {
         let mut tables = BTreeMap::new();
-        for origin in writer.origins().values() {
-            let mut table = Self::deserialize(origin).map_err(|error| {
-                Error::new("the journal of the source cannot be read").because(error)
-            })?;
-            if writer
+        for (_, origin) in writer
+            .origins()
+            .iter()
+            .filter(|(name, _)| *name != EXCEPTIONS_ORIGIN)
+        {
+            let table = Self::deserialize(origin).map_err(unreadable)?;
+            tables.insert(table.shape.id(), table);
+        }
+
+        for table in tables.values_mut() {
+            let can_go_on = writer
                 .tables()
                 .get(&table.name)
-                .is_none_or(|it| writer.is_ahead(it))
-            {
+                .is_some_and(|it| match table.phase {
+                    Phase::Stale => false,
+                    Phase::Copying => table.progress.is_some() && writer.is_resumable(it),
+                    Phase::Following | Phase::Stopped { .. } => !writer.is_ahead(it),
+                });
+            if !can_go_on {
                 table.make_stale("the source was interrupted between two moments");
+                continue;
             }
-            tables.insert(table.shape.id(), table);
+
+            // Earlier releases have not noted the time.
+            if matches!(table.phase, Phase::Stopped { fingerprint: known, .. } if known == fingerprint(None))
+            {
+                table.dropped_micros.get_or_insert_with(now);
+            }
+            table.set_filter(writer).map_err(unreadable)?;
+            table.store(writer);
         }
         Ok(tables)
     }
 
-    pub(super) fn is_following(&self) -> bool {
-        self.phase == Phase::Following
+    pub(super) fn takes_changes(&self) -> bool {
+        matches!(self.phase, Phase::Copying | Phase::Following)
     }
 
     pub(super) fn is_stale(&self) -> bool {
@@ -85,18 +138,98 @@ impl Followed {
         }
         self.phase = Phase::Stale;
         self.earlier_layouts.clear();
+        self.preparation = None;
+        self.read = None;
+        self.progress = None;
+        self.dropped_micros = None;
+        self.is_misfit = false;
+    }
+
+    /// Ends the queries of its read. If no others can go on after them, the read starts anew.
+    pub(super) fn interrupt_read(&mut self, writer: &mut SourceWriter, reason: &str) {
+        if self.read.as_mut().is_none_or(Read::interrupt) {
+            return;
+        }
+        if self.phase == Phase::Copying {
+            return self.make_stale(reason);
+        }
+        self.read = None;
+        writer.table_mut(&self.name).cancel_merge();
+    }
+
+    /// Whether it has nothing to do but to follow the log, or to stay stopped.
+    pub(super) fn is_idle(&self, writer: &SourceWriter) -> bool {
+        self.read.is_none() && !self.is_held(writer)
+    }
+
+    pub(super) fn is_held(&self, writer: &SourceWriter) -> bool {
+        match self.phase {
+            Phase::Stale | Phase::Copying => true,
+            Phase::Following => writer.tables()[&self.name].is_held(),
+            Phase::Stopped { .. } => false,
+        }
+    }
+
+    /// Whether its readers lack something that the log had at that time.
+    pub(super) fn lags(&self, time: Instant, writer: &SourceWriter) -> bool {
+        let is_repaired = self.last_repair.as_ref().is_some_and(|it| it.start >= time);
+        self.is_held(writer) || self.takes_changes() && self.doubt.is_some() && !is_repaired
+    }
+
+    /// Ends its doubt, unless that is younger than the read which has just finished.
+    pub(super) fn note_repair(&mut self, began: Instant) {
+        self.last_repair = Some(began..Instant::now());
+        if self.cascaded_at.is_none_or(|it| it < began) {
+            self.doubt = None;
+        }
+    }
+
+    pub(super) fn is_repair_due(&self) -> bool {
+        self.last_repair.as_ref().is_none_or(|last| {
+            last.end.elapsed()
+                >= MIN_REPAIR_PAUSE.max((last.end - last.start) * REPAIR_PAUSE_FACTOR)
+        })
+    }
+
+    /// Returns why its read does not get further.
+    pub(super) fn wait(&self) -> Option<String> {
+        let failure = self.last_failure.clone().filter(|_| self.error().is_none());
+        self.preparation
+            .as_ref()
+            .and_then(Preparation::wait)
+            .or(failure)
+    }
+
+    /// Gives the writer its shape and its choice of rows.
+    pub(super) async fn describe(&self, writer: &mut SourceWriter) -> table::Result<()> {
+        writer
+            .describe(&self.name, self.shape.description())
+            .await?;
+        self.set_filter(writer)
+    }
+
+    fn set_filter(&self, writer: &mut SourceWriter) -> table::Result<()> {
+        let filter = self.choice.filter(&self.shape)?;
+        writer.table_mut(&self.name).set_filter(filter);
+        Ok(())
     }
 
     /// Gives a later shape the ids of this table's columns.
     pub(super) fn successor(&self, new: &Shape, writer: &SourceWriter) -> Shape {
         let mut next = new.clone();
         match writer.tables().get(&self.name).map(|it| it.versions()) {
-            // A crash has interrupted its first snapshot.
+            // A crash has come before its first moment.
             Some(known) if self.shape.columns.is_empty() => next.inherit(
                 &Shape::of_description(known.current()),
                 known.next_column_id(),
             ),
-            known => next.inherit(&self.shape, known.map_or(1, |it| it.next_column_id())),
+            known => {
+                // No description has the ids of the columns that are left out.
+                let after_layouts = self.earlier_layouts.iter().flatten().map(|id| id + 1);
+                let next_id =
+                    after_layouts.fold(known.map_or(1, |it| it.next_column_id()), u32::max);
+                next.inherit(&self.shape, next_id);
+            }
         }
         next
     }
@@ -106,26 +239,36 @@ impl Followed {
         writer.set_origin(&self.name, serde_json::json!(self));
         let table = writer.table_mut(&self.name);
         table.set_error(self.error());
+        table.set_dropped(self.dropped_micros.is_some());
         table.set_warning(self.warning());
+        if self.doubt.is_some() {
+            table.keep_copy();
+        }
     }
 
     pub(super) fn error(&self) -> Option<String> {
         match &self.phase {
             Phase::Stopped { error, .. } => Some(error.clone()),
-            Phase::Stale | Phase::Following => None,
+            Phase::Stale | Phase::Copying | Phase::Following => None,
         }
     }
 
     fn warning(&self) -> Option<String> {
-        self.doubt.clone().or_else(|| self.shape.warning.clone())
+        self.doubt
+            .clone()
+            .or_else(|| self.choice.warning(&self.shape))
+            .or_else(|| self.shape.warning.clone())
     }
 
     pub(super) fn status(&self, writer: &SourceWriter) -> TableStatus {
         let state = writer.tables().get(&self.name).map(|it| it.state());
         let (phase, rows) = match self.phase {
-            Phase::Stale => (TablePhase::Copying, Some(0)),
-            Phase::Following => (TablePhase::Following, state.map(|it| it.partition().rows)),
             Phase::Stopped { .. } => (TablePhase::Stopped, None),
+            _ if self.is_held(writer) => (
+                TablePhase::Copying,
+                Some(self.read.as_ref().map_or(0, |it| it.found.rows)),
+            ),
+            _ => (TablePhase::Following, state.map(|it| it.partition().rows)),
         };
         TableStatus {
             name: self.name.clone(),
@@ -133,7 +276,11 @@ impl Followed {
             phase,
             rows,
             error: self.error(),
-            warnings: Vec::from_iter(self.warning()),
+            warnings: self
+                .warning()
+                .into_iter()
+                .chain(self.wait().map(|it| format!("it waits, because {it}")))
+                .collect(),
             ..TableStatus::default()
         }
     }
@@ -146,4 +293,8 @@ pub(super) fn fingerprint(shape: Option<&Shape>) -> u64 {
         Some(error) => checksum(Crc64Nvme, error.as_bytes()),
         None => checksum(Crc64Nvme, &serde_json::to_vec(&shape).unwrap_or_default()),
     }
+}
+
+pub(super) fn unreadable(cause: impl std::error::Error + Send + Sync + 'static) -> Error {
+    Error::new("the journal of the source cannot be read").because(cause)
 }

@@ -1,0 +1,122 @@
+//! Decides which tables of the catalog the source follows, and when it forgets one.
+
+use super::{
+    Capture,
+    table::{EXCEPTIONS_ORIGIN, Followed},
+    within,
+};
+use crate::cdc::{
+    database::now,
+    names::TableId,
+    shape::Shape,
+    tables::{
+        Source,
+        choice::{Exceptions, is_helper},
+    },
+};
+use connect_api::Result;
+use std::collections::BTreeSet;
+
+/// A dropped table keeps its rows, grants and indexes for so long, in case it comes back.
+const DROPPED_RETENTION_MICROS: i64 = 7 * 24 * 3_600_000_000;
+
+impl Capture<'_> {
+    /// Returns the shapes of the chosen tables, after it has published them.
+    pub(super) async fn publish_tables(&mut self) -> Result<Vec<Shape>> {
+        let shapes = self.chosen_shapes().await?;
+        if within(self.query_timeout(), self.database.publish(&shapes)).await? {
+            return self.chosen_shapes().await;
+        }
+        Ok(shapes)
+    }
+
+    async fn chosen_shapes(&mut self) -> Result<Vec<Shape>> {
+        let listed = within(self.context.silence_timeout, self.database.shapes(None)).await?;
+        let settings = self.context.settings.clone();
+        let source = Source::of(&settings);
+        self.change_exceptions(|it| it.update(source, &listed));
+
+        let all = BTreeSet::from_iter(listed.iter().map(Shape::id));
+        let mut chosen = Vec::new();
+        for shape in listed {
+            let id = shape.id();
+            let is_known = source.tables.contains(&id) || self.tables.contains_key(&id);
+            if source.except_tables.contains(&id) || !is_known && is_helper(&id, &all) {
+                continue;
+            }
+
+            match self.exceptions.earlier_name(source, &shape) {
+                None => chosen.push(shape),
+                Some(earlier) => settings.report.warn(format!(
+                    "the table {id} is left out, because EXCEPT names it as {earlier}; use its new \
+                     name in ALTER SOURCE"
+                )),
+            }
+        }
+        Ok(chosen)
+    }
+
+    pub(super) fn change_exceptions(&mut self, change: impl FnOnce(&mut Exceptions)) {
+        let before = self.exceptions.clone();
+        change(&mut self.exceptions);
+        if self.exceptions != before {
+            self.writer
+                .set_origin(EXCEPTIONS_ORIGIN, serde_json::json!(self.exceptions));
+        }
+    }
+
+    /// Follows a choice that has changed since the last task.
+    pub(super) fn follow_choice(&mut self) {
+        for id in Vec::from_iter(self.tables.keys().cloned()) {
+            let table = &self.tables[&id];
+            if !self.context.settings.captures(&id) || self.source().except_tables.contains(&id) {
+                self.forget(&id);
+            } else if table.choice != self.source().choice_of(&id) || table.is_misfit {
+                self.table(&id)
+                    .make_stale("other columns or rows are chosen");
+            }
+        }
+    }
+
+    /// Removes the tables that were dropped long ago, and those that a crash has left half made.
+    pub(super) fn forget_leftovers(&mut self) {
+        let limit = now() - DROPPED_RETENTION_MICROS;
+        self.tables
+            .retain(|_, table| table.dropped_micros.is_none_or(|it| it > limit));
+
+        let known = BTreeSet::from_iter(self.tables.values().map(|it| &it.name));
+        let unknown = self.writer.tables().keys().filter(|it| !known.contains(it));
+        for name in Vec::from_iter(unknown.cloned()) {
+            self.writer.remove(&name);
+        }
+    }
+
+    /// Adds a new table, which is stale.
+    pub(super) fn discover(&mut self, id: &TableId) {
+        if self.tables.contains_key(id) {
+            return;
+        }
+
+        let mut name = self.source().table_name(id);
+        while self
+            .tables
+            .values()
+            .any(|it| it.name.eq_ignore_ascii_case(&name))
+        {
+            name.push('_');
+        }
+        let shape = Shape {
+            namespace: id.namespace.to_string(),
+            name: id.name.to_string(),
+            ..Shape::default()
+        };
+        self.tables.insert(
+            id.clone(),
+            Followed {
+                name,
+                shape,
+                ..Followed::default()
+            },
+        );
+    }
+}

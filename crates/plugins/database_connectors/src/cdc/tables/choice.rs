@@ -1,0 +1,244 @@
+//! Pure: applies the choice of a statement to tables and columns, whose names can change.
+//!
+//! A name in the statement goes on meaning what it meant when the source first saw it. So what is
+//! left out stays out when it is renamed. In doubt, it stays out too. These are stored formats.
+
+use super::Source;
+use crate::cdc::{names::TableId, shape::Shape};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use table::source::{RowFilter, choice::RowCondition};
+
+/// What the statement says about one table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct TableChoice {
+    /// None stands for all.
+    pub(super) columns: Vec<String>,
+    pub(super) except_columns: Vec<String>,
+    pub(super) condition: Option<RowCondition>,
+}
+
+/// Why a choice does not fit its table. The text follows the table's name.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Misfit {
+    #[error("has no column {0}")]
+    UnknownColumn(String),
+    #[error("needs the column {0}, which is a part of its key")]
+    KeyColumn(String),
+    #[error("does not fit its WHERE: {0}")]
+    Condition(table::Error),
+}
+
+impl TableChoice {
+    /// Marks the columns of a shape. It follows `old`, to which the choice `earlier` was applied.
+    pub(super) fn apply(
+        &self,
+        shape: &mut Shape,
+        old: &Shape,
+        earlier: &Self,
+    ) -> Result<(), Misfit> {
+        let names = self.names();
+        if names.is_empty() {
+            return Ok(());
+        }
+
+        let is_excepted = |name: &&str| self.except_columns.iter().any(|it| it == name);
+        let untraced = untraced_exception(shape, old).filter(is_excepted);
+        for index in 0..shape.columns.len() {
+            let column = &shape.columns[index];
+            let is_own = |name: &&str| {
+                *name == column.name
+                    || shape.relation.is_none() && name.to_lowercase() == column.identity
+            };
+            let own = names.iter().copied().find(is_own);
+
+            let traced = match old.predecessor(shape, column) {
+                Some(before) => {
+                    let stays_out = before.is_left_out && self.columns == earlier.columns;
+                    let inherited = before.chosen_as.as_deref().filter(|it| names.contains(it));
+                    inherited.or(own.filter(|_| !stays_out))
+                }
+                None => untraced.or(own),
+            };
+            let name = own.filter(is_excepted).or(traced);
+            let is_listed =
+                self.columns.is_empty() || self.columns.iter().any(|it| Some(it.as_str()) == name);
+
+            let column = &mut shape.columns[index];
+            column.chosen_as = name.map(str::to_owned);
+            if !is_listed || name.as_ref().is_some_and(is_excepted) {
+                column.leave_out();
+            }
+        }
+        self.check(shape, earlier)
+    }
+
+    /// Returns the filter for a shape to which it was applied.
+    pub(super) fn filter(&self, shape: &Shape) -> table::Result<Option<RowFilter>> {
+        let Some(condition) = &self.condition else {
+            return Ok(None);
+        };
+
+        let mut description = shape.description();
+        for (column, shape) in description.columns.iter_mut().zip(shape.taken_columns()) {
+            column.name = shape.chosen_as.clone().unwrap_or_default();
+        }
+        RowFilter::new(condition, &description).map(Some)
+    }
+
+    /// Says which listed column a shape lacks, because one that is left out has taken its name.
+    pub(super) fn warning(&self, shape: &Shape) -> Option<String> {
+        let mut unnamed = shape.columns.iter().filter(|it| it.chosen_as.is_none());
+        let column = unnamed.find(|it| self.columns.contains(&it.name))?;
+        Some(format!(
+            "{}.{} stays out, because it was left out under its earlier name; to take it, change \
+             the table's list of columns with ALTER SOURCE",
+            shape.name, column.name
+        ))
+    }
+
+    fn check(&self, shape: &Shape, earlier: &Self) -> Result<(), Misfit> {
+        // A column may be dropped later. But a new name that means nothing is a mistake.
+        let known = earlier.names();
+        let is_found = |name: &str| {
+            shape
+                .columns
+                .iter()
+                .any(|it| it.chosen_as.as_deref() == Some(name) || it.name == name)
+        };
+        if let Some(name) = self
+            .names()
+            .into_iter()
+            .find(|it| !known.contains(it) && !is_found(it))
+        {
+            return Err(Misfit::UnknownColumn(name.to_owned()));
+        }
+
+        let mut key = shape.key.iter().map(|it| &shape.columns[*it]);
+        match key.find(|it| it.is_left_out) {
+            Some(column) => Err(Misfit::KeyColumn(column.name.clone())),
+            None => self.filter(shape).map(drop).map_err(Misfit::Condition),
+        }
+    }
+
+    /// The exceptions come first, so that they win.
+    fn names(&self) -> Vec<&str> {
+        let listed = self
+            .except_columns
+            .iter()
+            .chain(&self.columns)
+            .map(String::as_str);
+        listed
+            .chain(self.condition.iter().flat_map(RowCondition::columns))
+            .collect()
+    }
+}
+
+/// Returns the name of a column that was left out, and has vanished without being dropped. A tool
+/// that swaps the table for a copy may have renamed it, so it can be any of the new columns.
+fn untraced_exception<'a>(new: &Shape, old: &'a Shape) -> Option<&'a str> {
+    if new.oid().is_some() && new.oid() == old.oid() {
+        return None;
+    }
+    old.columns
+        .iter()
+        .filter(|it| {
+            it.is_left_out && !it.identity.is_empty() && new.predecessor(old, it).is_none()
+        })
+        .find_map(|it| it.chosen_as.as_deref())
+}
+
+/// Where the tables are now that `EXCEPT` has named, wholly or with a column.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Exceptions(BTreeSet<Trace>);
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Trace {
+    /// The schema and the name in the statement.
+    named: [String; 2],
+    place: Place,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Place {
+    Oid(u32),
+    Name(String),
+}
+
+impl Exceptions {
+    /// Takes note of all tables in the catalog.
+    pub(super) fn update(&mut self, source: &Source, shapes: &[Shape]) {
+        self.0.retain(|trace| {
+            let may_exist = match trace.place {
+                Place::Oid(oid) => shapes.iter().any(|it| it.oid() == Some(oid)),
+                Place::Name(_) => true,
+            };
+            may_exist && source.has_exception(&trace.named())
+        });
+
+        for shape in shapes.iter().filter(|it| source.has_exception(&it.id())) {
+            self.0.extend(
+                shape
+                    .oid()
+                    .map(|oid| Trace::new(&shape.id(), Place::Oid(oid))),
+            );
+        }
+    }
+
+    /// Follows a statement in MySQL's log.
+    pub(super) fn rename(&mut self, source: &Source, old: &TableId, new: &TableId) {
+        let place = Place::Name(old.to_string());
+        let mut names = Vec::from_iter(
+            self.0
+                .extract_if(.., |it| it.place == place)
+                .map(|it| it.named()),
+        );
+        names.extend(source.has_exception(old).then(|| old.clone()));
+
+        for named in names.iter().filter(|it| *it != new) {
+            self.0
+                .insert(Trace::new(named, Place::Name(new.to_string())));
+        }
+    }
+
+    /// Returns the earlier name for whose sake a table stays out, until the statement has its new one.
+    pub(super) fn earlier_name(&self, source: &Source, shape: &Shape) -> Option<TableId> {
+        let id = shape.id();
+        if self.0.is_empty() || source.has_exception(&id) || source.tables.contains(&id) {
+            return None;
+        }
+        let place = shape
+            .oid()
+            .map_or_else(|| Place::Name(id.to_string()), Place::Oid);
+        self.0.iter().find(|it| it.place == place).map(Trace::named)
+    }
+}
+
+impl Trace {
+    fn new(named: &TableId, place: Place) -> Self {
+        Self {
+            named: [named.namespace.to_string(), named.name.to_string()],
+            place,
+        }
+    }
+
+    fn named(&self) -> TableId {
+        TableId::new(&self.named[0], &self.named[1])
+    }
+}
+
+/// Whether pt-online-schema-change, gh-ost or pg_repack has made a table to rebuild another one.
+pub(super) fn is_helper(id: &TableId, all: &BTreeSet<TableId>) -> bool {
+    match id.name.as_str().rsplit_once('_') {
+        Some(("table" | "log", oid)) => {
+            id.namespace.as_str() == "repack" && oid.parse::<u32>().is_ok()
+        }
+        Some((start, "new" | "old" | "gho" | "ghc" | "del")) => {
+            start.starts_with('_')
+                && all.contains(&TableId::new(&id.namespace, start.trim_start_matches('_')))
+        }
+        _ => false,
+    }
+}
