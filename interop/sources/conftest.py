@@ -1,10 +1,11 @@
 """The tests of a module share their servers. Each gets a database and a source of its own."""
 
 import itertools
+import os
 from collections.abc import Iterator
 
 import pytest
-from stage import Mariadb, Platform, Postgres, Source
+from stage import Mariadb, Mysql, Platform, Postgres, Source
 
 NUMBERS = itertools.count(1)
 
@@ -30,6 +31,16 @@ def mariadb_server() -> Iterator[Mariadb]:
     server.stop()
 
 
+@pytest.fixture(scope="module")
+def mysql_server() -> Iterator[Mysql]:
+    if "MAINSTEM_TEST_MYSQLD" not in os.environ:
+        pytest.skip("MySQL is not installed")
+    server = Mysql(os.environ["MAINSTEM_TEST_MYSQLD"])
+    server.run("CREATE USER ada; GRANT SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO ada")
+    yield server
+    server.stop()
+
+
 def new_source(platform: Platform, server: Postgres | Mariadb) -> Iterator[Source]:
     source = Source(platform, server, f"db{next(NUMBERS)}")
     earlier = len(platform.log())
@@ -48,6 +59,11 @@ def pg(platform: Platform, postgres_server: Postgres) -> Iterator[Source]:
 @pytest.fixture
 def maria(platform: Platform, mariadb_server: Mariadb) -> Iterator[Source]:
     yield from new_source(platform, mariadb_server)
+
+
+@pytest.fixture
+def mysql(platform: Platform, mysql_server: Mysql) -> Iterator[Source]:
+    yield from new_source(platform, mysql_server)
 
 
 @pytest.fixture(params=["pg", "maria"])

@@ -7,13 +7,13 @@ import signal
 import subprocess
 from collections import Counter
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Self
 
 import psycopg
 
 from suitekit.ports import free_port
 from suitekit.processes import CommandError, kill, run, start, stop
-from suitekit.servers import MAINSTEM, Dev, Server, folder, start_postgres
+from suitekit.servers import MAINSTEM, POSTGRES, Dev, Server, folder, start_postgres
 from suitekit.waiting import until
 from suitekit.web import fetch
 
@@ -247,3 +247,52 @@ class Source:
 
     def snapshots_of(self, table: str) -> int:
         return self.platform.log().count(f".{table} is copied again")
+
+    def status_of(self, table: str) -> dict[str, Any]:
+        tables = self.platform.task(f"{self.name}-source").get("tables", [])
+        return next((it for it in tables if it["name"] == table), {})
+
+    def await_copied(self, table: str, rows: int) -> int:
+        """Waits until a copy that is under way has at least so many rows, and returns their number."""
+
+        def copied() -> int:
+            status = self.status_of(table)
+            return status.get("phase") == "copying" and status["rows"] >= rows and status["rows"]
+
+        return until(f"{rows} rows of {table}", copied, 300)
+
+
+class Session:
+    """One connection to the database of a source, through the database's own client."""
+
+    def __init__(self, source: Source) -> None:
+        self.server = server = source.server
+        if isinstance(server, Postgres):
+            command = [POSTGRES / "psql", "-XAtq", "-vON_ERROR_STOP=1", server.url(source.name)]
+            self.sleep = "pg_sleep"
+            ending = "SELECT format('SELECT pg_terminate_backend(%s)', pg_backend_pid())"
+        else:
+            command = ["mariadb", "--no-defaults", "-uroot", "-h127.0.0.1", f"-P{server.port}", "-NBn", source.name]
+            self.sleep = "sleep"
+            ending = "SELECT concat('KILL ', connection_id())"
+        self.client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        [self.ending] = self.run(ending)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self.client.poll() is None:
+            self.server.run(self.ending)
+        self.client.communicate()
+
+    def run(self, sql: str) -> list[str]:
+        print(f"{sql}; SELECT 'done';", file=self.client.stdin, flush=True)
+        lines = []
+        while (line := self.client.stdout.readline()) != "done\n":
+            assert line, f"{sql} has failed: {lines}"
+            lines.append(line.strip())
+        return lines
+
+    def begin_long_query(self, table: str) -> None:
+        print(f"SELECT {self.sleep}(36000) FROM {table};", file=self.client.stdin, flush=True)

@@ -1,6 +1,8 @@
 """Types, migrations and cascades of a source on MariaDB, which is the judge."""
 
-from stage import Source, assert_same
+from stage import Session, Source, assert_same
+
+from suitekit.waiting import until_matches
 
 ITEMS = """
     CREATE TABLE items (id int PRIMARY KEY, qty int NOT NULL, price decimal(10, 2), note varchar(9));
@@ -97,7 +99,7 @@ def test_tables_and_views_follow_rewrites(maria: Source) -> None:
         )
 
 
-def test_a_cascade_is_a_warning_until_the_refresh(maria: Source) -> None:
+def test_a_cascade_is_a_warning_until_the_table_is_read_again(maria: Source) -> None:
     sql = maria.platform
     maria.run(f"""{ITEMS};
         CREATE TABLE parts (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES items (id) ON DELETE CASCADE);
@@ -108,13 +110,12 @@ def test_a_cascade_is_a_warning_until_the_refresh(maria: Source) -> None:
     sql.run("FLUSH")
     assert not sql.warnings("TABLE counted")
 
-    maria.run("DELETE FROM items WHERE id <= 10")
-    sql.run("FLUSH")
-    refresh = f"REFRESH TABLE {maria.name}.parts"
-    assert refresh in sql.warnings("TABLE counted")
-    assert refresh in sql.warnings(f"TABLE {maria.name}.parts")
+    with Session(maria) as app:
+        # The lock keeps the source from reading the table again.
+        app.run("LOCK TABLES items WRITE, parts WRITE; DELETE FROM items WHERE id <= 10")
+        until_matches(lambda: sql.warnings("TABLE counted"), "may be wrong")
+        assert "may be wrong" in sql.warnings(f"TABLE {maria.name}.parts")
 
-    sql.run(refresh)
     maria.assert_equal("parts")
     assert not sql.warnings("TABLE counted")
 

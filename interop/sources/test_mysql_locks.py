@@ -1,145 +1,112 @@
-"""A source on MySQL itself, whose snapshots need a lock, does not hold up the server's users."""
+"""A source on MySQL itself does not hold up the server's users, and needs no GTIDs for that."""
 
-import contextlib
-import os
-import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 import pytest
-from conftest import new_source
-from stage import Mysql
+from stage import Session
 
 from suitekit.waiting import until, until_matches
 
-ITEMS = "CREATE TABLE items (id int PRIMARY KEY, n int); INSERT INTO items VALUES (1, 1)"
-LONG_QUERY = "SELECT SLEEP(3600) FROM reports.items"
-# A statement that is held up until the long query ends fails instead.
-IMPATIENT = "SET lock_wait_timeout = 8; "
+ITEMS = """CREATE TABLE items (id int PRIMARY KEY, n int); INSERT INTO items VALUES (1, 1);
+    CREATE TABLE notes (n int); INSERT INTO notes VALUES (1)"""
 
 
-@pytest.fixture(scope="module")
-def server():
-    if "MAINSTEM_TEST_MYSQLD" not in os.environ:
-        pytest.skip("MySQL is not installed")
-    server = Mysql(os.environ["MAINSTEM_TEST_MYSQLD"])
-    server.run(f"CREATE DATABASE reports; USE reports; {ITEMS}")
-    yield server
-    server.stop()
-
-
-@pytest.fixture
-def mysql(platform, server):
-    yield from new_source(platform, server)
-
-
-def follow(source, *grants, lock="RELOAD", options=""):
+def follow(source, *grants, options=""):
     user = source.name
     source.run(f"{ITEMS}; CREATE USER {user}")
-    needed = (f"{lock}, REPLICATION SLAVE, REPLICATION CLIENT ON *.*", f"SELECT ON {user}.*")
-    for grant in needed + grants:
+    for grant in ("REPLICATION SLAVE, REPLICATION CLIENT ON *.*", f"SELECT ON {user}.*", *grants):
         source.run(f"GRANT {grant} TO {user}")
-    return source.platform.warnings(source.statement(user, options))
-
-
-def connections(source, condition):
-    return source.run(f"SELECT id FROM information_schema.processlist WHERE {condition}")
+    source.platform.run(source.statement(user, options))
 
 
 def lock_requests(source):
-    return source.run("SHOW GLOBAL STATUS LIKE 'Com_flush'")
+    return source.run("SHOW GLOBAL STATUS WHERE variable_name IN ('Com_flush', 'Com_lock_tables')")
 
 
-def until_waiting(source, reason):
-    until_matches(lambda: source.platform.task(f"{source.name}-source").get("waits_for"), reason)
+@pytest.fixture(params=["without_gtids", "with_gtids"])
+def gtids(request, mysql_server):
+    modes = ["OFF", "OFF_PERMISSIVE", "ON_PERMISSIVE", "ON"] * (request.param == "with_gtids")
+    mysql_server.run("SET GLOBAL enforce_gtid_consistency = ON")
+    for mode in modes:
+        mysql_server.run(f"SET GLOBAL gtid_mode = {mode}")
+    yield
+    for mode in reversed(modes):
+        mysql_server.run(f"SET GLOBAL gtid_mode = {mode}")
 
 
-@contextlib.contextmanager
-def snapshot_beside_a_long_query(source):
-    with ThreadPoolExecutor() as pool:
-        pool.submit(source.run, LONG_QUERY)
-        [(query,)] = until("the query", lambda: connections(source, "state = 'User sleep'"))
-        try:
-            source.run("CREATE TABLE fresh (id int PRIMARY KEY); INSERT INTO fresh VALUES (1)")
-            yield
-        finally:
-            source.run(f"KILL {query}")
-    source.assert_equal("items", "fresh")
+@contextmanager
+def without_acknowledgements(source):
+    """Commits are logged and sent, and then wait for a replica that does not exist."""
+    source.run("""INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so';
+        SET GLOBAL rpl_semi_sync_source_timeout = 600000, GLOBAL rpl_semi_sync_source_enabled = ON""")
+    try:
+        yield
+    finally:
+        source.run("SET GLOBAL rpl_semi_sync_source_enabled = OFF; UNINSTALL PLUGIN rpl_semi_sync_source")
 
 
-def assert_nobody_waits(source):
-    source.run(IMPATIENT + "UPDATE items SET n = n + 1")
-    source.run(IMPATIENT + "UPDATE reports.items SET n = n + 1; SELECT * FROM reports.items")
-
-
-@pytest.mark.parametrize(
-    ("grant", "reason"),
-    [
-        ("PROCESS ON *.*", "long query of MySQL's connection"),
-        ("SELECT ON *.*", "long query of MySQL's connection"),
-        ("SELECT ON reports.*", "MySQL's table reports.items"),
-    ],
-    ids=["process", "select_all", "select_table"],
-)
-def test_no_lock_is_requested_beside_a_long_query(mysql, grant, reason):
-    follow(mysql, grant)
+@pytest.mark.parametrize("grants", [["PROCESS, RELOAD, LOCK TABLES ON *.*"], []], ids=["process", "select"])
+def test_no_lock_is_requested_beside_a_long_query(mysql, grants):
     before = lock_requests(mysql)
-    with snapshot_beside_a_long_query(mysql):
-        until_waiting(mysql, "snapshot")
-        assert_nobody_waits(mysql)
-        until_waiting(mysql, reason)
-        assert_nobody_waits(mysql)
-        assert lock_requests(mysql) == before
-    assert ("cannot see all queries" in mysql.platform.doctor()) == ("reports" in grant)
+    follow(mysql, *grants, options=""", "snapshot.lock.timeout.ms" = '100000'""")
+    with Session(mysql) as reader, Session(mysql) as writer:
+        reader.begin_long_query("items")
+        writer.run("BEGIN; UPDATE items SET n = 2; INSERT INTO notes VALUES (2)")
+        mysql.run("CREATE TABLE fresh (id int PRIMARY KEY); INSERT INTO fresh VALUES (1)")
+        mysql.platform.run(f"REFRESH SOURCE {mysql.name}")
+        assert not mysql.check()
+        writer.run("COMMIT")
+
+    mysql.assert_equal("items", "notes", "fresh")
+    assert lock_requests(mysql) == before
 
 
-def test_the_lock_is_given_up_behind_an_idle_session(mysql):
-    follow(mysql, "PROCESS ON *.*")
-    before = lock_requests(mysql)
-    client = ["mariadb", "--no-defaults", "-uroot", "-h127.0.0.1", f"-P{mysql.server.port}"]
-    with subprocess.Popen(client, stdin=subprocess.PIPE, text=True) as idle:
-        print("LOCK TABLES reports.items WRITE;", file=idle.stdin, flush=True)
-        until("its lock", lambda: mysql.run("SHOW OPEN TABLES FROM reports WHERE In_use"))
+def test_a_logged_change_beats_a_query_that_cannot_see_it(gtids, mysql):
+    sql, name = mysql.platform, mysql.name
+    follow(mysql)
+    with ThreadPoolExecutor() as pool, without_acknowledgements(mysql):
+        pool.submit(mysql.run, "BEGIN; UPDATE items SET n = 2; UPDATE notes SET n = 2; COMMIT")
+        until("the change", lambda: sql.run(f"SELECT n FROM {name}.items") == [("2",)])
+        assert mysql.run("SELECT n FROM items") == [("1",)]
 
-        mysql.run("CREATE TABLE fresh (id int PRIMARY KEY)")
-        until("a request", lambda: lock_requests(mysql) != before)
-        mysql.run(IMPATIENT + "UPDATE items SET n = n + 1")
-        until_waiting(mysql, "MySQL's read lock")
-    mysql.assert_equal("items", "fresh")
-
-
-def test_table_locks_get_past_a_query_that_never_ends(mysql):
-    follow(mysql, "PROCESS ON *.*", lock="LOCK TABLES")
-    with snapshot_beside_a_long_query(mysql):
-        mysql.assert_equal("items", "fresh")
-        assert_nobody_waits(mysql)
+        refresh = pool.submit(sql.run, f"REFRESH SOURCE {name}")
+        until_matches(lambda: mysql.status_of("items"), "waits for a replica")
+        until_matches(lambda: mysql.status_of("notes"), "waits for a replica")
+    refresh.result()
+    mysql.assert_equal("items", "notes")
 
 
-def test_a_table_that_is_always_in_use_does_not_stop_a_source_without_process(mysql):
-    follow(mysql, "SELECT ON reports.*")
-    before = lock_requests(mysql)
+def test_tables_are_read_although_some_commit_is_always_under_way(gtids, mysql):
+    follow(mysql, "LOCK TABLES ON *.*")
     has_ended = threading.Event()
 
-    def run_short_queries(number):
-        # Readers of equal speed would all leave the table at the same time.
-        while not has_ended.is_set():
-            mysql.run(f"SELECT SLEEP({0.05 + 0.013 * number}) FROM reports.items;" * 40)
+    def write(number):
+        with Session(mysql) as session:
+            while not has_ended.is_set():
+                session.run(f"INSERT INTO notes VALUES (1); REPLACE items VALUES ({number}, rand() * 1e6)")
 
+    mysql.run("SET GLOBAL binlog_group_commit_sync_delay = 30000")
     with ThreadPoolExecutor(6) as pool:
-        readers = [pool.submit(run_short_queries, number) for number in range(6)]
+        writers = [pool.submit(write, number) for number in range(6)]
         try:
-            until("all readers", lambda: len(connections(mysql, "state = 'User sleep'")) == 6)
-            mysql.run("CREATE TABLE fresh (id int PRIMARY KEY); INSERT INTO fresh VALUES (1)")
-            until("a request", lambda: lock_requests(mysql) != before, 240)
-            mysql.assert_equal("items", "fresh")
-            assert_nobody_waits(mysql)
+            mysql.platform.run(f"REFRESH SOURCE {mysql.name}")
+            assert not mysql.check()
         finally:
             has_ended.set()
-    for reader in readers:
-        reader.result()
+            mysql.run("SET GLOBAL binlog_group_commit_sync_delay = 0")
+    for writer in writers:
+        writer.result()
+    mysql.assert_equal("items", "notes")
 
 
-def test_a_chosen_lock_timeout_counts(mysql):
-    follow(mysql, "PROCESS ON *.*", options=""", "snapshot.lock.timeout.ms" = '100000'""")
-    with snapshot_beside_a_long_query(mysql):
-        until("a patient request", lambda: connections(mysql, "info LIKE 'FLUSH%' AND time > 2"))
+def test_a_long_query_of_the_source_gives_way_to_a_migration(mysql):
+    follow(mysql)
+    mysql.run("""CREATE TABLE _notes_new AS WITH RECURSIVE s (n) AS
+        (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < 800) SELECT s.n, repeat('x', 300) AS body FROM s, s t;
+        RENAME TABLE _notes_new TO heap""")
+    mysql.await_copied("heap", 1)
+    mysql.run("TRUNCATE heap")
+    mysql.assert_equal("heap")
+    assert mysql.platform.task(f"{mysql.name}-source")["progress"]["snapshot_rows"] < 400_000

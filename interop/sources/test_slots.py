@@ -1,15 +1,16 @@
 """A new slot of PostgreSQL waits for open transactions. One that is abandoned must not stay."""
 
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psycopg
 import pytest
 from stage import Postgres
 
-from suitekit.waiting import until
+from suitekit.waiting import until, until_matches
 from suitekit.web import fetch
 
-WAITING = "SELECT slot_name FROM pg_replication_slots WHERE confirmed_flush_lsn IS NULL"
+WAITING = "SELECT active_pid FROM pg_replication_slots WHERE confirmed_flush_lsn IS NULL"
 
 
 @pytest.fixture(scope="module")
@@ -25,16 +26,15 @@ def cancellations(server):
 
 @pytest.mark.parametrize("end", ["pause", "stop", "drop", "kill", "timeout"])
 def test_an_abandoned_slot_goes(pg, end):
-    pg.run("CREATE TYPE state AS ENUM ('new'); CREATE TABLE items (id int PRIMARY KEY, s state)")
-    pg.create()
+    pg.run("CREATE TABLE items (id int PRIMARY KEY); INSERT INTO items VALUES (1)")
     connector = f"{pg.platform.addresses['connect']}/connectors/{pg.name}-source"
     before = cancellations(pg.server)
 
     with psycopg.connect(pg.server.url("postgres")) as other:
-        other.execute("SELECT txid_current()")
-        pg.run("ALTER TYPE state ADD VALUE 'paid'")
-        pg.run("INSERT INTO items VALUES (1, 'paid')")
+        _, pid = other.execute("SELECT txid_current(), pg_backend_pid()").fetchone()
+        ThreadPoolExecutor().submit(pg.platform.error, pg.statement())
         [slot] = until("a waiting slot", lambda: pg.run(WAITING))
+        until_matches(lambda: pg.platform.task(f"{pg.name}-source"), f"process {pid}")
 
         if end == "drop":
             pg.drop()

@@ -131,9 +131,9 @@ def test_a_dropped_key_blocks_no_writes_while_a_snapshot_waits(pg: Source) -> No
     pg.run(f"{KEYED}; CREATE TABLE other (id int PRIMARY KEY)")
     pg.create()
     with ThreadPoolExecutor() as pool, psycopg.connect(pg.server.url(pg.name)) as slow:
-        slow.execute("INSERT INTO other VALUES (1)")
+        slow.execute("LOCK other; INSERT INTO other VALUES (1)")
         refresh = pool.submit(pg.platform.run, f"REFRESH TABLE {pg.name}.other")
-        until("the snapshot", lambda: pg.run("SELECT 1 FROM pg_replication_slots WHERE temporary"))
+        until_matches(lambda: pg.status_of("other"), "lock timeout")
 
         pg.run("ALTER TABLE t DROP CONSTRAINT t_pkey")
         await_update(pg)

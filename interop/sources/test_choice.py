@@ -1,0 +1,132 @@
+"""A source takes only the chosen tables, columns and rows. All others hold the word `SECRET`."""
+
+import pytest
+from stage import assert_same
+from test_traces import paused
+
+SHOP = """
+    CREATE TABLE users (id int PRIMARY KEY, hash text, name text); INSERT INTO users VALUES (1, 'SECRET', 'Ada');
+    CREATE TABLE tokens (id varchar(9) PRIMARY KEY); INSERT INTO tokens VALUES ('SECRET');
+    CREATE TABLE orders (id varchar(9) PRIMARY KEY, region text, total decimal(6, 2));
+    INSERT INTO orders VALUES ('a', 'eu', 10), ('b', 'ch', 9.5), ('SECRET', 'us', 10), ('SECRET2', NULL, 10)"""
+
+
+def assert_nothing_leaks(source):
+    sql = source.platform
+    source.flush()
+    topics = [it for it in sql.command("topic", "list").split() if it.startswith(f"{source.name}-")]
+    records = [sql.command("consume", it, "-o", "beginning", "-e", "-f", "%k %s\n") for it in topics]
+    assert "Ada" in str(records)
+    assert "SECRET" not in str(records) + sql.log() + str(sql.run(f"SHOW SOURCE {source.name}"))
+
+
+def assert_has(source, table, query):
+    source.flush()
+    assert_same(source.platform.run(f"TABLE {source.name}.{table}"), source.run(query))
+
+
+@pytest.mark.parametrize(
+    "choice",
+    ["FOR TABLES (users (id, name))", "EXCEPT TABLES (tokens, orders) EXCEPT COLUMNS (users.hash)"],
+    ids=["listed", "excepted"],
+)
+def test_what_is_left_out_stays_out_under_any_name(source, choice):
+    sql = source.platform
+    source.run(SHOP)
+    sql.run(f"{source.statement()} {choice}")
+    assert choice in str(sql.run(f"SHOW CREATE SOURCE {source.name}"))
+
+    source.run("""ALTER TABLE users RENAME COLUMN hash TO digest; INSERT INTO users VALUES (2, 'SECRET', 'Bob');
+        ALTER TABLE tokens RENAME TO tickets""")
+    assert_has(source, "users", "SELECT id, name FROM users")
+
+    sql.kill()
+    source.run("""ALTER TABLE users RENAME COLUMN name TO login; ALTER TABLE users RENAME COLUMN digest TO name;
+        UPDATE users SET name = 'SECRET3'; ALTER TABLE tickets RENAME TO passes""")
+    sql.start()
+    assert_has(source, "users", "SELECT id, login FROM users")
+    sql.run(f"REFRESH SOURCE {source.name}")
+    assert not source.check()
+
+    source.run("ALTER TABLE users RENAME TO people")
+    assert_nothing_leaks(source)
+
+
+def test_a_column_stays_out_when_a_copy_with_another_name_is_swapped_in(source):
+    source.run(f"{SHOP}; DROP TABLE tokens, orders")
+    source.platform.run(f"{source.statement()} EXCEPT COLUMNS (users.hash)")
+    source.run("""CREATE TABLE _users_new (id int PRIMARY KEY, digest text, name text);
+        INSERT INTO _users_new SELECT * FROM users""")
+    assert_nothing_leaks(source)
+    with paused(source):
+        source.run("ALTER TABLE users RENAME TO _users_old; ALTER TABLE _users_new RENAME TO users")
+    assert_has(source, "users", "SELECT id, name FROM users")
+    assert_nothing_leaks(source)
+
+
+def test_rows_enter_and_leave_a_condition(source):
+    condition = "region NOT IN ('us', '${env:HOME}') AND (total >= 10 OR total IS NULL)"
+    source.run(SHOP)
+    source.platform.run(f"{source.statement()} FOR TABLES (users (id, name), orders WHERE {condition})")
+    for change in (
+        "UPDATE orders SET total = total + 1",
+        "UPDATE orders SET region = 'us' WHERE id = 'a'; INSERT INTO orders VALUES ('c', 'eu', NULL)",
+        "UPDATE orders SET id = 'SECRET4', total = 1 WHERE id = 'b'; DELETE FROM orders WHERE region = 'us'",
+    ):
+        source.run(change)
+        assert_has(source, "orders", f"SELECT * FROM orders WHERE {condition}")
+
+    source.run("ALTER TABLE orders RENAME COLUMN region TO area; INSERT INTO orders VALUES ('SECRET', 'us', 50)")
+    assert not source.check()
+    assert_nothing_leaks(source)
+
+
+def test_alter_source_changes_the_choice_and_removes_what_was_copied(source):
+    sql, alter = source.platform, f"ALTER SOURCE {source.name}"
+    source.run(SHOP)
+    source.create()
+    sql.run(f"CREATE MATERIALIZED VIEW names AS SELECT max(name) FROM {source.name}.users")
+
+    sql.run(f"{alter} DROP TABLE tokens")
+    assert "does not exist" in sql.error(f"TABLE {source.name}.tokens")
+    sql.run(f"{alter} FOR TABLES (users, orders WHERE region = 'eu') EXCEPT COLUMNS (users.hash)")
+    assert sql.run(f"TABLE {source.name}.users") == [("1", "Ada")]
+    source.run("INSERT INTO users VALUES (2, 'SECRET', 'Bob')")
+    assert_nothing_leaks(source)
+    assert sql.run("TABLE names") == [("Bob",)]
+
+    sql.run(f"{alter} ADD TABLE tokens, orders")
+    source.assert_equal("tokens", "orders")
+    assert "') FOR TABLES (users, tokens, orders) EXCEPT" in sql.run(f"SHOW CREATE SOURCE {source.name}")[0][-1]
+    sql.run(f"{alter} FOR ALL TABLES")
+    source.assert_equal("users")
+
+
+def test_a_publication_chooses_columns_and_rows(pg):
+    pg.run(f"""{SHOP}; CREATE USER guest REPLICATION; GRANT SELECT (id, name) ON users TO guest;
+        GRANT SELECT ON orders TO guest; CREATE PUBLICATION safe FOR TABLE users (id, name), orders""")
+    pg.platform.run(pg.statement("guest", ", publication = 'safe'"))
+    pg.run("ALTER PUBLICATION safe SET TABLE users (id, name), orders WHERE (length(id) = 1)")
+    pg.flush()
+    pg.run("""ALTER TABLE users ADD pin text DEFAULT 'SECRET'; INSERT INTO users VALUES (2, 'SECRET', 'Bob');
+        UPDATE orders SET id = 'SECRET5' WHERE id = 'a'; UPDATE orders SET id = 'c' WHERE id = 'SECRET'""")
+    assert_has(pg, "users", "SELECT id, name FROM users")
+    assert_has(pg, "orders", "SELECT * FROM orders WHERE length(id) = 1")
+    assert_nothing_leaks(pg)
+
+
+def test_a_choice_that_does_not_fit_is_refused(pg):
+    pg.run(SHOP)
+    for choice, reason in {
+        "EXCEPT COLUMNS (users.hsah)": "has no column hsah",
+        "EXCEPT COLUMNS (hash)": "with its table",
+        "EXCEPT TABLES (tokns)": "no table public.tokns",
+        "FOR TABLES (users (name))": "part of its key",
+        "FOR TABLES (users (id), users)": "chosen twice",
+        "FOR TABLES (users (id) WHERE name = 'x')": "is left out",
+        "FOR TABLES (users WHERE id = 'x')": "invalid input",
+        "FOR TABLES (users WHERE lower(name) = 'x')": "only compares columns",
+        f"FOR TABLES (users WHERE {'NOT ' * 5000} id = 1)": "levels",
+    }.items():
+        assert reason in pg.platform.error(f"{pg.statement()} {choice}")
+    assert "1 to 64" in pg.platform.error(pg.statement(options=", connections = 0"))
