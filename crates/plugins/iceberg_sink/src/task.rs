@@ -21,7 +21,7 @@ use connect_api::{
     record::SinkRecord,
     resets::OffsetResets,
     table_sink::{MANIFEST, NAMESPACE, TARGETS, TableTarget},
-    tables::ServedTable,
+    tables::{ServedTable, iceberg_table_name},
 };
 use file_io::blocking::Blocking;
 use std::{collections::BTreeMap, time::Instant};
@@ -91,12 +91,13 @@ impl Connector for Task {
         let targets = Vec::from_iter(
             names
                 .iter()
-                .map(|name| target::table_name(setting(NAMESPACE), name)),
+                .map(|name| iceberg_table_name(setting(NAMESPACE), name)),
         );
+        let settings = self.settings.clone();
         Box::pin(async {
             Vec::from_iter(
                 self.state
-                    .run(move |state| check(&state.plan, &targets))
+                    .run(move |state| check(&state.plan, &settings, &targets))
                     .await
                     .err()
                     .map(Error::into_finding),
@@ -227,10 +228,10 @@ impl SinkTask for Task {
 }
 
 /// `targets` are the tables of a sink of SQL.
-fn check(plan: &Plan, targets: &[String]) -> Result<()> {
+fn check(plan: &Plan, settings: &Settings, targets: &[String]) -> Result<()> {
     targets
         .iter()
-        .try_for_each(|name| target::check_vacancy(plan, name))?;
+        .try_for_each(|name| target::check_vacancy(plan, settings, name))?;
 
     let key = if plan.catalog.is_service() {
         URI

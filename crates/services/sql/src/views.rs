@@ -4,6 +4,7 @@
 //! All servers run all generations, and learn how far these are only from the brokers. So no server
 //! leads, and any of them can answer for any view.
 
+mod admission;
 mod awaited_moment;
 mod balancing;
 mod budget;
@@ -12,6 +13,7 @@ pub(crate) mod connector_feed;
 pub(crate) mod context;
 pub(crate) mod copy;
 pub(crate) mod creation;
+mod delivery;
 pub(crate) mod derived_topics;
 mod event_time;
 mod failing_row;
@@ -32,6 +34,7 @@ mod placement;
 mod progress;
 mod rejected_records;
 mod relation_options;
+pub(crate) mod releases;
 mod replacement;
 pub(crate) mod retention;
 mod revised_log;

@@ -8,6 +8,7 @@
 #![warn(missing_docs)]
 
 pub mod choice;
+mod collation;
 pub mod data;
 pub mod error;
 pub mod index;
@@ -15,6 +16,7 @@ pub mod keywords;
 mod relation;
 mod rules;
 
+pub use collation::Collation;
 pub use data::{
     Field, Interval, Json, Type, Value, Zone,
     encoding::{decode_columns, decode_row, encode_row},

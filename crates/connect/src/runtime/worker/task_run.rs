@@ -21,7 +21,9 @@ use crate::{
         source::{
             Source, lost_tails::TailCheck, restored_topics::TopicWatch, restores::RestoreCheck,
         },
+        sql_events,
         table_sink::TableSink,
+        target_paths::TargetPaths,
         task::{Command, Context, Event, Reports, stop_requested},
         topics::Topics,
     },
@@ -152,11 +154,17 @@ impl TaskRun {
         own.extend(kept.clone());
         settings.extend(kept);
 
+        let paths = Box::pin(TargetPaths::find(shared, &settings)).await?;
+        Box::pin(paths.record(shared, &self.id.connector)).await?;
+        own.extend(paths.overrides.clone());
+        settings.extend(paths.overrides);
+
         let config = shared.parse(&settings)?;
         let context = self.context(&config, secrets, guard.clone())?;
         let task = shared.task(&settings, &own)?;
         context.metrics.health().doubtful_defaults =
             defaults::doubts(generation, &settings, shared.config.settings());
+        context.metrics.health().doubtful_paths = paths.warnings;
         context.metrics.health().step(Instant::now(), false);
 
         let protection = QueueProtection::new(shared, &settings);
@@ -272,16 +280,17 @@ impl TaskRun {
 
     fn context(&self, config: &Config, secrets: Secrets, guard: Guard) -> Result<Context> {
         let shared = &self.shared;
+        let flush_interval = shared
+            .config
+            .millis("offset.flush.interval.ms")
+            .unwrap_or(Duration::MAX);
         Ok(Context {
             id: self.id.clone(),
             run: self.run,
             chain: Chain::new(&shared.catalogue, &shared.config, config.settings())?,
             policy: Policy::new(config),
             stall: config.millis("task.stall.timeout.ms"),
-            flush_interval: shared
-                .config
-                .millis("offset.flush.interval.ms")
-                .unwrap_or(Duration::MAX),
+            flush_interval: flush_interval.min(sql_events::max_flush_interval(config.settings())),
             flush_timeout: shared
                 .config
                 .millis("offset.flush.timeout.ms")

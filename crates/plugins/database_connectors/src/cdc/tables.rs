@@ -18,9 +18,10 @@ mod connector;
 mod fetch;
 mod guard;
 mod settings;
+mod slots;
 mod status;
 mod task;
 
 pub(super) use connector::SourceConnector;
-pub(super) use settings::{Source, URL, is_source, keys};
+pub(super) use settings::{REPLICA_IDENTITY, Source, URL, is_source, keys};
 pub(super) use task::Task;

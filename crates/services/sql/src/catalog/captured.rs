@@ -10,7 +10,7 @@ use super::{
     relation::{Input, Relation, RelationId, RelationKind},
     stored_table::StoredTable,
 };
-use query::{Error, Result, SqlState};
+use query::{Collation, Error, Result, SqlState};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, sync::Arc};
@@ -27,6 +27,9 @@ pub(crate) struct Captured {
     /// Whether that is only because it is gone. A sink of its schema then goes on without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_dropped: bool,
+    /// How its database compares its columns, by their ids.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub collations: BTreeMap<u32, Collation>,
 }
 
 /// Why a generation of a materialized view cannot follow a captured table.
@@ -136,11 +139,11 @@ impl Objects {
         }
 
         let mut kept = view.clone();
-        if let RelationKind::Table(table) = &mut kept.kind {
-            table.captured = Some(Captured {
-                error: Some("it is gone from its database, or no longer chosen".to_owned()),
-                is_dropped: true,
-            });
+        if let RelationKind::Table(table) = &mut kept.kind
+            && let Some(captured) = &mut table.captured
+        {
+            captured.error = Some("it is gone from its database, or no longer chosen".to_owned());
+captured.is_dropped = true;
         }
         self.put(kept);
     }

@@ -1,5 +1,5 @@
 //! The requests to Kafka Connect about one managed connector.
-use super::worker::Worker;
+use super::worker::{Worker, has_settings};
 use crate::{catalog::connectors::ManagedConnector, topology::random_seed};
 use connect_api::{
     config_def::Settings,
@@ -25,13 +25,20 @@ pub(crate) struct ConnectorClient<'a> {
     pub(super) worker: Worker,
     pub(super) connector: &'a ManagedConnector,
     pub(super) manifest_topic: String,
+    pub(super) cluster_id: Option<String>,
 }
 
+#[derive(Default)]
 pub(crate) struct ManagedStatus {
-    /// Connect's state in lower case, `waiting` for a task that is not healthy, or `missing`.
+    /// Connect's state in lower case, `waiting` for a task that is not healthy, `missing`, or
+    /// `outdated` if it lacks the settings of a replacement.
     pub state: String,
     pub error: Option<String>,
     pub tables: Vec<TableStatus>,
+    /// Only the SQL server knows that of a sink of events.
+    pub event_delay_ms: Option<u64>,
+    /// Those that are about no single table.
+    pub warnings: Vec<String>,
 }
 
 /// Who has the connector's name in Connect.
@@ -44,11 +51,34 @@ pub(super) enum Presence {
 
 impl ConnectorClient<'_> {
     /// Lets the connector try its settings on the other system. `targets` are a sink's tables.
-    pub(crate) async fn validate(&self, targets: &[&str]) -> Result<()> {
+    ///
+    /// Returns warnings about the tables of a sink that has its name in another cluster.
+    pub(crate) async fn validate(&self, targets: &[&str]) -> Result<Vec<String>> {
         let mut settings = self.settings();
+        let mut warnings = Vec::new();
         if self.connector.delivers_tables() {
             settings.insert(table_sink::TARGETS.to_owned(), json!(targets).to_string());
+
+            let cluster_id = self.cluster_id.clone().unwrap_or_default();
+            settings.insert(table_sink::CLUSTER.to_owned(), cluster_id);
+            for problem in self.problems(&settings).await? {
+                warnings.push(format!("the sink cannot write yet, because {problem}"));
+            }
+            if warnings.is_empty() {
+                return Ok(warnings);
+            }
+            settings.remove(table_sink::CLUSTER);
         }
+
+        let problems = self.problems(&settings).await?;
+        if problems.is_empty() {
+            return Ok(warnings);
+        }
+        let message = format!("cannot create {}: {}", self.title(), problems.join("\n"));
+        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message))
+    }
+
+    async fn problems(&self, settings: &Settings) -> Result<Vec<String>> {
         let path = format!(
             "/connector-plugins/{}/config/validate",
             settings["connector.class"]
@@ -73,11 +103,7 @@ impl ConnectorClient<'_> {
                 });
             }
         }
-        if problems.is_empty() {
-            return Ok(());
-        }
-        let message = format!("cannot create {}: {}", self.title(), problems.join("\n"));
-        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message))
+        Ok(problems)
     }
 
     /// Fails if somebody else's connector has the name.
@@ -109,11 +135,16 @@ impl ConnectorClient<'_> {
     pub(crate) async fn update(&self) -> Result<()> {
         self.check_name().await?;
         let settings = json!(self.settings());
-        success(
-            self.send(Method::PUT, &self.path("/config"), Some(&settings))
-                .await?,
-        )
-        .map(drop)
+        let began = Instant::now();
+        loop {
+            match self
+                .send(Method::PUT, &self.path("/config"), Some(&settings))
+                .await?
+            {
+                (409, _) if began.elapsed() < START_TIMEOUT => sleep(BACKOFF).await,
+                response => return success(response).map(drop),
+            }
+        }
     }
 
     /// Deletes the connector, but no other that has its name.
@@ -161,7 +192,17 @@ impl ConnectorClient<'_> {
             return Ok(ManagedStatus {
                 state: "missing".to_owned(),
                 error: Some(self.missing()),
-                tables: Vec::new(),
+                ..ManagedStatus::default()
+            });
+        }
+        if self.connector.delivers_events() && self.has_other_settings().await? {
+            return Ok(ManagedStatus {
+                state: "outdated".to_owned(),
+                error: Some(format!(
+                    "its connector has other settings than its statement; run REFRESH SINK {}",
+                    self.connector.full_name()
+                )),
+                ..ManagedStatus::default()
             });
         }
         serde_json::from_value(success(response)?)
@@ -226,6 +267,16 @@ impl ConnectorClient<'_> {
         } else {
             Presence::Foreign
         })
+    }
+
+    /// A crash can come between the command of a replacement and [`Self::update`].
+    async fn has_other_settings(&self) -> Result<bool> {
+        let (status, found) = self.send(Method::GET, &self.path("/config"), None).await?;
+        let wanted = self
+            .settings()
+            .into_iter()
+            .map(|(key, value)| (key, value.into()));
+        Ok(status == 200 && !has_settings(&found, &wanted.collect()))
     }
 
     fn settings(&self) -> Settings {
@@ -307,6 +358,8 @@ impl ManagedStatus {
             state: state.to_lowercase(),
             error: reason.cloned().or(awaited),
             tables: task.tables,
+            event_delay_ms: None,
+            warnings: task.warnings,
         }
     }
 }

@@ -1,12 +1,14 @@
 //! Pure: the connector behind `CREATE SOURCE ... FROM POSTGRES | MYSQL`.
-use super::options::Options;
 use crate::catalog::connectors::ManagedConnector;
+use super::options::{Options, invalid};
 use connect_api::config_def::Settings;
 use query::{
     Error, Result, SqlState,
     definition::{CreateDatabaseSource, DatabaseSystem},
 };
 use table::source::{CHOICE_SETTING, choice::Choice, choice_from_setting, choice_to_setting};
+
+const REPLICA_IDENTITY: &str = "mainstem.source.replica.identity";
 
 pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<Settings> {
     let mut options = Options::new(&create.options)?;
@@ -18,6 +20,7 @@ pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<
     let class = match create.system {
         DatabaseSystem::Postgres => {
             optional.push(("publication", "mainstem.source.publication"));
+            optional.push(("replica_identity", REPLICA_IDENTITY));
             "io.debezium.connector.postgresql.PostgresConnector"
         }
         DatabaseSystem::Mysql => "io.debezium.connector.mysql.MySqlConnector",
@@ -50,6 +53,7 @@ pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<
             .entry(key.to_owned())
             .or_insert_with(|| "-".to_owned());
     }
+    check_replica_identity(&settings)?;
     Ok(settings)
 }
 
@@ -62,4 +66,17 @@ pub(crate) fn choice_of(source: &ManagedConnector) -> Result<Choice> {
         );
         Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
     })
+}
+
+fn check_replica_identity(settings: &Settings) -> Result<()> {
+    match settings.get(REPLICA_IDENTITY).map(String::as_str) {
+        Some("full") if settings.contains_key("mainstem.source.publication") => Err(invalid(
+            "a source with the option publication alters no table".to_owned(),
+        )
+        .with_hint("Leave replica_identity out, and set it in PostgreSQL.")),
+        None | Some("keep" | "full") => Ok(()),
+        Some(other) => Err(invalid(format!(
+            "replica_identity is {other}, and must be keep or full"
+        ))),
+    }
 }

@@ -27,6 +27,7 @@ use table::source::{
     choice_from_setting,
 };
 
+pub(in crate::cdc) const REPLICA_IDENTITY: &str = "mainstem.source.replica.identity";
 pub(in crate::cdc) const URL: &str = "mainstem.source.url";
 pub(super) const TABLES: &str = table::source::CHOICE_SETTING;
 const CONNECTIONS: &str = "mainstem.source.connections";
@@ -74,6 +75,10 @@ pub(in crate::cdc) fn keys() -> Vec<Key> {
         optional(
             "mainstem.source.id",
             "Tells the source from others of its name, in hexadecimal digits.",
+        ),
+        optional(
+            "mainstem.source.replica.identity",
+            "With `full`, the source gives that replica identity to the tables that it publishes.",
         ),
         secret(
             "mainstem.source.url",
@@ -131,6 +136,13 @@ pub(super) fn read(config: &Config, flavor: Flavor) -> Result<Settings> {
 
     settings.address = address;
     settings.report = Report::of_source(settings.name.clone()).into();
+    if settings.address.parameter("zeroDateTimeBehavior").is_some() {
+        settings.report.warn(
+            "zeroDateTimeBehavior has no effect on a source, whose zero date is -infinity; for \
+             NULL, give its sinks zero_dates = 'null'"
+                .to_owned(),
+        );
+    }
     settings.source = Some(source);
     Ok(settings)
 }
