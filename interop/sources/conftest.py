@@ -36,7 +36,9 @@ def mysql_server() -> Iterator[Mysql]:
     if "MAINSTEM_TEST_MYSQLD" not in os.environ:
         pytest.skip("MySQL is not installed")
     server = Mysql(os.environ["MAINSTEM_TEST_MYSQLD"])
-    server.run("CREATE USER ada; GRANT SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO ada")
+    server.run(
+        "CREATE USER ada; GRANT SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO ada"
+    )
     yield server
     server.stop()
 

@@ -272,10 +272,24 @@ class Session:
             self.sleep = "pg_sleep"
             ending = "SELECT format('SELECT pg_terminate_backend(%s)', pg_backend_pid())"
         else:
-            command = ["mariadb", "--no-defaults", "-uroot", "-h127.0.0.1", f"-P{server.port}", "-NBn", source.name]
+            command = [
+                "mariadb",
+                "--no-defaults",
+                "-uroot",
+                "-h127.0.0.1",
+                f"-P{server.port}",
+                "-NBn",
+                source.name,
+            ]
             self.sleep = "sleep"
             ending = "SELECT concat('KILL ', connection_id())"
-        self.client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self.client = subprocess.Popen(
+            command,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
         [self.ending] = self.run(ending)
 
     def __enter__(self) -> Self:

@@ -15,7 +15,9 @@ def assert_nothing_leaks(source):
     sql = source.platform
     source.flush()
     topics = [it for it in sql.command("topic", "list").split() if it.startswith(f"{source.name}-")]
-    records = [sql.command("consume", it, "-o", "beginning", "-e", "-f", "%k %s\n") for it in topics]
+    records = [
+        sql.command("consume", it, "-o", "beginning", "-e", "-f", "%k %s\n") for it in topics
+    ]
     assert "Ada" in str(records)
     assert "SECRET" not in str(records) + sql.log() + str(sql.run(f"SHOW SOURCE {source.name}"))
 
@@ -67,7 +69,10 @@ def test_a_column_stays_out_when_a_copy_with_another_name_is_swapped_in(source):
 def test_rows_enter_and_leave_a_condition(source):
     condition = "region NOT IN ('us', '${env:HOME}') AND (total >= 10 OR total IS NULL)"
     source.run(SHOP)
-    source.platform.run(f"{source.statement()} FOR TABLES (users (id, name), orders WHERE {condition})")
+    warning = source.platform.warnings(
+        f"{source.statement()} FOR TABLES (users (id, name), orders WHERE {condition})"
+    )
+    assert ("orders.region by its bytes" in warning) == (source.server.system == "MYSQL")
     for change in (
         "UPDATE orders SET total = total + 1",
         "UPDATE orders SET region = 'us' WHERE id = 'a'; INSERT INTO orders VALUES ('c', 'eu', NULL)",
@@ -76,7 +81,9 @@ def test_rows_enter_and_leave_a_condition(source):
         source.run(change)
         assert_has(source, "orders", f"SELECT * FROM orders WHERE {condition}")
 
-    source.run("ALTER TABLE orders RENAME COLUMN region TO area; INSERT INTO orders VALUES ('SECRET', 'us', 50)")
+    source.run(
+        "ALTER TABLE orders RENAME COLUMN region TO area; INSERT INTO orders VALUES ('SECRET', 'us', 50)"
+    )
     assert not source.check()
     assert_nothing_leaks(source)
 
@@ -97,7 +104,10 @@ def test_alter_source_changes_the_choice_and_removes_what_was_copied(source):
 
     sql.run(f"{alter} ADD TABLE tokens, orders")
     source.assert_equal("tokens", "orders")
-    assert "') FOR TABLES (users, tokens, orders) EXCEPT" in sql.run(f"SHOW CREATE SOURCE {source.name}")[0][-1]
+    assert (
+        "') FOR TABLES (users, tokens, orders) EXCEPT"
+        in sql.run(f"SHOW CREATE SOURCE {source.name}")[0][-1]
+    )
     sql.run(f"{alter} FOR ALL TABLES")
     source.assert_equal("users")
 
@@ -116,8 +126,10 @@ def test_a_publication_chooses_columns_and_rows(pg):
 
 
 def test_a_choice_that_does_not_fit_is_refused(pg):
-    pg.run(SHOP)
+    pg.run(f"{SHOP}; CREATE TYPE rank AS ENUM ('low', 'high'); ALTER TABLE users ADD r rank")
     for choice, reason in {
+        "FOR TABLES (users WHERE r > 'low')": "with = or IN",
+        "FOR TABLES (users WHERE r <> 'top')": "no label top",
         "EXCEPT COLUMNS (users.hsah)": "has no column hsah",
         "EXCEPT COLUMNS (hash)": "with its table",
         "EXCEPT TABLES (tokns)": "no table public.tokns",

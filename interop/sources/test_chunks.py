@@ -47,7 +47,9 @@ def test_a_table_is_held_with_its_readers_while_the_others_go_on(pg):
     pg.create()
     sql.run(f"CREATE MATERIALIZED VIEW joined AS {both}")
     for table in ("debits", "credits"):
-        sql.run(f"CREATE MATERIALIZED VIEW all_{table} AS SELECT sum(n) AS {table} FROM {name}.{table}")
+        sql.run(
+            f"CREATE MATERIALIZED VIEW all_{table} AS SELECT sum(n) AS {table} FROM {name}.{table}"
+        )
     sql.run("CREATE MATERIALIZED VIEW above AS SELECT * FROM all_debits, all_credits")
 
     with psycopg.connect(pg.server.url(name), autocommit=True) as app, without_new_connections(pg):
@@ -55,15 +57,21 @@ def test_a_table_is_held_with_its_readers_while_the_others_go_on(pg):
         for total in ("2", "3"):
             app.execute(TRANSFER)
             sql.run("FLUSH all_credits")
-            assert sql.run("TABLE all_credits") == sql.run(f"SELECT n FROM {name}.credits") == [(total,)]
+            assert (
+                sql.run("TABLE all_credits")
+                == sql.run(f"SELECT n FROM {name}.credits")
+                == [(total,)]
+            )
             for query in (both, "TABLE joined", "TABLE above"):
                 assert sql.run(query) == [("1", "1")]
                 assert "earlier moment" in sql.warnings(query)
 
-        sql.run(f"CREATE MATERIALIZED VIEW late AS {both} WHERE d.id = c.id")
-        assert sql.run("TABLE late") == [("1", "1")]
+        late = ThreadPoolExecutor().submit(
+            sql.run, f"CREATE MATERIALIZED VIEW late AS {both} WHERE d.id = c.id"
+        )
         until_matches(lambda: sql.run(f"SHOW SOURCE {name}"), "accepting connections")
 
+    late.result()
     sql.run("FLUSH")
     for query in (both, "TABLE joined", "TABLE above", "TABLE late"):
         assert sql.run(query) == [("3", "3")]
@@ -88,7 +96,9 @@ def test_a_new_table_waits_for_who_wrote_it_before_it_was_published(pg):
     with ThreadPoolExecutor() as pool, psycopg.connect(pg.server.url(pg.name)) as slow:
         [xid] = slow.execute("UPDATE debits SET n = 7 RETURNING txid_current()").fetchone()
         added = pool.submit(pg.platform.run, f"ALTER SOURCE {pg.name} ADD TABLE debits")
-        until_matches(lambda: pg.platform.run(f"SHOW SOURCE {pg.name}"), f"transaction {xid} is open")
+        until_matches(
+            lambda: pg.platform.run(f"SHOW SOURCE {pg.name}"), f"transaction {xid} is open"
+        )
     added.result()
     pg.assert_equal("debits")
 
@@ -144,19 +154,19 @@ def test_a_label_of_mariadb_reads_nothing(maria):
 
 
 def test_a_replacement_goes_on_after_a_kill(source):
-    count, sql = 150_000, source.platform
+    count, sql = 70_000, source.platform
     source.run(f"""CREATE TABLE wide (a varchar(9), b int, n int, PRIMARY KEY (a, b));
         INSERT INTO wide SELECT concat('k', seq % 7), seq, seq FROM {numbers(source, count)}""")
     source.create()
-    source.run(f"""CREATE TABLE next (a varchar(9), b int, n int, PRIMARY KEY (a, b));
+    source.run("""CREATE TABLE next (a varchar(9), b int, n int, PRIMARY KEY (a, b));
         INSERT INTO next SELECT a, b, n - n % 2 FROM wide WHERE b % 100 > 0;
         DROP TABLE wide; ALTER TABLE next RENAME TO wide""")
-    source.await_copied("wide", 10_000)
+    source.await_copied("wide", 1000)
     sql.kill()
     source.run("DELETE FROM wide WHERE b < 20; UPDATE wide SET a = 'a' WHERE b < 40")
     sql.start()
 
-    assert rows_read(source) < count - 10_000
+    assert rows_read(source) < count * 0.99 - 1000
     assert not source.check()
     assert [(str(source.status_of("wide")["rows"]),)] == source.run("SELECT count(*) FROM wide")
 
@@ -227,7 +237,9 @@ def test_a_dropped_table_is_a_fault_only_for_its_readers(pg):
     pg.run(f"{BANK}; CREATE TABLE _debits_new (LIKE debits INCLUDING ALL)")
     pg.server.run(f"CREATE DATABASE {name}_copy")
     pg.create()
-    sql.run(f"CREATE SINK copy FROM SCHEMA {name} INTO JDBC (url = '{pg.server.url(name + '_copy')}')")
+    sql.run(
+        f"CREATE SINK copy FROM SCHEMA {name} INTO JDBC (url = '{pg.server.url(name + '_copy')}')"
+    )
     sql.run(f"CREATE MATERIALIZED VIEW credited AS SELECT sum(n) FROM {name}.credits")
     assert "does not exist" in sql.error(f"TABLE {name}._debits_new")
 

@@ -44,10 +44,14 @@ def without_acknowledgements(source):
     try:
         yield
     finally:
-        source.run("SET GLOBAL rpl_semi_sync_source_enabled = OFF; UNINSTALL PLUGIN rpl_semi_sync_source")
+        source.run(
+            "SET GLOBAL rpl_semi_sync_source_enabled = OFF; UNINSTALL PLUGIN rpl_semi_sync_source"
+        )
 
 
-@pytest.mark.parametrize("grants", [["PROCESS, RELOAD, LOCK TABLES ON *.*"], []], ids=["process", "select"])
+@pytest.mark.parametrize(
+    "grants", [["PROCESS, RELOAD, LOCK TABLES ON *.*"], []], ids=["process", "select"]
+)
 def test_no_lock_is_requested_beside_a_long_query(mysql, grants):
     before = lock_requests(mysql)
     follow(mysql, *grants, options=""", "snapshot.lock.timeout.ms" = '100000'""")
@@ -85,7 +89,9 @@ def test_tables_are_read_although_some_commit_is_always_under_way(gtids, mysql):
     def write(number):
         with Session(mysql) as session:
             while not has_ended.is_set():
-                session.run(f"INSERT INTO notes VALUES (1); REPLACE items VALUES ({number}, rand() * 1e6)")
+                session.run(
+                    f"INSERT INTO notes VALUES (1); REPLACE items VALUES ({number}, rand() * 1e6)"
+                )
 
     mysql.run("SET GLOBAL binlog_group_commit_sync_delay = 30000")
     with ThreadPoolExecutor(6) as pool:

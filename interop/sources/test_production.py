@@ -134,7 +134,10 @@ def test_a_large_table_is_copied_checked_and_refreshed_beside_an_application(sou
         app.phase = None
         sql.run(f"CREATE MATERIALIZED VIEW sums AS {SUMS.format(name + '.')}")
         pool.submit(app.subscribe)
-        for phase, statement in (("check", f"CHECK SOURCE {name}"), ("refresh", f"REFRESH TABLE {name}.accounts")):
+        for phase, statement in (
+            ("check", f"CHECK SOURCE {name}"),
+            ("refresh", f"REFRESH TABLE {name}.accounts"),
+        ):
             app.phase = phase
             began = time.monotonic()
             answer = pool.submit(sql.run, statement)
@@ -157,7 +160,11 @@ def test_a_large_table_is_copied_checked_and_refreshed_beside_an_application(sou
     assert source.status_of("accounts")["rows"] == ROWS
     report(f"{system}: longest statement of the application", "ms", 1000 * app.longest_wait)
     for phase in ("copy", "check", "refresh"):
-        report(f"{system}: longest lag of another table during the {phase}", "ms", 1000 * app.lags[phase])
+        report(
+            f"{system}: longest lag of another table during the {phase}",
+            "ms",
+            1000 * app.lags[phase],
+        )
 
 
 def test_the_speed_of_a_first_copy(source):
@@ -181,7 +188,11 @@ def test_the_cost_of_idle_tables(pg):
         report(title, "% of a core", 100 * timer.seconds() / 20)
 
     print()
-    pg.run(";".join(f"CREATE TABLE t{it} (id int PRIMARY KEY, a text, b numeric)" for it in range(TABLES)))
+    pg.run(
+        ";".join(
+            f"CREATE TABLE t{it} (id int PRIMARY KEY, a text, b numeric)" for it in range(TABLES)
+        )
+    )
     pg.create()
     measure(f"{TABLES} idle tables")
 

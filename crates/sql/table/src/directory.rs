@@ -51,11 +51,6 @@ impl Directory {
         Ok(())
     }
 
-    /// Returns the offset of the last moment.
-    pub fn moment_offset(&self) -> i64 {
-        self.tail.moment_offset
-    }
-
     /// Returns the topic that it reads.
     pub fn journal(&self) -> &TopicIdentity {
         &self.journal.topic

@@ -10,6 +10,7 @@ use anyhow::Result;
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     for tests in [
         "test_postgres.py::test_cheap_migrations_need_no_snapshot",
+        "test_chunks.py::test_a_table_is_held_with_its_readers_while_the_others_go_on",
         "test_slots.py::test_an_abandoned_slot_goes[pause]",
         "test_mysql_locks.py::test_no_lock_is_requested_beside_a_long_query[process]",
         "test_flushes.py::test_webhooks_and_manifests_survive_a_power_cut",
@@ -31,6 +32,9 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
         "test_flushes.py",
         "test_slots.py",
         "test_mysql_locks.py",
+        "test_chunks.py",
+        "test_choice.py",
+        "test_production.py",
         "test_sizes.py",
     ] {
         check(session, tests);

@@ -442,6 +442,7 @@ impl Relation {
 impl ColumnShape {
     pub(super) fn leave_out(&mut self) {
         self.is_left_out = true;
+        self.collation = None;
         self.older_rows = OlderRows::Null;
     }
 

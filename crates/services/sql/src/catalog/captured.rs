@@ -143,7 +143,7 @@ impl Objects {
             && let Some(captured) = &mut table.captured
         {
             captured.error = Some("it is gone from its database, or no longer chosen".to_owned());
-captured.is_dropped = true;
+            captured.is_dropped = true;
         }
         self.put(kept);
     }

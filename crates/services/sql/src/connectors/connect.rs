@@ -195,11 +195,12 @@ impl ConnectorClient<'_> {
                 ..ManagedStatus::default()
             });
         }
-        if self.connector.delivers_events() && self.has_other_settings().await? {
+        if !self.connector.delivers_tables() && self.has_other_settings().await? {
             return Ok(ManagedStatus {
                 state: "outdated".to_owned(),
                 error: Some(format!(
-                    "its connector has other settings than its statement; run REFRESH SINK {}",
+                    "its connector has other settings than its statement; run REFRESH {} {}",
+                    self.connector.noun().to_uppercase(),
                     self.connector.full_name()
                 )),
                 ..ManagedStatus::default()
@@ -272,6 +273,15 @@ impl ConnectorClient<'_> {
     /// A crash can come between the command of a replacement and [`Self::update`].
     async fn has_other_settings(&self) -> Result<bool> {
         let (status, found) = self.send(Method::GET, &self.path("/config"), None).await?;
+        if self.connector.is_source() {
+            // Its other settings may be tuned in Connect. Connect hides what looks like a secret.
+            let key = table::source::CHOICE_SETTING;
+            let wanted = self.connector.settings.get(key).map(String::as_str);
+            let choice = found[key].as_str();
+            let is_hidden = choice.is_some_and(|it| it.contains("[hidden]"));
+            return Ok(status == 200 && !is_hidden && choice != wanted);
+        }
+
         let wanted = self
             .settings()
             .into_iter()

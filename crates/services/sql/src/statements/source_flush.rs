@@ -7,7 +7,10 @@ use crate::{
         objects::Objects,
         relation::{Relation, RelationId},
     },
-    connectors::{source_settings::choice_of, source_state::Rebuild},
+    connectors::{
+        source_settings::{choice_of, condition_warnings},
+        source_state::Rebuild,
+    },
 };
 use connect_api::managed::TableAction;
 use query::Result;
@@ -39,11 +42,15 @@ pub(super) fn await_created(client: &Client, changes: &[ConnectorChange]) -> Res
         }
 
         let engine = client.adhoc.engine.current();
+        let choice = choice_of(source)?;
         for (view, table) in engine
             .objects()
             .stored_tables()
             .filter(|(it, _)| it.schema == source.schema)
         {
+            for warning in condition_warnings(&choice, view) {
+                client.warn(warning);
+            }
             let error = table.captured.iter().flat_map(|it| it.error.clone());
             for warning in error.chain(client.adhoc.connectors.table_warnings(source, view)) {
                 client.warn(warning);

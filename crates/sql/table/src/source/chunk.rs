@@ -14,6 +14,7 @@ pub struct ChunkEncoder {
 /// A row that a query has found.
 #[derive(Clone, Debug)]
 pub struct ChunkRow {
+    /// It is empty without a primary key.
     pub(super) key: Bytes,
     /// `None` if only the key was read.
     pub(super) value: Option<Bytes>,
@@ -28,8 +29,13 @@ impl ChunkEncoder {
             return Ok(None);
         }
 
+        let key = if self.codec.versions().current().key.is_empty() {
+            Bytes::new()
+        } else {
+            self.codec.key_json(cells)?
+        };
         Ok(Some(ChunkRow {
-            key: self.codec.key_json(cells)?,
+            key,
             value: Some(self.codec.row_json(cells, &[])?),
         }))
     }

@@ -15,7 +15,7 @@
 //! PostgreSQL logs no large value that an update leaves unchanged. If the row is known to be right,
 //! the writer's copy has it. Otherwise the row is *partial* until its chunk comes, which has the
 //! value, because that has not changed since the start. A partial row that gets another key is
-//! *lost*, as no chunk is sure to have it. A further merge then fetches it.
+//! *lost*, as no chunk is sure to have it. After the sweep, a further query asks for its key.
 //!
 //! Without a key, nothing tells which row a change is of. So all chunks come from one snapshot, and
 //! the changes after it wait in the table's backlog.
@@ -27,7 +27,10 @@ use crate::{
 };
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// If more rows are lost, a further merge reads the whole table.
+const MAX_LOST_KEYS: usize = 1000;
 
 /// What a merge does with the rows that the table had before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +53,8 @@ pub enum Sweep {
     Unfinished,
     /// The merge has ended, and has reached its goal.
     Finished,
-    /// The merge has ended, and one with [`Goal::Complete`] must begin before the next change.
+    /// It needs the rows of [`SourceTable::take_lost_keys`]. If there are none, a merge with
+    /// [`Goal::Complete`] must begin before the next change.
     LacksRows,
 }
 
@@ -77,6 +81,9 @@ pub(super) struct Merge {
     pub(super) rows: u64,
     pub(super) partial_rows: u64,
     pub(super) lost_rows: u64,
+    lost_keys: BTreeSet<Bytes>,
+    /// Whether partial rows can be anywhere, and not only after the last chunk.
+    pub(super) seeks_lost_rows: bool,
     sweep: Option<SweepPosition>,
 }
 
@@ -106,6 +113,8 @@ impl Merge {
             rows: 0,
             partial_rows: 0,
             lost_rows: 0,
+            lost_keys: BTreeSet::new(),
+            seeks_lost_rows: false,
             sweep: None,
         }
     }
@@ -138,10 +147,10 @@ impl Merge {
             return self.settle(table, key, row);
         }
 
-        let awaits_chunk = keeps_key && self.sweep.is_none();
+        let awaits_chunk = keeps_key && self.sweep.is_none() && !self.seeks_lost_rows;
         let mut values = match self.touch_of(&key)? {
             None if awaits_chunk => BTreeMap::new(),
-            Some(Touch::Partial(values)) if awaits_chunk => values,
+            Some(Touch::Partial(values)) if keeps_key => values,
             _ => {
                 self.touch(&key, &Touch::Lost)?;
                 return table.store(key, None);
@@ -232,6 +241,16 @@ impl Merge {
         Ok(Sweep::Unfinished)
     }
 
+    /// Makes lost rows partial again. Their query must see all changes up to now.
+    pub(super) fn take_lost_keys(&mut self) -> Result<BTreeSet<Bytes>> {
+        self.seeks_lost_rows = true;
+        let keys = std::mem::take(&mut self.lost_keys);
+        for key in &keys {
+            self.touch(key, &Touch::Partial(BTreeMap::new()))?;
+        }
+        Ok(keys)
+    }
+
     fn put_by_content(&mut self, table: &mut SourceTable, row: Bytes) -> Result<Option<Mismatch>> {
         self.rows += 1;
         if self.old().pop(&row)?.is_some() {
@@ -309,6 +328,12 @@ impl Merge {
         }
         if let Some(count) = self.counter_of(touch) {
             *count += 1;
+        }
+
+        if *touch != Touch::Lost {
+            self.lost_keys.remove(key);
+        } else if self.lost_keys.len() < MAX_LOST_KEYS {
+            self.lost_keys.insert(key.clone());
         }
         self.touched.set(key, Some(to_json(touch).into()))
     }

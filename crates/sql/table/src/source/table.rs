@@ -214,9 +214,17 @@ impl SourceTable {
 
         // With a filter, neither a partial row nor a bare key says whether its chunk has taken it.
         let is_filtered = self.filter.is_some();
-        let may_miss_row = merge.partial_rows > 0 && (is_repeating || is_filtered);
+        let may_miss_row =
+            merge.partial_rows > 0 && (is_repeating || is_filtered || merge.seeks_lost_rows);
         let has_goal = merge.goal == Goal::Complete || merge.goal == Goal::Replace && !is_filtered;
         has_goal && !may_miss_row && merge.lost_rows == 0 && !self.has_backlog()
+    }
+
+    /// Returns the texts of keys whose rows its merge still needs after the sweep. Their query must
+    /// see all changes up to now.
+    pub fn take_lost_keys(&mut self) -> Result<Vec<Vec<Option<String>>>> {
+        let keys = self.merge_mut().take_lost_keys()?;
+        keys.iter().map(|it| self.codec.key_texts(it)).collect()
     }
 
     /// Returns the encoder for chunks of its latest version.

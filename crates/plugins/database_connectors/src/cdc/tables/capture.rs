@@ -68,6 +68,8 @@ pub(super) struct Capture<'a> {
     writer: SourceWriter,
     tables: BTreeMap<TableId, Followed>,
     exceptions: Exceptions,
+    /// The tables of online schema changes that it has logged as left out.
+    helpers: BTreeSet<TableId>,
     log: LogState,
     /// How many transactions of the log it has begun to read.
     transactions: u64,
@@ -140,6 +142,7 @@ impl<'a> Capture<'a> {
                 .transpose()
                 .map_err(unreadable)?
                 .unwrap_or_default(),
+            helpers: BTreeSet::new(),
             transactions: 0,
             sessions: Vec::new(),
             activity: Activity::Waiting,
@@ -432,7 +435,7 @@ impl<'a> Capture<'a> {
             .tables
             .values()
             // Whatever reads a dropped table reports that itself.
-            .filter(|it| it.dropped_micros.is_none())
+            .filter(|it| !it.is_dropped())
             .map(|it| it.status(&self.writer))
             .collect();
         status.behind_since.get_or_insert_with(now);

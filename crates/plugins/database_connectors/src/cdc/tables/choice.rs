@@ -7,7 +7,13 @@ use super::Source;
 use crate::cdc::{names::TableId, shape::Shape};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use table::source::{RowFilter, choice::RowCondition};
+use table::{
+    Collation,
+    source::{
+        RowFilter,
+        choice::{Comparison, RowCondition},
+    },
+};
 
 /// What the statement says about one table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +32,10 @@ pub(super) enum Misfit {
     UnknownColumn(String),
     #[error("needs the column {0}, which is a part of its key")]
     KeyColumn(String),
+    #[error("orders the column {0} in a way that a source cannot, so compare it with = or IN")]
+    OtherOrder(String),
+    #[error("has no label {label} in the column {column}")]
+    UnknownLabel { column: String, label: String },
     #[error("does not fit its WHERE: {0}")]
     Condition(table::Error),
 }
@@ -115,6 +125,9 @@ impl TableChoice {
             return Err(Misfit::UnknownColumn(name.to_owned()));
         }
 
+        if let Some(condition) = &self.condition {
+            check_comparisons(condition, shape)?;
+        }
         let mut key = shape.key.iter().map(|it| &shape.columns[*it]);
         match key.find(|it| it.is_left_out) {
             Some(column) => Err(Misfit::KeyColumn(column.name.clone())),
@@ -135,6 +148,38 @@ impl TableChoice {
     }
 }
 
+/// Refuses a comparison that would take other rows than in the database, or than before a label was
+/// renamed.
+fn check_comparisons(condition: &RowCondition, shape: &Shape) -> Result<(), Misfit> {
+    let (name, comparison, constant) = match condition {
+        RowCondition::And(parts) | RowCondition::Or(parts) => {
+            return parts.iter().try_for_each(|it| check_comparisons(it, shape));
+        }
+        RowCondition::Not(inner) => return check_comparisons(inner, shape),
+        RowCondition::IsNull(_) => return Ok(()),
+        RowCondition::Compare(name, comparison, constant) => (name, comparison, constant),
+    };
+
+    let column = shape
+        .columns
+        .iter()
+        .find(|it| it.chosen_as.as_ref() == Some(name));
+    match column.and_then(|it| it.collation.as_ref()) {
+        Some(_) if !matches!(comparison, Comparison::Equal | Comparison::NotEqual) => {
+            Err(Misfit::OtherOrder(name.clone()))
+        }
+        Some(Collation::Enum(labels) | Collation::MysqlEnum(labels))
+            if !labels.contains(constant) =>
+        {
+            Err(Misfit::UnknownLabel {
+                column: name.clone(),
+                label: constant.clone(),
+            })
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Returns the name of a column that was left out, and has vanished without being dropped. A tool
 /// that swaps the table for a copy may have renamed it, so it can be any of the new columns.
 fn untraced_exception<'a>(new: &Shape, old: &'a Shape) -> Option<&'a str> {
@@ -151,7 +196,9 @@ fn untraced_exception<'a>(new: &Shape, old: &'a Shape) -> Option<&'a str> {
 
 /// Where the tables are now that `EXCEPT` has named, wholly or with a column.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Exceptions(BTreeSet<Trace>);
+pub(super) struct Exceptions {
+    traces: BTreeSet<Trace>,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Trace {
@@ -170,7 +217,7 @@ enum Place {
 impl Exceptions {
     /// Takes note of all tables in the catalog.
     pub(super) fn update(&mut self, source: &Source, shapes: &[Shape]) {
-        self.0.retain(|trace| {
+        self.traces.retain(|trace| {
             let may_exist = match trace.place {
                 Place::Oid(oid) => shapes.iter().any(|it| it.oid() == Some(oid)),
                 Place::Name(_) => true,
@@ -179,7 +226,7 @@ impl Exceptions {
         });
 
         for shape in shapes.iter().filter(|it| source.has_exception(&it.id())) {
-            self.0.extend(
+            self.traces.extend(
                 shape
                     .oid()
                     .map(|oid| Trace::new(&shape.id(), Place::Oid(oid))),
@@ -191,14 +238,14 @@ impl Exceptions {
     pub(super) fn rename(&mut self, source: &Source, old: &TableId, new: &TableId) {
         let place = Place::Name(old.to_string());
         let mut names = Vec::from_iter(
-            self.0
+            self.traces
                 .extract_if(.., |it| it.place == place)
                 .map(|it| it.named()),
         );
         names.extend(source.has_exception(old).then(|| old.clone()));
 
         for named in names.iter().filter(|it| *it != new) {
-            self.0
+            self.traces
                 .insert(Trace::new(named, Place::Name(new.to_string())));
         }
     }
@@ -206,13 +253,16 @@ impl Exceptions {
     /// Returns the earlier name for whose sake a table stays out, until the statement has its new one.
     pub(super) fn earlier_name(&self, source: &Source, shape: &Shape) -> Option<TableId> {
         let id = shape.id();
-        if self.0.is_empty() || source.has_exception(&id) || source.tables.contains(&id) {
+        if self.traces.is_empty() || source.has_exception(&id) || source.tables.contains(&id) {
             return None;
         }
         let place = shape
             .oid()
             .map_or_else(|| Place::Name(id.to_string()), Place::Oid);
-        self.0.iter().find(|it| it.place == place).map(Trace::named)
+        self.traces
+            .iter()
+            .find(|it| it.place == place)
+            .map(Trace::named)
     }
 }
 

@@ -49,6 +49,8 @@ pub(super) struct Job {
     pub(super) encoder: ChunkEncoder,
     /// The object ids of some partitions. None stands for the whole table.
     pub(super) partitions: Vec<u32>,
+    /// The texts of some keys in PostgreSQL. None stands for all.
+    pub(super) keys: Vec<Vec<Option<String>>>,
     pub(super) after: Option<Key>,
     /// Up to this key, the rows' values are not needed.
     pub(super) known_until: Option<Key>,
@@ -232,6 +234,9 @@ impl Fetch {
             );
             bounds.push(scalar(database, &self.tagged(&sql)).await?);
         }
+        if !self.job.keys.is_empty() {
+            bounds = vec![self.key_condition()];
+        }
         let condition = (!bounds.is_empty()).then(|| bounds.join(" OR "));
         Ok(Selection {
             table,
@@ -239,6 +244,23 @@ impl Fetch {
             order,
             condition,
         })
+    }
+
+    fn key_condition(&self) -> String {
+        const SQL: Flavor = Flavor::Postgres;
+
+        let Job { shape, keys, .. } = &self.job;
+        let names = Vec::from_iter(
+            shape
+                .key
+                .iter()
+                .map(|it| SQL.quote(&shape.columns[*it].name)),
+        );
+        let mut tuples = Vec::new();
+        for key in keys {
+            tuples.push(Vec::from_iter(key.iter().flatten().map(|it| SQL.text(it))).join(", "));
+        }
+        format!("({}) IN (({}))", names.join(", "), tuples.join("), ("))
     }
 
     /// Reads whole rows to the end of the table, or else only the keys up to one of them.

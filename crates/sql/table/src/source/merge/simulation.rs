@@ -183,6 +183,24 @@ impl World {
         self.cursor = end;
     }
 
+    /// Returns whether there were any.
+    fn read_lost_rows(&mut self) -> bool {
+        let keys = self.table.take_lost_keys().unwrap();
+        let earliest = self.applied;
+        self.pass_time(0);
+        let seen = earliest + self.below((self.log.len() - earliest) as u64 + 1) as usize;
+
+        let mut chunk = Vec::new();
+        for (&key, &row) in &self.history[seen] {
+            if keys.contains(&vec![Some(key.to_string())]) {
+                chunk.extend(self.table.encoder().row(&cells(key, row)).unwrap());
+            }
+        }
+        self.pass_time(seen);
+        self.table.put(chunk, &mut drop).unwrap();
+        !keys.is_empty()
+    }
+
     fn kill(&mut self) {
         if !self.table.can_resume(self.cursor < self.known_below) {
             self.goal = Goal::Replace;
@@ -208,6 +226,7 @@ impl World {
                 match self.table.sweep(&mut |_| self.mismatches += 1).unwrap() {
                     Sweep::Unfinished => self.pass_time(0),
                     Sweep::Finished => return,
+                    Sweep::LacksRows if self.read_lost_rows() => {}
                     Sweep::LacksRows => {
                         self.goal = Goal::Complete;
                         self.cursor = 0;

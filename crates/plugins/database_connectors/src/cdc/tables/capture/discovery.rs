@@ -6,7 +6,6 @@ use super::{
     within,
 };
 use crate::cdc::{
-    database::now,
     names::TableId,
     shape::Shape,
     tables::{
@@ -16,9 +15,6 @@ use crate::cdc::{
 };
 use connect_api::Result;
 use std::collections::BTreeSet;
-
-/// A dropped table keeps its rows, grants and indexes for so long, in case it comes back.
-const DROPPED_RETENTION_MICROS: i64 = 7 * 24 * 3_600_000_000;
 
 impl Capture<'_> {
     /// Returns the shapes of the chosen tables, after it has published them.
@@ -37,11 +33,21 @@ impl Capture<'_> {
         self.change_exceptions(|it| it.update(source, &listed));
 
         let all = BTreeSet::from_iter(listed.iter().map(Shape::id));
+        self.helpers.retain(|it| all.contains(it));
         let mut chosen = Vec::new();
         for shape in listed {
             let id = shape.id();
             let is_known = source.tables.contains(&id) || self.tables.contains_key(&id);
-            if source.except_tables.contains(&id) || !is_known && is_helper(&id, &all) {
+            if source.except_tables.contains(&id) {
+                continue;
+            }
+            if !is_known && is_helper(&id, &all) {
+                if self.helpers.insert(id.clone()) {
+                    tracing::info!(
+                        "the table {id} is left out, because it belongs to an online schema change; \
+                         FOR TABLES can name it"
+                    );
+                }
                 continue;
             }
 
@@ -78,12 +84,8 @@ impl Capture<'_> {
         }
     }
 
-    /// Removes the tables that were dropped long ago, and those that a crash has left half made.
+    /// Removes the tables that a crash has left half made.
     pub(super) fn forget_leftovers(&mut self) {
-        let limit = now() - DROPPED_RETENTION_MICROS;
-        self.tables
-            .retain(|_, table| table.dropped_micros.is_none_or(|it| it > limit));
-
         let known = BTreeSet::from_iter(self.tables.values().map(|it| &it.name));
         let unknown = self.writer.tables().keys().filter(|it| !known.contains(it));
         for name in Vec::from_iter(unknown.cloned()) {

@@ -73,6 +73,8 @@ pub(super) struct Read {
     after: Option<Key>,
     /// How far an earlier task has come, while the keys up to there are read again.
     known_until: Option<Key>,
+    /// The rows that are read after the sweep, because they have moved away from their chunks.
+    lost_keys: Vec<Vec<Option<String>>>,
     stage: Stage,
 }
 
@@ -179,6 +181,7 @@ impl Capture<'_> {
             snapshot: None,
             after: None,
             known_until: None,
+            lost_keys: Vec::new(),
             stage: Stage::Queued,
         })
     }
@@ -352,7 +355,8 @@ impl Capture<'_> {
             shape: table.shape.clone(),
             encoder: self.writer.tables()[&table.name].encoder(),
             partitions: read.partitions.clone(),
-            after: read.after.clone(),
+            keys: read.lost_keys.clone(),
+            after: read.after.clone().filter(|_| read.lost_keys.is_empty()),
             known_until: read.known_until.clone(),
             may_lock: table.failures >= MAX_FAILURES,
         }
@@ -449,7 +453,7 @@ impl Capture<'_> {
             read.after = read.known_until.take().or(read.after.take());
             self.context.status.lock().snapshot_rows += count;
         }
-        if chunk.end.is_some() {
+        if chunk.end.is_some() && read.lost_keys.is_empty() {
             read.after = chunk.end;
             table.failures = 0;
         }
@@ -469,6 +473,13 @@ impl Capture<'_> {
         {
             Sweep::Unfinished => {}
             Sweep::LacksRows => {
+                read.lost_keys = self.writer.table_mut(&table.name).take_lost_keys()?;
+                if !read.lost_keys.is_empty() && table.shape.relation.is_some() {
+                    read.must_see = self.transactions;
+                    read.stage = Stage::Queued;
+                    return Ok(());
+                }
+
                 tracing::info!("the table {id} is read once more, for large values of moved rows");
                 let found = take(&mut read.found);
                 let next = self.begin_read(id, Goal::Complete);

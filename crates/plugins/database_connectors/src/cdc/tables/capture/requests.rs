@@ -115,9 +115,7 @@ impl Capture<'_> {
         let mut awaited = BTreeSet::new();
         let mut unread = BTreeMap::new();
         for (id, table) in &mut self.tables {
-            let is_named = scope.tables.contains(&table.name);
-            let is_ignored = action == TableAction::Check && table.dropped_micros.is_some();
-            if is_named || scope.tables.is_empty() && !is_ignored {
+            if scope.tables.is_empty() || scope.tables.contains(&table.name) {
                 awaited.insert(id.clone());
                 if action != TableAction::Flush {
                     unread.insert(id.clone(), table.name.clone());
@@ -170,6 +168,10 @@ impl Capture<'_> {
                 self.tables.get(id).is_none_or(|it| it.error().is_some())
             };
             for (id, name) in request.unread.extract_if(.., has_ended) {
+                let is_dropped = self.tables.get(&id).is_some_and(|it| it.is_dropped());
+                if is_dropped && request.pending.request.table.is_none() {
+                    continue;
+                }
                 let mut found = TableComparison::new(name);
                 found.error = self.tables.get(&id).and_then(|it| it.error());
                 request.found.insert(id, found);

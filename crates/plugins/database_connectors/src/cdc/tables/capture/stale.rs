@@ -11,7 +11,7 @@ use super::{
     within, write_failure,
 };
 use crate::cdc::{
-    database::{OpenWriter, now},
+    database::OpenWriter,
     names::TableId,
     shape::Shape,
     watermark::{Commits, Watermark},
@@ -218,7 +218,6 @@ impl Capture<'_> {
         let error = format!(
             "the table {id} is gone from the database; to forget it, run: REFRESH TABLE {name};"
         );
-        self.table(id).dropped_micros = Some(now());
         self.stop(id, None, error).await
     }
 

@@ -4,7 +4,7 @@ use super::{
     reads::{Progress, Read},
     stale::Preparation,
 };
-use crate::cdc::{database::now, names::TableId, shape::Shape, tables::choice::TableChoice};
+use crate::cdc::{names::TableId, shape::Shape, tables::choice::TableChoice};
 use connect_api::{
     Error, Result,
     managed::{TablePhase, TableStatus},
@@ -37,8 +37,6 @@ pub(super) struct Followed {
     /// Whether it has stopped because the statement's choice does not fit it.
     pub(super) is_misfit: bool,
     pub(super) progress: Option<Progress>,
-    /// When it was found to be gone from the database.
-    pub(super) dropped_micros: Option<i64>,
     /// The ids of its columns before each migration that the log may not have reached yet.
     #[serde(skip)]
     pub(super) earlier_layouts: Vec<Vec<u32>>,
@@ -68,7 +66,9 @@ pub(super) enum Phase {
     /// Its changes are skipped, and it must be read again.
     #[default]
     Stale,
-    /// It is held, and gets both its changes and chunks.
+    /// It is held, and gets both its changes and chunks. It is stored as a stale table with a
+    /// progress, which an earlier release can read too.
+    #[serde(rename(serialize = "stale"))]
     Copying,
     Following,
     /// It is tried again when its shape has another [`fingerprint`].
@@ -96,8 +96,9 @@ impl Followed {
                 .tables()
                 .get(&table.name)
                 .is_some_and(|it| match table.phase {
-                    Phase::Stale => false,
-                    Phase::Copying => table.progress.is_some() && writer.is_resumable(it),
+                    Phase::Stale | Phase::Copying => {
+                        table.progress.is_some() && writer.is_resumable(it)
+                    }
                     Phase::Following | Phase::Stopped { .. } => !writer.is_ahead(it),
                 });
             if !can_go_on {
@@ -105,11 +106,6 @@ impl Followed {
                 continue;
             }
 
-            // Earlier releases have not noted the time.
-            if matches!(table.phase, Phase::Stopped { fingerprint: known, .. } if known == fingerprint(None))
-            {
-                table.dropped_micros.get_or_insert_with(now);
-            }
             table.set_filter(writer).map_err(unreadable)?;
             table.store(writer);
         }
@@ -118,6 +114,11 @@ impl Followed {
 
     pub(super) fn takes_changes(&self) -> bool {
         matches!(self.phase, Phase::Copying | Phase::Following)
+    }
+
+    /// Whether it has stopped only because it is gone from the database.
+    pub(super) fn is_dropped(&self) -> bool {
+        matches!(self.phase, Phase::Stopped { fingerprint: known, .. } if known == fingerprint(None))
     }
 
     pub(super) fn is_stale(&self) -> bool {
@@ -141,7 +142,6 @@ impl Followed {
         self.preparation = None;
         self.read = None;
         self.progress = None;
-        self.dropped_micros = None;
         self.is_misfit = false;
     }
 
@@ -239,7 +239,7 @@ impl Followed {
         writer.set_origin(&self.name, serde_json::json!(self));
         let table = writer.table_mut(&self.name);
         table.set_error(self.error());
-        table.set_dropped(self.dropped_micros.is_some());
+        table.set_dropped(self.is_dropped());
         table.set_warning(self.warning());
         if self.doubt.is_some() {
             table.keep_copy();
