@@ -1,16 +1,25 @@
 //! Pure: the connector behind `CREATE SOURCE ... FROM POSTGRES | MYSQL`.
 use super::options::{Options, invalid};
+use crate::catalog::{connectors::ManagedConnector, relation::Relation};
 use connect_api::config_def::Settings;
 use query::{
-    Result,
+    Error, Result, SqlState,
     definition::{CreateDatabaseSource, DatabaseSystem},
+};
+use table::{
+    Collation,
+    source::{CHOICE_SETTING, choice::Choice, choice_from_setting, choice_to_setting},
 };
 
 const REPLICA_IDENTITY: &str = "mainstem.source.replica.identity";
 
 pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<Settings> {
     let mut options = Options::new(&create.options)?;
-    let mut optional = vec![("user", "database.user"), ("password", "database.password")];
+    let mut optional = vec![
+        ("user", "database.user"),
+        ("password", "database.password"),
+        ("connections", "mainstem.source.connections"),
+    ];
     let class = match create.system {
         DatabaseSystem::Postgres => {
             optional.push(("publication", "mainstem.source.publication"));
@@ -32,16 +41,7 @@ pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<
         known.push(option);
     }
 
-    if !create.tables.is_empty() {
-        let names = create.tables.iter().map(|table| match &table.schema {
-            Some(schema) => format!("{schema}.{}", table.name),
-            None => table.name.clone(),
-        });
-        own.push((
-            "mainstem.source.tables",
-            serde_json::Value::from_iter(names).to_string(),
-        ));
-    }
+    own.extend(choice_to_setting(&create.choice).map(|it| (CHOICE_SETTING, it)));
 
     let mut settings = options.finish(&known)?;
     settings.extend(own.into_iter().map(|(key, value)| (key.to_owned(), value)));
@@ -58,6 +58,52 @@ pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<
     }
     check_replica_identity(&settings)?;
     Ok(settings)
+}
+
+/// Returns what a source takes from its database.
+pub(crate) fn choice_of(source: &ManagedConnector) -> Result<Choice> {
+    choice_from_setting(source.settings.get(CHOICE_SETTING).map(String::as_str)).map_err(|error| {
+        let message = format!(
+            "a later release has chosen the tables of {}: {error}",
+            source.name
+        );
+        Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+    })
+}
+
+/// Names the columns in a table's `WHERE` in which its database takes different texts for equal.
+pub(crate) fn condition_warnings(choice: &Choice, relation: &Relation) -> Vec<String> {
+    let Some(table) = relation.stored() else {
+        return Vec::new();
+    };
+    let mut compared = Vec::new();
+    for chosen in &choice.tables {
+        let name = &chosen.name.name;
+        let long_name = chosen.name.schema.as_ref().map(|it| format!("{it}_{name}"));
+        if *name == relation.name || long_name.as_ref() == Some(&relation.name) {
+            compared.extend(chosen.condition.iter().flat_map(|it| it.columns()));
+        }
+    }
+
+    let mut warnings = Vec::new();
+    for column in &table.versions.current().columns {
+        let collation = table
+            .captured
+            .as_ref()
+            .and_then(|it| it.collations.get(&column.id));
+        if let Some(Collation::OtherEquality(collation)) = collation
+            && compared
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(&column.name))
+        {
+            warnings.push(format!(
+                "the source's WHERE compares {}.{} by its bytes, and not as {collation} does; list \
+                 each spelling with IN",
+                relation.name, column.name
+            ));
+        }
+    }
+    warnings
 }
 
 fn check_replica_identity(settings: &Settings) -> Result<()> {

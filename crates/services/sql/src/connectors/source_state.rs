@@ -32,6 +32,8 @@ pub(super) struct Journal {
     pub(super) directory: Directory,
     /// The tables of its last moment, by their names.
     pub(super) tables: BTreeMap<String, StoredTable>,
+    /// The offset of the next command when the catalog was found to have just these tables.
+    pub(super) matched_at: Option<i64>,
 }
 
 pub(crate) struct Rebuild {
@@ -63,6 +65,7 @@ impl Journal {
                     }),
                     captured: Some(Captured {
                         error: state.error.clone(),
+                        is_dropped: state.is_dropped,
                         collations: self.directory.collations(&state.name),
                     }),
                 };

@@ -79,18 +79,18 @@ pub(super) fn release_changed(client: &Client, changes: &[ConnectorChange]) -> R
     Ok(())
 }
 
-/// Passes on the settings of replaced sinks of events. Their command must be written, because no
-/// event can be taken back from a target that a failed statement has named.
+/// Passes on the settings of altered sources, and of replaced sinks of events. Their command must
+/// be written, because a failed statement could not take back a deleted topic or a sent event.
 pub(super) fn update_replaced(client: &Client, changes: &[ConnectorChange]) -> Result<()> {
     for change in changes {
         if let (Some(old), Some(new)) = (&change.before, &change.after)
-            && new.delivers_events()
+            && !new.delivers_tables()
             && new.settings != old.settings
         {
             update(client, new).inspect_err(|_| {
                 client.warn(format!(
-                    "{0} is replaced, but its connector has the old settings until REFRESH SINK {0}",
-                    new.full_name()
+                    "{0} is replaced, but its connector has the old settings until REFRESH {1} {0}",
+                    new.full_name(), new.noun().to_uppercase()
                 ));
             })?;
         }
