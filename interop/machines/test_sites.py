@@ -183,6 +183,9 @@ def test_two_machines_take_over_and_the_third_joins_later(tmp_path, hosts):
     standby = install(hosts, admin, "standby")
     admin.wait_until_healthy()
     admin.run("produce", "events", "kept")
+    # With less, the audit trail could wait for the missing machine, and all points with it.
+    audit = admin.run("config", "describe", "topic", "__mainstem-audit")
+    assert re.search(r"min.insync.replicas +2", audit), audit
     admin.wait_for_standby()
 
     standby[0].cut_power()

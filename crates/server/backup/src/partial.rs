@@ -13,9 +13,9 @@ const NO_BROKER: i32 = -1;
 const MAX_NAMED: usize = 10;
 
 /// Whether no point may do without a topic. Transactions and offsets of all topics depend on the
-/// internal ones.
+/// internal ones, apart from the audit trail.
 pub fn is_required_topic(name: &str) -> bool {
-    name.starts_with("__")
+    name.starts_with("__") && name != "__mainstem-audit"
 }
 
 impl Point {

@@ -170,7 +170,7 @@ fn template(topic: &str, config: &ServerConfig) -> Option<TopicTemplate> {
         telemetry::audit::TOPIC => TopicTemplate {
             partitions: 1,
             replication_factor_key: "offsets.topic.replication.factor",
-            min_insync_replicas: Some(1),
+            min_insync_replicas: Some(audit_min_in_sync(config)),
             segment_bytes: number("offsets.topic.segment.bytes"),
             others: &[
                 ("cleanup.policy", "delete"),
@@ -182,6 +182,16 @@ fn template(topic: &str, config: &ServerConfig) -> Option<TopicTemplate> {
         _ => return None,
     };
     Some(template)
+}
+
+/// The audit trail should be writable as long as any replica runs. But then only one replica stays
+/// eligible after a power cut or a takeover, which a cluster that flushes must survive with two.
+fn audit_min_in_sync(config: &ServerConfig) -> i64 {
+    let durability = config.properties.get("mainstem.durability");
+    if durability.is_none_or(|it| it != "flush") && config.backup().mainstem_site.is_none() {
+        return 1;
+    }
+    config.number("min.insync.replicas").unwrap_or(1).min(2)
 }
 
 #[cfg(test)]
