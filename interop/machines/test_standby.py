@@ -209,6 +209,13 @@ def test_mistakes_change_nothing(sites):
     sites.wait_for_standby()
     with pytest.raises(CommandError, match="still runs"):
         sites.take_over("standby", "--override", NO_POINTS)
+
+    kill(sites.processes["standby"])
+    with pytest.raises(CommandError, match="only 0 of 1 controllers"):
+        sites.take_over("standby", "--planned")
+    other = Sites(sites.home / "other")
+    with pytest.raises(CommandError, match="has the restore points of cluster"):
+        other.take_over("standby", f"--override=mainstem.backup.url=file://{sites.bucket}")
     assert not (sites.bucket / "backup/owners").exists()
 
     for site, reason in [("standby", "no takeover explains"), ("moon", "one of the names")]:

@@ -10,6 +10,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// The name of a restore that a standby has made is this, and a number.
+pub(crate) const TAKEOVER_PREFIX: &str = "takeover-";
 pub(crate) const FILE: &str = "mainstem-restore";
 /// The content of the file while a restore runs. The finished restore replaces it with its plan,
 /// which is the options of `mainstem restore`.
@@ -75,6 +77,13 @@ pub fn check_plan(
     };
     let own = folders(config).iter().find_map(|folder| read(fs, folder));
 
+    // After a takeover, an empty node starts only when all partitions have had leaders. Its own
+    // metadata may not have come that far yet.
+    let joins_takeover = config.backup().mainstem_site.is_some()
+        && image
+            .restore()
+            .is_some_and(|restore| restore.name.starts_with(TAKEOVER_PREFIX));
+
     match (own, image.restore().map(|restore| restore.plan)) {
         (Some(own), Some(plan)) if own != plan => Err(format!(
             "it was restored with `{own}`, and the cluster with `{plan}`; empty it, and run \
@@ -85,7 +94,7 @@ pub fn check_plan(
             "it was restored with `{own}`, and the controllers were not; check their addresses, \
              and run `mainstem restore` on every node of the new cluster"
         )),
-        (None, Some(plan)) if has_waiting_partitions() => Err(format!(
+        (None, Some(plan)) if !joins_takeover && has_waiting_partitions() => Err(format!(
             "the cluster expects restored partitions there; empty it, and run `mainstem restore` \
              with `{plan}`"
         )),

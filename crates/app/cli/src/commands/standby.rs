@@ -68,13 +68,18 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
 
 async fn status(config: &ServerConfig) -> Result<Vec<NodeRow>, Failure> {
     let sites = open(config)?;
-    let active = sites.ownership().await?.site;
+    let ownership = sites.ownership().await?;
+    let active = ownership.site.clone();
     let newest = sites.repository.point_at(None).await?;
     let nodes = [sites.brokers_of(&newest).await?, controllers(config)].concat();
     note!(
         "the site `{active}` is active, and the bucket ends with {}",
         describe(&newest)
     );
+
+    if newest.owner != ownership.owner() {
+        note!("warning: it has made no restore point since it took over, so it may not serve");
+    }
 
     let mut rows = Vec::new();
     for site in sites.all.iter().filter(|site| **site != active) {

@@ -66,6 +66,9 @@ impl<'a> SiteNode<'a> {
                 Ok(Outcome::Active(ownership)) => return Ok(ownership),
                 Ok(Outcome::Misconfigured(error)) => return Err(error),
                 Ok(Outcome::Standby) => None,
+                Err(error @ Error::Damaged(..)) => Some(format!(
+                    "{error}; after `mainstem backup verify`, the active site uploads it again"
+                )),
                 Err(error) => {
                     // Opening the logs again recovers them, and frees the space of deleted ones.
                     if matches!(error, Error::Storage(_)) {
@@ -95,11 +98,11 @@ impl<'a> SiteNode<'a> {
         if disk == Disk::Unused {
             repository.store.prepare().await?;
         }
-        if let Some(id) = disk::cluster_id(fs, self.config).filter(|_| follower.is_none()) {
-            match repository.check_cluster(&id).await {
+        if follower.is_none() {
+            match self.sites.check_cluster(self.host, self.config).await {
                 Err(error @ Error::Refused(_)) => return Ok(Outcome::Misconfigured(error)),
                 checked => checked?,
-            };
+            }
         }
 
         let ownership = self.sites.ownership().await?;

@@ -30,7 +30,8 @@ pub struct NodeReport {
 impl NodeReport {
     /// Returns how far its data is behind.
     pub fn delay(&self, now_ms: i64) -> Option<Duration> {
-        self.point_ms.map(|point_ms| elapsed(point_ms, now_ms))
+        let point_ms = self.point_ms.filter(|_| self.takeover.is_none())?;
+        Some(elapsed(point_ms, now_ms))
     }
 
     /// Says why the node could not take over now.

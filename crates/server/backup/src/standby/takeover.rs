@@ -1,5 +1,6 @@
 //! Which site is active, and how another one becomes that.
-use crate::{Error, OWNER_CHECK_INTERVAL, Point, Repository};
+use super::disk;
+use crate::{Error, OWNER_CHECK_INTERVAL, Point, Repository, marker::TAKEOVER_PREFIX};
 use config::ServerConfig;
 use host::Host;
 use metadata::MAIN_TIMELINE;
@@ -41,7 +42,7 @@ impl Ownership {
 
 /// The name has no site, so that only one of two simultaneous takeovers can record its own.
 fn takeover_name(number: usize) -> String {
-    format!("takeover-{number}")
+    format!("{TAKEOVER_PREFIX}{number}")
 }
 
 impl Sites {
@@ -76,6 +77,22 @@ impl Sites {
             site: recorded.unwrap_or_else(|| self.all[0].clone()),
             owners,
         })
+    }
+
+    /// Refuses the bucket if the log directories are on this machine, and are another cluster's.
+    pub async fn check_cluster(&self, host: &Host, config: &ServerConfig) -> Result<(), Error> {
+        if let Some(id) = disk::cluster_id(&*host.files, config) {
+            self.repository.check_cluster(&id).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns when a broker has last stamped the bucket, which it does for each attempt at a
+    /// point. The time is in milliseconds since 1970.
+    pub async fn last_stamp_ms(&self) -> Result<i64, Error> {
+        let folder = format!("backup/custody/{MAIN_TIMELINE}");
+        let stamps = self.repository.store.list(&folder).await?;
+        Ok(stamps.iter().map(|it| it.modified_ms).max().unwrap_or(0))
     }
 
     /// Makes this site the active one. The nodes of both sites do the rest by themselves.

@@ -11,13 +11,15 @@ use backup::{
 };
 use clap::Args;
 use config::ServerConfig;
-use host::clock::now_ms;
+use host::{Host, clock::now_ms};
 use std::{collections::BTreeSet, convert::Infallible, time::Duration};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A site counts as lost when its next point is overdue by this much.
 const MAX_LATENESS: Duration = Duration::from_secs(6);
+/// How long the command waits for the next report of a node.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the command waits for the points of a site that should run.
 const POINT_TIMEOUT: Duration = Duration::from_secs(180);
 
@@ -42,6 +44,7 @@ pub(crate) struct Arguments {
 pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
     let config = arguments.server.settings()?;
     let sites = open(&config)?;
+    sites.check_cluster(&Host::default(), &config).await?;
     let own = &sites.own;
     let mut ownership = sites.ownership().await?;
     let newest = sites.repository.point_at(None).await?;
@@ -49,7 +52,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
     let nodes = [sites.brokers_of(&newest).await?, controllers.clone()].concat();
 
     if ownership.site != *own {
-        check_nodes(own, &sites.reports(own, &nodes).await?, &controllers)?;
+        check_nodes(own, &fresh_reports(&sites, &nodes).await?, &controllers)?;
         let interval = config.backup().mainstem_backup_interval_ms;
         if arguments.planned {
             wait_for_last_writes(&sites, &newest, interval).await?;
@@ -91,12 +94,36 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
     output::say(&format!("the site `{own}` is active"))
 }
 
+/// Waits for a new report of each node, because one that has just died still has a recent one.
+async fn fresh_reports(sites: &Sites, nodes: &[i32]) -> Result<SiteReport, Failure> {
+    let earlier = sites.reports(&sites.own, nodes).await?;
+    let deadline = Instant::now() + REPORT_TIMEOUT;
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let mut reports = sites.reports(&sites.own, nodes).await?;
+
+        let mut is_any_silent = false;
+        for (node, report) in &mut reports {
+            if report.written_ms == earlier[node].written_ms && report.obstacle(now_ms()).is_none()
+            {
+                report.failure = Some("it has stopped reporting".to_owned());
+                is_any_silent = true;
+            }
+        }
+        if !is_any_silent || Instant::now() >= deadline {
+            return Ok(reports);
+        }
+    }
+}
+
 /// Refuses to fence the old site for one that could not start.
 fn check_nodes(site: &str, reports: &SiteReport, controllers: &[i32]) -> Result<(), Failure> {
     let mut ready = 0;
     for (node, report) in reports {
         match report.obstacle(now_ms()) {
-            Some(obstacle) => note!("warning: node {node} {obstacle}"),
+            Some(obstacle) => {
+                note!("warning: node {node} {obstacle}; some partitions may have to wait for it")
+            }
             None => ready += usize::from(controllers.contains(node)),
         }
     }
@@ -113,19 +140,23 @@ fn check_nodes(site: &str, reports: &SiteReport, controllers: &[i32]) -> Result<
     ))
 }
 
-/// Refuses to drop the writes of a site that still makes points.
+/// Refuses to drop the writes of a site that still makes points, or tries to.
 async fn check_is_lost(sites: &Sites, newest: &Point, interval: Duration) -> Result<(), Failure> {
-    let age = Duration::from_millis((now_ms() - newest.time_ms).try_into().unwrap_or(0));
-    let until_overdue = (interval + MAX_LATENESS).saturating_sub(age);
+    let stamp_ms = sites.last_stamp_ms().await?;
+    let silence_ms = now_ms() - newest.time_ms.max(stamp_ms);
+    let silence = Duration::from_millis(silence_ms.try_into().unwrap_or(0));
+    let until_overdue = (interval + MAX_LATENESS).saturating_sub(silence);
 
-    match wait_for_point(sites, until_overdue, |it| it.number > newest.number).await {
-        None => Ok(()),
-        Some(_) => Err(Failure::new(
-            Exit::Usage,
-            "the active site still runs, so nothing was changed",
-        )
-        .next_step("stop the programs that write to it, and add --planned")),
-    }
+    let next = wait_for_point(sites, until_overdue, |it| it.number > newest.number).await;
+    let next_step = if next.is_some() {
+        "stop the programs that write to it, and add --planned"
+    } else if sites.last_stamp_ms().await? > stamp_ms {
+        "it makes no restore points; run `mainstem doctor` there, or stop its nodes"
+    } else {
+        return Ok(());
+    };
+    let what = "the active site still runs, so nothing was changed";
+    Err(Failure::new(Exit::Usage, what).next_step(next_step))
 }
 
 async fn wait_for_last_writes(
@@ -133,7 +164,7 @@ async fn wait_for_last_writes(
     newest: &Point,
     interval: Duration,
 ) -> Result<(), Failure> {
-    note!("waiting for a restore point of the active site");
+    note!("waiting for a restore point of the active site; `mainstem doctor` explains a delay");
 
     // The next point may have begun before this command.
     let limit = interval.saturating_mul(2) + POINT_TIMEOUT;
