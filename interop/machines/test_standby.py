@@ -117,6 +117,25 @@ def test_the_standby_takes_over_and_the_old_site_follows(sites):
     assert list(sites.home.glob("prod/node-1/data/mainstem-replaced/*/events-0/*.log"))
 
 
+def test_an_emptied_bucket_learns_the_active_site_again(sites):
+    sites.start_both(ONLY_BROKER)
+    sites.run("produce", "events", "first")
+    sites.wait_for_standby()
+    sites.switch_to("standby", "--planned")
+    assert sites.processes["primary"].wait(180) == 1
+
+    (sites.bucket / "backup").rename(sites.home / "lost")
+    until("the owner", lambda: list(sites.bucket.glob("backup/owners/main/*takeover-1")))
+
+    sites.start("standby", ONLY_BROKER)
+    sites.start("primary", ONLY_BROKER)
+    sites.wait_for_log("standby", "Kafka Server started")
+    sites.run("produce", "events", "last")
+    sites.wait_for_standby()
+    sites.switch_to("primary", "--planned")
+    assert sites.values("events") == ["first", "last"]
+
+
 def test_sources_and_sinks_that_were_ahead_of_the_point_go_on(sites, database):
     def wait_for_report(query, total):
         until(query, lambda: database.run(query, "report") == [(total,)], ignoring=(psycopg.Error,))

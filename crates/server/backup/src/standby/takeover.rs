@@ -104,6 +104,22 @@ impl Sites {
         self.ownership().await
     }
 
+    /// Writes the owners that a running node knows again, if the bucket has lost them.
+    pub async fn repair(&self, known: &Ownership, found: &Ownership) -> Result<(), Error> {
+        if found.owners.len() >= known.owners.len() {
+            return Ok(());
+        }
+
+        // The last owner goes first, so that no node takes an earlier one for the present one.
+        self.repository
+            .record_site(known.owner(), &known.site)
+            .await?;
+        for (number, name) in known.owners.iter().enumerate().rev() {
+            self.repository.add_owner(number, name).await?;
+        }
+        Ok(())
+    }
+
     /// Returns the point of a takeover. Whoever asks first chooses it.
     pub async fn point_of(&self, takeover: &Ownership) -> Result<Point, Error> {
         let repository = &self.repository;

@@ -12,6 +12,8 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// The site of this node, which has a standby or is one.
 pub(super) struct Site {
     host: Host,
@@ -79,7 +81,11 @@ impl Site {
                     return Failure::new(Exit::Other, what)
                         .next_step("start it again, and it becomes a standby");
                 }
-                outcome => _ = self.has_lease.send_replace(outcome.is_ok()),
+                Ok(found) => {
+                    self.has_lease.send_replace(true);
+                    self.repair_bucket(&found).await;
+                }
+                Err(_) => _ = self.has_lease.send_replace(false),
             }
         }
     }
@@ -90,9 +96,17 @@ impl Site {
         !found.owner().is_empty() && own.as_ref().map(Ownership::owner) != Some(found.owner())
     }
 
+    /// Without its owners, the bucket would name the first site, and this node could not restart.
+    async fn repair_bucket(&self, found: &Ownership) {
+        let Some(own) = self.ownership.borrow().clone() else {
+            return;
+        };
+        // The next look tries again, and the broker logs an outage.
+        let _ = timeout(REQUEST_TIMEOUT, self.sites.repair(&own, found)).await;
+    }
+
     /// Asks until the bucket responds. The broker logs an outage.
     async fn next_ownership(&self) -> Ownership {
-        const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
         loop {
             sleep(OWNER_CHECK_INTERVAL).await;
             if let Ok(Ok(found)) = timeout(REQUEST_TIMEOUT, self.sites.ownership()).await {
