@@ -153,6 +153,7 @@ pub(super) fn of_broker(
                 ("mainstem.sites", &format!("{PRIMARY},{STANDBY}")),
                 ("mainstem.site", site),
                 ("mainstem.backup.interval.ms", "2000"),
+                ("mainstem.backup.max.hold.ms", "250"),
                 ("mainstem.backup.thinning.ms", "900000"),
             ]),
         ));
