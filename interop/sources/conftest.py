@@ -36,6 +36,10 @@ def mysql_server() -> Iterator[Mysql]:
     if "MAINSTEM_TEST_MYSQLD" not in os.environ:
         pytest.skip("MySQL is not installed")
     server = Mysql(os.environ["MAINSTEM_TEST_MYSQLD"])
+    # Newer versions have GTIDs by default, and a source must not need them.
+    if server.run("SELECT @@gtid_mode") == [("ON",)]:
+        for mode in ("ON_PERMISSIVE", "OFF_PERMISSIVE", "OFF"):
+            server.run(f"SET GLOBAL gtid_mode = {mode}")
     server.run(
         "CREATE USER ada; GRANT SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO ada"
     )

@@ -66,6 +66,19 @@ def test_a_column_stays_out_when_a_copy_with_another_name_is_swapped_in(source):
     assert_nothing_leaks(source)
 
 
+@pytest.mark.parametrize("choice", ["EXCEPT TABLES (logins)", "EXCEPT COLUMNS (logins.hash)"])
+def test_a_detached_partition_stays_out(pg, choice):
+    pg.run("""CREATE TABLE names (name text PRIMARY KEY); INSERT INTO names VALUES ('Ada');
+        CREATE TABLE logins (id int PRIMARY KEY, hash text) PARTITION BY LIST (id);
+        CREATE TABLE past PARTITION OF logins DEFAULT; INSERT INTO logins VALUES (1, 'SECRET')""")
+    pg.platform.run(f"{pg.statement()} {choice}")
+    pg.run("ALTER TABLE logins DETACH PARTITION past")
+    assert_nothing_leaks(pg)
+
+    pg.run("ALTER TABLE logins RENAME TO visits")
+    assert "with its new name" in pg.platform.error(f"ALTER SOURCE {pg.name} DROP TABLE names")
+
+
 def test_rows_enter_and_leave_a_condition(source):
     condition = "region NOT IN ('us', '${env:HOME}') AND (total >= 10 OR total IS NULL)"
     source.run(SHOP)

@@ -203,6 +203,20 @@ impl Shape {
         self.columns.iter().filter(|it| !it.is_left_out)
     }
 
+    /// Adds the collations that an earlier release has not stored. Returns whether there were any.
+    pub(super) fn take_collations(&mut self, found: &Self) -> bool {
+        let mut has_changed = false;
+        for (own, other) in self.columns.iter_mut().zip(&found.columns) {
+            let is_same = (&own.identity, &own.details, &own.labels)
+                == (&other.identity, &other.details, &other.labels);
+            if is_same && !own.is_left_out && own.collation.is_none() && other.collation.is_some() {
+                own.collation.clone_from(&other.collation);
+                has_changed = true;
+            }
+        }
+        has_changed
+    }
+
     pub(super) fn has_names_of(&self, other: &Self) -> bool {
         self.columns
             .iter()

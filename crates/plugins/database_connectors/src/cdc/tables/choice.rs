@@ -15,6 +15,9 @@ use table::{
     },
 };
 
+pub(super) const RENAME_ADVICE: &str = "if it was renamed, give ALTER SOURCE the whole choice with its new name, because what \
+     EXCEPT no longer names is copied";
+
 /// What the statement says about one table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -28,7 +31,7 @@ pub(super) struct TableChoice {
 /// Why a choice does not fit its table. The text follows the table's name.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Misfit {
-    #[error("has no column {0}")]
+    #[error("has no column {0}; {advice}", advice = RENAME_ADVICE)]
     UnknownColumn(String),
     #[error("needs the column {0}, which is a part of its key")]
     KeyColumn(String),
@@ -217,20 +220,22 @@ enum Place {
 impl Exceptions {
     /// Takes note of all tables in the catalog.
     pub(super) fn update(&mut self, source: &Source, shapes: &[Shape]) {
+        let present = BTreeSet::from_iter(shapes.iter().flat_map(oids));
         self.traces.retain(|trace| {
             let may_exist = match trace.place {
-                Place::Oid(oid) => shapes.iter().any(|it| it.oid() == Some(oid)),
+                Place::Oid(oid) => present.contains(&oid),
                 Place::Name(_) => true,
             };
             may_exist && source.has_exception(&trace.named())
         });
 
-        for shape in shapes.iter().filter(|it| source.has_exception(&it.id())) {
-            self.traces.extend(
-                shape
-                    .oid()
-                    .map(|oid| Trace::new(&shape.id(), Place::Oid(oid))),
-            );
+        for shape in shapes {
+            let own = Some(shape.id()).filter(|it| source.has_exception(it));
+            if let Some(named) = own.or_else(|| self.earlier_name(source, shape)) {
+                for oid in oids(shape) {
+                    self.traces.insert(Trace::new(&named, Place::Oid(oid)));
+                }
+            }
         }
     }
 
@@ -277,6 +282,12 @@ impl Trace {
     fn named(&self) -> TableId {
         TableId::new(&self.named[0], &self.named[1])
     }
+}
+
+/// Returns the object ids of a table and its partitions, each of which can become a table.
+fn oids(shape: &Shape) -> Vec<u32> {
+    let members = shape.relation.iter().flat_map(|it| &it.members);
+    members.copied().chain(shape.oid()).collect()
 }
 
 /// Whether pt-online-schema-change, gh-ost or pg_repack has made a table to rebuild another one.

@@ -2,7 +2,7 @@
 
 use super::{
     Source, URL,
-    choice::TableChoice,
+    choice::{RENAME_ADVICE, TableChoice},
     settings::{self, TABLES},
     task::{open_writer, write_failure},
 };
@@ -76,7 +76,8 @@ impl SourceConnector {
                     Some(format!("EXCEPT names the table {id}, which is not chosen"))
                 }
                 None => Some(format!(
-                    "the database has no table {id}; views and single partitions do not count"
+                    "the database has no table {id}; views and single partitions do not count; \
+                     {RENAME_ADVICE}"
                 )),
             };
             findings.extend(problem.map(|it| Finding::new(TABLES, it)));

@@ -54,8 +54,8 @@ impl Capture<'_> {
             match self.exceptions.earlier_name(source, &shape) {
                 None => chosen.push(shape),
                 Some(earlier) => settings.report.warn(format!(
-                    "the table {id} is left out, because EXCEPT names it as {earlier}; use its new \
-                     name in ALTER SOURCE"
+                    "the table {id} is left out, because it was {earlier} or a partition of that, \
+                     which EXCEPT names; name it in ALTER SOURCE"
                 )),
             }
         }

@@ -57,6 +57,14 @@ impl Capture<'_> {
                 Phase::Following | Phase::Copying if table.shape.relation.is_some() => {
                     followed.push(id.clone())
                 }
+                Phase::Following | Phase::Copying => {
+                    if shapes
+                        .get(id)
+                        .is_some_and(|it| table.shape.take_collations(it))
+                    {
+                        table.store(&mut self.writer);
+                    }
+                }
                 _ => {}
             }
         }
