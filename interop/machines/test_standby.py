@@ -123,12 +123,13 @@ def test_an_emptied_bucket_learns_the_active_site_again(sites):
     sites.wait_for_standby()
     sites.switch_to("standby", "--planned")
     assert sites.processes["primary"].wait(180) == 1
+    sites.start("primary", ONLY_BROKER)
+    sites.wait_for_standby()
 
     (sites.bucket / "backup").rename(sites.home / "lost")
     until("the owner", lambda: list(sites.bucket.glob("backup/owners/main/*takeover-1")))
 
     sites.start("standby", ONLY_BROKER)
-    sites.start("primary", ONLY_BROKER)
     sites.wait_for_log("standby", "Kafka Server started")
     sites.run("produce", "events", "last")
     sites.wait_for_standby()

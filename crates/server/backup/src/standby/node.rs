@@ -108,6 +108,9 @@ impl<'a> SiteNode<'a> {
         let ownership = self.sites.ownership().await?;
         let active = &ownership.site;
         match duty::decide(&disk, &self.sites.own, &ownership) {
+            // A standby becomes active only with an owner. So the bucket was emptied, and the
+            // active site is about to repair it.
+            Duty::Serve if follower.is_some() && ownership.owners.is_empty() => {}
             Duty::Serve => {
                 follower.take().map(Follower::close).transpose()?;
                 return Ok(Outcome::Active(ownership));

@@ -129,11 +129,19 @@ impl Sites {
         if chosen().await?.is_none() {
             // The old site can finish a point for this long.
             tokio::time::sleep(OWNER_CHECK_INTERVAL).await;
-            let newest = repository.point_at(None).await?.number.to_string();
+            let newest = repository.point_at(None).await?;
+            if newest.owner == takeover.owner() && chosen().await?.is_none() {
+                return Err(Error::Refused(
+                    "the site is active, but the bucket has lost the point of its takeover"
+                        .to_owned(),
+                ));
+            }
 
             // The inner error says that somebody else has chosen another one.
             let store = &repository.store;
-            let _ = store.create_or_confirm(&key, newest.into()).await?;
+            let _ = store
+                .create_or_confirm(&key, newest.number.to_string().into())
+                .await?;
         }
 
         let number = chosen().await?.and_then(|text| text.parse().ok());

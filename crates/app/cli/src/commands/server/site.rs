@@ -9,7 +9,7 @@ use host::Host;
 use std::{future::pending, time::Duration};
 use tokio::{
     sync::watch,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -71,8 +71,9 @@ impl Site {
         let _ = self.ownership.subscribe().wait_for(Option::is_some).await;
         let lease = self.config.backup().mainstem_site_lease_ms;
 
+        let mut expiry = Instant::now() + lease;
         loop {
-            match timeout(lease, self.next_ownership()).await {
+            match timeout_at(expiry, self.next_ownership()).await {
                 Ok(found) if self.is_replaced_by(&found) => {
                     let what = format!(
                         "the site `{}` has taken over, so this node stops at once",
@@ -83,9 +84,13 @@ impl Site {
                 }
                 Ok(found) => {
                     self.has_lease.send_replace(true);
-                    self.repair_bucket(&found).await;
+                    expiry = Instant::now() + lease;
+                    self.repair_bucket(&found, expiry).await;
                 }
-                Err(_) => _ = self.has_lease.send_replace(false),
+                Err(_) => {
+                    self.has_lease.send_replace(false);
+                    expiry = Instant::now() + lease;
+                }
             }
         }
     }
@@ -97,12 +102,12 @@ impl Site {
     }
 
     /// Without its owners, the bucket would name the first site, and this node could not restart.
-    async fn repair_bucket(&self, found: &Ownership) {
+    async fn repair_bucket(&self, found: &Ownership, deadline: Instant) {
         let Some(own) = self.ownership.borrow().clone() else {
             return;
         };
         // The next look tries again, and the broker logs an outage.
-        let _ = timeout(REQUEST_TIMEOUT, self.sites.repair(&own, found)).await;
+        let _ = timeout_at(deadline, self.sites.repair(&own, found)).await;
     }
 
     /// Asks until the bucket responds. The broker logs an outage.
