@@ -644,7 +644,13 @@ impl Cluster {
     }
 
     fn settle(&mut self) {
-        for _ in 0..1000 {
+        // An election by the logs first waits for the reports.
+        let rounds = if self.controller.logs == Logs::Unreported {
+            500
+        } else {
+            1000
+        };
+        for _ in 0..rounds {
             self.round_without_faults(None);
             self.check();
             if self.is_settled() {
