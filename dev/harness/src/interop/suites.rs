@@ -984,6 +984,8 @@ const SUITES: &[Suite] = &[
             Need::FileJudges,
             Need::Iceberg,
             Need::WebhookLibraries,
+            Need::Databases,
+            Need::Openssl,
         ],
         minutes: 30,
         placement: Placement::Shared,
