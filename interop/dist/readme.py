@@ -19,7 +19,7 @@ sys.path.append(str(ROOT / "interop/python"))
 from suitekit.processes import run
 from suitekit.waiting import eventually
 
-READING_COMMANDS = ("mainstem sql -e", "mainstem consume")
+READING_COMMANDS = ("mainstem sql -e 'SELECT", "mainstem consume slow")
 
 
 def type_commands(folder: Path, variables: dict[str, str]) -> None:

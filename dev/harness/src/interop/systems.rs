@@ -125,7 +125,7 @@ fn five_minutes(wine: &Wine) -> Result<()> {
         };
         let line = format!("{variables}{typed} 2>&1");
         let check = || same(command, &wine.run(&line)?, shown.trim_end());
-        let only_reads = command.contains("SELECT") || command.contains("consume");
+        let only_reads = command.contains("'SELECT") || command.contains("consume slow");
         if only_reads {
             eventually(&check)
         } else {
