@@ -17,6 +17,7 @@ use crate::{
 };
 
 /// Gives what `greatest`, `least`, `max` or `min` has returned its label back.
+#[derive(Clone, Copy)]
 pub(super) struct Ranking(Option<CollationId>);
 
 impl Binder<'_> {

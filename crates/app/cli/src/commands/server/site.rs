@@ -46,7 +46,7 @@ impl Site {
         broker: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let node = SiteNode::new(&self.host, &self.config, &self.sites, |line| {
-            note!("{line}")
+            note!("{line}");
         });
         let ownership = Box::pin(node.wait_until_active()).await?;
         self.ownership.send_replace(Some(ownership.clone()));

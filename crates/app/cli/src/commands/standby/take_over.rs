@@ -122,7 +122,7 @@ fn check_nodes(site: &str, reports: &SiteReport, controllers: &[i32]) -> Result<
     for (node, report) in reports {
         match report.obstacle(now_ms()) {
             Some(obstacle) => {
-                note!("warning: node {node} {obstacle}; some partitions may have to wait for it")
+                note!("warning: node {node} {obstacle}; some partitions may have to wait for it");
             }
             None => ready += usize::from(controllers.contains(node)),
         }

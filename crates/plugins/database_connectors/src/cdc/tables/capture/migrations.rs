@@ -55,13 +55,11 @@ impl Capture<'_> {
                 }
                 // MySQL's migrations are in its log.
                 Phase::Following | Phase::Copying if table.shape.relation.is_some() => {
-                    followed.push(id.clone())
+                    followed.push(id.clone());
                 }
                 Phase::Following | Phase::Copying => {
-                    if shapes
-                        .get(id)
-                        .is_some_and(|it| table.shape.take_collations(it))
-                    {
+                    let found = shapes.get(id);
+                    if found.is_some_and(|it| table.shape.take_collations(it)) {
                         table.store(&mut self.writer);
                     }
                 }

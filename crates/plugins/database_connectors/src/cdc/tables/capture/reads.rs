@@ -541,7 +541,7 @@ impl Capture<'_> {
         let shapes = within(self.query_timeout(), self.database.shapes(Some(id))).await?;
         match shapes.first() {
             Some(found) if self.tables[id].shape.has_names_of(found) => {
-                self.stop(id, Some(found), error).await?
+                self.stop(id, Some(found), error).await?;
             }
             _ => self
                 .table(id)

@@ -35,7 +35,7 @@ impl Connection {
             Ok(()) if is_staged => {
                 self.database
                     .write(&[], &self.sql.replace_rows(layout))
-                    .await?
+                    .await?;
             }
             Ok(()) => {
                 for column in &migration.added {
