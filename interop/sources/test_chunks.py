@@ -245,6 +245,7 @@ def test_a_dropped_table_is_a_fault_only_for_its_readers(pg):
 
     pg.run("DROP TABLE debits, _debits_new")
     assert not pg.check()
+    pg.flush()
     assert [it[:2] for it in sql.run("CHECK SINK copy")] == [("credits", "equal")]
     until("health", lambda: not re.search("debits|broken", sql.doctor()))
 
