@@ -10,10 +10,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// The name of a restore that a standby has made is this, and a number.
+pub(crate) const TAKEOVER_PREFIX: &str = "takeover-";
 pub(crate) const FILE: &str = "mainstem-restore";
 /// The content of the file while a restore runs. The finished restore replaces it with its plan,
 /// which is the options of `mainstem restore`.
 pub(crate) const UNFINISHED: &str = "unfinished";
+/// The content while a standby sets the data of a replaced cluster aside.
+pub(crate) const SETTING_ASIDE: &str = "replaced";
 
 /// Returns the log directories, and the metadata directory if it is a separate one.
 pub(crate) fn folders(config: &ServerConfig) -> Vec<PathBuf> {
@@ -45,6 +49,10 @@ pub(crate) fn write(fs: &dyn FileSystem, folder: &Path, text: &str) -> io::Resul
 
 /// Refuses log directories whose restore was interrupted. The error says why, and what to do.
 pub fn check_finished(fs: &dyn FileSystem, config: &ServerConfig) -> Result<(), String> {
+    let is_replaced = |folder: &PathBuf| read(fs, folder).as_deref() == Some(SETTING_ASIDE);
+    if folders(config).iter().any(is_replaced) {
+        return Err("another site has replaced its cluster; set mainstem.site again".to_owned());
+    }
     if is_unfinished(fs, config) {
         return Err("its restore has not finished; run `mainstem restore` again".to_owned());
     }
@@ -69,6 +77,13 @@ pub fn check_plan(
     };
     let own = folders(config).iter().find_map(|folder| read(fs, folder));
 
+    // After a takeover, an empty node starts only when all partitions have had leaders. Its own
+    // metadata may not have come that far yet.
+    let joins_takeover = config.backup().mainstem_site.is_some()
+        && image
+            .restore()
+            .is_some_and(|restore| restore.name.starts_with(TAKEOVER_PREFIX));
+
     match (own, image.restore().map(|restore| restore.plan)) {
         (Some(own), Some(plan)) if own != plan => Err(format!(
             "it was restored with `{own}`, and the cluster with `{plan}`; empty it, and run \
@@ -79,7 +94,7 @@ pub fn check_plan(
             "it was restored with `{own}`, and the controllers were not; check their addresses, \
              and run `mainstem restore` on every node of the new cluster"
         )),
-        (None, Some(plan)) if has_waiting_partitions() => Err(format!(
+        (None, Some(plan)) if !joins_takeover && has_waiting_partitions() => Err(format!(
             "the cluster expects restored partitions there; empty it, and run `mainstem restore` \
              with `{plan}`"
         )),

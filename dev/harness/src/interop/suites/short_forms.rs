@@ -56,8 +56,12 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "are_upserts",
             "bad_records_are_kept",
             "closed_windows",
+            "closes_no_cycle",
             "keep_key_order",
             "life_of_a_sink",
+            "near_rows",
+            "pruning_keeps",
+            "select_list",
             "test_all_types_come_back_as_postgres_has_them",
             "test_iceberg_and_parquet_have_the_types",
             "test_source_columns.py::",
@@ -84,6 +88,15 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "kafka-consumer-groups lists",
             "VerifiableProducer",
             "a group of three loses a member (CooperativeStickyAssignor)",
+        ],
+    },
+    ShortForm {
+        name: "machines-quick",
+        checks: &[
+            "test_the_standby_takes_over_and_the_old_site_follows",
+            "test_two_nodes_serve_a_flushed_topic",
+            "test_a_wrong_option_leaves_no_files",
+            "test_the_unit_differs_from_the_package",
         ],
     },
     ShortForm {
