@@ -26,7 +26,11 @@ def numbers(source, count):
 def rows_read(source):
     """Returns how many rows the source's task has selected so far."""
     source.flush()
-    time.sleep(1.5)  # The status is this old at most.
+
+    # The status is delayed. One that lists this empty table is from after the flush.
+    marker = f"marker{time.monotonic_ns()}"
+    source.run(f"CREATE TABLE {marker} (id int PRIMARY KEY)")
+    until("a new status", lambda: source.status_of(marker))
     return source.platform.task(f"{source.name}-source")["progress"]["snapshot_rows"]
 
 
@@ -120,7 +124,7 @@ def test_a_label_reads_nothing_and_a_partition_only_itself(pg):
         ALTER TABLE pay ATTACH PARTITION p2 FOR VALUES FROM (200) TO (300); DELETE FROM pay WHERE id IN (2, 200)""")
     pg.assert_equal("pay")
     assert rows_read(pg) == 52
-    assert pg.status_of("pay")["rows"] == 52
+    until_matches(lambda: pg.status_of("pay").get("rows"), 52)
 
 
 @pytest.mark.parametrize(
@@ -168,7 +172,8 @@ def test_a_replacement_goes_on_after_a_kill(source):
 
     assert rows_read(source) < count * 0.99 - 1000
     assert not source.check()
-    assert [(str(source.status_of("wide")["rows"]),)] == source.run("SELECT count(*) FROM wide")
+    [(expected,)] = source.run("SELECT count(*) FROM wide")
+    until_matches(lambda: source.status_of("wide").get("rows"), int(expected))
 
 
 def test_large_values_survive_updates_and_moves_during_a_read(pg):
@@ -229,7 +234,7 @@ def test_cascades_are_repaired_unasked(maria):
     ):
         maria.run(change)
         until("the repair", lambda: is_repaired("b") and is_repaired("c"))
-    assert maria.status_of("b")["rows"] == 8
+    until_matches(lambda: maria.status_of("b").get("rows"), 8)
 
 
 def test_a_dropped_table_is_a_fault_only_for_its_readers(pg):

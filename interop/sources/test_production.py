@@ -17,10 +17,13 @@ import pytest
 from stage import Postgres, Session
 
 from suitekit.measurements import CpuTimer, report
-from suitekit.waiting import until
+from suitekit.waiting import until, until_matches
 
 ROWS = int(os.environ.get("MAINSTEM_TEST_ROWS", "200000"))
 TABLES = int(os.environ.get("MAINSTEM_TEST_TABLES", "50"))
+# The aims are one second and two. These leave room for a debug build on a loaded machine.
+MAX_WAIT_S = 15
+MAX_LAG_S = 60
 SUMS = """SELECT (SELECT sum(balance) FROM {0}accounts) AS accounts, (SELECT sum(balance) FROM {0}branch) AS branch,
     (SELECT sum(delta) FROM {0}history) AS history"""
 
@@ -157,7 +160,7 @@ def test_a_large_table_is_copied_checked_and_refreshed_beside_an_application(sou
     assert len(app.sums_seen) > 1
     assert [it for it in app.sums_seen if len(set(it)) > 1] == []
     assert not source.check()
-    assert source.status_of("accounts")["rows"] == ROWS
+    until_matches(lambda: source.status_of("accounts").get("rows"), ROWS)
     report(f"{system}: longest statement of the application", "ms", 1000 * app.longest_wait)
     for phase in ("copy", "check", "refresh"):
         report(
@@ -165,6 +168,8 @@ def test_a_large_table_is_copied_checked_and_refreshed_beside_an_application(sou
             "ms",
             1000 * app.lags[phase],
         )
+        assert app.lags[phase] < MAX_LAG_S
+    assert app.longest_wait < MAX_WAIT_S
 
 
 def test_the_speed_of_a_first_copy(source):

@@ -32,7 +32,7 @@ def test_an_abandoned_slot_goes(pg, end):
 
     with psycopg.connect(pg.server.url("postgres")) as other:
         _, pid = other.execute("SELECT txid_current(), pg_backend_pid()").fetchone()
-        ThreadPoolExecutor().submit(pg.platform.error, pg.statement())
+        creation = ThreadPoolExecutor().submit(pg.platform.error, pg.statement())
         [slot] = until("a waiting slot", lambda: pg.run(WAITING))
         until_matches(lambda: pg.platform.task(f"{pg.name}-source"), f"process {pid}")
 
@@ -53,3 +53,6 @@ def test_an_abandoned_slot_goes(pg, end):
         fetch(f"{connector}/resume", method="PUT")
         pg.flush()
         pg.assert_equal("items")
+
+    # The statement ends in any case, with an error if it was interrupted.
+    print(creation.result(timeout=180))
