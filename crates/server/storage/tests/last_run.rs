@@ -213,7 +213,7 @@ fn a_log_counts_as_flushed_only_if_it_was_until_the_power_cut() {
     let note = || {
         manager
             .note_flushed_logs(&manager.logs(), BrokerEpoch(17))
-            .unwrap()
+            .unwrap();
     };
 
     note();
