@@ -82,8 +82,9 @@ def test_a_logged_change_beats_a_query_that_cannot_see_it(gtids, mysql):
     mysql.assert_equal("items", "notes")
 
 
-def test_tables_are_read_although_some_commit_is_always_under_way(gtids, mysql):
-    follow(mysql, "LOCK TABLES ON *.*")
+@pytest.mark.parametrize("right", ["LOCK TABLES", "RELOAD"])
+def test_tables_are_read_although_some_commit_is_always_under_way(gtids, mysql, right):
+    follow(mysql, f"{right} ON *.*")
     has_ended = threading.Event()
 
     def write(number):

@@ -1,8 +1,9 @@
 //! The read locks under which a snapshot of MySQL learns its position in the log.
 //!
 //! A plain connector takes the global lock, as Debezium does. That waits for every running query,
-//! and all writers of the server wait behind it. So a source never takes it. At most, it locks one
-//! table without a key for an instant, which waits for no reader.
+//! and all writers of the server wait behind it. So a source at most locks one table without a key
+//! for an instant, which waits for no reader. Release 0.3.0 did not ask for that right. For its users,
+//! the global lock is the last resort, when no long query is known to run.
 
 use super::{
     super::{
@@ -50,10 +51,38 @@ impl Mysql {
         // The server's own timeout is a second at least.
         let kill = format!("KILL {}", session.id().await);
         let statement = format!("LOCK TABLES {} READ", Flavor::Mysql.table(table));
-        match timeout(limit, session.run(&statement)).await {
+        let mut outcome = timeout(limit, session.run(&statement)).await;
+
+        let is_denied = matches!(&outcome, Ok(Err(error)) if !error.is_retriable());
+        if is_denied && !self.sees_long_query().await? {
+            self.settings.report.warn(format!(
+                "the table {table} has no key and is written without pause; grant LOCK TABLES, or \
+                 the source must ask for the global lock, behind which all writers wait"
+            ));
+            outcome = timeout(limit, session.run(GLOBAL_LOCK)).await;
+        }
+
+        match outcome {
             Ok(locked) => Ok(locked.ok().map(|()| session)),
             Err(_elapsed) => unless_denied(rows(self, &kill).await).map(|_| None),
         }
+    }
+
+    /// The first list has the queries of others only with `PROCESS`, and the second needs `SELECT`.
+    async fn sees_long_query(&mut self) -> Result<bool> {
+        for (list, prefix) in [
+            ("information_schema.processlist", ""),
+            ("performance_schema.threads", "processlist_"),
+        ] {
+            let sql = format!(
+                "SELECT 1 FROM {list} WHERE {prefix}time > 1 AND {prefix}info IS NOT NULL AND \
+                 {prefix}command IN ('Query', 'Execute') AND {prefix}user <> 'system user' LIMIT 1"
+            );
+            if !unless_denied(rows(self, &sql).await)?.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns the statement for a user who may not take the global lock, as on hosted services. It
