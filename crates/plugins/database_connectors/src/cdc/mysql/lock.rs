@@ -53,7 +53,7 @@ impl Mysql {
         let statement = format!("LOCK TABLES {} READ", Flavor::Mysql.table(table));
         let mut outcome = timeout(limit, session.run(&statement)).await;
 
-        let is_denied = matches!(&outcome, Ok(Err(error)) if !error.is_retriable());
+        let is_denied = matches!(&outcome, Ok(Err(error)) if error.message.contains("denied"));
         if is_denied && !self.sees_long_query().await? {
             self.settings.report.warn(format!(
                 "the table {table} has no key and is written without pause; grant LOCK TABLES, or \
