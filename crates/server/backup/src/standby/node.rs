@@ -110,7 +110,7 @@ impl<'a> SiteNode<'a> {
         match duty::decide(&disk, &self.sites.own, &ownership) {
             // A standby becomes active only with an owner. So the bucket was emptied, and the
             // active site is about to repair it.
-            Duty::Serve if follower.is_some() && ownership.owners.is_empty() => {}
+            Duty::Serve if self.report.borrow().is_some() && ownership.owners.is_empty() => {}
             Duty::Serve => {
                 follower.take().map(Follower::close).transpose()?;
                 return Ok(Outcome::Active(ownership));
