@@ -11,6 +11,7 @@ mod coordinator;
 mod expiry;
 mod messages;
 mod participant;
+mod standby_watch;
 mod standbys;
 mod status;
 
@@ -178,7 +179,7 @@ impl BackupTarget {
         let sites =
             Sites::open(&node.host, &node.config).map_err(|error| refusal(error.to_string()))?;
         if let Some(sites) = sites {
-            thread.spawn(Box::pin(standbys::watch(
+            thread.spawn(Box::pin(standby_watch::watch(
                 node.clone(),
                 sites,
                 status.clone(),

@@ -1,39 +1,11 @@
 //! What the coordinator of restore points knows about the other sites, for the health view.
-use super::{messages, status::Status};
-use crate::context::NodeContext;
-use backup::standby::{SiteReport, Sites};
-use parking_lot::Mutex;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use backup::standby::SiteReport;
+use std::{collections::BTreeMap, time::Duration};
 use telemetry::{Encoder, Kind};
-
-const READ_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The last reports of each standby site.
 #[derive(Debug, Default)]
-pub(super) struct Standbys(BTreeMap<String, SiteReport>);
-
-/// Reads the reports while this broker is the coordinator.
-pub(super) async fn watch(node: Arc<NodeContext>, sites: Sites, status: Arc<Mutex<Status>>) {
-    loop {
-        let image = node.image();
-        let brokers: Vec<_> = image.brokers().map(|broker| broker.id.0).collect();
-        let is_coordinator = messages::coordinator(&image) == Some(node.node_id);
-        drop(image);
-
-        for site in sites.all.iter().filter(|site| **site != sites.own) {
-            if !is_coordinator {
-                status.lock().standbys.0.remove(site);
-                continue;
-            }
-
-            // In an outage, the last reports grow old, and the failed points name the cause.
-            if let Ok(reports) = sites.reports(site, &brokers).await {
-                status.lock().standbys.0.insert(site.clone(), reports);
-            }
-        }
-        tokio::time::sleep(READ_INTERVAL).await;
-    }
-}
+pub(super) struct Standbys(pub(super) BTreeMap<String, SiteReport>);
 
 impl Standbys {
     /// Returns lines of the form `standby KIND SITE DETAILS` for `mainstem doctor`.
