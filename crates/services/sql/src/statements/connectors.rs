@@ -90,7 +90,8 @@ pub(super) fn update_replaced(client: &Client, changes: &[ConnectorChange]) -> R
             update(client, new).inspect_err(|_| {
                 client.warn(format!(
                     "{0} is replaced, but its connector has the old settings until REFRESH {1} {0}",
-                    new.full_name(), new.noun().to_uppercase()
+                    new.full_name(),
+                    new.noun().to_uppercase()
                 ));
             })?;
         }
