@@ -15,6 +15,9 @@ fn every_obeyed_setting_is_read() {
     ] {
         symlink(own.join("../plugins").join(name), sources.path().join(name)).unwrap();
     }
+    // It names the settings that a database source shares with SQL.
+    let shared = own.join("../sql/table/src/source");
+    symlink(shared, sources.path().join("shared")).unwrap();
 
     for plugin in crate::all() {
         let policy = plugin.connector.definition.policy();
