@@ -275,17 +275,19 @@ fn parse(text: &str) -> Option<Decimal> {
         None => (false, number.strip_prefix('+').unwrap_or(number)),
     };
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let digits = format!("{whole}{fraction}");
-    if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
+    let digits = || whole.bytes().chain(fraction.bytes());
+    let length = whole.len() + fraction.len();
+    if length == 0 || !digits().all(|digit| digit.is_ascii_digit()) {
         return None;
     }
 
     let scale = i32::try_from(fraction.len()).ok()?.checked_sub(exponent)?;
-    if let Ok(value) = digits.parse::<i128>() {
+    if length <= i128::MAX.ilog10() as usize {
+        let value = digits().fold(0, |sum, digit| sum * 10 + i128::from(digit - b'0'));
         return Some(Decimal::new(if negative { -value } else { value }, scale));
     }
 
-    let value: BigInt = digits.parse().ok()?;
+    let value: BigInt = format!("{whole}{fraction}").parse().ok()?;
     Some(Decimal::from_bigint(
         if negative { -value } else { value },
         scale,
