@@ -2,7 +2,7 @@
 
 use super::{
     Dialect, Error,
-    skip::{NameFilter, Skipper},
+    skip::{self, NameFilter, Skipper},
     unescaped_length,
 };
 use std::{borrow::Cow, ops::Range};
@@ -147,6 +147,45 @@ impl<'a> Reader<'a> {
         }
         self.position += 1;
         Ok(Some(key))
+    }
+
+    /// Reads the next member of an object faster than [`Reader::key`] and [`Reader::token`], if it
+    /// is a usual one: a number or a string without escapes, in a reader of text. Otherwise nothing
+    /// changes. `first` is as for [`Reader::element`].
+    #[inline(always)]
+    pub fn plain_member(&mut self, first: &mut bool) -> Option<(&'a str, Token<'a>)> {
+        let text = self.text?;
+        let offset = |rest: &[u8]| text.len() - rest.len();
+        let member = match self.rest() {
+            member if *first => member,
+            [b',', member @ ..] => member,
+            _ => return None,
+        };
+
+        let (name, value) = skip::split_name(member)?;
+        let name_end = offset(value) - "\":".len();
+        let name = text.get(name_end - name.len()..name_end)?;
+
+        let (token, rest) = match skip::without_blank(value) {
+            [b'"', content @ ..] => {
+                let end = &content[unescaped_length(content)..];
+                let string = text.get(offset(content)..offset(end))?;
+                (Token::String(string.into()), end.strip_prefix(b"\"")?)
+            }
+            value => {
+                let rest = skip::number(value)?;
+                let number = text.get(offset(value)..offset(rest))?;
+                let is_whole = matches!(rest, [b',' | b'}', ..]);
+                if !is_whole || number.len() > self.dialect.max_number_length {
+                    return None;
+                }
+                (Token::Number(number), rest)
+            }
+        };
+
+        self.position = offset(rest);
+        *first = false;
+        Some((name, token))
     }
 
     /// Checks the next value and passes over it. Returns its range in the input.

@@ -113,7 +113,7 @@ pub(super) fn without_blank(bytes: &[u8]) -> &[u8] {
 
 /// Splits a member into its name, if that has no escape, and what follows the colon.
 #[inline(always)]
-fn split_name(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+pub(super) fn split_name(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let [b'"', content @ ..] = without_blank(bytes) else {
         return None;
     };
@@ -166,7 +166,7 @@ fn is_ordinary(block: &[u8; BLOCK_BYTES]) -> bool {
 }
 
 #[inline(always)]
-fn number(bytes: &[u8]) -> Option<&[u8]> {
+pub(super) fn number(bytes: &[u8]) -> Option<&[u8]> {
     let mut rest = match bytes {
         [b'-', b'0', rest @ ..] | [b'0', rest @ ..] => rest,
         [b'-', whole @ ..] => digits(whole)?,

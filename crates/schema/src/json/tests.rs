@@ -37,6 +37,38 @@ fn all_dialects_accept_valid_json() {
 }
 
 #[test]
+fn a_plain_member_is_what_its_key_and_token_would_be() {
+    fn plain_members(text: &str, dialect: &'static Dialect) -> usize {
+        let mut fast = Reader::from_text(text, dialect);
+        assert_eq!(fast.token(), Ok(Token::Object));
+        let mut slow = fast.clone();
+        let mut is_first = true;
+        let mut count = 0;
+        while let Some((name, token)) = fast.plain_member(&mut is_first) {
+            assert_eq!(slow.key(&mut (count == 0)), Ok(Some(name.into())), "{text}");
+            assert_eq!(slow.token(), Ok(token), "{text}");
+            count += 1;
+        }
+
+        assert_eq!(fast.position(), slow.position(), "{text}");
+        assert_eq!(is_first, count == 0, "{text}");
+        count
+    }
+
+    let object = r#"{"é":"größer als ein Wort", "": -10.25e+3,"c":0,"d": ""}"#;
+    for dialect in DIALECTS {
+        assert_eq!(plain_members(object, dialect), 4);
+        for (position, old) in object.char_indices().skip(1) {
+            let (before, after) = (&object[..position], &object[position + old.len_utf8()..]);
+            plain_members(before, dialect);
+            for new in "\"\\,:{}[]\n 01.-+eé".chars() {
+                plain_members(&format!("{before}{new}{after}"), dialect);
+            }
+        }
+    }
+}
+
+#[test]
 fn all_dialects_refuse_invalid_json() {
     let invalid = r#"nul nullx - 1. 1e +1 .5 1.2.3 'a' "a "\x" "\u12g4" "\u+123" "\ [1 [1,] [,1] [1"a"] {a:1} {"a"} {"a":}
         {"a":1,} [} \"#;

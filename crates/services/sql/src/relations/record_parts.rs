@@ -34,8 +34,8 @@ impl<'a> RawJson<'a> {
         let value = if text.trim_ascii_start().starts_with('{') {
             reader.token()?;
             let mut is_first = true;
-            while let Some(name) = reader.key(&mut is_first)? {
-                visit(name, Self::read(text, &mut reader)?);
+            while let Some((name, value)) = Self::member(text, &mut reader, &mut is_first)? {
+                visit(name, value);
             }
             Self::Object(text)
         } else {
@@ -58,7 +58,27 @@ impl<'a> RawJson<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
+    fn member(
+        text: &'a str,
+        reader: &mut Reader<'a>,
+        is_first: &mut bool,
+    ) -> Result<Option<(Cow<'a, str>, Self)>, json::Error> {
+        if let Some((name, token)) = reader.plain_member(is_first) {
+            let value = match token {
+                Token::Number(digits) => Self::Number(digits),
+                Token::String(Cow::Borrowed(content)) => Self::PlainString(content),
+                _ => unreachable!("a plain member is a number, or a string without escapes"),
+            };
+            return Ok(Some((name.into(), value)));
+        }
+
+        let Some(name) = reader.key(is_first)? else {
+            return Ok(None);
+        };
+        Ok(Some((name, Self::read(text, reader)?)))
+    }
+
     fn read(text: &'a str, reader: &mut Reader<'a>) -> Result<Self, json::Error> {
         let start = reader.position();
         let mut is_first = true;

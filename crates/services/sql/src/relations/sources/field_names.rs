@@ -35,12 +35,19 @@ struct Spelling {
     if_other_case: Likeness,
 }
 
-/// A hash table whose hash ignores case. Records only look names up, so they cannot crowd it.
-pub(super) struct FieldNames(Vec<Vec<Spelling>>);
+pub(super) struct FieldNames {
+    /// The name of each column.
+    declared: Vec<String>,
+    /// A hash table whose hash ignores case. Records only look names up, so they cannot crowd it.
+    buckets: Vec<Vec<Spelling>>,
+}
 
 impl FieldNames {
     pub(super) fn new(columns: &[Column], format: RecordFormat) -> Self {
-        let mut names = Self(vec![Vec::new(); (4 * columns.len()).next_power_of_two()]);
+        let mut names = Self {
+            declared: columns.iter().map(|it| it.name.clone()).collect(),
+            buckets: vec![Vec::new(); (4 * columns.len()).next_power_of_two()],
+        };
         for (column, Column { name, .. }) in columns.iter().enumerate() {
             // A spelling that could mean another column too means neither.
             let unless_ambiguous = |spelling: &str, likeness| {
@@ -81,8 +88,15 @@ impl FieldNames {
         fields: &mut [Field<'a>],
         mut on_unknown: impl FnMut(&str),
     ) -> Result<RawJson<'a>> {
+        // Most records have their fields in the order of the columns. A column's exact name fits no
+        // other column, so these fields need no search.
+        let mut expected = 0;
         let scanned = RawJson::scan(text, |name, value| {
-            if !self.assign(&name, value, fields) {
+            if self.declared.get(expected).is_some_and(|it| *it == name) {
+                let likeness = Likeness::Exact;
+                fields[expected] = Field { value, likeness };
+                expected += 1;
+            } else if !self.assign(&name, value, fields) {
                 on_unknown(&name);
             }
         });
@@ -98,7 +112,7 @@ impl FieldNames {
         fields: &mut [Field<'a>],
     ) -> bool {
         let mut is_known = false;
-        for spelling in &self.0[self.bucket(name)] {
+        for spelling in &self.buckets[self.bucket(name)] {
             let likeness = if spelling.name == name {
                 spelling.if_equal
             } else if spelling.name.eq_ignore_ascii_case(name) {
@@ -121,7 +135,7 @@ impl FieldNames {
 
     fn insert(&mut self, spelling: Spelling) {
         let bucket = self.bucket(&spelling.name);
-        self.0[bucket].push(spelling);
+        self.buckets[bucket].push(spelling);
     }
 
     #[inline]
@@ -129,6 +143,6 @@ impl FieldNames {
         const LOWER_CASE_BIT: u8 = 0x20;
 
         let mix = |hash: usize, byte: u8| hash.wrapping_mul(9) ^ usize::from(byte | LOWER_CASE_BIT);
-        name.bytes().fold(0, mix) & (self.0.len() - 1)
+        name.bytes().fold(0, mix) & (self.buckets.len() - 1)
     }
 }

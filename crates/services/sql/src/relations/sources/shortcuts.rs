@@ -39,6 +39,9 @@ pub(super) fn convert(json: RawJson<'_>, kind: Type) -> Option<Value> {
 pub(super) fn surely_fits(json: RawJson<'_>, kind: Type) -> bool {
     match (json, kind) {
         (RawJson::PlainString(_), Type::Text | Type::Varchar | Type::Jsonb) => true,
+        (RawJson::Number(text), Type::Int8) => {
+            text.len() <= SHORT_NUMBER_BYTES && text.bytes().all(|it| it.is_ascii_digit())
+        }
         (RawJson::Number(text), Type::Numeric | Type::Float8) => {
             text.len() <= SHORT_NUMBER_BYTES && !may_have_exponent(text)
         }
