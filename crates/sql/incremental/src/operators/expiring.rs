@@ -75,12 +75,8 @@ impl Expiring {
 
         let mut times = Vec::new();
         for deadline in &expiry.deadlines {
-            match context
-                .evaluator
-                .values(std::slice::from_ref(&deadline.time), &mut change.row)
-                .as_deref()
-            {
-                Ok([time]) if !time.is_null() => times.push(time.as_int()),
+            match context.evaluator.value(&deadline.time, &mut change.row) {
+                Ok(time) if !time.is_null() => times.push(time.as_int()),
                 // Without a time, or with one beyond the calendar, it stays.
                 _ => return Ok(()),
             }

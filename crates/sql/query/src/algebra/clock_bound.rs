@@ -9,7 +9,7 @@ use crate::{
     data::calendar::DAY,
     plan::{Expr, Op},
 };
-use std::{ops::RangeInclusive, slice::from_ref};
+use std::ops::RangeInclusive;
 
 /// A step keeps the order of two operands that are at least this far apart.
 const MAX_DISORDER: i64 = 7 * DAY;
@@ -92,8 +92,7 @@ impl Step {
         evaluator: &mut RowEvaluator,
     ) -> Result<RangeInclusive<Value>> {
         let mut compute = |operand: Value| -> Result<Value> {
-            let mut values = evaluator.values(from_ref(&self.expression), &mut vec![operand])?;
-            Ok(values.pop().unwrap_or_default())
+            evaluator.value(&self.expression, &mut vec![operand])
         };
         let mut lowest = compute(operands.start().clone())?;
         let mut highest = compute(operands.end().clone())?;

@@ -29,6 +29,11 @@ impl RowEvaluator {
         self.0.session.set_moment(now_micros, seed);
     }
 
+    /// Returns the value of one expression.
+    pub fn value(&mut self, expression: &Expression, row: &mut Vec<Value>) -> Result<Value> {
+        self.with_row(row, |run| run.evaluate(&expression.0))
+    }
+
     /// Returns the value of each expression.
     pub fn values(
         &mut self,

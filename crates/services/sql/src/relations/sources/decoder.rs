@@ -23,7 +23,7 @@ use schema::{
     registry::{self, Registry},
 };
 use sql_plan::envelope::Envelope as WithSchema;
-use std::{borrow::Cow, slice, sync::Arc};
+use std::{borrow::Cow, sync::Arc};
 use streams::InputRecord;
 use table::{RowCodec, Versions};
 
@@ -388,10 +388,7 @@ impl SourceDecoder {
         for (target, expression) in &self.layout.generated {
             let value = match target.in_key(key) {
                 Some(value) => value.clone(),
-                None => {
-                    let values = evaluator.values(slice::from_ref(expression), row);
-                    self.cell(target.column, values.map(|mut it| it.remove(0)))?
-                }
+                None => self.cell(target.column, evaluator.value(expression, row))?,
             };
             target.put(value, row);
         }
