@@ -1,8 +1,13 @@
 """A source takes only the chosen tables, columns and rows. All others hold the word `SECRET`."""
 
+import json
+
 import pytest
 from stage import assert_same
 from test_traces import paused
+
+from suitekit.waiting import until_matches
+from suitekit.web import fetch
 
 SHOP = """
     CREATE TABLE users (id int PRIMARY KEY, hash text, name text); INSERT INTO users VALUES (1, 'SECRET', 'Ada');
@@ -155,3 +160,42 @@ def test_a_choice_that_does_not_fit_is_refused(pg):
     }.items():
         assert reason in pg.platform.error(f"{pg.statement()} {choice}")
     assert "1 to 64" in pg.platform.error(pg.statement(options=", connections = 0"))
+
+
+def test_the_warning_about_a_condition_names_its_own_table(pg):
+    pg.run("CREATE EXTENSION citext; CREATE SCHEMA sales")
+    for table in ("users", "sales_users", "sales.users"):
+        pg.run(f"CREATE TABLE {table} (id int PRIMARY KEY, mail citext)")
+
+    choice = "FOR TABLES (users, sales_users, sales.users WHERE mail = 'a')"
+    [warning] = pg.platform.warnings(f"{pg.statement()} {choice}").splitlines()
+    assert "compares sales_users_.mail by its bytes" in warning
+
+
+@pytest.fixture
+def outdated(pg):
+    """The URL of a connector with the choice from before ALTER SOURCE, as a crash can leave it."""
+    connector = f"{pg.platform.addresses['connect']}/connectors/{pg.name}-source"
+    pg.run(f"{SHOP}; ALTER TABLE users RENAME TO {pg.name}")
+    pg.platform.run(f"{pg.statement()} FOR TABLES ({pg.name}, orders)")
+    earlier = json.loads(fetch(f"{connector}/config"))
+
+    pg.platform.run(f"ALTER SOURCE {pg.name} DROP TABLE orders")
+    fetch(f"{connector}/config", earlier, method="PUT")
+    until_matches(lambda: pg.status_of("orders").get("phase"), "following")
+    assert pg.platform.run(f"SHOW SOURCE {pg.name}")[0][:2] == ("*", "outdated")
+    return connector
+
+
+def test_readers_learn_that_an_outdated_source_has_stopped(pg, outdated):
+    fetch(f"{outdated}/stop", method="PUT")
+    until_matches(lambda: pg.platform.warnings(f"TABLE {pg.name}.{pg.name}"), "has stopped")
+    assert "stopped" in pg.platform.run(f"SHOW SOURCE {pg.name}")[0][-1]
+
+
+@pytest.mark.usefixtures("outdated")
+def test_refresh_of_an_outdated_source_reads_no_unchanged_table(pg):
+    pg.platform.run(f"REFRESH SOURCE {pg.name}")
+    assert "does not exist" in pg.platform.error(f"TABLE {pg.name}.orders")
+    assert [it[:2] for it in pg.platform.run(f"SHOW SOURCE {pg.name}")] == [(pg.name, "following")]
+    assert pg.snapshots_of(pg.name) == 0

@@ -170,7 +170,7 @@ impl ConnectorClient<'_> {
     }
 
     pub(crate) async fn restart_if_failed(&self) -> Result<()> {
-        if self.status().await?.state == "failed" {
+        if self.task_status().await?.state == "failed" {
             let path = self.path("/restart?includeTasks=true&onlyFailed=true");
             success(self.send(Method::POST, &path, None).await?)?;
         }
@@ -178,6 +178,27 @@ impl ConnectorClient<'_> {
     }
 
     pub(crate) async fn status(&self) -> Result<ManagedStatus> {
+        let mut status = self.task_status().await?;
+        if self.connector.delivers_tables() || !self.has_other_settings().await? {
+            return Ok(status);
+        }
+
+        let remedy = format!(
+            "its connector ({}) has other settings than its statement; run REFRESH {} {}",
+            status.state,
+            self.connector.noun().to_uppercase(),
+            self.connector.full_name()
+        );
+        status.error = Some(match status.error.take() {
+            Some(error) => format!("{remedy}; {error}"),
+            None => remedy,
+        });
+        "outdated".clone_into(&mut status.state);
+        Ok(status)
+    }
+
+    /// Returns what Connect reports, whatever settings the connector has.
+    pub(super) async fn task_status(&self) -> Result<ManagedStatus> {
         // Only the worker of the task knows its tables, and there may be none.
         let path = if self.connector.delivers_events() {
             "/status"
@@ -192,17 +213,6 @@ impl ConnectorClient<'_> {
             return Ok(ManagedStatus {
                 state: "missing".to_owned(),
                 error: Some(self.missing()),
-                ..ManagedStatus::default()
-            });
-        }
-        if !self.connector.delivers_tables() && self.has_other_settings().await? {
-            return Ok(ManagedStatus {
-                state: "outdated".to_owned(),
-                error: Some(format!(
-                    "its connector has other settings than its statement; run REFRESH {} {}",
-                    self.connector.noun().to_uppercase(),
-                    self.connector.full_name()
-                )),
                 ..ManagedStatus::default()
             });
         }
@@ -237,7 +247,7 @@ impl ConnectorClient<'_> {
                 // A worker answers 500 while the one with the task is gone.
                 (409 | 500 | 503, _) if last_contact.elapsed() < START_TIMEOUT => {
                     if last_contact.elapsed() > RESTART_TIMEOUT
-                        && let Ok(status) = self.status().await
+                        && let Ok(status) = self.task_status().await
                         && status.state == "failed"
                     {
                         return Err(failed(&status.error.unwrap_or(status.state)));

@@ -1,15 +1,12 @@
 //! Pure: the connector behind `CREATE SOURCE ... FROM POSTGRES | MYSQL`.
 use super::options::{Options, invalid};
-use crate::catalog::{connectors::ManagedConnector, relation::Relation};
+use crate::catalog::connectors::ManagedConnector;
 use connect_api::config_def::Settings;
 use query::{
     Error, Result, SqlState,
     definition::{CreateDatabaseSource, DatabaseSystem},
 };
-use table::{
-    Collation,
-    source::{CHOICE_SETTING, choice::Choice, choice_from_setting, choice_to_setting},
-};
+use table::source::{CHOICE_SETTING, choice::Choice, choice_from_setting, choice_to_setting};
 
 const REPLICA_IDENTITY: &str = "mainstem.source.replica.identity";
 
@@ -69,41 +66,6 @@ pub(crate) fn choice_of(source: &ManagedConnector) -> Result<Choice> {
         );
         Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
     })
-}
-
-/// Names the columns in a table's `WHERE` in which its database takes different texts for equal.
-pub(crate) fn condition_warnings(choice: &Choice, relation: &Relation) -> Vec<String> {
-    let Some(table) = relation.stored() else {
-        return Vec::new();
-    };
-    let mut compared = Vec::new();
-    for chosen in &choice.tables {
-        let name = &chosen.name.name;
-        let long_name = chosen.name.schema.as_ref().map(|it| format!("{it}_{name}"));
-        if *name == relation.name || long_name.as_ref() == Some(&relation.name) {
-            compared.extend(chosen.condition.iter().flat_map(|it| it.columns()));
-        }
-    }
-
-    let mut warnings = Vec::new();
-    for column in &table.versions.current().columns {
-        let collation = table
-            .captured
-            .as_ref()
-            .and_then(|it| it.collations.get(&column.id));
-        if let Some(Collation::OtherEquality(collation)) = collation
-            && compared
-                .iter()
-                .any(|it| it.eq_ignore_ascii_case(&column.name))
-        {
-            warnings.push(format!(
-                "the source's WHERE compares {}.{} by its bytes, and not as {collation} does; list \
-                 each spelling with IN",
-                relation.name, column.name
-            ));
-        }
-    }
-    warnings
 }
 
 fn check_replica_identity(settings: &Settings) -> Result<()> {

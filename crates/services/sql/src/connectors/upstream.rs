@@ -78,7 +78,7 @@ impl ManagedConnectors {
         for source in sources {
             // Without a login for Connect, the server cannot tell.
             if let Ok(client) = self.client(&source, None)
-                && let Ok(status) = client.status().await
+                && let Ok(status) = client.task_status().await
                 && matches!(status.state.as_str(), "stopped" | "failed")
             {
                 halted.insert(source.id, status.state);

@@ -2,6 +2,7 @@
 use super::{
     kafka_sinks::{add_view_status, inputs_of},
     scope::{Client, Scope},
+    source_flush::flush_source,
 };
 use crate::{
     catalog::connectors::{ConnectorChange, ManagedConnector, Role},
@@ -272,6 +273,17 @@ pub(super) fn refresh(scope: &Scope<'_>, subject: &Subject) -> Result<String> {
             }
             _ => Err(has_no_table("refreshed while it runs")),
         };
+    }
+
+    // The new task reads the tables whose choice has changed. The others are right as they are.
+    if state == "outdated" {
+        flush_source(client, &connector)?;
+        if table.is_none() {
+            return Ok(format!(
+                "Updated the connector of {}.",
+                connector.full_name()
+            ));
+        }
     }
 
     let tables = ask(client, &connector, TableAction::Refresh, table)?;

@@ -7,10 +7,7 @@ use crate::{
         objects::Objects,
         relation::{Relation, RelationId},
     },
-    connectors::{
-        source_settings::{choice_of, condition_warnings},
-        source_state::Rebuild,
-    },
+    connectors::{source_settings::choice_of, source_state::Rebuild},
 };
 use connect_api::managed::TableAction;
 use query::Result;
@@ -42,15 +39,11 @@ pub(super) fn await_created(client: &Client, changes: &[ConnectorChange]) -> Res
         }
 
         let engine = client.adhoc.engine.current();
-        let choice = choice_of(source)?;
         for (view, table) in engine
             .objects()
             .stored_tables()
             .filter(|(it, _)| it.schema == source.schema)
         {
-            for warning in condition_warnings(&choice, view) {
-                client.warn(warning);
-            }
             let error = table.captured.iter().flat_map(|it| it.error.clone());
             for warning in error.chain(client.adhoc.connectors.table_warnings(source, view)) {
                 client.warn(warning);
@@ -162,7 +155,12 @@ pub(crate) fn flush_source(client: &Client, source: &ManagedConnector) -> Result
 
 fn flush_scope(client: &Client, source: &ManagedConnector, scope: &FlushScope) -> Result<()> {
     let scope = serde_json::json!(scope).to_string();
-    connectors::ask(client, source, TableAction::Flush, Some(scope))?;
+    let tables = connectors::ask(client, source, TableAction::Flush, Some(scope))?;
+    // A flush that names a choice is answered with the warnings about that choice.
+    for warning in tables.into_iter().flat_map(|it| it.examples) {
+        client.warn(warning);
+    }
+
     client
         .adhoc
         .connectors

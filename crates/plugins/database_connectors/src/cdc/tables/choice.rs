@@ -111,6 +111,26 @@ impl TableChoice {
         ))
     }
 
+    /// Names the columns of its `WHERE` in which the database takes different texts for equal.
+    pub(super) fn condition_warnings(&self, table: &str, shape: &Shape) -> Vec<String> {
+        let compared = Vec::from_iter(self.condition.iter().flat_map(RowCondition::columns));
+
+        let mut warnings = Vec::new();
+        for column in &shape.columns {
+            if let Some(Collation::OtherEquality(collation)) = &column.collation
+                && let Some(name) = column.chosen_as.as_deref()
+                && compared.contains(&name)
+            {
+                warnings.push(format!(
+                    "the source's WHERE compares {table}.{} by its bytes, and not as {collation} \
+                     does; list each spelling with IN",
+                    column.name
+                ));
+            }
+        }
+        warnings
+    }
+
     fn check(&self, shape: &Shape, earlier: &Self) -> Result<(), Misfit> {
         // A column may be dropped later. But a new name that means nothing is a mistake.
         let known = earlier.names();

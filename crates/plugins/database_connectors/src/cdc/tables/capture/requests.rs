@@ -1,7 +1,7 @@
 //! `FLUSH`, `CHECK` and `REFRESH`. Each is answered when readers see its tables at a moment after
 //! its arrival. None waits for another one.
 
-use super::{Capture, reads::Read, within, write_failure};
+use super::{Capture, reads::Read, table::Followed, within, write_failure};
 use crate::cdc::{
     names::TableId,
     watermark::{Commits, Watermark},
@@ -27,6 +27,8 @@ struct OpenRequest {
     /// The tables that have yet to be read for it, with their names in SQL.
     unread: BTreeMap<TableId, String>,
     found: BTreeMap<TableId, TableComparison>,
+    /// Whether its statement has just made the choice, and so gets the warnings about that.
+    has_choice: bool,
 }
 
 impl OpenRequest {
@@ -107,6 +109,7 @@ impl Capture<'_> {
                 choice: None,
             },
         };
+        let has_choice = scope.choice.is_some();
         if scope.choice.is_some_and(|it| it != self.source().choice) {
             // A dropped request is sent again, and then reaches the next task.
             return Ok(());
@@ -147,6 +150,7 @@ impl Capture<'_> {
             awaited,
             unread,
             found: BTreeMap::new(),
+            has_choice,
         });
         Ok(())
     }
@@ -185,10 +189,19 @@ impl Capture<'_> {
             self.writer.until_visible().await.map_err(write_failure)?;
         }
         for request in self.requests.0.extract_if(.., |it| is_done(it)) {
-            request
-                .pending
-                .answer(Ok(request.found.into_values().collect()));
+            let mut found = Vec::from_iter(request.found.into_values());
+            if request.has_choice {
+                found.extend(self.tables.values().map(choice_warnings));
+            }
+            request.pending.answer(Ok(found));
         }
         Ok(())
+    }
+}
+
+fn choice_warnings(table: &Followed) -> TableComparison {
+    TableComparison {
+        examples: table.choice.condition_warnings(&table.name, &table.shape),
+        ..TableComparison::new(&table.name)
     }
 }
