@@ -33,7 +33,7 @@ pub(crate) mod script;
 pub(crate) mod session;
 mod sink_flush;
 mod sink_topics;
-pub(crate) mod source_flush;
+mod source_flush;
 pub(crate) mod subscription;
 mod table_commit;
 mod view_status;

@@ -9,8 +9,11 @@ use crate::{
     },
     engine::object_changes::Edit,
     statements::{
-        commit::await_rows, connectors::reach, editor::Editor, scope::Client, session::ViewSession,
-        source_flush::flush_source,
+        commit::await_rows,
+        connectors::{flush_source, reach},
+        editor::Editor,
+        scope::Client,
+        session::ViewSession,
     },
 };
 use postgres_wire::codes;

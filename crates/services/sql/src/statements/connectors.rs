@@ -2,17 +2,20 @@
 use super::{
     kafka_sinks::{add_view_status, inputs_of},
     scope::{Client, Scope},
-    source_flush::flush_source,
 };
 use crate::{
     catalog::connectors::{ConnectorChange, ManagedConnector, Role},
-    connectors::connect::{ConnectorClient, ManagedStatus},
+    connectors::{
+        connect::{ConnectorClient, ManagedStatus},
+        source_settings::choice_of,
+    },
     rights::roles::role_of,
 };
 use connect_api::managed::{TableAction, TableComparison, TablePhase, TableRequest};
 use postgres_wire::codes;
 use query::{Error, Result, SqlState, definition::Subject};
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
+use table::source::FlushScope;
 use web::Operation;
 
 type Rows = Vec<Vec<String>>;
@@ -453,4 +456,43 @@ pub(super) fn follow(client: &Client, source: &ManagedConnector) -> Result<()> {
         .control
         .wait(Box::pin(client.adhoc.connectors.follow_source(source.id)))?
         .map(drop)
+}
+
+/// Waits for all tables that the catalog's entry of a source chooses.
+pub(crate) fn flush_source(client: &Client, source: &ManagedConnector) -> Result<()> {
+    let latest = client
+        .adhoc
+        .engine
+        .current()
+        .objects()
+        .connectors
+        .get(&source.id)
+        .cloned();
+    let scope = FlushScope {
+        tables: BTreeSet::new(),
+        choice: latest.map(|it| choice_of(&it)).transpose()?,
+    };
+    flush_scope(client, source, &scope)
+}
+
+pub(super) fn flush_scope(
+    client: &Client,
+    source: &ManagedConnector,
+    scope: &FlushScope,
+) -> Result<()> {
+    let scope = serde_json::json!(scope).to_string();
+    let tables = ask(client, source, TableAction::Flush, Some(scope))?;
+    // A flush that names a choice is answered with the warnings about that choice.
+    for warning in tables.into_iter().flat_map(|it| it.examples) {
+        client.warn(warning);
+    }
+
+    client
+        .adhoc
+        .connectors
+        .sources
+        .halted
+        .lock()
+        .remove(&source.id);
+    follow(client, source)
 }

@@ -1,15 +1,17 @@
 //! Lets a statement wait for the tables of database sources, and for the views that read them.
 
-use super::{connectors, scope::Client};
+use super::{
+    connectors::{self, flush_scope, flush_source},
+    scope::Client,
+};
 use crate::{
     catalog::{
-        connectors::{ConnectorChange, ManagedConnector},
+        connectors::ConnectorChange,
         objects::Objects,
         relation::{Relation, RelationId},
     },
-    connectors::{source_settings::choice_of, source_state::Rebuild},
+    connectors::source_state::Rebuild,
 };
-use connect_api::managed::TableAction;
 use query::Result;
 use std::{collections::BTreeSet, time::Duration};
 use table::{TableId, source::FlushScope};
@@ -134,41 +136,6 @@ pub(super) fn flush(client: &Client, only: Option<&Relation>) -> Result<()> {
         client.control.wait(sleep(CHECK_INTERVAL))?;
     }
     outcome
-}
-
-/// Waits for all tables that the catalog's entry of a source chooses.
-pub(crate) fn flush_source(client: &Client, source: &ManagedConnector) -> Result<()> {
-    let latest = client
-        .adhoc
-        .engine
-        .current()
-        .objects()
-        .connectors
-        .get(&source.id)
-        .cloned();
-    let scope = FlushScope {
-        tables: BTreeSet::new(),
-        choice: latest.map(|it| choice_of(&it)).transpose()?,
-    };
-    flush_scope(client, source, &scope)
-}
-
-fn flush_scope(client: &Client, source: &ManagedConnector, scope: &FlushScope) -> Result<()> {
-    let scope = serde_json::json!(scope).to_string();
-    let tables = connectors::ask(client, source, TableAction::Flush, Some(scope))?;
-    // A flush that names a choice is answered with the warnings about that choice.
-    for warning in tables.into_iter().flat_map(|it| it.examples) {
-        client.warn(warning);
-    }
-
-    client
-        .adhoc
-        .connectors
-        .sources
-        .halted
-        .lock()
-        .remove(&source.id);
-    connectors::follow(client, source)
 }
 
 fn awaits_rebuild(client: &Client, id: RelationId) -> bool {
