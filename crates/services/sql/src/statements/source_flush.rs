@@ -1,18 +1,17 @@
 //! Lets a statement wait for the tables of database sources, and for the views that read them.
 
-use super::{connectors, scope::Client};
+use super::{
+    connectors::{self, flush_scope, flush_source},
+    scope::Client,
+};
 use crate::{
     catalog::{
-        connectors::{ConnectorChange, ManagedConnector},
+        connectors::ConnectorChange,
         objects::Objects,
         relation::{Relation, RelationId},
     },
-    connectors::{
-        source_settings::{choice_of, condition_warnings},
-        source_state::Rebuild,
-    },
+    connectors::source_state::Rebuild,
 };
-use connect_api::managed::TableAction;
 use query::Result;
 use std::{collections::BTreeSet, time::Duration};
 use table::{TableId, source::FlushScope};
@@ -42,15 +41,11 @@ pub(super) fn await_created(client: &Client, changes: &[ConnectorChange]) -> Res
         }
 
         let engine = client.adhoc.engine.current();
-        let choice = choice_of(source)?;
         for (view, table) in engine
             .objects()
             .stored_tables()
             .filter(|(it, _)| it.schema == source.schema)
         {
-            for warning in condition_warnings(&choice, view) {
-                client.warn(warning);
-            }
             let error = table.captured.iter().flat_map(|it| it.error.clone());
             for warning in error.chain(client.adhoc.connectors.table_warnings(source, view)) {
                 client.warn(warning);
@@ -141,36 +136,6 @@ pub(super) fn flush(client: &Client, only: Option<&Relation>) -> Result<()> {
         client.control.wait(sleep(CHECK_INTERVAL))?;
     }
     outcome
-}
-
-/// Waits for all tables that the catalog's entry of a source chooses.
-pub(crate) fn flush_source(client: &Client, source: &ManagedConnector) -> Result<()> {
-    let latest = client
-        .adhoc
-        .engine
-        .current()
-        .objects()
-        .connectors
-        .get(&source.id)
-        .cloned();
-    let scope = FlushScope {
-        tables: BTreeSet::new(),
-        choice: latest.map(|it| choice_of(&it)).transpose()?,
-    };
-    flush_scope(client, source, &scope)
-}
-
-fn flush_scope(client: &Client, source: &ManagedConnector, scope: &FlushScope) -> Result<()> {
-    let scope = serde_json::json!(scope).to_string();
-    connectors::ask(client, source, TableAction::Flush, Some(scope))?;
-    client
-        .adhoc
-        .connectors
-        .sources
-        .halted
-        .lock()
-        .remove(&source.id);
-    connectors::follow(client, source)
 }
 
 fn awaits_rebuild(client: &Client, id: RelationId) -> bool {
