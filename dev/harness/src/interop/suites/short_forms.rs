@@ -35,6 +35,7 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "console/load.test.mjs::",
             "console/pages.test.mjs::one click starts the demo",
             "console/pages.test.mjs::a topic is created",
+            "console/relations.test.mjs::a sink that is behind",
             "console/rights.test.mjs::a password begins a session",
             "console/rights.test.mjs::a stranger gets nothing",
         ],
