@@ -6,7 +6,7 @@ from pathlib import Path
 from . import processes
 
 # A tag or a commit.
-LAST_RELEASE = "6fbd5372"
+LAST_RELEASE = "aa90cf05"
 ROOT = Path(__file__).resolve().parents[3]
 
 
