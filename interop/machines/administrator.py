@@ -6,6 +6,7 @@ import re
 import ssl
 import subprocess
 import time
+from datetime import datetime
 from pathlib import Path
 from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
@@ -81,6 +82,18 @@ class Administrator:
             nodes = json.loads(self.run(*status, "-o", "json"))
             assert {node["state"] for node in nodes} == {"follows"}, nodes
             assert all(node["point_time_ms"] > since_ms for node in nodes), nodes
+
+        eventually(check)
+
+    def wait_for_point(self, site: str) -> None:
+        """Waits until the bucket has a restore point with what was written so far."""
+        since = time.time()
+        listing = ["backup", "list", "-c", self.file(site), *self.bucket_options]
+
+        def check() -> None:
+            points = json.loads(self.run(*listing, "-o", "json"))
+            assert points
+            assert datetime.fromisoformat(points[-1]["time"]).timestamp() > since, points[-1]
 
         eventually(check)
 

@@ -195,6 +195,7 @@ def test_two_machines_take_over_and_the_third_joins_later(tmp_path, hosts):
     standby[1].take_over()
     admin.use("standby", standby[1].address)
     admin.run("produce", "events", "later")
+    admin.wait_for_point("standby")
 
     standby[0].start()
     install(hosts, admin, "primary")
