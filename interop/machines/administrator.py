@@ -6,7 +6,6 @@ import re
 import ssl
 import subprocess
 import time
-from datetime import datetime
 from pathlib import Path
 from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
@@ -87,13 +86,12 @@ class Administrator:
 
     def wait_for_point(self, site: str) -> None:
         """Waits until the bucket has a restore point with what was written so far."""
-        since = time.time()
+        since_ms = time.time() * 1000
         listing = ["backup", "list", "-c", self.file(site), *self.bucket_options]
 
         def check() -> None:
             points = json.loads(self.run(*listing, "-o", "json"))
-            assert points
-            assert datetime.fromisoformat(points[-1]["time"]).timestamp() > since, points[-1]
+            assert any(point["time_ms"] > since_ms for point in points), points
 
         eventually(check)
 
