@@ -85,16 +85,16 @@ def readme(packages: Path) -> None:
     Container(
         engine,
         host,
-        ["dump", "var/lib/mainstem/orders-0/00000000000000000000.log"],
+        ["dump", "var/lib/mainstem/clicks-0/00000000000000000000.log"],
         mounts=container.mounts,
     ).start().wait()
     container.start()
     neighbour = Container(engine, engine.add_host("client"), ["sleep", "600"]).start()
     contains(
         container.until(
-            neighbour.run, "mainstem", "consume", "orders", "-n", "1", "-b", "platform:19092"
+            neighbour.run, "mainstem", "consume", "clicks", "-n", "1", "-b", "platform:19092"
         ),
-        "Bern",
+        "home",
     )
 
 
