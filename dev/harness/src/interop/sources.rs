@@ -42,7 +42,26 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
     ] {
         check(session, tests);
     }
+    check_new_postgres(session);
     Ok(())
+}
+
+/// Runs the tests of what Debian's PostgreSQL lacks.
+fn check_new_postgres(session: &mut Session<'_>) {
+    let Some(programs) = session.tools.new_postgres() else {
+        session.skip("PostgreSQL 18", "micromamba is not installed");
+        return;
+    };
+
+    for tests in [
+        "test_unattended.py::test_a_slot_survives_a_failover",
+        "test_plain.py::test_a_generated_column_that_blocks_writes_is_urgent",
+        "test_traces.py::test_a_generated_column_blocks_no_writes",
+    ] {
+        let mut python = python(session.tools);
+        python.env("MAINSTEM_TEST_POSTGRES", &programs);
+        pytest::check(session, &mut python, tests);
+    }
 }
 
 pub(super) fn run_transfers(session: &mut Session<'_>) -> Result<()> {

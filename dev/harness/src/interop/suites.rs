@@ -630,6 +630,7 @@ const SUITES: &[Suite] = &[
         needs: &[
             Need::Hosts,
             Need::Mysql,
+            Need::NewPostgres,
             Need::Databases,
             Need::PostgresClients,
             Need::Pytest,

@@ -8,6 +8,7 @@ use crate::interop;
 use anyhow::Result;
 
 const MYSQL: &str = "mysql-server=9";
+const NEW_POSTGRES: &str = "postgresql=18";
 const POWERSHELL: &str = "powershell=7";
 
 /// Something from outside that a suite or a benchmark runs.
@@ -69,6 +70,8 @@ pub(crate) enum Need {
     Debezium,
     /// MySQL itself, which Debian does not have.
     Mysql,
+    /// A later PostgreSQL than Debian's, whose slots can fail over.
+    NewPostgres,
     Browser,
     Shells,
     /// nginx and wrk, which make an access log.
@@ -178,6 +181,7 @@ impl Need {
             | Self::ConfluentRust
             | Self::FranzGo
             | Self::Mysql
+            | Self::NewPostgres
             | Self::TestPrograms
             | Self::UpdatedPostgres
             | Self::LastRelease => &[],
@@ -270,6 +274,7 @@ impl Need {
             Self::SqlPeers => interop::sql_peers::install(tools),
             Self::Browser => clients::browser_tools(tools),
             Self::Mysql => conda(tools, "mysql", &[MYSQL]),
+            Self::NewPostgres => conda(tools, "new-postgres", &[NEW_POSTGRES]),
             Self::Shells => conda(tools, "powershell", &[POWERSHELL]),
             Self::Deployment => interop::deployment::install(tools),
             Self::LastRelease => interop::released::compile_last_release(tools),

@@ -76,6 +76,12 @@ impl Tools {
         program.exists().then_some(program)
     }
 
+    /// The programs of a recent PostgreSQL, or `None` where nothing could install them.
+    pub(crate) fn new_postgres(&self) -> Option<PathBuf> {
+        let programs = self.root.join("new-postgres/bin");
+        programs.exists().then_some(programs)
+    }
+
     /// PowerShell, or `None` where nothing could install it.
     pub(crate) fn powershell(&self) -> Option<PathBuf> {
         let program = self.root.join("powershell/bin/pwsh");
