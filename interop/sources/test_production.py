@@ -96,8 +96,18 @@ class Application:
                     self.sums_seen.add(row[3:])
 
 
+def rows_scanned(source):
+    """The database also counts the chunks that were on their way at a kill."""
+    if isinstance(source.server, Postgres):
+        counter = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relname = 'accounts'"
+    else:
+        counter = "SHOW GLOBAL STATUS LIKE 'Handler_read_next'"
+    return int(source.run(counter)[0][-1])
+
+
 def copy_through_a_kill(source, app, pool):
     sql, name = source.platform, source.name
+    scanned_before = rows_scanned(source)
     app.phase = "copy"
     pool.submit(sql.error, f"ALTER SOURCE {name} FOR ALL TABLES")
     source.await_copied("accounts", 1)
@@ -113,9 +123,11 @@ def copy_through_a_kill(source, app, pool):
 
     until("the status", lambda: source.status_of("accounts").get("phase") == "following")
     after = sql.task(f"{name}-source")["progress"]["snapshot_rows"]
-    repeated = max(0, before + after - ROWS) / ROWS
+    assert before + after < 1.1 * ROWS
+
+    until("the database's count", lambda: rows_scanned(source) - scanned_before > 0.99 * ROWS)
+    repeated = (rows_scanned(source) - scanned_before) / ROWS - 1
     report(f"{type(source.server).__name__}: rows repeated after a kill", "%", 100 * repeated)
-    assert repeated < 0.1
 
 
 def test_a_large_table_is_copied_checked_and_refreshed_beside_an_application(source):
@@ -180,7 +192,7 @@ def test_the_speed_of_a_first_copy(source):
     source.create()
 
     title = f"{type(source.server).__name__}: first copy"
-    report(title, "rows per s", ROWS / (time.monotonic() - began))
+    report(title, "rows/s", ROWS / (time.monotonic() - began))
     report(title, "rows per CPU-s", ROWS / timer.seconds())
     until("all rows", lambda: source.status_of("accounts").get("rows") == ROWS)
 
