@@ -216,3 +216,28 @@ def test_targets_end_equal_after_kills(
         assert results(dev, "lake") == {copy: "equal"}
         assert sorted(row["id"] for row in lake.read(copy)) == keys
         until_matches(lambda: sorted(row["id"] for row in replay(service.rows, "id")), keys)
+
+
+def test_idle_tables_take_turns(dev: Dev, postgres: Server, name: str) -> None:
+    """Each look at a table reads its state once. Load can only make the looks rarer."""
+    tables = "".join(f"CREATE TABLE {name}.t{it} (id int PRIMARY KEY);" for it in range(150))
+    execute(
+        dev,
+        f"CREATE SCHEMA {name}",
+        tables,
+        f"CREATE SINK {name} FROM SCHEMA {name} INTO JDBC (url = '{postgres.url}', schema = '{name}')",
+        f"CHECK SINK {name}",
+    )
+
+    def looks() -> int:
+        own = f"relid = '{name}._mainstem_sinks'::regclass"
+        [(scans,)] = postgres.query(
+            f"SELECT seq_scan + idx_scan FROM pg_stat_all_tables WHERE {own}"
+        )
+        return scans
+
+    # PostgreSQL reports the work of an idle session after ten seconds.
+    time.sleep(12)
+    began, before = time.monotonic(), looks()
+    time.sleep(18)
+    assert looks() - before < 5 * (time.monotonic() - began)

@@ -82,6 +82,30 @@ def test_a_table_is_held_with_its_readers_while_the_others_go_on(pg):
         assert not sql.warnings(query)
 
 
+@pytest.mark.parametrize("connections", [1, 3])
+def test_tables_are_read_on_as_many_connections_as_allowed(pg, connections):
+    for number in range(4):
+        pg.run(f"""CREATE TABLE t{number} (id int PRIMARY KEY);
+            INSERT INTO t{number} SELECT generate_series(1, 20000)""")
+    pg.platform.run(pg.statement(options=f", connections = {connections}"))
+
+    # A chunk's query has a tag, which stays in the list of sessions until the last table is read.
+    readers = """SELECT count(*) FROM pg_stat_activity
+        WHERE datname = current_database() AND query LIKE '/* mainstem %ORDER BY%'"""
+
+    def most_readers():
+        until_matches(lambda: pg.run(readers), [("0",)])
+        counts = [0]
+        with ThreadPoolExecutor() as pool:
+            check = pool.submit(pg.check)
+            while not check.done():
+                counts.append(int(pg.run(readers)[0][0]))
+        assert not check.result() and max(counts) <= connections
+        return max(counts)
+
+    until_matches(most_readers, connections)
+
+
 def test_no_read_waits_for_an_open_transaction(pg):
     pg.run(f"{BANK}; CREATE TABLE notes (n int); ALTER TABLE notes REPLICA IDENTITY FULL")
     pg.create()

@@ -1,10 +1,12 @@
 """A query of a source's table gives its database's result, or says why it may not."""
 
 import contextlib
+import json
 
 import psycopg
 import pytest
 from stage import assert_same
+from test_traces import paused
 
 from suitekit.servers import folder
 from suitekit.waiting import until, until_matches
@@ -158,6 +160,48 @@ def test_collations_of_mysql_warn(maria):
     ]
     silent = ["TABLE codes", "SELECT max(exact) FROM @t WHERE code::text = 'a'"]
     check_warnings(maria, warned, silent)
+
+
+def test_a_table_that_was_described_without_collations_gets_them(maria):
+    """Version 0.3.0 stored none, and MySQL's log has no statement that would bring them."""
+    sql = maria.platform
+    maria.run("CREATE TABLE coupons (id int PRIMARY KEY, code varchar(9))")
+    maria.create()
+    query = here(maria, "SELECT DISTINCT code FROM @coupons")
+    [journal] = [it[0] for it in sql.run("SHOW ALL TOPICS") if f"{maria.name}-journal" in it[0]]
+
+    def origin():
+        entries = sql.command("consume", journal, "-o", "beginning", "-e", "-f", "%k %s\n")
+        return json.loads(dict(it.split(" ", 1) for it in entries.splitlines())["origin/coupons"])
+
+    with paused(maria):
+        older = origin()
+        del older["shape"]["columns"][1]["collation"]
+        sql.produce(journal, [json.dumps(older)], "--key", "origin/coupons")
+        sql.kill()
+        sql.start()
+        until("no warning", lambda: DIFFERS not in sql.warnings(query))
+
+    assert DIFFERS in sql.warnings(query)
+    assert maria.snapshots_of("coupons") == 0
+
+
+def test_a_type_of_an_extension_is_text_unless_the_target_has_it(pg):
+    table = "CREATE EXTENSION cube; CREATE TABLE own (id int PRIMARY KEY, v cube)"
+    pg.run(f"{table}; INSERT INTO own VALUES (1, '(1, 2)')")
+    pg.run("CREATE TABLE plain (LIKE own INCLUDING ALL); INSERT INTO plain TABLE own")
+    pg.create()
+
+    copy = f"{pg.name}_copy"
+    pg.server.run(f"CREATE DATABASE {copy}")
+    pg.server.run(table, copy)
+    pg.platform.run(
+        f"CREATE SINK {copy} FROM SCHEMA {pg.name} INTO JDBC (url = '{pg.server.url(copy)}')"
+    )
+    checked = pg.platform.run(f"CHECK SINK {copy}")
+    assert [it[1] for it in checked] == ["equal", "equal"], checked
+    for name, kind in (("own", "cube"), ("plain", "text")):
+        assert pg.server.run(f"SELECT v, pg_typeof(v) FROM {name}", copy) == [("(1, 2)", kind)]
 
 
 @pytest.fixture
