@@ -177,6 +177,7 @@ def test_a_table_that_was_described_without_collations_gets_them(maria):
     with paused(maria):
         older = origin()
         del older["shape"]["columns"][1]["collation"]
+        sql.command("config", "set", "topic", journal, "mainstem.writer=")
         sql.produce(journal, [json.dumps(older)], "--key", "origin/coupons")
         sql.kill()
         sql.start()
