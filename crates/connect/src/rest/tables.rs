@@ -26,13 +26,14 @@ pub(super) async fn ask(call: Call) -> ApiResult<(StatusCode, Json<Value>)> {
     let connector = call.api.connect.connector(&call.name).await;
 
     // Every reader of a source's tables may wait for them, and learns nothing else by that.
+    let operator = [on_connector(Operation::AlterConfigs, &call.name)];
     let only_waits = request.action == TableAction::Flush
         && connector.as_ref().is_ok_and(|it| it.kind == Kind::Source);
     if !only_waits {
-        call.caller
-            .require(&[on_connector(Operation::AlterConfigs, &call.name)])
-            .await?;
+        call.caller.require(&operator).await?;
     }
+
+    let is_operator = !only_waits || call.caller.has(&operator).await? == [true];
 
     let connector = connector?;
     if !connector.config.contains_key(managed::ID) {
@@ -63,7 +64,7 @@ pub(super) async fn ask(call: Call) -> ApiResult<(StatusCode, Json<Value>)> {
     let id = format!("{id} {:?} {}", request.action, call.caller);
     let response = match metrics.requests.ask(id, request).await {
         Ok(None) => return Ok((StatusCode::ACCEPTED, Json(json!({})))),
-        Ok(Some(_)) if only_waits => json!({ "tables": [] }),
+        Ok(Some(_)) if !is_operator => json!({ "tables": [] }),
         Ok(Some(tables)) => json!({ "tables": tables }),
         Err(error) if error.is_retriable() => return Err(unavailable(error.to_string())),
         Err(error) => json!({ "error": error.to_string() }),
