@@ -114,6 +114,12 @@ def test_a_team_follows_a_database(site: Site) -> None:
     site.query("bob", f'CREATE SINK shop.loans FROM SCHEMA "shop-db" {INTO}')
     await_rows(site.copy, "TABLE loans", [(1,)])
 
+    # Anybody may wait for a source, but only its operators get the warnings about its tables.
+    flush = {"id": 1, "request": {"action": "flush", "table": '{"tables": [], "choice": {}}'}}
+    route = "POST /connectors/shop-db-source/tables"
+    until_matches(lambda: site.ok("ada", "connect", route, flush), "loans")
+    until_matches(lambda: site.ok("eve", "connect", route, flush), {"tables": []})
+
     for statement in ['SELECT * FROM "shop-db".loans', 'DROP SOURCE "shop-db" CASCADE']:
         with pytest.raises(REFUSALS):
             site.query("eve", statement)
