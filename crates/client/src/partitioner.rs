@@ -124,6 +124,7 @@ impl Chooser {
         &mut self,
         record: &PartitionerInput<'_>,
         load: impl Fn(usize) -> Load,
+        is_near: impl Fn(usize) -> bool,
         size: usize,
         batch_size: usize,
     ) -> usize {
@@ -131,10 +132,14 @@ impl Chooser {
         let key = record.key.unwrap_or_default();
         match (&self.partitioner, record.key) {
             (Partitioner::Kafka, Some(key)) => partition_for_key(key, count),
-            (Partitioner::Kafka, None) | (Partitioner::Sticky, _) => {
-                self.sticky
-                    .choose(&mut self.random_fraction, count, load, size, batch_size)
-            }
+            (Partitioner::Kafka, None) | (Partitioner::Sticky, _) => self.sticky.choose(
+                &mut self.random_fraction,
+                count,
+                load,
+                is_near,
+                size,
+                batch_size,
+            ),
             (Partitioner::RoundRobin, _) => {
                 self.turn = self.turn.wrapping_add(1);
                 nth_available(self.turn - 1, count, load)
@@ -232,12 +237,14 @@ pub(crate) struct Sticky {
 }
 
 impl Sticky {
-    /// Returns the partition for a record of `size` bytes. `switch_after` is the batch size.
+    /// Returns the partition for a record of `size` bytes. `switch_after` is the batch size. Partitions
+    /// in other racks are drawn only if no near one is available.
     fn choose(
         &mut self,
         random_fraction: &mut SplitMix64,
         partitions: usize,
         load: impl Fn(usize) -> Load,
+        is_near: impl Fn(usize) -> bool,
         size: usize,
         switch_after: usize,
     ) -> usize {
@@ -249,7 +256,10 @@ impl Sticky {
             }
             _ => {
                 self.bytes = 0;
-                draw(random_fraction, partitions, load)
+                let has_near = (0..partitions).any(|index| is_near(index) && load(index).is_some());
+                draw(random_fraction, partitions, |index| {
+                    load(index).filter(|_| !has_near || is_near(index))
+                })
             }
         };
         self.current = Some(current);
@@ -355,7 +365,7 @@ mod tests {
             partitions,
         };
         (0..=nth)
-            .map(|_| chooser.choose(&record, |_| Some(0), 10, 100))
+            .map(|_| chooser.choose(&record, |_| Some(0), |_| false, 10, 100))
             .last()
             .expect("one at least")
     }
@@ -451,7 +461,7 @@ mod tests {
         let mut turns = |available: &[usize]| -> Vec<usize> {
             let load = |partition| available.contains(&partition).then_some(0);
             (0..4)
-                .map(|_| chooser.choose(&record, load, 1, 1))
+                .map(|_| chooser.choose(&record, load, |_| false, 1, 1))
                 .collect()
         };
         assert_eq!(turns(&[0, 1, 2]), [0, 1, 2, 0]);
@@ -461,6 +471,10 @@ mod tests {
 
     /// Sends `records` of 10 bytes with a batch size of 100 and counts them by partition.
     fn spread(loads: &[Load], records: usize) -> Vec<usize> {
+        spread_near(loads, &[], records)
+    }
+
+    fn spread_near(loads: &[Load], near: &[usize], records: usize) -> Vec<usize> {
         let mut chooser = Chooser::new(Partitioner::Kafka, 7);
         let mut counts = vec![0; loads.len()];
         let record = PartitionerInput {
@@ -470,9 +484,21 @@ mod tests {
             partitions: loads.len(),
         };
         for _ in 0..records {
-            counts[chooser.choose(&record, |p| loads[p], 10, 100)] += 1;
+            counts[chooser.choose(&record, |p| loads[p], |p| near.contains(&p), 10, 100)] += 1;
         }
         counts
+    }
+
+    #[test]
+    fn records_leave_the_rack_only_if_it_has_no_available_partition() {
+        assert_eq!(
+            spread_near(&[Some(0), Some(9), None], &[1, 2], 500),
+            [0, 500, 0]
+        );
+        assert_eq!(
+            spread_near(&[Some(0), None, None], &[1, 2], 500),
+            [500, 0, 0]
+        );
     }
 
     #[test]

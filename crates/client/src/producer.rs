@@ -115,6 +115,16 @@ impl Producer {
         self.shared.lock().allow_batches_up_to(bytes);
     }
 
+    /// Sends records without a key to partitions whose leader is in this rack, while any of those
+    /// is available (`partitioner.rack.aware` with `client.rack`, KIP-1123). That saves traffic
+    /// between zones. Partitions fill evenly only if the producers of all racks write equally much.
+    ///
+    /// It applies to [`Partitioner::Kafka`] and [`Partitioner::Sticky`].
+    pub fn prefer_rack(&self, rack: &str) {
+        let metadata = self.shared.cluster.metadata();
+        self.shared.lock().prefer_rack(rack, &metadata);
+    }
+
     /// Queues a record for sending.
     ///
     /// It returns before the record is delivered. Call [`Delivery::wait`] to learn the result, or
@@ -302,7 +312,11 @@ impl Producer {
                 .topic_with(topic, partitions, OnUnknownTopic::Create, limit)
                 .await?;
             let partitions = topic.partitions.len();
-            self.shared.lock().set_topic(topic);
+            let metadata = self.shared.cluster.metadata();
+
+            let mut accumulator = self.shared.lock();
+            accumulator.find_near_brokers(&metadata);
+            accumulator.set_topic(topic);
             Ok(partitions)
         })
     }

@@ -38,6 +38,7 @@ mod probes;
 mod produce;
 mod quorum;
 mod quotas;
+mod racks;
 mod reassignments;
 mod replication;
 mod restart;

@@ -82,6 +82,10 @@ pub(super) struct Accumulator {
     stalled: BTreeMap<NodeId, Instant>,
     /// Those for which this has lasted for `availability_timeout`.
     silent: BTreeSet<NodeId>,
+    /// The rack whose brokers get the records without a key.
+    rack: Option<String>,
+    /// The brokers in that rack.
+    near: BTreeSet<NodeId>,
     fatal: Option<Error>,
     /// Until when a closed producer may continue to end its transaction.
     closes_at: Option<Instant>,
@@ -145,6 +149,8 @@ impl Accumulator {
             transactions: None,
             stalled: BTreeMap::new(),
             silent: BTreeSet::new(),
+            rack: None,
+            near: BTreeSet::new(),
             fatal: None,
             closes_at: None,
             failure: None,
@@ -161,6 +167,21 @@ impl Accumulator {
         // Without a response, nobody would learn that a batch was too large.
         if self.config.acks != Acks::None {
             self.max_batch_size = bytes.clamp(self.config.batch_size, self.config.max_request_size);
+        }
+    }
+
+    pub(super) fn prefer_rack(&mut self, rack: &str, metadata: &Metadata) {
+        self.rack = Some(rack.to_owned());
+        self.find_near_brokers(metadata);
+    }
+
+    pub(super) fn find_near_brokers(&mut self, metadata: &Metadata) {
+        if self.rack.is_some() {
+            let near = metadata
+                .brokers
+                .values()
+                .filter(|broker| broker.rack == self.rack);
+            self.near = near.map(|broker| broker.id).collect_set();
         }
     }
 
@@ -217,6 +238,7 @@ impl Accumulator {
 
     /// Takes over new metadata of the cluster.
     pub(super) fn follow(&mut self, metadata: &Metadata) {
+        self.find_near_brokers(metadata);
         for at in 0..self.topics.len() {
             let known = &self.topics[at].topic;
             let news = metadata
@@ -318,7 +340,7 @@ impl Accumulator {
         }
 
         let queues = &mut self.topics[at];
-        let partition = queues.choose(addressed, size, &self.config, &self.silent)?;
+        let partition = queues.choose(addressed, size, &self.config, &self.silent, &self.near)?;
         let queue = &mut queues.partitions[partition];
         let mut wake = false;
         if let Some(transactions) = &mut self.transactions
@@ -547,6 +569,7 @@ impl TopicQueues {
         size: usize,
         config: &Config,
         silent: &BTreeSet<NodeId>,
+        near: &BTreeSet<NodeId>,
     ) -> Result<usize, AppendError> {
         // The topic may have been created again with fewer partitions. Keep the old queues.
         let count = self.topic.partitions.len();
@@ -581,9 +604,14 @@ impl TopicQueues {
                         0
                     })
                 };
+                let is_near = |index: usize| {
+                    known[index]
+                        .leader
+                        .is_some_and(|leader| near.contains(&leader))
+                };
                 Ok(self
                     .chooser
-                    .choose(&unplaced, load, size, config.batch_size))
+                    .choose(&unplaced, load, is_near, size, config.batch_size))
             }
         }
     }

@@ -295,7 +295,7 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
     ),
     (
         &["partitioner.rack.aware"],
-        "the client does not choose partitions by rack",
+        "it needs `client.rack`, and a producer that `Properties::producer` has created",
     ),
     (
         &["produce.offset.report", "socket.nagle.disable"],
