@@ -100,6 +100,7 @@ def manifests(_packages: Path) -> None:
     assert "15432" not in helm({}, "template") and "-psql" in helm({"psql": True}, "template")
     spread = "topologyKey: topology.kubernetes.io/zone"
     assert spread not in helm({}, "template") and spread in helm({"zones": True}, "template")
+    assert helm({"zones": True}, "template").count("consumer.client.rack=$(POD_ZONE)") == 2
     settings = {"cleanup.policy": "compact,delete", "retention.ms": 604_800_000}
     topics = {"orders": {"partitions": 6}, "users": {"replicas": 2, "settings": settings}}
     declared = "orders:6:,users::2:cleanup.policy=[compact,delete]:retention.ms=[604800000],"

@@ -114,16 +114,16 @@ command: {{ .command | default (list "mainstem") | toJson }}
 {{- define "mainstem.env" -}}
 - name: POD_NAME
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
+{{- if .root.Values.zones }}
+- name: POD_ZONE
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+{{- end }}
 {{- if eq .component "cluster" }}
 - name: POD_INDEX
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
 {{- with .root.Values.topics }}
 - name: MAINSTEM_TOPICS
   value: {{ include "mainstem.topics" . | quote }}
-{{- end }}
-{{- if .root.Values.zones }}
-- name: POD_ZONE
-  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
 {{- end }}
 {{- if include "mainstem.secured" .root }}
 # Has the administrator's profile, for `kubectl exec POD -- mainstem ...`.

@@ -105,10 +105,16 @@ spec:
             - connect
             - run
             - --override=rest.advertised.host.name={{ $host }}
+            {{- if $.Values.zones }}
+            - --override=consumer.client.rack=$(POD_ZONE)
+            {{- end }}
             {{- else if eq $name "sql" }}
             - sql
             - server
             - --override=ksql.advertised.listener={{ $part.scheme }}://{{ $host }}:{{ $part.port }}
+            {{- if $.Values.zones }}
+            - --override=ksql.streams.consumer.client.rack=$(POD_ZONE)
+            {{- end }}
             {{- else }}
             - console
             - --listen=0.0.0.0
