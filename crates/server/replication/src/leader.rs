@@ -61,9 +61,19 @@ pub struct FollowerFetch {
     /// Whether the follower has the leader's records before `offset`, and no others.
     is_proven: bool,
     request: u64,
+    takes_extents: bool,
 }
 
 impl FollowerFetch {
+    /// Says whether the follower gets its records [through a bucket](crate::relay).
+    #[must_use]
+    pub fn taking_extents(self, takes_extents: bool) -> Self {
+        Self {
+            takes_extents,
+            ..self
+        }
+    }
+
     /// Numbers the fetch by the arrival of its request. A request can still wait at the leader when
     /// the follower has given it up and sent others. Its offset is outdated then, and says nothing.
     #[must_use]
@@ -107,6 +117,8 @@ struct FollowerState {
     log_start: Option<Offset>,
     /// When it fetched last, and where the leader's log ended then.
     last_fetch: Option<(Instant, Offset)>,
+    /// An earlier end of the leader's log that it has not reached yet, and the time of that end.
+    target: Option<(Instant, Offset)>,
     /// When its request before that was last read.
     fetch_before: Option<Instant>,
     /// The latest time at which it had everything.
@@ -124,6 +136,7 @@ impl FollowerState {
             end: None,
             log_start: None,
             last_fetch: None,
+            target: None,
             fetch_before: None,
             caught_up_at,
             is_joining: false,
@@ -142,6 +155,15 @@ impl FollowerState {
         self.caught_up_at = self.caught_up_at.max(caught_up_at);
         self.last_fetch = Some((now, leader_end));
         self.end = Some(offset);
+    }
+
+    /// Uploads trail the log, so under steady load a follower that waits for them never has all
+    /// that there was at its last fetch. So one end is remembered until the follower reaches it.
+    fn advance_target(&mut self, offset: Offset, leader_end: Offset, now: Instant) {
+        if let Some((at, _)) = self.target.take_if(|(_, end)| offset >= *end) {
+            self.caught_up_at = self.caught_up_at.max(Some(at));
+        }
+        self.target.get_or_insert((now, leader_end));
     }
 
     fn is_caught_up(&self, leader_end: Offset, now: Instant, lag_time_max: Duration) -> bool {
@@ -252,6 +274,7 @@ impl Leader {
             log_start,
             is_proven: is_proven(position, log),
             request: 0,
+            takes_extents: false,
         })
     }
 
@@ -377,6 +400,7 @@ impl Leader {
             log_start,
             is_proven,
             request,
+            takes_extents,
         } = *fetch;
 
         let registration = brokers(from.broker);
@@ -418,6 +442,9 @@ impl Leader {
         }
         follower.request = request;
         follower.fetched(offset, self.end, now);
+        if takes_extents && self.isr.contains(from.broker) {
+            follower.advance_target(offset, self.end, now);
+        }
         follower.log_start = Some(log_start);
         follower.is_joining = is_eligible
             && !self.isr.contains(from.broker)

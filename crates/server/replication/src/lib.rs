@@ -33,6 +33,7 @@ mod follower;
 mod isolation;
 mod isr;
 mod leader;
+pub mod relay;
 mod throttle;
 
 pub use commits::CommitQueue;

@@ -152,6 +152,10 @@ pub enum StorageBug {
     OldDiskTrusted,
     /// A leader whose log is behind its remote tier cuts that tier.
     TierCutByOldLog,
+    /// A follower counts as having records once it was told where they are in the bucket.
+    AcknowledgedBeforeDownload,
+    /// A broker that leads again still gives out the extents of its earlier leader epoch.
+    ExtentsKeptAcrossEpochs,
 }
 
 thread_local! {
@@ -170,6 +174,8 @@ impl StorageBug {
         Self::OtherLifeTrusted,
         Self::OldDiskTrusted,
         Self::TierCutByOldLog,
+        Self::AcknowledgedBeforeDownload,
+        Self::ExtentsKeptAcrossEpochs,
     ];
 
     /// Turns this fault on for the calling thread, in place of any other.

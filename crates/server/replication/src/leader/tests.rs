@@ -14,6 +14,8 @@ enum Event {
     Append(i64),
     /// A follower has everything before this offset.
     Fetch(i32, i64),
+    /// The same for a follower that takes extents.
+    FetchExtents(i32, i64),
     /// So it had before its broker started anew.
     LateFetch(i32, i64),
     Tick,
@@ -94,11 +96,16 @@ impl Case {
                 log_start: Offset(0),
                 is_proven: true,
                 request: 0,
+                takes_extents: false,
             };
 
             let progress = match *event {
                 Append(end) => leader.appended(Offset(end)),
                 Fetch(id, offset) => leader.fetched(&fetch(replica(id), offset), &brokers, now),
+                FetchExtents(id, offset) => {
+                    let fetch = fetch(replica(id), offset).taking_extents(true);
+                    leader.fetched(&fetch, &brokers, now)
+                }
                 LateFetch(id, offset) => {
                     let earlier = InSyncReplica {
                         epoch: BrokerEpoch(0),
@@ -353,6 +360,7 @@ fn the_latest_offset_is_known_when_the_new_leader_has_caught_up_with_the_old() {
             log_start: Offset(0),
             is_proven: true,
             request: 0,
+            takes_extents: false,
         };
         assert_eq!(
             leader.fetched(&fetch, &brokers, now).high_watermark,
@@ -383,6 +391,7 @@ fn a_proposal_names_the_registrations_that_have_fetched() {
         log_start: Offset(0),
         is_proven: true,
         request: 0,
+        takes_extents: false,
     };
 
     let change = leader
@@ -433,6 +442,7 @@ fn followers_that_fetch_do_not_lead() {
             log_start: Offset(0),
             is_proven: true,
             request,
+            takes_extents: false,
         };
         let _ = leader.fetched(&fetch, &brokers, at(ms));
         assert_eq!(
@@ -533,6 +543,7 @@ fn deleted_records_are_gone_when_all_live_replicas_have_removed_them() {
             log_start: Offset(log_start),
             is_proven: true,
             request: 0,
+            takes_extents: false,
         };
         let _ = leader.fetched(&fetch, &|_| None, now);
         assert_eq!(
@@ -560,6 +571,7 @@ fn consumers_read_from_in_sync_followers_that_have_the_record() {
             log_start: Offset(4),
             is_proven: true,
             request: 0,
+            takes_extents: false,
         };
         let _ = leader.fetched(&fetch, &|_| None, now);
     }
@@ -593,6 +605,7 @@ fn an_overtaken_request_does_not_look_like_lost_records() {
             log_start: Offset(0),
             is_proven: true,
             request,
+            takes_extents: false,
         };
         assert_eq!(
             leader.fetched(&fetch, &|_| None, now).propose.is_some(),
@@ -624,4 +637,34 @@ fn a_successor_is_expected_for_as_long_as_one_has_all_committed_records() {
             "{isr:?}, {eligible:?}"
         );
     }
+}
+
+#[test]
+fn a_follower_that_trails_the_uploads_stays_in_sync_until_it_stalls() {
+    let case = Case {
+        min_in_sync_replicas: 1,
+        isr: &[1, 2],
+        fenced: &[],
+    };
+
+    // Each fetch is two appends behind the log.
+    let trailing = |fetch: fn(i32, i64) -> Event| {
+        let mut events = Vec::new();
+        for offset in 6..40 {
+            let ms = 10 * (offset as u64 - 6);
+            events.push((ms, Append(offset + 2), (offset - 1, None)));
+            events.push((ms, fetch(2, offset), (offset, None)));
+        }
+        events
+    };
+
+    let mut direct = trailing(Fetch);
+    direct.push((340, Tick, (39, Some(&[1][..]))));
+    case.check(&direct);
+
+    let mut relayed = trailing(FetchExtents);
+    relayed.push((340, Tick, (39, None)));
+    relayed.push((440, FetchExtents(2, 39), (39, None)));
+    relayed.push((440, Tick, (39, Some(&[1][..]))));
+    case.check(&relayed);
 }

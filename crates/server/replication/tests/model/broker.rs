@@ -258,6 +258,8 @@ impl Broker {
         };
 
         let brokers: &Brokers<'_> = &brokers;
+        // To the model, a bucket is one more way for a response to be late, short or lost.
+        let fetch = fetch.taking_extents(from.broker.0 % 2 == 0);
         let progress = role.leader.fetched(&fetch, brokers, now);
         let records = log.read(position.offset, FETCH_RECORDS).to_vec();
         let answer = Answer::Records {

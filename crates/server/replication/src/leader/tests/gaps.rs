@@ -27,6 +27,7 @@ fn check(eligible: &[i32], fetches: &[(u64, i32, i64, GapVerdict)]) {
             log_start: Offset(0),
             is_proven: true,
             request: 0,
+            takes_extents: false,
         };
         let _ = leader.fetched(&fetch, &|_| None, now);
         let verdict = leader.reached_gap(NodeId(id), Offset(offset)..Offset(10), now);
