@@ -81,6 +81,11 @@ groups:
         for: 2m
         annotations:
           summary: "Tiered storage fails or has lost records; mainstem doctor says why"
+      - alert: MainstemReplicationAvoidsBucket
+        expr: mainstem_replication_bucket_fallback > 0
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }} replicates directly between zones; mainstem doctor says why"
       - alert: MainstemBackupIsLate
         expr: max(mainstem_backup_age_seconds) / max(mainstem_backup_interval_seconds) > 3
         for: 5m

@@ -102,6 +102,14 @@ fn each_alert_has_a_test() {
 }
 
 #[test]
+fn replication_lacks_its_bucket() {
+    let nodes = cluster(1, 1, &[]);
+    let alert = Alert::silent("MainstemReplicationAvoidsBucket", nodes.values());
+    nodes[&1].create("t", &[&[1]], &[("mainstem.replication", "bucket")]);
+    alert.expect(nodes.values());
+}
+
+#[test]
 fn a_broker_is_lost() {
     let mut nodes = cluster(3, 1, &[]);
     nodes[&1].create("single", &[&[3]], &[]);

@@ -32,6 +32,10 @@ pub enum ProgressFact {
     },
     /// The certificate of a listener is valid for so many more seconds.
     Certificate { listener: String, seconds_left: i64 },
+    /// Replication that should go through the bucket goes directly, and not just for a moment.
+    ReplicationFallback { reason: String },
+    /// A topic that is replicated through the bucket gets batches that slow its producers down.
+    SmallBatches { topic: String, average_bytes: u64 },
 }
 
 impl ProgressFact {
@@ -58,6 +62,13 @@ impl ProgressFact {
                 listener: (*listener).to_owned(),
                 seconds_left: seconds_left.parse().ok()?,
             },
+            ["replication-fallback", reason @ ..] => Self::ReplicationFallback {
+                reason: reason.join(" "),
+            },
+            ["small-batches", topic, average_bytes] => Self::SmallBatches {
+                topic: (*topic).to_owned(),
+                average_bytes: average_bytes.parse().ok()?,
+            },
             _ => return None,
         })
     }
@@ -83,6 +94,11 @@ impl fmt::Display for ProgressFact {
                 listener,
                 seconds_left,
             } => format!("certificate {listener} {seconds_left}"),
+            Self::ReplicationFallback { reason } => format!("replication-fallback {reason}"),
+            Self::SmallBatches {
+                topic,
+                average_bytes,
+            } => format!("small-batches {topic} {average_bytes}"),
         };
 
         // A line break in a group id would begin another fact.

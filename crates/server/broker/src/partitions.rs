@@ -1,6 +1,7 @@
 //! The partitions that have a replica here: leading, following, validation of batches, retention
 //! and compaction.
 pub(crate) mod batch_writer;
+pub(crate) mod capabilities;
 pub(crate) mod cleaning;
 pub(crate) mod cold_reads;
 pub(crate) mod directory_assignments;
@@ -18,6 +19,7 @@ pub(crate) mod maintenance;
 pub(crate) mod partition;
 pub(crate) mod rate_limiter;
 pub(crate) mod refused_batches;
+pub(crate) mod relay;
 pub(crate) mod replicas;
 pub(crate) mod replication_state;
 pub(crate) mod scrubbing;

@@ -61,7 +61,8 @@ pub use properties::{from_environment, parse_properties, read_properties};
 pub use reference::reference_markdown;
 pub use setting::{Bound, Effect, Importance, Scope, Setting, Type, Update};
 pub use topic::{
-    CleanupPolicy, Durability, RecordLimits, TimestampType, TopicCompression, TopicConfig,
+    CleanupPolicy, Durability, RecordLimits, ReplicationPath, TimestampType, TopicCompression,
+    TopicConfig,
 };
 pub use topic_rules::{TopicRules, TopicShape};
 pub use value::Value;

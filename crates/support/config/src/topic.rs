@@ -45,6 +45,16 @@ choice! {
     }
 }
 
+choice! {
+    /// `mainstem.replication`: how records reach the followers in other racks.
+    pub enum ReplicationPath {
+        /// The leader sends them, as in Kafka.
+        Direct = "direct",
+        /// The leader uploads them, and the followers download them.
+        Bucket = "bucket",
+    }
+}
+
 /// `cleanup.policy`: what happens to old records. If both fields are false, all records stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CleanupPolicy {
@@ -261,7 +271,7 @@ config! {
 }
 
 config! {
-    /// Limits of a topic for the records that it takes.
+    /// Limits of a topic for the records that it takes, and their path to its followers.
     #[non_exhaustive]
     pub struct RecordLimits: Scope::Topic {
         /// Makes the topic a copy with the offsets of another, which is named as `CLUSTER-ID:TOPIC-ID`. Producers get
@@ -271,6 +281,10 @@ config! {
         /// INVALID_RECORD. Records that are stored already stay readable, and are still compacted.
         "max.decompressed.message.bytes" => max_decompressed_message_bytes: ByteCount = ByteCount(2_147_483_639),
             between(1, 2_147_483_639), INT, falls_back_to(&["max.decompressed.message.bytes"]);
+        /// How records reach the followers in other racks. `bucket` saves the traffic between zones, and producers wait
+        /// some hundred milliseconds longer. It needs `broker.rack`, and `mainstem.replication.url` or a remote tier.
+        "mainstem.replication" => mainstem_replication: ReplicationPath = ReplicationPath::Direct,
+            one_of(ReplicationPath::NAMES), INTERNAL;
     }
 }
 

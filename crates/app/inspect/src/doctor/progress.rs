@@ -2,7 +2,7 @@
 //! writes that are all refused, and certificates near their end.
 use super::{
     ClusterState, Diagnosis, Finding, SINK_PREFIX, SQL_PREFIX,
-    Severity::{Broken, Warning},
+    Severity::{Broken, Note, Warning},
 };
 use crate::{counts::Counter, groups};
 use client::{
@@ -138,7 +138,7 @@ pub(super) fn of_groups(state: &ClusterState) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// Returns the findings about refused writes and certificates.
+/// Returns the findings about refused writes, certificates and replication through a bucket.
 pub(super) fn of_brokers(state: &ClusterState) -> impl Iterator<Item = Finding> {
     state
         .progress
@@ -154,12 +154,40 @@ pub(super) fn of_brokers(state: &ClusterState) -> impl Iterator<Item = Finding> 
                 let next_step = "correct the producer, or the settings of the topic";
                 Some(Diagnosis::new(Warning, what, next_step).about(format!("topic `{topic}`")))
             }
+            ProgressFact::ReplicationFallback { reason } => {
+                Some(replication_fallback(reason).about(format!("broker {broker}")))
+            }
+            ProgressFact::SmallBatches {
+                topic,
+                average_bytes,
+            } => Some(small_batches(*broker, *average_bytes).about(format!("topic `{topic}`"))),
             ProgressFact::Certificate {
                 listener,
                 seconds_left,
             } => Some(certificate(listener, *seconds_left)?.about(format!("broker {broker}"))),
             _ => None,
         })
+}
+
+fn replication_fallback(reason: &str) -> Diagnosis {
+    Diagnosis::new(
+        Warning,
+        format!("replicates directly despite `mainstem.replication=bucket`: {reason}"),
+        "give every broker a rack and the same store, and check the bucket and the login; no \
+         record is at risk, but the traffic crosses zones",
+    )
+}
+
+fn small_batches(broker: i32, average_bytes: u64) -> Diagnosis {
+    Diagnosis::new(
+        Note,
+        format!(
+            "is replicated through the bucket, and gets small batches on broker {broker}: \
+             {average_bytes} bytes on average"
+        ),
+        "if its producers fall behind, give them `batch.size=1000000` and `linger.ms=100`; each \
+         can send only about 15 batches a second to a partition",
+    )
 }
 
 fn certificate(listener: &str, seconds_left: i64) -> Option<Diagnosis> {

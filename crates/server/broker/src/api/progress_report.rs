@@ -1,5 +1,6 @@
 //! Collects the facts that DescribeConfigs returns as `mainstem.broker.progress`.
 use super::{authorization::permission, request::RequestContext};
+use crate::partitions::relay::health;
 use protocol::progress::ProgressFact;
 
 /// Returns the facts, without those about groups and topics that the sender may not describe.
@@ -9,6 +10,11 @@ pub(super) fn facts(context: &RequestContext) -> Vec<ProgressFact> {
     let topics = context.services().topics.load();
     let accepted = |name: &str| Some(topics.by_name(name)?.accepted_records());
     let mut facts = node.metrics.progress.lock().facts(accepted, now_ms);
+    facts.extend(health::facts(
+        node,
+        context.services().relay.as_deref(),
+        &topics,
+    ));
 
     let access = context.access();
     let sees_topic = |topic: &str| access.has(permission!(Describe on Topic), topic);
@@ -16,7 +22,10 @@ pub(super) fn facts(context: &RequestContext) -> Vec<ProgressFact> {
     facts.retain(|fact| match fact {
         ProgressFact::SelfAssigned { group } => sees_group(group),
         ProgressFact::Stalled { group, topic, .. } => sees_group(group) && sees_topic(topic),
-        ProgressFact::WritesRefused { topic, .. } => sees_topic(topic),
+        ProgressFact::WritesRefused { topic, .. } | ProgressFact::SmallBatches { topic, .. } => {
+            sees_topic(topic)
+        }
+        ProgressFact::ReplicationFallback { .. } => true,
         _ => false,
     });
 

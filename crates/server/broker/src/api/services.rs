@@ -11,8 +11,9 @@ use crate::{
         transactions::TransactionCoordinator,
     },
     partitions::{
-        cleaning::Cleaning, fetch_sessions::FetchSessions, replication_state::ReplicationState,
-        tiering::Tiering, topics::Topics, validation::DecompressionPool,
+        cleaning::Cleaning, fetch_sessions::FetchSessions, relay::Relay,
+        replication_state::ReplicationState, tiering::Tiering, topics::Topics,
+        validation::DecompressionPool,
     },
 };
 use parking_lot::Mutex;
@@ -38,6 +39,8 @@ pub(crate) struct Services {
     pub cleaning: Arc<Cleaning>,
     /// `None` without a remote store.
     pub tiering: Option<Arc<Tiering>>,
+    /// `None` without a store for replication.
+    pub relay: Option<Arc<Relay>>,
     pub decompression_pool: DecompressionPool,
     pub groups: Arc<GroupCoordinator>,
     pub persister: Arc<Persister>,

@@ -61,6 +61,7 @@ impl ConfigSchema for ControllerSettings {
 
         if target == Target::Topic {
             check_tiering(&self.node, &resource.name, &properties, &stored)?;
+            check_replication(&resource.name, &properties)?;
         }
         if target == Target::ClientMetrics {
             crate::context::client_metrics::Subscription::new(values)?;
@@ -106,6 +107,17 @@ impl ConfigSchema for ControllerSettings {
             .value
             .map(Text::from)
     }
+}
+
+/// Refuses replication through the bucket where it would have no effect.
+fn check_replication(topic: &str, values: &Properties) -> Result<(), String> {
+    let path = values.get("mainstem.replication");
+    if internal_topics::is_internal(topic) && path.is_some_and(|path| path.trim() == "bucket") {
+        return Err(format!(
+            "cannot use `mainstem.replication=bucket`: all clients of `{topic}` would wait for it"
+        ));
+    }
+    Ok(())
 }
 
 /// Refuses settings of tiered storage that cannot hold.

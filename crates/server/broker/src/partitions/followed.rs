@@ -71,6 +71,8 @@ pub(crate) struct Copying {
     pub is_throttled: bool,
     /// The leader is in `leader.replication.throttled.replicas`.
     pub has_throttled_leader: bool,
+    /// The topic has `mainstem.replication=bucket`.
+    pub is_relayed: bool,
 }
 
 /// The replicas that share a connection to a leader. No replica waits for one of another lane.
@@ -80,6 +82,8 @@ pub(super) enum Lane {
     InSync,
     /// Producers may wait for these too, but each fetch first waits for a flush of the last one.
     Flushing,
+    /// Producers may wait for these too, but their records come through the bucket.
+    Relayed,
     /// They are behind, and are being moved or get records at the speed that the leader allows.
     CatchingUp,
     /// They are behind, and this broker limits their speed.
@@ -91,7 +95,16 @@ impl Lane {
 
     /// Whether producers may wait for its replicas.
     pub(super) fn is_awaited(self) -> bool {
-        matches!(self, Self::InSync | Self::Flushing)
+        matches!(self, Self::InSync | Self::Flushing | Self::Relayed)
+    }
+
+    /// Lanes with the same name here share a thread.
+    pub(super) fn thread_name(self) -> &'static str {
+        match self {
+            Self::InSync | Self::Flushing => "replicas",
+            Self::Relayed => "downloads",
+            Self::CatchingUp | Self::Throttled => "moves",
+        }
     }
 }
 
@@ -170,13 +183,18 @@ impl FollowerPartition {
         let Some(Role {
             copying,
             caught_up_until,
+            probes,
             ..
         }) = &*role
         else {
             return Lane::InSync;
         };
 
-        let awaited = if self.log.expects_flushes() {
+        // Repairs go directly, because they would take an empty response for a loss at the leader.
+        let is_repairing = || self.log.has_gap() || probes.next().is_some();
+        let awaited = if copying.is_relayed && !is_repairing() {
+            Lane::Relayed
+        } else if self.log.expects_flushes() {
             Lane::Flushing
         } else {
             Lane::InSync
@@ -221,6 +239,10 @@ impl FollowerPartition {
     /// the call.
     pub(crate) fn watch(&self, waiter: &Arc<Waiter>, number: usize) {
         self.waiters.register(waiter, number);
+    }
+
+    pub(super) fn wake_readers(&self) {
+        self.waiters.wake_all();
     }
 
     pub(super) fn next(&self, now: Instant) -> Next {

@@ -18,7 +18,7 @@ use crate::partitions::{
     log_ends::WholeLog,
     refused_batches::ExcusedGaps,
     tiering::RemoteLog,
-    waiters::{Waiter, Waiters},
+    waiters::{FollowerWaiters, Waiter, Waiters},
 };
 use ::metadata::{MetadataImage, UncleanElection};
 use base::{LeaderEpoch, NodeId, Offset, PartitionEpoch, ProducerId, TopicId};
@@ -27,6 +27,7 @@ use protocol::ErrorCode;
 use replication::{CommitQueue, InSyncReplica, IsrChange, Leader, Progress, Settings};
 use std::{
     collections::BTreeSet,
+    ops::Range,
     sync::{
         Arc, OnceLock,
         atomic::{
@@ -60,7 +61,9 @@ pub(crate) struct Partition {
     /// Consumers and coordinators, which wait for the high watermark.
     waiters: Waiters,
     /// Followers, which wait for the end of the log.
-    followers: Waiters,
+    followers: FollowerWaiters,
+    /// The offsets of the newest markers that have no records between them.
+    last_markers: Mutex<Range<Offset>>,
     /// Whether followers are told at once what is committed, because consumers read from them.
     tells_commits: AtomicBool,
     /// Whether this replica is in `leader.replication.throttled.replicas`.
@@ -113,7 +116,8 @@ impl Partition {
             proposals,
             commits: Mutex::default(),
             waiters: Waiters::default(),
-            followers: Waiters::default(),
+            followers: FollowerWaiters::default(),
+            last_markers: Mutex::new(Offset::ZERO..Offset::ZERO),
             tells_commits: AtomicBool::new(false),
             is_throttled: AtomicBool::new(false),
             excused_gaps: Mutex::default(),

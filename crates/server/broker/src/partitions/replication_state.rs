@@ -1,5 +1,6 @@
 //! What the fetch handler, the fetchers and the tasks of a leader share: throttles, and which
 //! followers have fetched.
+use super::capabilities::Capabilities;
 use base::NodeId;
 use config::{ServerConfig, TopicConfig};
 use parking_lot::Mutex;
@@ -18,6 +19,8 @@ pub(crate) struct ReplicationState {
     pub follower_throttle: SharedThrottle<(NodeId, u32)>,
     /// New replicas that are not copied, because their disk is nearly full.
     pub paused_moves: AtomicUsize,
+    /// What was sent to followers in other racks.
+    pub cross_rack_bytes: AtomicU64,
     fetches: Mutex<Fetches>,
 }
 
@@ -26,6 +29,8 @@ struct Fetches {
     count: u64,
     /// Who has fetched since the previous check.
     followers: BTreeSet<NodeId>,
+    /// Whose last fetch has offered to serve consumers of the remote tier.
+    tier_servers: BTreeSet<NodeId>,
 }
 
 impl ReplicationState {
@@ -46,11 +51,21 @@ impl ReplicationState {
 
     /// Takes note of a follower's request. Returns a number that is larger than those of all
     /// earlier ones.
-    pub(crate) fn note_fetch(&self, follower: NodeId) -> u64 {
+    pub(crate) fn note_fetch(&self, follower: NodeId, capabilities: Capabilities) -> u64 {
         let mut fetches = self.fetches.lock();
         fetches.followers.insert(follower);
+        if capabilities.serves_tier {
+            fetches.tier_servers.insert(follower);
+        } else {
+            fetches.tier_servers.remove(&follower);
+        }
+
         fetches.count += 1;
         fetches.count
+    }
+
+    pub(crate) fn serves_tier(&self, follower: NodeId) -> bool {
+        self.fetches.lock().tier_servers.contains(&follower)
     }
 
     /// Returns the followers that have fetched since the previous call.

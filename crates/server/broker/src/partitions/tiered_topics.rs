@@ -91,6 +91,10 @@ impl Follower for FollowerPartition {
         self.leader_epoch
     }
 
+    fn wake_readers(&self) {
+        Self::wake_readers(self);
+    }
+
     fn change_log(&self, change: &dyn Fn(&Log) -> Result<(), Error>) -> Result<(), Error> {
         Self::change_log(self, change)
     }

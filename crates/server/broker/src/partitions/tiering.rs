@@ -8,6 +8,7 @@ mod audit;
 mod cache;
 mod compaction;
 mod cuts;
+mod follower_reads;
 mod forks;
 mod leader;
 mod local;
@@ -85,6 +86,8 @@ pub(crate) struct Tiering {
     /// Whether the store was found to be the cluster's.
     is_verified: AtomicBool,
     last_slow: Mutex<Option<Instant>>,
+    /// When this broker last failed to serve the tier of a partition that it follows.
+    last_follower_failure: Mutex<Option<Instant>>,
     pub cache: cache::Cache,
     read_ahead: Mutex<read_ahead::ReadAheadLimit>,
     uploads: Semaphore,
@@ -152,6 +155,7 @@ impl Tiering {
             fetch_limiter: RateLimiter::new("remote.log.manager.fetch.max.bytes.per.second").into(),
             new_leaders: Mutex::default(),
             last_slow: Mutex::default(),
+            last_follower_failure: Mutex::default(),
             read_ahead: Mutex::default(),
             threads: Mutex::new(Some(BTreeMap::new())),
         }

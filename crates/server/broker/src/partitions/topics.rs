@@ -12,7 +12,7 @@ use crate::{
 };
 use arc_swap::{ArcSwap, Guard};
 use base::{LeaderEpoch, TopicId};
-use config::{RecordLimits, TopicConfig};
+use config::{RecordLimits, ReplicationPath, TopicConfig};
 use imbl::{HashMap, OrdMap};
 use protocol::ErrorCode;
 use std::sync::Arc;
@@ -47,6 +47,11 @@ impl Topic {
     /// Whether its logs have a remote tier, on a broker that has a store.
     pub(crate) fn is_tiered(&self) -> bool {
         self.config.remote_storage_enable && !self.is_internal
+    }
+
+    /// Whether its records should reach other racks through the bucket.
+    pub(crate) fn is_relayed(&self) -> bool {
+        self.record_limits.mainstem_replication == ReplicationPath::Bucket && !self.is_internal
     }
 
     /// Returns how many records producers have written to it on this broker.

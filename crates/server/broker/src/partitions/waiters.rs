@@ -80,6 +80,26 @@ impl Waiters {
     }
 }
 
+/// The followers that wait at one partition.
+#[derive(Debug, Default)]
+pub(crate) struct FollowerWaiters {
+    pub for_appends: Waiters,
+    /// These have no use for further records until earlier ones are in the bucket.
+    pub for_uploads: Waiters,
+}
+
+impl FollowerWaiters {
+    pub(crate) fn mark_all(&self) {
+        self.for_appends.mark_all();
+        self.for_uploads.mark_all();
+    }
+
+    pub(crate) fn wake_all(&self) {
+        self.for_appends.wake_all();
+        self.for_uploads.wake_all();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -51,6 +51,7 @@ use crate::{
         kept_data,
         log_config::log_config,
         maintenance,
+        relay::Relay,
         replicas::{Fetchers, LeaderTasks},
         scrubbing,
         tiered_topics::deleted_topics,
@@ -186,17 +187,16 @@ impl Broker {
         let flushes = node.metrics.flushes.clone();
         storage.on_flush(move |took| flushes.lock().record_duration(took));
         let request_memory = node.config.network.queued_max_request_bytes;
-        let services = Arc::new(services(
-            &node,
-            &source,
-            storage,
-            Tiering::open(&node, source.voter())?,
-        ));
+        let tiering = Tiering::open(&node, source.voter())?;
+        let relay = Relay::open(&node, tiering.as_ref())?;
+        let services = Arc::new(services(&node, &source, storage, tiering, relay));
         let mut broker = Self {
             fetchers: Arc::new(Fetchers::new(
                 &node,
                 services.replication.clone(),
                 &services.storage,
+                services.relay.clone(),
+                services.tiering.clone(),
             )),
             audit_writer: audit_destination::start_writer(&services),
             services,
@@ -389,6 +389,7 @@ impl Broker {
             services.persister.coordinator.runtime.resign_all();
             services.cleaning.stop();
             services.tiering.iter().for_each(|tiering| tiering.stop());
+            services.relay.iter().for_each(|relay| relay.stop());
             fetchers.stop();
             services.storage.shutdown(services.node.broker_epoch())
         });
@@ -549,6 +550,11 @@ impl Broker {
             )));
         }
 
+        if let Some(relay) = &self.services.relay {
+            self.tasks
+                .push(tasks::spawn(relay.clone().run(topics.clone())));
+        }
+
         balancer::warn_about_marks_in_file(node);
         if let Some(voter) = controller.voter() {
             self.tasks
@@ -621,6 +627,7 @@ fn services(
     source: &MetadataSource,
     storage: Arc<LogManager>,
     tiering: Option<Arc<Tiering>>,
+    relay: Option<Arc<Relay>>,
 ) -> Services {
     let NodeContext { config, host, .. } = &**node;
     let controller = Arc::new(ControllerClient::new(node.clone(), source.voter().cloned()));
@@ -668,6 +675,7 @@ fn services(
         fetch_sessions: Mutex::new(FetchSessions::new(slots, session_partitions)),
         replication: Arc::default(),
         tiering,
+        relay,
         cleaning: Arc::new(Cleaning::new(
             &config.cleaner,
             &host.threads,

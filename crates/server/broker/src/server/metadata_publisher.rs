@@ -328,10 +328,12 @@ impl MetadataPublisher {
             .is_some_and(|throttled| throttled.leaders.contains(index, leader))
     }
 
-    fn copying(&self, key: (TopicId, i32), partition: &::metadata::Partition) -> Copying {
+    fn copying(&self, topic: &Topic, index: i32, partition: &::metadata::Partition) -> Copying {
+        let key = (topic.id, index);
         let here = self.node.node_id;
         Copying {
             is_in_sync: partition.isr.contains(&here),
+            is_relayed: topic.is_relayed(),
             is_moving: partition.adding_replicas.contains(&here),
             is_throttled: self
                 .throttled
@@ -445,7 +447,7 @@ impl MetadataPublisher {
         let gone = topic.partitions.remove(&index);
         gone.iter().for_each(|partition| partition.close());
 
-        let copying = self.copying((topic.id, index), &update.partition);
+        let copying = self.copying(topic, index, &update.partition);
         if let Some(followed) = topic
             .followed
             .get(&index)
@@ -817,7 +819,7 @@ impl MetadataPublisher {
                 }
                 if let Some(followed) = topic.followed.get(&index) {
                     self.fetchers
-                        .update(followed, self.copying((topic.id, index), decided));
+                        .update(followed, self.copying(&topic, index, decided));
                 }
             }
             table.insert(Arc::new(topic));

@@ -72,6 +72,15 @@ known! {
         "mainstem.remote.url": STRING, non_empty(), HIGH, ACTED_ON;
         /// Memory for records and indexes that were read from remote storage.
         "mainstem.remote.cache.bytes": LONG = "268435456", at_least(16_777_216), ACTED_ON;
+        /// Longest time for which a leader collects records of topics with `mainstem.replication=bucket` for one object.
+        "mainstem.replication.interval.ms": LONG = "250", between(10, 1000), ACTED_ON;
+        /// Fewer bytes than this go directly to the followers, because requests to the bucket would cost more.
+        "mainstem.replication.min.bytes": LONG = "150000", between(0, 4_194_304), ACTED_ON;
+        /// Age at which objects of replication are deleted that a crash or an outage has left in the bucket.
+        "mainstem.replication.sweep.ms": LONG = "3600000", between(1000, 604_800_000), ACTED_ON;
+        /// The store for topics with `mainstem.replication=bucket`, if it is not that of `mainstem.remote.url`. It has the
+        /// same form, and uses the same `rsm.config.storage.*`. All brokers need the same store.
+        "mainstem.replication.url": STRING, non_empty(), ACTED_ON;
         /// Folder in the bucket that `rsm.config.storage.*` names.
         "rsm.config.key.prefix": STRING, ACTED_ON;
         /// Access key id for S3. Default: AWS's default chain.

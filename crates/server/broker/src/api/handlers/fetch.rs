@@ -19,6 +19,7 @@
 //! it has, which may commit records (`crate::partitions::partition`). If it is not in sync and the
 //! leader is throttled, it gets a small piece at a time, and nothing of that partition in between
 //! (KIP-73). Its other partitions do not wait for that.
+//! A follower in another rack may get `extents`, which say where its records are in the bucket.
 //!
 //! A consumer reads from the leader, or from a follower up to the high watermark that is known
 //! there. With `replica.selector.class`, the leader reports a follower in the consumer's rack
@@ -26,6 +27,7 @@
 //!
 //! This module applies the quota and the session. Then `waiting` reads until there is enough,
 //! `reading` does that for one partition, and `response` assembles the `parts` that were found.
+mod extents;
 mod parts;
 mod reading;
 mod response;
@@ -35,9 +37,13 @@ use self::parts::Part;
 use super::*;
 use crate::{
     api::request::ResponseWithFiles,
-    partitions::fetch_sessions::{
-        AdmittedFetch, Error as SessionError, INITIAL_EPOCH, Interest, NO_SESSION, PartitionKey,
-        Request as SessionRequest, TopicKey,
+    partitions::{
+        capabilities::Capabilities,
+        fetch_sessions::{
+            AdmittedFetch, Error as SessionError, INITIAL_EPOCH, Interest, NO_SESSION,
+            PartitionKey, Request as SessionRequest, TopicKey,
+        },
+        relay::crosses_racks,
     },
 };
 use ::metadata::MetadataImage;
@@ -211,6 +217,9 @@ struct Follower {
     image: Arc<MetadataImage>,
     /// Numbers the requests of followers in the order of their arrival.
     request: u64,
+    is_in_other_rack: bool,
+    /// Never set within a rack, where the bucket would save nothing.
+    takes_extents: bool,
 }
 
 /// Returns the broker that the sender claims to be. A follower sends its node id. Consumers send
@@ -232,11 +241,20 @@ pub(crate) fn follower(context: &RequestContext, request: &FetchRequest) -> Opti
 impl Follower {
     fn of(context: &RequestContext, request: &FetchRequest) -> Option<Self> {
         let replica = follower(context, request)?;
-        let request = context.services().replication.note_fetch(replica.broker);
+        let capabilities = Capabilities::from_rack(&request.rack_id);
+        let request = context
+            .services()
+            .replication
+            .note_fetch(replica.broker, capabilities);
+
+        let image = context.node().image();
+        let is_in_other_rack = crosses_racks(&image, context.node().node_id, replica.broker);
         Some(Self {
             replica,
-            image: context.node().image(),
+            image,
             request,
+            is_in_other_rack,
+            takes_extents: is_in_other_rack && capabilities.takes_extents,
         })
     }
 }

@@ -155,6 +155,8 @@ struct PendingAppend {
     end: Offset,
     /// Whether this broker's disk has what the topic's durability asks for.
     is_durable: bool,
+    /// Whether followers get the batch through the bucket.
+    is_relayed: bool,
 }
 
 /// Returns the response for a partition whose batch has failed.

@@ -64,9 +64,11 @@ impl Partition {
         let mut append = Append::new(batch, epoch, now_ms);
         append.origin = AppendOrigin::Coordinator;
         append.transaction_version = version.number().into();
-        self.append(append)
-            .map(|info| info.last_offset.next())
-            .map_err(|error| storage_error_code(&error))
+        let info = self
+            .append(append)
+            .map_err(|error| storage_error_code(&error))?;
+        self.note_marker(info.last_offset);
+        Ok(info.last_offset.next())
     }
 
     /// Appends batches in order, with one flush for all that need it. Each batch succeeds or fails
@@ -93,7 +95,7 @@ impl Partition {
 
         // Followers copy the records while this broker still flushes them.
         if self.has_followers.load(Relaxed) && appended().next().is_some() {
-            self.followers.wake_all();
+            self.followers.for_appends.wake_all();
         }
         if appended().any(|info| info.durable) {
             self.commit_durable();

@@ -8,6 +8,7 @@ use replication::{
     EpochEnd, FetchPosition, GapVerdict, InSyncReplica, Mismatch, Progress, Registration,
 };
 use std::{
+    ops::Range,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Instant,
 };
@@ -21,6 +22,7 @@ impl Partition {
     pub(crate) fn fetched(
         &self,
         (follower, request): (InSyncReplica, u64),
+        takes_extents: bool,
         position: &FetchPosition,
         image: &MetadataImage,
     ) -> Result<Option<EpochEnd>, ErrorCode> {
@@ -56,8 +58,8 @@ impl Partition {
             match fetch {
                 Ok(fetch) => {
                     let start = leader.log_start_of(follower.broker);
-                    let progress =
-                        leader.fetched(&fetch.in_request(request), &registration, Instant::now());
+                    let fetch = fetch.in_request(request).taking_extents(takes_extents);
+                    let progress = leader.fetched(&fetch, &registration, Instant::now());
                     has_new_log_start = leader.log_start_of(follower.broker) != start;
                     progress
                 }
@@ -122,7 +124,32 @@ impl Partition {
 
     /// Like [`Self::watch`], for a follower, which waits for the log end offset.
     pub(crate) fn watch_end(&self, waiter: &Arc<Waiter>, number: usize) {
-        self.followers.register(waiter, number);
+        self.followers.for_appends.register(waiter, number);
+    }
+
+    /// Like [`Self::watch_end`], but appends do not wake the follower.
+    pub(crate) fn watch_uploads(&self, waiter: &Arc<Waiter>, number: usize) {
+        self.followers.for_uploads.register(waiter, number);
+    }
+
+    pub(crate) fn wake_followers(&self) {
+        self.followers.wake_all();
+    }
+
+    /// Returns the offsets of the newest markers, which wait for no upload.
+    pub(crate) fn last_markers(&self) -> Range<Offset> {
+        self.last_markers.lock().clone()
+    }
+
+    pub(super) fn note_marker(&self, offset: Offset) {
+        let mut markers = self.last_markers.lock();
+        if markers.end != offset {
+            markers.start = offset;
+        }
+        markers.end = offset.next();
+        drop(markers);
+
+        self.followers.for_uploads.wake_all();
     }
 
     /// Whether there are other replicas.
@@ -198,13 +225,15 @@ impl Partition {
         rack: &str,
         offset: Offset,
         image: &MetadataImage,
+        serves_tier: impl Fn(NodeId) -> bool,
     ) -> Option<NodeId> {
-        // Only the leader reads from the tier, and a follower may have deleted whatever is there.
-        if self.remote().is_some_and(|remote| {
+        // A follower may have deleted whatever is in the tier.
+        let needed_tier = self.remote().filter(|remote| {
             remote
                 .manifest()
                 .is_none_or(|manifest| offset < manifest.end)
-        }) {
+        });
+        if needed_tier.is_some_and(|remote| !remote.is_readable_by_followers(self.leader_epoch())) {
             return None;
         }
 
@@ -217,7 +246,9 @@ impl Partition {
         let leader = leader.as_ref().filter(|leader| !is_in_rack(leader.me()))?;
 
         // The most advanced replica wins, and among equals the lowest id.
-        let near = leader.readable_at(offset).filter(|(id, _)| is_in_rack(*id));
+        let near = leader
+            .readable_at(offset)
+            .filter(|(id, _)| is_in_rack(*id) && (needed_tier.is_none() || serves_tier(*id)));
         near.max_by_key(|(id, end)| (*end, std::cmp::Reverse(*id)))
             .map(|(id, _)| id)
     }

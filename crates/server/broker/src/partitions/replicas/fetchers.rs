@@ -8,7 +8,8 @@
 //!
 //! Replicas that are being moved or throttled have loops and threads of their own until they have
 //! caught up (see [`Lane`]). So the replicas that producers wait for never wait for them. Replicas
-//! that are flushed have loops of their own too, so that they do not slow down the others.
+//! that are flushed, or come through the bucket, have loops of their own too, so that they do not
+//! slow down the others.
 mod fetch_loop;
 mod log_starts;
 mod requests;
@@ -19,8 +20,11 @@ use super::{FollowerPartition, Key};
 use crate::{
     context::NodeContext,
     partitions::{
+        capabilities::Capabilities,
         followed::{Copying, Lane},
+        relay::Relay,
         replication_state::ReplicationState,
+        tiering::Tiering,
     },
 };
 use ::metadata::MetadataImage;
@@ -61,8 +65,8 @@ pub(crate) struct Fetchers {
 
 #[derive(Debug, Default)]
 struct Running {
-    /// By number, and whether they are for the lanes of replicas in sync.
-    threads: BTreeMap<(u32, bool), TaskThread>,
+    /// By number, and name.
+    threads: BTreeMap<(u32, &'static str), TaskThread>,
     loops: BTreeMap<(NodeId, u32, Lane), Arc<Fetcher>>,
     /// No thread is started any more.
     is_stopped: bool,
@@ -77,6 +81,8 @@ struct Common {
     config: ReplicationConfig,
     peers: Peers,
     state: Arc<ReplicationState>,
+    relay: Option<Arc<Relay>>,
+    tiering: Option<Arc<Tiering>>,
     storage: Weak<LogManager>,
     threads: Threads,
     /// Held while a partition comes to a fetcher or leaves it.
@@ -111,6 +117,8 @@ impl Fetchers {
         node: &NodeContext,
         state: Arc<ReplicationState>,
         storage: &Arc<LogManager>,
+        relay: Option<Arc<Relay>>,
+        tiering: Option<Arc<Tiering>>,
     ) -> Self {
         let NodeContext {
             config,
@@ -132,6 +140,8 @@ impl Fetchers {
             config: config.replication.clone(),
             peers: Peers::new(dialer, RECONNECT).in_cluster(&node.cluster_id),
             state,
+            relay,
+            tiering,
             storage: Arc::downgrade(storage),
             threads: host.threads.clone(),
             running: Mutex::default(),
@@ -294,13 +304,9 @@ impl Running {
 
             let thread = self
                 .threads
-                .entry((number, lane.is_awaited()))
+                .entry((number, lane.thread_name()))
                 .or_insert_with(|| {
-                    let name = if lane.is_awaited() {
-                        "replicas"
-                    } else {
-                        "moves"
-                    };
+                    let name = lane.thread_name();
                     let thread = fetcher
                         .common
                         .threads
@@ -336,6 +342,27 @@ impl Partitions {
 }
 
 impl Fetcher {
+    /// Returns the store through which this fetcher's records may come.
+    fn relay(&self) -> Option<&Relay> {
+        self.common
+            .relay
+            .as_deref()
+            .filter(|_| self.lane == Lane::Relayed)
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            takes_extents: self
+                .relay()
+                .is_some_and(|relay| relay.health.may_download(self.leader, Instant::now())),
+            serves_tier: self
+                .common
+                .tiering
+                .as_deref()
+                .is_some_and(Tiering::serves_as_follower),
+        }
+    }
+
     fn purpose(&self) -> Purpose {
         Purpose::Fetcher(self.number * Lane::COUNT + self.lane as u32)
     }

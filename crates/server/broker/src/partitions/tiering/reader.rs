@@ -46,8 +46,20 @@ impl RemoteLog {
 
     /// Reads below the local start. An offset is out of range only if it is deleted.
     pub(crate) fn read(self: &Arc<Self>, read: Read) -> Reading<'_, TierRecords> {
+        Box::pin(async move { self.read_in(self.await_manifest().await?, read).await })
+    }
+
+    /// Reads the objects of this manifest.
+    pub(super) fn read_in(
+        self: &Arc<Self>,
+        manifest: Arc<Manifest>,
+        read: Read,
+    ) -> Reading<'_, TierRecords> {
         Box::pin(async move {
-            let reader = self.reader().await?;
+            let reader = Reader {
+                remote: self.clone(),
+                manifest,
+            };
             let start = reader.offsets().start;
             if read.from < start {
                 return Err(storage::Error::OffsetOutOfRange {

@@ -1,8 +1,8 @@
 //! The remote tier of one replica, for as long as the replica has one role, and the loop of its
 //! task.
 use super::{
-    Backlog, Counters, Role, Tiering, WRITER_THREAD, leader::Writer, local::FollowerState,
-    problems::Problems,
+    Backlog, Counters, Role, Tiering, WRITER_THREAD, follower_reads::FollowerManifest,
+    leader::Writer, local::FollowerState, problems::Problems,
 };
 use crate::partitions::Key;
 use base::{NodeId, Offset};
@@ -33,6 +33,7 @@ pub(crate) struct RemoteLog {
     config: Mutex<Arc<TopicConfig>>,
     /// The manifest that the leader's readers use. `None` until it is loaded, and on a follower.
     pub(super) manifest: watch::Sender<Option<Arc<Manifest>>>,
+    pub(super) follower_manifest: Mutex<FollowerManifest>,
     /// The bucket was seen to have another manifest.
     pub(super) is_stale: AtomicBool,
     /// The bucket has lost the object with this offset, which the disk still has.
@@ -77,6 +78,7 @@ impl RemoteLog {
             role,
             config: Mutex::new(config.clone()),
             manifest: watch::Sender::new(None),
+            follower_manifest: Mutex::default(),
             is_stale: AtomicBool::new(false),
             lost_from: Mutex::default(),
             manifest_wanted: Notify::new(),
@@ -144,6 +146,10 @@ impl RemoteLog {
             && let Some(partition) = partition.upgrade()
         {
             partition.wake_readers();
+        } else if let Role::Follower(followed) = &self.role
+            && let Some(followed) = followed.upgrade()
+        {
+            followed.wake_readers();
         }
     }
 

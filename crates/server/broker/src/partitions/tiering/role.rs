@@ -22,5 +22,6 @@ pub(crate) trait Leader: Send + Sync {
 
 pub(crate) trait Follower: Send + Sync {
     fn leader_epoch(&self) -> LeaderEpoch;
+    fn wake_readers(&self);
     fn change_log(&self, change: &dyn Fn(&Log) -> Result<(), Error>) -> Result<(), Error>;
 }

@@ -138,7 +138,10 @@ impl RemoteLog {
 
     /// Reads the manifest, if the leader of this epoch has written it. That of an earlier leader
     /// justifies no deletion, because the present one may still cut it.
-    async fn load_manifest_of(&self, leader_epoch: LeaderEpoch) -> Result<Option<Manifest>, Error> {
+    pub(super) async fn load_manifest_of(
+        &self,
+        leader_epoch: LeaderEpoch,
+    ) -> Result<Option<Manifest>, Error> {
         let manifest = self.load_manifest().await?;
         Ok(manifest.filter(|manifest| manifest.leader_epoch == leader_epoch))
     }

@@ -1,5 +1,8 @@
-//! Throttles and moves of replicas.
-use crate::api::services::Services;
+//! Throttles and moves of replicas, and replication between racks.
+use crate::{
+    api::services::Services,
+    partitions::relay::{Relay, health},
+};
 use std::sync::atomic::Ordering::Relaxed;
 use telemetry::{Encoder, Kind};
 
@@ -33,4 +36,68 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
         help,
         state.paused_moves.load(Relaxed),
     );
+
+    let help = "Bytes that this leader has sent directly to followers in other racks.";
+    encoder
+        .family(
+            "mainstem_replication_cross_rack_bytes_total",
+            Kind::Counter,
+            help,
+        )
+        .sample(&[], state.cross_rack_bytes.load(Relaxed));
+
+    let relay = services.relay.as_deref();
+    if health::is_wanted(&services.topics.load()) {
+        let is_falling_back = health::missing_setting(&services.node, relay).is_some()
+            || relay.is_some_and(|relay| relay.health.is_falling_back());
+        let help = "1 while replication that should go through the bucket goes directly.";
+        encoder.gauge(
+            "mainstem_replication_bucket_fallback",
+            help,
+            u64::from(is_falling_back),
+        );
+    }
+    if let Some(relay) = relay {
+        write_transfers(relay, encoder);
+    }
+}
+
+fn write_transfers(relay: &Relay, encoder: &mut Encoder) {
+    let uploads = &relay.health.uploads;
+    let downloads = &relay.health.downloads;
+    let help = "Bytes that were replicated through the bucket.";
+    encoder
+        .family(
+            "mainstem_replication_bucket_bytes_total",
+            Kind::Counter,
+            help,
+        )
+        .sample(&[("direction", "upload")], uploads.bytes.load(Relaxed))
+        .sample(&[("direction", "download")], downloads.bytes.load(Relaxed));
+
+    let help = "Transfers for replication that have failed or timed out.";
+    encoder
+        .family(
+            "mainstem_replication_bucket_failures_total",
+            Kind::Counter,
+            help,
+        )
+        .sample(&[("direction", "upload")], uploads.failures.load(Relaxed))
+        .sample(
+            &[("direction", "download")],
+            downloads.failures.load(Relaxed),
+        );
+
+    let requests = relay.store.counts();
+    let help = "Requests to the bucket for replication.";
+    encoder
+        .family(
+            "mainstem_replication_bucket_requests_total",
+            Kind::Counter,
+            help,
+        )
+        .sample(&[("operation", "get")], requests.get.load(Relaxed))
+        .sample(&[("operation", "put")], requests.put.load(Relaxed))
+        .sample(&[("operation", "list")], requests.list.load(Relaxed))
+        .sample(&[("operation", "delete")], requests.delete.load(Relaxed));
 }

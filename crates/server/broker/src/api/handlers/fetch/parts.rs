@@ -23,6 +23,8 @@ pub(super) struct Part {
     pub is_urgent: bool,
     /// What the replication throttle allowed, if it applies.
     pub allowance: Option<Allowance>,
+    /// The size of the records in the bucket, if `data` has extents.
+    pub download_bytes: usize,
 }
 
 impl Part {
@@ -34,6 +36,7 @@ impl Part {
             is_loading: false,
             is_urgent: false,
             allowance: None,
+            download_bytes: 0,
         }
     }
 
@@ -79,6 +82,7 @@ pub(super) struct Parts {
     /// Number of urgent parts.
     pub urgent: usize,
     pub throttled_bytes: usize,
+    pub download_bytes: usize,
     /// When the throttle releases records that it has held back.
     paused_until: Option<Instant>,
 }
@@ -87,6 +91,7 @@ impl Parts {
     /// Adds the next part, or replaces one that was [cleared](Self::clear).
     pub(super) fn put(&mut self, index: usize, part: Part) {
         self.bytes += part.record_bytes();
+        self.download_bytes += part.download_bytes;
         self.throttled_bytes += part.throttled_bytes();
         if let Some(Allowance::PausedUntil(until)) = part.allowance {
             self.paused_until = Some(until.into());
@@ -106,6 +111,7 @@ impl Parts {
         };
 
         self.bytes -= part.record_bytes();
+        self.download_bytes -= std::mem::take(&mut part.download_bytes);
         self.throttled_bytes -= part.throttled_bytes();
         self.urgent -= usize::from(std::mem::take(&mut part.is_urgent));
         part.data.records = Some(RecordBytes::new());

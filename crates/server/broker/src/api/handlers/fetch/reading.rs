@@ -20,7 +20,7 @@ use protocol::{
     ErrorCode,
     fetch::response::{AbortedTransaction, EpochEndOffset, PartitionData},
 };
-use replication::{Allowance, FetchPosition};
+use replication::{Allowance, FetchPosition, relay::Route};
 use std::{ops::Range, sync::Arc, task::Poll};
 use storage::{Gap, Log, Read, RecordLocation};
 use wire::RecordBytes;
@@ -80,8 +80,10 @@ impl Fetch {
         }
 
         let from = interest.fetch_offset;
+        let serves_tier = |id| self.context.services().replication.serves_tier(id);
         if let (Source::Leader(partition), Some(rack)) = (&source, &self.limits.rack)
-            && let Some(nearest) = partition.nearest(rack, from, &self.context.node().image())
+            && let Some(nearest) =
+                partition.nearest(rack, from, &self.context.node().image(), serves_tier)
         {
             part.data.preferred_read_replica = nearest.0;
             part.is_urgent = true;
@@ -99,13 +101,23 @@ impl Fetch {
         }
 
         let remote = self.remote_log(&source, from)?;
+        let upper_bound = match self.route(topics, &source, from, others) {
+            None => upper_bound,
+            Some(Route::Direct(end)) => upper_bound.min(end),
+            Some(Route::Bucket(extents)) => {
+                self.add_extents(&source, interest, &extents, &mut part);
+                return Ok(part);
+            }
+            Some(Route::Wait) => return Ok(part),
+        };
+
         part.allowance = self.allowance(&source);
         let Some(read) = self.limited_read(interest, upper_bound, part.allowance, others) else {
             return Ok(part);
         };
 
         match remote {
-            Some(remote) => self.read_remote(remote, key, read, part),
+            Some(remote) => self.read_remote(&source, remote, key, read, part),
             None => {
                 self.read_local(&source, read, &mut part)?;
                 Ok(part)
@@ -147,8 +159,7 @@ impl Fetch {
         }
     }
 
-    /// Returns the remote tier if only that has the offset. Only a leader reads it, and only for
-    /// consumers.
+    /// Returns the remote tier if only that has the offset. It is read only for consumers.
     fn remote_log<'a>(
         &self,
         source: &Source<'a>,
@@ -162,11 +173,15 @@ impl Fetch {
             return Err(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE);
         }
 
-        let Source::Leader(partition) = source else {
-            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        let remote = match source {
+            Source::Leader(partition) => partition.tier.get().ok_or(ErrorCode::KAFKA_STORAGE_ERROR),
+            Source::Follower(followed) => followed
+                .tier
+                .get()
+                .filter(|_| self.limits.rack.is_some())
+                .ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         };
-        let remote = partition.tier.get().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
-        Ok(Some(remote))
+        remote.map(Some)
     }
 
     pub(super) fn is_throttled(&self, partition: &Partition) -> bool {
@@ -330,6 +345,7 @@ impl Fetch {
     #[cold]
     fn read_remote(
         &self,
+        source: &Source<'_>,
         remote: &Arc<RemoteLog>,
         key: &PartitionKey,
         mut read: Read,
@@ -340,7 +356,14 @@ impl Fetch {
             read.max_bytes = read.max_bytes.min(MAX_INLINE_BYTES);
         }
 
-        match remote.try_read(read) {
+        let found = match source {
+            Source::Leader(_) => remote.try_read(read),
+            Source::Follower(followed) => remote
+                .try_read_as_follower(read, followed.leader_epoch)
+                .ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?
+                .map(Ok),
+        };
+        match found {
             Poll::Pending => part.is_loading = true,
             Poll::Ready(Ok((found, aborted))) => {
                 part.is_urgent = found.size > 0;
@@ -496,7 +519,7 @@ impl ReadBounds {
 
 /// Tells the partition how far a follower has come. Returns where its log diverges from this one,
 /// if it does.
-fn record_follower_position(
+pub(super) fn record_follower_position(
     follower: &Follower,
     partition: &Partition,
     interest: &Interest,
@@ -509,7 +532,12 @@ fn record_follower_position(
         log_start: interest.log_start_offset,
         last_epoch: epoch(interest.last_fetched_epoch),
     };
-    let diverging = partition.fetched((follower.replica, follower.request), &position, image)?;
+    let diverging = partition.fetched(
+        (follower.replica, follower.request),
+        follower.takes_extents,
+        &position,
+        image,
+    )?;
     Ok(diverging.map(|end| EpochEndOffset {
         epoch: end.epoch.0,
         end_offset: end.end.0,

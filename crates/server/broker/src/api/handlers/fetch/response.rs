@@ -15,7 +15,7 @@ use protocol::{
     ErrorCode, FetchResponse,
     fetch::response::{FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData},
 };
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 use wire::Text;
 
 /// The first version that reports the leader beside an error.
@@ -126,6 +126,16 @@ pub(super) fn record_metrics(fetch: &Fetch, parts: &[Part]) {
     let Fetch {
         context, admitted, ..
     } = fetch;
+    if let Some(follower) = &fetch.limits.follower
+        && follower.is_in_other_rack
+    {
+        let bytes: usize = parts.iter().map(Part::record_bytes).sum();
+        let replication = &context.services().replication;
+        replication
+            .cross_rack_bytes
+            .fetch_add(bytes as u64, Relaxed);
+    }
+
     let topics = context.services().topics.load();
     let counters = &context.connection.counters;
     let mut last: Option<(&TopicKey, &Arc<Topic>)> = None;

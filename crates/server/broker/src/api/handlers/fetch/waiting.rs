@@ -130,10 +130,12 @@ impl Fetch {
                 continue;
             };
 
-            // More records are of no use to a follower that waits for the throttle.
-            let waits_for_throttle = self.is_throttled(partition)
-                && interest.fetch_offset < partition.log.log_end_offset();
-            if !waits_for_throttle {
+            // More records are of no use to a follower that waits for the throttle or an upload.
+            let is_behind = || interest.fetch_offset < partition.log.log_end_offset();
+            let waits_for_throttle = self.is_throttled(partition) && is_behind();
+            if self.takes_extents() && is_behind() {
+                partition.watch_uploads(&registration.waiter, registration.number(index));
+            } else if !waits_for_throttle {
                 partition.watch_end(&registration.waiter, registration.number(index));
             }
         }

@@ -66,6 +66,7 @@ impl AppendAttempt<'_> {
             partition: self.partition.clone(),
             end: info.last_offset.next(),
             is_durable: info.durable,
+            is_relayed: self.topic.is_relayed(),
         });
     }
 

@@ -6,6 +6,8 @@ use tokio::time::Instant;
 
 /// The first version that reports the leader beside NOT_LEADER_OR_FOLLOWER.
 const LEADERS_FROM_VERSION: i16 = 10;
+/// How long `acks=1` waits for followers that use the bucket. It is enough for a fallback.
+const MAX_RELAY_WAIT: Duration = Duration::from_secs(3);
 
 /// Returns the outcome at once if nothing must be awaited, and otherwise a future for it.
 pub(super) fn complete(request: PendingProduce) -> Phase<Outcome<ProduceResponse>> {
@@ -26,6 +28,13 @@ pub(super) fn complete(request: PendingProduce) -> Phase<Outcome<ProduceResponse
     if acks == Acks::Leader && context.services().lease.may_be_replaced() {
         return Phase::Later(Box::pin(async move {
             wait_for_followers(&context, &mut response, appended, timeout).await;
+            Outcome::Answer(response)
+        }));
+    }
+
+    if acks == Acks::Leader && appended.iter().any(|append| append.is_relayed) {
+        return Phase::Later(Box::pin(async move {
+            wait_for_relay(&mut response, appended, timeout).await;
             Outcome::Answer(response)
         }));
     }
@@ -99,6 +108,32 @@ async fn wait_for_followers(
 
     confirmed.retain(|append| !append.satisfies(Acks::Leader));
     wait_for_acks(response, confirmed, Acks::Leader, timeout).await;
+}
+
+/// Completes `acks=1` for batches that go through the bucket. They reach the followers so late that
+/// a failover would lose much more than usual, so the response waits for their commit. But the
+/// producer has not asked for followers, so it gets no error if those stall.
+async fn wait_for_relay(
+    response: &mut ProduceResponse,
+    appended: Vec<PendingAppend>,
+    timeout: Duration,
+) {
+    let deadline = Instant::now() + MAX_RELAY_WAIT.min(timeout / 2);
+    let mut unflushed = Vec::new();
+    for append in appended {
+        let partition = &append.partition;
+        if append.is_relayed
+            && partition.has_enough_replicas()
+            && let Ok(Ok(Err(code))) =
+                tokio::time::timeout_at(deadline, partition.committed(append.end)).await
+        {
+            let entry = append.slot.entry(response);
+            *entry = refusal(entry.index, code, None);
+        } else if !append.satisfies(Acks::Leader) {
+            unflushed.push(append);
+        }
+    }
+    wait_for_acks(response, unflushed, Acks::Leader, timeout).await;
 }
 
 /// Waits for this broker's disk or for the in-sync replicas. Enters an error for each batch that

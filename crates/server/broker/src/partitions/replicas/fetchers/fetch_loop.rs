@@ -120,9 +120,10 @@ impl FetchLoop {
             };
 
             match self.fetch(allowed.min(room)).await {
-                Ok(response) => {
+                Ok(mut response) => {
                     (self.failures, self.has_new) = (0, false);
                     self.charge(&response);
+                    self.download(&mut response).await;
                     self.store(&partitions, response).await;
                 }
                 Err(problem) => self.recover(&problem).await,
@@ -229,7 +230,9 @@ impl FetchLoop {
                 .state
                 .follower_throttle
                 .allowance(&(*leader, *number)),
-            Lane::InSync | Lane::Flushing | Lane::CatchingUp => Allowance::Unlimited,
+            Lane::InSync | Lane::Flushing | Lane::Relayed | Lane::CatchingUp => {
+                Allowance::Unlimited
+            }
         }
     }
 
@@ -390,6 +393,17 @@ impl FetchLoop {
             .is_ok()
         {
             self.failures = 1;
+        }
+    }
+
+    /// Replaces extents by their records. No fetch may overlap with that, because its offsets would
+    /// acknowledge them.
+    async fn download(&self, response: &mut FetchResponse) {
+        if let Some(relay) = self.fetcher.relay() {
+            let fetch_offset = |key| Some(self.session.position(key)?.offset);
+            relay
+                .download(self.fetcher.leader, response, fetch_offset)
+                .await;
         }
     }
 

@@ -57,6 +57,7 @@ impl Fetcher {
             max_bytes: i32::try_from(max_bytes).unwrap_or(i32::MAX),
             session_id,
             session_epoch,
+            rack_id: self.capabilities().to_rack(),
             ..Default::default()
         };
 
