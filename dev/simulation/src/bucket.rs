@@ -1,15 +1,22 @@
 //! The bucket: a folder that all machines share, and that outlives their disks.
-use host::files::{Access, Entry, FileSystem, Lock, LogFile, MemoryFileSystem, Space};
+use host::{
+    files::{self, Access, Entry, FileSystem, Lock, LogFile, MemoryFileSystem, Space},
+    threads::Pace,
+};
+use mainstem_simulation::Random;
 use std::{
     io,
     path::Path,
     sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
+        Arc, Mutex,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
+    time::Duration,
 };
 
 const FOLDER: &str = "/dev/null/bucket";
+const RELAY_FOLDER: &str = "/dev/null/bucket/relay";
+pub(crate) const USUAL_LATENCY_MS: u64 = 30;
 pub(crate) const BUCKET_URL: &str = "file:///dev/null/bucket";
 
 #[derive(Debug)]
@@ -19,6 +26,11 @@ pub(crate) struct Bucket {
     pub(crate) is_down: AtomicBool,
     /// Writes are carried out, and fail all the same.
     pub(crate) loses_responses: AtomicBool,
+    /// Objects of replication are changed before they are read.
+    pub(crate) damages_downloads: AtomicBool,
+    /// The longest time of a request, in a simulation with zones.
+    pub(crate) max_latency_ms: AtomicU64,
+    downloads: AtomicU64,
 }
 
 impl Bucket {
@@ -31,7 +43,38 @@ impl Bucket {
             files,
             is_down: false.into(),
             loses_responses: false.into(),
+            damages_downloads: false.into(),
+            max_latency_ms: USUAL_LATENCY_MS.into(),
+            downloads: 0.into(),
         })
+    }
+
+    /// Returns how long the requests of one machine take.
+    pub(crate) fn pace(self: &Arc<Self>, random: Random) -> Pace {
+        let bucket = self.clone();
+        let random = Mutex::new(random);
+        Pace::new(move || {
+            let mut random = random.lock().expect("nothing panics with this lock");
+            Duration::from_millis(random.below(bucket.max_latency_ms.load(Relaxed)))
+        })
+    }
+
+    /// Returns how often followers have read objects of replication.
+    pub(crate) fn downloads(&self) -> u64 {
+        self.downloads.load(Relaxed)
+    }
+
+    fn begin_download(&self, path: &Path) -> io::Result<()> {
+        self.downloads.fetch_add(1, Relaxed);
+        if !self.damages_downloads.load(Relaxed) {
+            return Ok(());
+        }
+
+        // This raises the first batch's offset, which its own CRC does not cover.
+        let mut content = self.files.read(path)?;
+        content[4] |= 1;
+        self.files.remove_file(path)?;
+        files::write_file(&self.files, path, &content)
     }
 
     /// Returns the names in a folder of the bucket.
@@ -66,6 +109,9 @@ impl Mounts {
 
 impl FileSystem for Mounts {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn LogFile>> {
+        if matches!(access, Access::ReadOnly) && path.starts_with(RELAY_FOLDER) {
+            self.bucket.begin_download(path)?;
+        }
         self.of(path)?.open(path, access)
     }
 

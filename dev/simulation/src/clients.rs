@@ -48,6 +48,7 @@ const MS: Duration = Duration::from_millis(1);
 pub(crate) struct Observations {
     pub(crate) scenario: Scenario,
     pub(crate) is_tiered: bool,
+    pub(crate) has_zones: bool,
     pub(crate) history: History,
     pub(crate) transactions: TransactionHistory,
     pub(crate) deliveries: Deliveries,
@@ -193,7 +194,10 @@ pub(crate) fn spawn(runtime: &Runtime, member: &Member, shared: &Shared, mut ran
                 work.push(Box::pin(mistakes::make_and_undo(client(), name)));
             }
         }
-        Scenario::Tail | Scenario::Silence | Scenario::Power => {}
+        Scenario::Tail | Scenario::Silence | Scenario::Power | Scenario::Extents => {}
+    }
+    if shared.seen().has_zones {
+        work.push(Box::pin(topics::switch_replication(client())));
     }
 
     shared.seen().working = work.len();

@@ -13,6 +13,7 @@ mod silence;
 mod survivors;
 
 use crate::{
+    bucket::USUAL_LATENCY_MS,
     machine::{Machine, USUAL_SLOWNESS, name},
     world::World,
 };
@@ -132,12 +133,34 @@ impl Faults {
         }
     }
 
+    /// Changes the bucket's speed, and whether followers get what was uploaded.
+    pub(crate) fn harm_transfers(&mut self, world: &World) {
+        if self.random.one_in(400) {
+            let latency_ms = self.random.pick(&[USUAL_LATENCY_MS, 100, 400, 3000]);
+            let is_damaging = self.random.one_in(4);
+            world.bucket.max_latency_ms.store(latency_ms, Relaxed);
+            world.bucket.damages_downloads.store(is_damaging, Relaxed);
+
+            let damage = if is_damaging {
+                ", and damages objects"
+            } else {
+                ""
+            };
+            self.note(
+                world,
+                format!("the bucket takes up to {latency_ms} ms{damage}"),
+            );
+        }
+    }
+
     /// Repairs everything.
     pub(crate) fn end(&mut self, world: &mut World) {
         self.repairs.push((world.now, Repair::Network));
         self.repair(world, |_| true);
         world.bucket.is_down.store(false, Relaxed);
         world.bucket.loses_responses.store(false, Relaxed);
+        world.bucket.damages_downloads.store(false, Relaxed);
+        world.bucket.max_latency_ms.store(USUAL_LATENCY_MS, Relaxed);
         for machine in &mut world.machines {
             machine.wall_clock = WallClockError::NONE;
         }

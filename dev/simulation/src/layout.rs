@@ -12,6 +12,7 @@ const FIRST_SEPARATE: i32 = 11;
 pub(crate) struct Layout {
     pub(crate) scenario: Scenario,
     pub(crate) is_tiered: bool,
+    pub(crate) has_zones: bool,
     pub(crate) brokers: Vec<i32>,
     pub(crate) controllers: Vec<i32>,
     /// A broker that first starts so long after the others.
@@ -22,13 +23,17 @@ pub(crate) struct Layout {
 
 impl Layout {
     pub(crate) fn choose(random: &mut Random, scenario: Scenario) -> Self {
-        if matches!(scenario, Scenario::Tail | Scenario::Power) {
+        if matches!(
+            scenario,
+            Scenario::Tail | Scenario::Power | Scenario::Extents
+        ) {
             // A controller must elect while most brokers are down.
             return Self {
                 scenario,
                 brokers: BROKERS.into(),
                 controllers: vec![FIRST_SEPARATE],
                 is_tiered: false,
+                has_zones: false,
                 late: None,
                 distant: None,
             };
@@ -54,6 +59,7 @@ impl Layout {
             brokers: BROKERS.into(),
             controllers,
             is_tiered: false,
+            has_zones: false,
             late: None,
             distant: None,
         };
@@ -78,6 +84,7 @@ impl Layout {
             // This scenario has the default timeouts.
             scenario: Scenario::Silence,
             is_tiered: false,
+            has_zones: false,
             brokers: (1..=brokers).collect(),
             controllers: (brokers + 1..=brokers + 3).collect(),
             late: None,

@@ -49,6 +49,7 @@ pub(crate) struct Machine {
     pub(crate) slowness: Arc<AtomicU64>,
     pub(crate) wall_clock: WallClockError,
     pub(crate) bucket: Arc<Bucket>,
+    has_zones: bool,
     config: ServerConfig,
     state: State,
     random: Random,
@@ -98,6 +99,7 @@ impl Machine {
             slowness: Arc::new(AtomicU64::new(USUAL_SLOWNESS)),
             wall_clock: WallClockError::NONE,
             bucket: bucket.clone(),
+            has_zones: layout.has_zones,
             config: ServerConfig::from_properties(settings(id, layout, syncs))
                 .expect("the settings are sound"),
             state: State::Down(late + Duration::from_millis(random.below(500))),
@@ -191,13 +193,18 @@ impl Machine {
     }
 
     fn host(&mut self) -> Host {
+        let mut pace = self.pace();
+        if self.has_zones {
+            pace = pace.with_bucket(self.bucket.pace(Random::new(self.random.number())));
+        }
+
         Host {
             files: Arc::new(Mounts {
                 disk: self.disk.clone(),
                 bucket: self.bucket.clone(),
             }),
             network: Network::Simulated(self.member.clone()),
-            threads: Threads::Simulated(self.pace()),
+            threads: Threads::Simulated(pace),
         }
     }
 
@@ -403,5 +410,10 @@ fn settings(id: i32, layout: &Layout, syncs: bool) -> Vec<(String, String)> {
     )
     .map(|&(key, value)| (key.to_owned(), value.to_owned()))
     .chain(roles)
+    .chain(
+        crate::zones::broker_settings(id, layout.scenario)
+            .into_iter()
+            .filter(|_| layout.has_zones),
+    )
     .collect()
 }

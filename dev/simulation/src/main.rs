@@ -11,6 +11,7 @@
 
 mod bucket;
 mod clients;
+mod extents;
 mod faults;
 mod large;
 mod layout;
@@ -19,9 +20,11 @@ mod power;
 mod replicas;
 mod run;
 mod scenario;
+mod script;
 mod seeds;
 mod tiers;
 mod world;
+mod zones;
 
 use planted::{StorageBug, TransactionBug};
 use scenario::Scenario;
@@ -32,19 +35,21 @@ const USAGE: &str = "\
 mainstem-simulation [--seeds FIRST..END] [--jobs N]   run many simulations (default: 0..200, on all cores)
 mainstem-simulation --seed N [--log LEVEL]            run one, and print what happened
 
-  --scenario NAME   what fails: machines (default), files, the tail of a log, all disks, the power of all brokers, nodes in silence, or machines during an undo
+  --scenario NAME   what fails: machines (default), files, the tail of a log, all disks, the power of all brokers, nodes in silence, machines during an undo, or a leader with extents
   --brokers N       instead of a scenario, time failovers and restarts among 6 to 250 brokers
   --tiered          topics keep only their newest records on the disks, and the bucket fails too
+  --zones           brokers have racks, and replicate through a slow and failing bucket
   --no-power-cuts   no machine loses what was not synced
   --plant BUG       turn a fault on, such as AbortsNotListed; a simulation must find it
 ";
 
 const NO_POWER_CUTS: &str = "--no-power-cuts";
 const TIERED: &str = "--tiered";
+const ZONES: &str = "--zones";
 const PLANT: &str = "--plant";
 const SCENARIO: &str = "--scenario";
 const BROKERS: &str = "--brokers";
-const OPTIONS: [&str; 9] = [
+const OPTIONS: [&str; 10] = [
     "--seeds",
     "--jobs",
     "--seed",
@@ -52,6 +57,7 @@ const OPTIONS: [&str; 9] = [
     SCENARIO,
     BROKERS,
     TIERED,
+    ZONES,
     NO_POWER_CUTS,
     PLANT,
 ];
@@ -91,6 +97,7 @@ impl Bug {
 struct Variant {
     has_power_cuts: bool,
     is_tiered: bool,
+    has_zones: bool,
     scenario: Scenario,
     /// The size of a large cluster, which runs instead of the scenario.
     brokers: Option<i32>,
@@ -113,6 +120,7 @@ impl Variant {
             .into_iter()
             .chain(power_cuts)
             .chain(self.is_tiered.then(|| TIERED.to_owned()))
+            .chain(self.has_zones.then(|| ZONES.to_owned()))
             .chain(brokers)
             .chain(bug)
             .collect()
@@ -164,6 +172,7 @@ fn main() -> ExitCode {
     let variant = Variant {
         has_power_cuts: !words.contains(&NO_POWER_CUTS),
         is_tiered: words.contains(&TIERED),
+        has_zones: words.contains(&ZONES),
         scenario,
         brokers,
         bug,
@@ -207,6 +216,7 @@ fn one(seed: u64, variant: Variant, log_level: Option<&str>) -> bool {
         match variant.brokers {
             Some(brokers) => large::run(seed, brokers),
             None if variant.scenario == Scenario::Power => power::run(seed),
+            None if variant.scenario == Scenario::Extents => extents::run(seed),
             None => run::run(seed, variant),
         }
     });

@@ -14,6 +14,7 @@ use crate::{
     replicas,
     run::{self, Outcomes},
     scenario::{Scenario, VICTIM},
+    script::{Timeout, finish, operator, wait_until_whole},
     world::World,
 };
 use mainstem_simulation::{Random, system};
@@ -29,11 +30,6 @@ const SLOWEST_PACKET: Duration = Duration::from_millis(10);
 const OUTAGE: Duration = Duration::from_secs(3);
 /// Longer than a leader waits for a replica that may have its lost records.
 const LONG_ABSENCE: Duration = Duration::from_secs(10);
-const TIMEOUT: Duration = Duration::from_secs(30);
-
-#[derive(Debug, thiserror::Error)]
-#[error("the operator has waited {TIMEOUT:?} for {0}")]
-struct Timeout(&'static str);
 
 /// The seeds take turns among these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -248,23 +244,4 @@ fn check(world: &World, survivors: &[usize]) -> Vec<String> {
         }
     }
     violations
-}
-
-fn wait_until_whole(world: &mut World) -> Result<(), Timeout> {
-    let waiting = operator(world).wait_until_whole(BROKERS.len());
-    finish(world, "all replicas to be in sync", waiting)
-}
-
-fn operator(world: &World) -> Operator {
-    Operator::new(world.client.clone(), Shared::default())
-}
-
-fn finish(
-    world: &mut World,
-    what: &'static str,
-    work: impl Future<Output = ()> + Send + 'static,
-) -> Result<(), Timeout> {
-    let task = world.clients.spawn(work);
-    let is_in_time = world.run_until(TIMEOUT, &|_| task.is_finished());
-    is_in_time.then_some(()).ok_or(Timeout(what))
 }

@@ -42,6 +42,7 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
         scenario,
         has_power_cuts,
         is_tiered,
+        has_zones,
         ..
     } = variant;
     record_panics();
@@ -53,6 +54,7 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
     let shared = Shared::default();
     shared.seen().scenario = scenario;
     shared.seen().is_tiered = is_tiered;
+    shared.seen().has_zones = has_zones;
     clients::spawn(
         &world.clients,
         &world.client,
@@ -83,15 +85,18 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
             let end = world.now + FAULTS;
             while world.now < end {
                 faults.act(&mut world);
-                if is_tiered {
+                if is_tiered || has_zones {
                     faults.harm_bucket(&world);
+                }
+                if has_zones {
+                    faults.harm_transfers(&world);
                 }
                 let committing = shared.seen().committing;
                 faults.interrupt_commit(&mut world, committing);
                 world.step();
             }
         }
-        Scenario::Power => unreachable!("it has its own clients and checks"),
+        Scenario::Power | Scenario::Extents => unreachable!("it has its own clients and checks"),
         Scenario::Files => faults.lose_files(&mut world, &shared, seed.is_multiple_of(8)),
         Scenario::Survivors => violations.extend(faults.leave_survivors(&mut world, &shared).err()),
         Scenario::Disks => violations.extend(faults.lose_disks(&mut world, &shared).err()),
@@ -182,6 +187,10 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
     let summary = match scenario {
         Scenario::Undo => format!("{summary}, {} mistakes undone", seen.undone),
         _ => summary,
+    };
+    let summary = match has_zones {
+        true => format!("{summary}, {} downloads", world.bucket.downloads()),
+        false => summary,
     };
     let ends = world
         .ends

@@ -24,13 +24,15 @@ pub(crate) enum Scenario {
     Undo,
     /// All brokers lose power, with records that are not synced. Their replicas must agree again.
     Power,
+    /// A leader fails while its newest records are only in its log and in the bucket.
+    Extents,
 }
 
 /// The broker whose files or whose tail are lost.
 pub(crate) const VICTIM: i32 = 3;
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::Machines,
         Self::Files,
         Self::Tail,
@@ -39,6 +41,7 @@ impl Scenario {
         Self::Silence,
         Self::Undo,
         Self::Power,
+        Self::Extents,
     ];
 
     pub(crate) fn name(self) -> String {
@@ -49,7 +52,7 @@ impl Scenario {
     pub(crate) fn runs_everything(self) -> bool {
         !matches!(
             self,
-            Self::Machines | Self::Silence | Self::Undo | Self::Power
+            Self::Machines | Self::Silence | Self::Undo | Self::Power | Self::Extents
         )
     }
 

@@ -36,6 +36,7 @@ impl World {
         let network = Self::network(random, slowest);
         let layout = Layout {
             is_tiered: variant.is_tiered,
+            has_zones: variant.has_zones,
             ..Layout::choose(random, variant.scenario)
         };
         Self::with_layout(random, network, layout, syncs)

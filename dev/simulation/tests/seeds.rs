@@ -238,3 +238,39 @@ fn trust_in_old_disks_is_found() {
         assert!((0..50).any(finds), "no simulation has found {bug}");
     }
 }
+
+fn check_zones(scenario: &str, seeds: &str) {
+    let (is_kept, output) = run(&["--zones", "--scenario", scenario, "--seeds", seeds]);
+    assert!(is_kept, "{output}");
+}
+
+#[test]
+fn replication_through_a_failing_bucket_keeps_the_same_promises() {
+    check_zones("machines", "0..3");
+    check_zones("extents", "0..1");
+}
+
+#[test]
+#[ignore = "takes minutes; run by .ci/run --all"]
+fn replication_through_the_bucket_keeps_them_in_other_scenarios() {
+    check_zones("machines", "3..40");
+    for scenario in ["extents", "files", "tail", "disks", "undo"] {
+        check_zones(scenario, "0..4");
+    }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn planted_faults_of_replication_through_the_bucket_are_found() {
+    for (bug, violation) in [
+        ("AcknowledgedBeforeDownload", "has lost record"),
+        ("ExtentsKeptAcrossEpochs", "has returned commits nothing"),
+    ] {
+        let finds = |seed: u64| {
+            let seed = seed.to_string();
+            let (_, output) = run(&["--scenario", "extents", "--seed", &seed, "--plant", bug]);
+            output.contains(violation)
+        };
+        assert!((0..10).any(finds), "no simulation has found {bug}");
+    }
+}

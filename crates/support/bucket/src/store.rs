@@ -65,7 +65,7 @@ impl Store {
             files: host.files.clone(),
             root,
         });
-        Self::new(Backend::Folder(folder, host.threads.clone()))
+        Self::new(Backend::Folder(folder, host.threads.for_bucket()))
     }
 
     fn new(backend: Backend) -> Self {

@@ -27,16 +27,29 @@ pub enum Threads {
 
 /// How long each piece of work takes on a simulated machine.
 #[derive(Clone)]
-pub struct Pace(Arc<dyn Fn() -> Duration + Send + Sync>);
+pub struct Pace {
+    of_next: Arc<dyn Fn() -> Duration + Send + Sync>,
+    of_bucket: Option<Arc<Self>>,
+}
 
 impl Pace {
     /// `of_next` returns how long the next piece of blocking work takes.
     pub fn new(of_next: impl Fn() -> Duration + Send + Sync + 'static) -> Self {
-        Self(Arc::new(of_next))
+        Self {
+            of_next: Arc::new(of_next),
+            of_bucket: None,
+        }
+    }
+
+    /// Gives requests to a bucket a pace of their own.
+    #[must_use]
+    pub fn with_bucket(mut self, pace: Self) -> Self {
+        self.of_bucket = Some(Arc::new(pace));
+        self
     }
 
     async fn work(&self) {
-        tokio::time::sleep((self.0)()).await;
+        tokio::time::sleep((self.of_next)()).await;
     }
 }
 
@@ -50,6 +63,18 @@ impl Threads {
     /// Whether this is part of a simulation.
     pub fn is_simulated(&self) -> bool {
         matches!(self, Self::Simulated(_))
+    }
+
+    /// Returns the threads for a folder that stands in for a bucket.
+    #[must_use]
+    pub fn for_bucket(&self) -> Self {
+        match self {
+            Self::Simulated(Pace {
+                of_bucket: Some(pace),
+                ..
+            }) => Self::Simulated(Pace::clone(pace)),
+            _ => self.clone(),
+        }
     }
 
     /// How many threads can compute at the same time.

@@ -3,7 +3,7 @@
 use super::{Client, MS, Shared, TOPIC, failover, topics};
 use host::network::Member;
 use mainstem_simulation::Random;
-use protocol::{MetadataRequest, MetadataResponse};
+use protocol::{ElectLeadersRequest, MetadataRequest, MetadataResponse};
 use tokio::time::sleep;
 
 pub(crate) struct Operator(Client);
@@ -46,6 +46,17 @@ impl Operator {
             .filter(|partition| partition.leader_id == broker)
             .map(|partition| partition.partition_index)
             .collect()
+    }
+
+    /// Moves all partitions back to their first replicas.
+    pub(crate) async fn elect_preferred_leaders(mut self) {
+        let request = ElectLeadersRequest {
+            topic_partitions: None,
+            ..Default::default()
+        };
+        while self.0.ask_any(&request).await.is_err() {
+            sleep(100 * MS).await;
+        }
     }
 
     /// Writes a record to the main topic with `acks=all`, and returns its offset.

@@ -85,6 +85,15 @@ pub(super) async fn change(mut client: Client) {
     }
 }
 
+/// Turns replication through the bucket on and off for the main topic.
+pub(super) async fn switch_replication(mut client: Client) {
+    while !client.shared.is_over() {
+        client.rest(2500).await;
+        let path = client.random.pick(&["bucket", "bucket", "direct"]);
+        set(&mut client, (2, TOPIC), "mainstem.replication", path).await;
+    }
+}
+
 /// Returns whether the topic exists now.
 pub(super) async fn create(
     client: &mut Client,
@@ -101,11 +110,21 @@ pub(super) async fn create(
     } else {
         &[]
     };
+    let relayed = client
+        .shared
+        .seen()
+        .has_zones
+        .then_some(&("mainstem.replication", "bucket"));
     let topic = CreatableTopic {
         name: Text::from(name),
         num_partitions: partitions,
         replication_factor: 3,
-        configs: settings.iter().chain(tiered).map(setting).collect(),
+        configs: settings
+            .iter()
+            .chain(tiered)
+            .chain(relayed)
+            .map(setting)
+            .collect(),
         ..Default::default()
     };
 
