@@ -36,39 +36,51 @@ touch /usr/local/bin/mainstem
 mount --bind "$1" /usr/local/bin/mainstem
 mount --bind "$2" /srv
 ln -sf /bin/true /usr/local/bin/systemctl
-ip address add "$3/24" dev eth0
-ip link set eth0 up
-ip link set lo up
 """
 
 
-class Host:
-    """A new machine with the program. All machines see the folder `shared` as /srv."""
+class Namespace:
+    """A network namespace with one address, and a cable to the test's bridge."""
 
-    def __init__(self, home: Path, address: str) -> None:
+    def __init__(self, address: str) -> None:
         self.address = address
         self.cable = f"cable-{next(SERIALS)}"
-        self.log = home / f"log-{address}"
-        self.image = home / f"disk-{address}"
-        self.service: subprocess.Popen[str] | None = None
 
         self.holder = start("unshare", "--net", "--mount", "sleep", "infinity")
         process = Path(f"/proc/{self.holder.pid}")
         until("the namespaces", lambda: (process / "comm").read_text() == "sleep\n")
         self.root = process / "root"
-        self.disk = self.root / HOME.lstrip("/")
         self.inside = ["nsenter", "--target", self.holder.pid, "--net", "--mount"]
 
         # With the hardware address of its predecessor, no neighbour has an outdated one.
         hardware = "02:00:" + socket.inet_aton(address).hex(":")
         peer = f"peer name eth0 address {hardware} netns {self.holder.pid}"
         run(*f"ip link add {self.cable} up master sites type veth {peer}".split())
-        self.run("sh", "-euc", PREPARE, "-", MAINSTEM, home / "shared", address)
-        self.run("mkfs.ext4", "-q", self.image, "4G")
-        self.run("mount", "-o", "loop", self.image, HOME)
+        self.run("ip", "address", "add", f"{address}/24", "dev", "eth0")
+        for device in ("eth0", "lo"):
+            self.run("ip", "link", "set", device, "up")
 
     def run(self, *words: object) -> str:
         return run(*self.inside, *words, env={"PATH": "/usr/local/bin:/usr/sbin:/usr/bin"})
+
+    def destroy(self) -> None:
+        run("ip", "link", "delete", self.cable)
+        kill(self.holder)
+
+
+class Host(Namespace):
+    """A new machine with the program. All machines see the folder `shared` as /srv."""
+
+    def __init__(self, home: Path, address: str) -> None:
+        super().__init__(address)
+        self.log = home / f"log-{address}"
+        self.image = home / f"disk-{address}"
+        self.disk = self.root / HOME.lstrip("/")
+        self.service: subprocess.Popen[str] | None = None
+
+        self.run("sh", "-euc", PREPARE, "-", MAINSTEM, home / "shared")
+        self.run("mkfs.ext4", "-q", self.image, "4G")
+        self.run("mount", "-o", "loop", self.image, HOME)
 
     def install(self, folder: Path) -> None:
         self.run("sh", folder / "install.sh")
@@ -105,10 +117,9 @@ class Host:
     def destroy(self) -> None:
         if self.holder.poll() is not None:
             return
-        run("ip", "link", "delete", self.cable)
+        super().destroy()
         if self.service:
             kill(self.service)
-        kill(self.holder)
         self.image.unlink()
 
 

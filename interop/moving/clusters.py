@@ -88,6 +88,8 @@ class Node:
         self.roles: list[str] = []
         self.own_settings: Settings = {}
         self.software = OURS
+        # A command that runs the server, such as `nsenter`.
+        self.launcher: list[object] = []
         self.process: subprocess.Popen[str] | None = None
         self.earlier_starts = 0
 
@@ -116,7 +118,7 @@ class Node:
             program = [*JAVA, LOGGING, "-cp", os.environ["KAFKA_CLASSES"], "kafka.Kafka"]
         else:
             program = [MAINSTEM, "server"]
-        self.process = start(*program, self.file(), log=self.log)
+        self.process = start(*self.launcher, *program, self.file(), log=self.log)
         return self
 
     def runs(self) -> bool:

@@ -73,6 +73,7 @@ mod tools;
 mod tutorials;
 mod undo;
 pub(crate) mod views;
+mod zones;
 
 pub use provision::{npm_install, pip_install};
 pub use released::run_old_suites;

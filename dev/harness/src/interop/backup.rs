@@ -5,7 +5,7 @@ use crate::workspace;
 use anyhow::Result;
 use std::{fs, path::Path, process::Command};
 
-const SEAWEEDFS: &str = "seaweedfs/bin/weed";
+pub(super) const SEAWEEDFS: &str = "seaweedfs/bin/weed";
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     check(session, "restore points", "run.py")

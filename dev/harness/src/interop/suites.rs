@@ -9,7 +9,7 @@ use super::{
     events, files, folder, functions, iceberg, java, java_worker, kcat, libraries, librdkafka,
     machines, million, mirror, mixed, mongodb, moving, page, pipeline, plugins, postgres_clients,
     programs, provision::Need, registry, released, schemas, search, security, session::Session,
-    shells, sinks, sources, sql, streams, systems, tools, tutorials, undo, views,
+    shells, sinks, sources, sql, streams, systems, tools, tutorials, undo, views, zones,
 };
 use anyhow::{Context, Result};
 use short_forms::{SHORT_FORMS, ShortForm};
@@ -606,6 +606,31 @@ const SUITES: &[Suite] = &[
         minutes: 30,
         placement: Placement::Shared,
         run: machines::run,
+    },
+    Suite {
+        name: "zones",
+        about: "three racks replicate through a folder, and followers serve the tier",
+        set: Set::Gate,
+        needs: &[Need::PostgresClients, Need::Pytest, Need::PythonClient],
+        minutes: 1,
+        placement: Placement::Shared,
+        run: zones::run,
+    },
+    Suite {
+        name: "zones-region",
+        about: "replication through a slow and failing S3, with its traffic, latency and CPU time",
+        set: Set::All,
+        needs: &[
+            Need::FileJudges,
+            Need::Hosts,
+            Need::Kafka,
+            Need::PostgresClients,
+            Need::Pytest,
+            Need::PythonClient,
+        ],
+        minutes: 10,
+        placement: Placement::Alone,
+        run: zones::run_region,
     },
     Suite {
         name: "sources",

@@ -323,6 +323,22 @@ const AREAS: &[Area] = &[
         reads: &["docs/connect/mongodb.md", "interop/mongodb"],
     },
     Area {
+        suites: &["zones", "zones-region"],
+        covers: &[
+            "crates/server/broker",
+            "crates/server/replication",
+            "crates/support/bucket",
+        ],
+        reads: &[
+            "interop/backup",
+            "interop/connect/files",
+            "interop/machines",
+            "interop/moving",
+            "interop/undo",
+            "interop/zones",
+        ],
+    },
+    Area {
         suites: &["machines"],
         covers: &[
             "crates/app",
