@@ -2,6 +2,7 @@
 
 import os
 import signal
+import time
 from contextlib import closing
 
 import pytest
@@ -76,6 +77,34 @@ def test_acks_of_one_wait_for_the_followers_and_succeed_without_them(tmp_path):
         producer.produce("events", b"uncommitted")
         assert producer.flush(TIMEOUT_S) == 0
         assert errors == [None] * 4
+
+
+def test_a_leader_that_was_replaced_in_a_stall_acknowledges_nothing(tmp_path):
+    settings = {
+        "mainstem.replication.url": f"file://{tmp_path}",
+        "mainstem.replication.interval.ms": 1000,
+    }
+    with ZonedCluster(ANY_SIZE | settings) as cluster:
+        cluster.start().create("events", settings=BUCKET)
+        leader = cluster.leader("events")
+
+        with Load(cluster, "events", 25, {"acks": 1, "enable.idempotence": False}) as load:
+            cluster.wait_for_more(DOWNLOADED)
+            leader.process.send_signal(signal.SIGSTOP)
+            # Longer than `acks=1` waits for followers.
+            time.sleep(4)
+            leaders = "kafka_server_replicamanager_leadercount"
+            until(
+                "a new leader",
+                lambda: any(metric_of(it, leaders) for it in cluster.brokers if it is not leader),
+            )
+            leader.process.send_signal(signal.SIGCONT)
+
+        cluster.write("events", ["committed after all others"])
+        keys = {
+            int(it.key) for it in cluster.read("events").values() if len(it.value) == RECORD_BYTES
+        }
+        assert keys == set(range(len(load.latencies_s)))
 
 
 def test_doctor_names_small_batches_and_missing_settings(tmp_path):

@@ -34,7 +34,7 @@ pub(super) fn complete(request: PendingProduce) -> Phase<Outcome<ProduceResponse
 
     if acks == Acks::Leader && appended.iter().any(|append| append.is_relayed) {
         return Phase::Later(Box::pin(async move {
-            wait_for_relay(&mut response, appended, timeout).await;
+            wait_for_relay(&context, &mut response, appended, timeout).await;
             Outcome::Answer(response)
         }));
     }
@@ -114,26 +114,42 @@ async fn wait_for_followers(
 /// a failover would lose much more than usual, so the response waits for their commit. But the
 /// producer has not asked for followers, so it gets no error if those stall.
 async fn wait_for_relay(
+    context: &RequestContext,
     response: &mut ProduceResponse,
     appended: Vec<PendingAppend>,
     timeout: Duration,
 ) {
     let deadline = Instant::now() + MAX_RELAY_WAIT.min(timeout / 2);
-    let mut unflushed = Vec::new();
+    let lease = &context.services().lease;
+    let mut waits = Vec::new();
+    let mut uncommitted = Vec::new();
     for append in appended {
-        let partition = &append.partition;
-        if append.is_relayed
-            && partition.has_enough_replicas()
-            && let Ok(Ok(Err(code))) =
-                tokio::time::timeout_at(deadline, partition.committed(append.end)).await
-        {
-            let entry = append.slot.entry(response);
-            *entry = refusal(entry.index, code, None);
-        } else if !append.satisfies(Acks::Leader) {
-            unflushed.push(append);
+        if append.is_relayed && append.partition.has_enough_replicas() {
+            waits.push((append.partition.committed(append.end), append));
+        } else {
+            uncommitted.push(append);
         }
     }
-    wait_for_acks(response, unflushed, Acks::Leader, timeout).await;
+
+    for (committed, append) in waits {
+        let code = match tokio::time::timeout_at(deadline, committed).await {
+            Ok(Ok(Ok(()))) => continue,
+            Ok(Ok(Err(code))) => code,
+            _ => {
+                // It may be this broker that has stalled, and another one leads by now.
+                if leadership::confirm(lease, &append.partition).await {
+                    uncommitted.push(append);
+                    continue;
+                }
+                ErrorCode::NOT_LEADER_OR_FOLLOWER
+            }
+        };
+        let entry = append.slot.entry(response);
+        *entry = refusal(entry.index, code, None);
+    }
+
+    uncommitted.retain(|append| !append.satisfies(Acks::Leader));
+    wait_for_acks(response, uncommitted, Acks::Leader, timeout).await;
 }
 
 /// Waits for this broker's disk or for the in-sync replicas. Enters an error for each batch that
