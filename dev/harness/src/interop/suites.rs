@@ -610,7 +610,7 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "zones",
         about: "three racks replicate through a folder, and followers serve the tier",
-        set: Set::Gate,
+        set: Set::All,
         needs: &[Need::PostgresClients, Need::Pytest, Need::PythonClient],
         minutes: 1,
         placement: Placement::Shared,

@@ -161,6 +161,14 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "test_an_error_names_its_record_which_can_be_skipped",
         ],
     },
+    ShortForm {
+        name: "zones-quick",
+        checks: &[
+            "test_records_take_the_bucket",
+            "test_acks_of_one_wait_for_the_followers",
+            "test_a_follower_serves_the_tier",
+        ],
+    },
 ];
 
 #[cfg(test)]
