@@ -19,6 +19,7 @@
 pub(crate) mod commit;
 pub(crate) mod connectors;
 pub(crate) mod database_sources;
+pub(crate) mod directory;
 pub(crate) mod editor;
 pub(crate) mod export;
 pub(crate) mod inspection;

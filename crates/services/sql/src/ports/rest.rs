@@ -34,6 +34,7 @@ use crate::{
     },
     rights::credentials::PeerCredentials,
     server::Server,
+    statements::directory::{Detail, Directory},
 };
 use axum::{
     Json,
@@ -150,6 +151,7 @@ fn routes() -> Routes<Server> {
         .get("/clusterStatus", MONITORING, cluster_status)
         .get("/metrics", MONITORING, metrics)
         .get("/views", Need::Login, materialized_views)
+        .get("/relations", Need::Login, relations)
         .post("/ksql", Need::Login, ksql)
         .post(
             "/ksql/terminate",
@@ -595,6 +597,16 @@ async fn materialized_views(server: Server) -> RestResult<Json<Value>> {
     let mut listing = views.list(&server.access).await?;
     listing["sources"] = source_health::list(&server).await?;
     Ok(Json(listing))
+}
+
+async fn relations(server: Server, uri: Uri) -> RestResult<Json<Directory>> {
+    let detail = if has_flag(&uri, "status") {
+        Detail::ConnectorStatus
+    } else {
+        Detail::Catalog
+    };
+    server.components.commands.ready().await?;
+    load::in_session(&server, move |session| session.client.directory(detail)).await
 }
 
 async fn metrics(server: Server) -> Response {

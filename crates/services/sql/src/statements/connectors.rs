@@ -397,7 +397,7 @@ fn find(scope: &Scope<'_>, subject: &Subject) -> Result<(Arc<ManagedConnector>, 
     }
 }
 
-fn may_see(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<bool> {
+pub(super) fn may_see(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<bool> {
     Ok(scope
         .execution
         .has(&[connector.right(Operation::Describe)])?
@@ -405,7 +405,10 @@ fn may_see(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<bool> {
 }
 
 /// A message can quote a row, so only the owner sees it.
-fn visible_status(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<ManagedStatus> {
+pub(super) fn visible_status(
+    scope: &Scope<'_>,
+    connector: &ManagedConnector,
+) -> Result<ManagedStatus> {
     let asked = scope
         .client
         .control

@@ -181,6 +181,6 @@ pub(crate) fn application_id(service_prefix: &str, view: &Definition) -> String 
     )
 }
 
-pub(super) fn view_prefix(service_prefix: &str, id: &str) -> String {
+pub(crate) fn view_prefix(service_prefix: &str, id: &str) -> String {
     format!("{service_prefix}view.{id}.")
 }

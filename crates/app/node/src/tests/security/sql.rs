@@ -122,6 +122,7 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     let for_all_users = [
         "GET /info",
         "GET /views",
+        "GET /relations",
         "GET /_sql/v1/queries",
         "POST /ksql",
         "POST /query",
