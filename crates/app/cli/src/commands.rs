@@ -24,6 +24,7 @@ pub(crate) mod produce;
 pub(crate) mod profile;
 pub(crate) mod quota;
 pub(crate) mod registry;
+mod relations;
 mod rest;
 pub(crate) mod restore;
 mod results;

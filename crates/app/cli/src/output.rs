@@ -144,6 +144,18 @@ impl Grid {
         }
     }
 
+    /// Adds a last column of text, with one cell for each row.
+    pub(crate) fn add_column(
+        &mut self,
+        heading: &'static str,
+        cells: impl Iterator<Item = String>,
+    ) {
+        self.headings.push((heading, CellAlignment::Left));
+        for (row, cell) in self.rows.iter_mut().zip(cells) {
+            row.push(cell);
+        }
+    }
+
     /// Returns lines without trailing spaces. The first is the heading.
     pub(crate) fn draw(&self, colour: bool) -> String {
         let mut table = Table::new();

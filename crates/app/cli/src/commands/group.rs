@@ -1,13 +1,16 @@
 //! `mainstem group`: shows groups of every kind and changes their offsets.
 mod reset;
 
+use super::relations;
 use super::results::Descriptions;
 use super::retried::Before;
 use crate::{
     cluster::{self, ClusterArguments},
     completion,
     failure::{Exit, Failure},
-    output::{self, Column, Document, Grid, OutputArguments, Row, Section, WideArguments, or_dash},
+    output::{
+        self, Column, Document, Format, Grid, OutputArguments, Row, Section, WideArguments, or_dash,
+    },
 };
 use base::CollectOrdered;
 use clap::{Args, Subcommand};
@@ -101,6 +104,9 @@ pub(crate) struct List {
     /// Only groups in this state, such as stable or empty. Repeatable.
     #[arg(long = "state", value_name = "STATE", value_parser = |text: &str| GroupState::from_str(text))]
     states: Vec<GroupState>,
+    /// On a terminal, include the groups of views.
+    #[arg(long)]
+    internal: bool,
     #[command(flatten)]
     wide: WideArguments,
     #[command(flatten)]
@@ -465,7 +471,7 @@ async fn list(arguments: List) -> Result<(), Failure> {
     }
 
     lags.resize(groups.len(), None);
-    let rows: Vec<GroupRow> = groups
+    let mut rows: Vec<GroupRow> = groups
         .into_iter()
         .zip(lags)
         .map(|(group, lag)| GroupRow {
@@ -477,7 +483,18 @@ async fn list(arguments: List) -> Result<(), Failure> {
             lag_estimated: lag.is_some_and(|lag| !lag.is_exact),
         })
         .collect();
-    output::wide_list(arguments.output.format, &rows, arguments.wide)
+    let format = arguments.output.format;
+    if !arguments.wide.is_wide(format) || format != Format::Table {
+        return output::list(format, &rows);
+    }
+
+    let names = Vec::from_iter(rows.iter().map(|row| row.group.clone()));
+    let known = relations::find(admin.cluster(), &arguments.cluster, &names).await;
+    if !arguments.internal {
+        relations::fold(&mut rows, |row| known.is_internal_group(&row.group));
+    }
+    let owners = Vec::from_iter(rows.iter().map(|row| known.of_group(&row.group)));
+    relations::print(&rows, &owners)
 }
 
 /// Returns the lag of each group. It is unknown if that of one partition is.

@@ -19,7 +19,7 @@ use web::{Method, Url};
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Other parts")]
 pub(crate) struct PlatformArguments {
     /// REST API of a Connect cluster. Repeatable. Default: `$MAINSTEM_CONNECT_URL`, then the

@@ -22,7 +22,7 @@ use web::{Client, Credentials, ErrorKind, Method, Request, Url};
 const PASSWORD_VARIABLE: &str = "MAINSTEM_HTTP_PASSWORD";
 const TOKEN_VARIABLE: &str = "MAINSTEM_HTTP_TOKEN";
 
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct LoginArguments {
     /// User to log in as, with the password in `$MAINSTEM_HTTP_PASSWORD`. Default: the bearer token
     /// in `$MAINSTEM_HTTP_TOKEN`.

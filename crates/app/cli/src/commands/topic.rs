@@ -3,6 +3,7 @@ mod empty;
 use super::retried::{Before, partition_counts};
 use super::{
     config::{source_name, with_numbers},
+    relations,
     results::Descriptions,
 };
 use crate::{
@@ -364,7 +365,7 @@ async fn list(arguments: List) -> Result<(), Failure> {
     let shown = topics
         .iter()
         .filter(|topic| arguments.internal || !is_hidden(topic));
-    let rows: Vec<TopicRow> = shown
+    let mut rows: Vec<TopicRow> = shown
         .map(|topic| TopicRow {
             name: topic.name.to_string(),
             id: topic.id.to_string(),
@@ -378,7 +379,17 @@ async fn list(arguments: List) -> Result<(), Failure> {
                 .sum(),
         })
         .collect();
-    output::wide_list(format, &rows, arguments.wide)
+    if !is_wide || format != Format::Table {
+        return output::list(format, &rows);
+    }
+
+    let names = Vec::from_iter(topics.iter().map(|topic| topic.name.to_string()));
+    let known = relations::find(&cluster, &arguments.cluster, &names).await;
+    if !arguments.internal {
+        relations::fold(&mut rows, |row| known.is_internal_topic(&row.name));
+    }
+    let owners = Vec::from_iter(rows.iter().map(|row| known.of_topic(&row.name)));
+    relations::print(&rows, &owners)
 }
 
 type Sizes = BTreeMap<TopicPartition, u64>;

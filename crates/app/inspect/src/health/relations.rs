@@ -1,0 +1,90 @@
+//! Finds the sources, tables, views and sinks to which topics and groups belong.
+use super::{CheckError, Part, Platform, server::json_of};
+use serde::Deserialize;
+use transport::http::StatusCode;
+
+/// The relations that the SQL servers show to the caller.
+#[derive(Debug, Default, Deserialize)]
+pub struct Relations {
+    relations: Vec<Relation>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Relation {
+    name: String,
+    topic: Option<String>,
+    internal_topics: Vec<String>,
+    prefixes: Vec<String>,
+    connector: Option<Connector>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Connector {
+    group: String,
+}
+
+impl Platform {
+    /// Asks the SQL servers for their relations.
+    pub async fn relations(&self) -> Result<Relations, CheckError> {
+        let mut all = Relations::default();
+        for server in &self.servers {
+            if server.part != Part::Queries {
+                continue;
+            }
+
+            // ksqlDB and earlier releases lack this route.
+            let response = server.get("/relations").await?;
+            if response.status != StatusCode::NOT_FOUND {
+                let listed: Relations = serde_json::from_value(json_of(&response)?)
+                    .map_err(|error| CheckError::Failed(error.to_string()))?;
+                all.relations.extend(listed.relations);
+            }
+        }
+        Ok(all)
+    }
+}
+
+impl Relations {
+    /// Returns the names of the relations that keep their rows or their state in a topic.
+    pub fn of_topic(&self, topic: &str) -> Vec<&str> {
+        self.names(|it| it.topic.as_deref() == Some(topic) || it.has_internal(topic))
+    }
+
+    /// Returns the names of the relations whose work a group does.
+    pub fn of_group(&self, group: &str) -> Vec<&str> {
+        self.names(|it| {
+            it.has_prefix_of(group) || it.connector.as_ref().is_some_and(|own| own.group == group)
+        })
+    }
+
+    /// Whether a topic serves a relation, and is not meant for other readers.
+    pub fn is_internal_topic(&self, topic: &str) -> bool {
+        self.relations.iter().any(|it| it.has_internal(topic))
+    }
+
+    /// Whether a group runs the query of a view or a sink.
+    pub fn is_internal_group(&self, group: &str) -> bool {
+        self.relations.iter().any(|it| it.has_prefix_of(group))
+    }
+
+    fn names(&self, is_wanted: impl Fn(&Relation) -> bool) -> Vec<&str> {
+        let wanted = self.relations.iter().filter(|it| is_wanted(it));
+        let mut names = Vec::from_iter(wanted.map(|it| it.name.as_str()));
+
+        // All servers of one service list the same relations.
+        names.sort_unstable();
+        names.dedup();
+        names
+    }
+}
+
+impl Relation {
+    fn has_internal(&self, topic: &str) -> bool {
+        self.has_prefix_of(topic) || self.internal_topics.iter().any(|it| it == topic)
+    }
+
+    fn has_prefix_of(&self, name: &str) -> bool {
+        self.prefixes.iter().any(|it| name.starts_with(it.as_str()))
+    }
+}
