@@ -47,8 +47,10 @@ const INDEX: &str = include_str!("../page/index.html");
 
 /// The addresses of all views. Each gets the same document, which has no data, and the router in
 /// the page draws the view.
-const VIEWS: [&str; 15] = [
+const VIEWS: [&str; 17] = [
     "/",
+    "/relations",
+    "/relations/{kind}/{name}",
     "/topics",
     "/topics/{topic}",
     "/groups",

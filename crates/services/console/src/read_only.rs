@@ -38,7 +38,9 @@ pub(crate) fn allows_sql_post(path: &str, body: &[u8]) -> bool {
 /// Whether a request to SQL neither returns records nor copies them to another topic.
 pub(crate) fn sql_post_reads_no_records(path: &str, body: &[u8]) -> bool {
     has_only(path, body, &|text| {
-        text == LIST_OF_SOURCES || are_all(text, is_about_metadata)
+        let is_definition =
+            text.starts_with("SHOW CREATE ") && postgres_wire::only_reads_views(text);
+        text == LIST_OF_SOURCES || is_definition || are_all(text, is_about_metadata)
     })
 }
 
