@@ -349,6 +349,26 @@ impl Execution {
                 "an execution has one query"
             );
             self.warn_of_origins(&Vec::from_iter(tables.iter().map(|it| self.target_of(it))))?;
+            self.warn_of_histories(tables)?;
+        }
+        Ok(())
+    }
+
+    /// A total over the topic of a table or a view also counts the rows that were changed since.
+    fn warn_of_histories(&self, tables: &[&Table]) -> Result<()> {
+        for table in tables.iter().filter(|it| it.schema == TOPICS) {
+            if let Some(relation) = self.engine.objects().by_topic(&table.name)
+                && relation.has_row_log()
+                && self.may_see(relation)?
+            {
+                self.control.warnings.push(format!(
+                    "the topic {0} is the history of the {1} {2}, with changed and deleted rows; \
+                     select from {2} for the present ones",
+                    table.name,
+                    relation.noun(),
+                    relation.full_name()
+                ));
+            }
         }
         Ok(())
     }
