@@ -53,6 +53,15 @@ export async function materializedViews(signal) {
   return (answer.views ?? []).filter(({ isReplacement }) => !isReplacement);
 }
 
+/** Returns the name of the table or view whose history a topic is, if the server tells. */
+export async function relationOfTopic(topic) {
+  const answer = await fetch(`${ROOT}/relations`)
+    .then((response) => response.json())
+    .catch(() => ({}));
+  const isOwner = (it) => it.topic === topic && ["table", "materialized view"].includes(it.kind);
+  return answer.relations?.find(isOwner)?.name;
+}
+
 /** Whether the server takes requests now. */
 export async function isThere() {
   return (await readiness()) === "there";

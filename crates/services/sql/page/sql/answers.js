@@ -111,6 +111,7 @@ function tableView(table, link) {
       .join(" ");
   });
   return [
+    tools.heading,
     element("div", { class: "state" }, status, newest, counts),
     remarksView(table),
     ...tools.parts,

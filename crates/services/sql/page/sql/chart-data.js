@@ -2,10 +2,12 @@
 import { cells, isInstant, isNumber, readable } from "./rows.js";
 
 /** @typedef {{ name: string, type: string }} Column */
-/** @typedef {{ kind: string, x: number, y: number, by: number }} Choice The numbers are columns, or -1 for none. */
+/** @typedef {{ kind: string, x: number, y: number, by: number, title?: string }} Choice The numbers are columns, or -1 for none. */
 
 const MAX_SERIES = 8;
 const MAX_POINTS = { line: 20_000, bars: 60, figure: 12 };
+/** Bars along a time need no label each. */
+const MAX_TIMED_BARS = 1500;
 
 /** @param {Column} column */
 export const isTime = (column) => isInstant(column) || ["TIMESTAMP", "DATE"].includes(column.type);
@@ -18,6 +20,13 @@ export function likelyChoice(columns) {
   const x =
     [time, text, columns.findIndex((_, index) => index !== y)].find((index) => index >= 0) ?? -1;
   return { kind: "table", x, y, by: time >= 0 ? text : -1 };
+}
+
+/** Returns a title for a result that was given none. @param {Column[]} columns @param {Choice} choice */
+export function likelyTitle(columns, { kind, x, y, by }) {
+  if (kind === "table") return columns.map(({ name }) => name).join(", ");
+  const groups = [x, by].flatMap((index) => columns[index]?.name ?? []).join(" and ");
+  return groups ? `${columns[y].name} by ${groups}` : columns[y].name;
 }
 
 /** The points of a chart. A later row for the same point replaces the earlier one, as an update of a table does. */
@@ -36,9 +45,11 @@ export class Points {
     this.choice = choice;
     this.isEndless = isEndless;
     const x = columns[choice.x];
+    this.hasTimes = choice.kind !== "figure" && x !== undefined && isTime(x);
     /** Whether points lie at their value, and not side by side. */
-    this.isScaled = choice.kind === "line" && (!x || isTime(x) || isNumber(x));
-    this.hasTimes = this.isScaled && x !== undefined && isTime(x);
+    this.isScaled = this.hasTimes || (choice.kind === "line" && (!x || isNumber(x)));
+    this.maxPoints =
+      this.hasTimes && choice.kind === "bars" ? MAX_TIMED_BARS : MAX_POINTS[choice.kind];
   }
 
   /** Takes the rows that are new, and returns whether there were any. @param {import("./rows.js").Rows} rows */
@@ -57,7 +68,7 @@ export class Points {
     const { kind, x, y, by } = this.choice;
     const key = row[x] ?? (kind === "figure" ? '""' : String(number + 1));
     const name = by < 0 ? this.columns[y].name : readable(row[by], this.columns[by]).text;
-    const isFull = !this.#values.has(key) && this.#values.size >= MAX_POINTS[kind];
+    const isFull = !this.#values.has(key) && this.#values.size >= this.maxPoints;
     const hasNoPlace = this.isScaled && !Number.isFinite(this.#position(key));
     if (
       hasNoPlace ||
@@ -101,8 +112,8 @@ export class Points {
 
   /** Says what the chart leaves out. */
   get caption() {
-    const limits = `${MAX_POINTS[this.choice.kind].toLocaleString("en")} points and ${MAX_SERIES} series`;
-    const omitted = `Rows left out: ${this.#omitted.toLocaleString("en")}. This chart has up to ${limits}, and a line needs an x.`;
+    const limits = `${this.maxPoints.toLocaleString("en")} points and ${MAX_SERIES} series`;
+    const omitted = `Rows left out: ${this.#omitted.toLocaleString("en")}. This chart has up to ${limits}, and ${this.choice.kind === "bars" && this.hasTimes ? "a bar needs a time" : "a line needs an x"}.`;
     const replaced = this.isEndless
       ? "Each point shows its latest row."
       : "Several rows have the same point, which shows only the last. Add them up with GROUP BY.";

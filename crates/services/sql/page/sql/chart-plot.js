@@ -25,6 +25,7 @@ const LINE_HEIGHT = 16;
 const LABEL_GAP = 8;
 /** The part of its place that a group of bars fills. */
 const BARS_WIDTH = 0.7;
+const SINGLE_SLOT_MS = 60_000;
 const MAX_DOTS = 100;
 
 /** Returns the drawing, and where it puts a position. @param {Points} source @param {Snapshot} shown @param {number} width @param {number} height */
@@ -42,7 +43,8 @@ export function plot(source, { points, names }, width, height) {
     ...yAxis.ticks.map(({ lines }) => lines[0].length * LETTER_WIDTH + 2 * LABEL_GAP),
   );
   const right = Math.max(left + 1, width - (source.isScaled ? MARGIN.side : LABEL_GAP));
-  const xAxis = positionAxis(source, points, right - left);
+  const slot = hasBars ? slotOf(source, points) : 0;
+  const xAxis = positionAxis(source, points, slot, right - left);
   const x = scale(xAxis, left, right);
 
   const longestLabel = Math.max(...xAxis.ticks.map(({ lines }) => lines[0].length));
@@ -71,7 +73,9 @@ export function plot(source, { points, names }, width, height) {
     drawing.append(svg("text", { y: bottom, "text-anchor": "middle" }, ...spans));
   }
   allSeries.forEach((series, index) => {
-    const shapes = hasBars ? bars(series, index, names.length, x, y) : line(series, x, y);
+    const shapes = hasBars
+      ? bars(series, { slot, index, count: names.length }, x, y)
+      : line(series, x, y);
     drawing.append(svg("g", { color: COLOURS[index], fill: "currentColor" }, ...shapes));
   });
   return { drawing, x };
@@ -90,16 +94,32 @@ function valueAxis(allSeries, hasBars, height) {
   return numberAxis(min, max, Math.max(1, height / TICK_DISTANCE.y));
 }
 
-/** @param {Points} source @param {Snapshot["points"]} points @param {number} width */
-function positionAxis({ isScaled, hasTimes }, points, width) {
+/** Returns how much of the axis the bars of one point may take. @param {Points} source @param {Snapshot["points"]} points */
+function slotOf({ hasTimes }, points) {
+  if (!hasTimes) return 1;
+  const gaps = points
+    .slice(1)
+    .map(({ position }, index) => position - points[index].position)
+    .filter((gap) => gap > 0);
+  return gaps.length > 0 ? Math.min(...gaps) : SINGLE_SLOT_MS;
+}
+
+/** @param {Points} source @param {Snapshot["points"]} points @param {number} slot @param {number} width */
+function positionAxis({ isScaled, hasTimes }, points, slot, width) {
   if (!isScaled)
     return labelAxis(
       points.map(({ label }) => label),
       width,
     );
 
-  const axis = hasTimes ? timeAxis : numberAxis;
-  return axis(points[0].position, points.at(-1).position, Math.max(1, width / TICK_DISTANCE.x));
+  const min = points[0].position - slot / 2;
+  const max = points.at(-1).position + slot / 2;
+  // Labels between the bars of days would name hours that the data does not have.
+  const steps = Math.max(
+    1,
+    Math.min(width / TICK_DISTANCE.x, slot ? (max - min) / slot : Infinity),
+  );
+  return (hasTimes ? timeAxis : numberAxis)(min, max, steps);
 }
 
 /** @param {Axis} axis @param {number} from @param {number} to @returns {Scale} */
@@ -107,14 +127,14 @@ function scale({ min, max }, from, to) {
   return (value) => from + ((value - min) / (max - min)) * (to - from);
 }
 
-/** The bars of several series stand side by side. @param {Series} series @param {number} index @param {number} count @param {Scale} x @param {Scale} y */
-function bars(series, index, count, x, y) {
-  const width = BARS_WIDTH / count;
+/** The bars of several series stand side by side. @param {Series} series @param {{ slot: number, index: number, count: number }} place @param {Scale} x @param {Scale} y */
+function bars(series, { slot, index, count }, x, y) {
+  const width = (slot * BARS_WIDTH) / count;
   return series.filter(hasNumber).map(({ position, value }) =>
     svg("rect", {
-      x: x(position - BARS_WIDTH / 2 + index * width),
+      x: x(position - (slot * BARS_WIDTH) / 2 + index * width),
       y: y(Math.max(0, value)),
-      width: x(width) - x(0),
+      width: Math.max(1, x(position + width) - x(position)),
       height: Math.abs(y(value) - y(0)),
     }),
   );

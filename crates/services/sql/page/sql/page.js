@@ -1,6 +1,6 @@
 /** The page for SQL: the catalogue, the editor, and the answers. */
 import { element } from "../elements.js";
-import { presence } from "../server.js";
+import { presence, relationOfTopic } from "../server.js";
 import { Watched } from "../watched.js";
 import { answersView } from "./answers.js";
 import { catalogueView } from "./catalogue-view.js";
@@ -9,7 +9,7 @@ import { Completion } from "./completion.js";
 import { Editor } from "./editor.js";
 import { historyDialog } from "./history-dialog.js";
 import * as history from "./history.js";
-import { linked } from "./link.js";
+import { isWall, linked, setWall } from "./link.js";
 import { Runner } from "./runner.js";
 import {
   DIALECT,
@@ -29,6 +29,9 @@ const EXAMPLES = [
   `CREATE SINK spending_copy FROM spending INTO JDBC (url = 'sqlite:spending.db');`,
   `SUBSCRIBE spending;`,
 ];
+
+/** In milliseconds. */
+const WALL_INTERVAL = 60_000;
 
 export function sqlPage() {
   const runner = new Runner();
@@ -50,10 +53,13 @@ export function sqlPage() {
     catalogue.renew();
   };
   const offer = (statement) => editor.append(statement);
-  const queryTopic = (topic) => {
+  const queryTopic = async (topic) => {
+    // The topic of a table also has its earlier rows, which a total must not count.
+    const name = (await relationOfTopic(topic)) ?? `topics."${topic.replaceAll('"', '""')}"`;
+
     // A total that is typed next must count the rows that are shown now.
     remember({ properties: { [RESET]: "earliest", [DIALECT]: "postgres" } });
-    offer(`SELECT * FROM topics."${topic.replaceAll('"', '""')}" LIMIT 100;`);
+    offer(`SELECT * FROM ${name} LIMIT 100;`);
     run();
   };
   const showQuery = ({ query, properties = {}, choices }) => {
@@ -63,10 +69,24 @@ export function sqlPage() {
     catalogue.renew();
   };
 
+  const showWall = (isShown) => {
+    setWall(isShown);
+    main.classList.toggle("wall", isShown);
+  };
+  // Nobody is there to press Run, for a SELECT or for a query that could not start.
+  setInterval(() => {
+    if (main.isConnected && isWall() && runner.hasOldAnswers) showQuery(linked());
+  }, WALL_INTERVAL);
+
   const main = element(
     "main",
     { class: "sql" },
     element("h1", {}, "SQL"),
+    element(
+      "button",
+      { type: "button", class: "leave-wall", onclick: () => showWall(false) },
+      "Show the editor",
+    ),
     element(
       "section",
       { class: "work", "aria-label": "Editor" },
@@ -79,6 +99,7 @@ export function sqlPage() {
     completion.count,
   );
   main.addEventListener("keydown", (event) => {
+    if (isWall()) return;
     // There, Escape empties the field.
     if (
       event.target instanceof HTMLInputElement &&
@@ -96,11 +117,13 @@ export function sqlPage() {
     catalogue.renew();
     learnOffsetReset();
   });
-  catalogue.keepUp(() => main.isConnected);
+  catalogue.keepUp(() => main.isConnected && !isWall());
   // The console sends these when it shows the page, and when it shows another.
-  main.addEventListener("enter", () =>
-    queueMicrotask(() => (linked() ? showQuery(linked()) : catalogue.renew())),
-  );
+  main.addEventListener("enter", () => {
+    main.classList.toggle("wall", isWall());
+    queueMicrotask(() => (linked() ? showQuery(linked()) : catalogue.renew()));
+  });
+  main.addEventListener("show-wall", () => showWall(true));
   main.addEventListener(
     "show-query",
     (event) => event instanceof CustomEvent && showQuery(event.detail),

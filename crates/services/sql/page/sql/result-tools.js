@@ -2,7 +2,7 @@
 /** @import { Choice, Column } from "./chart-data.js" */
 /** @import { Rows } from "./rows.js" */
 import { element } from "../elements.js";
-import { Points, likelyChoice } from "./chart-data.js";
+import { Points, likelyChoice, likelyTitle } from "./chart-data.js";
 import { Chart } from "./chart.js";
 import { csvLine, download } from "./files.js";
 import { keepDialog } from "./keep-dialog.js";
@@ -18,21 +18,36 @@ export function resultTools(result, grid, link) {
   const chart = new Chart();
   const notice = element("p", { class: "tool-notice", "aria-live": "polite" });
   const selects = choiceSelects(columns, result.choice ?? {});
+  const heading = element("h2", { class: "chart-title" });
+  const title = element("input", {
+    type: "text",
+    name: "title",
+    value: result.choice?.title ?? "",
+  });
   const choice = () => ({
     kind: selects.kind.value,
     x: Number(selects.x.value),
     y: Number(selects.y.value),
     by: Number(selects.by.value),
+    title: title.value.trim(),
   });
   const label = (/** @type {string} */ text, /** @type {HTMLElement} */ control) =>
     element("label", {}, `${text} `, control);
-  const axes = [label("Value", selects.y), label("Along", selects.x), label("Series", selects.by)];
+  const axes = [
+    label("Value", selects.y),
+    label("Along", selects.x),
+    label("Series", selects.by),
+    label("Title", title),
+  ];
   /** @type {Points | undefined} */
   let points;
   let drawnRevision;
 
   const restart = () => {
     result.choice = choice();
+    title.placeholder = likelyTitle(columns, choice());
+    heading.textContent = choice().title || title.placeholder;
+    heading.classList.toggle("chosen", choice().title !== "");
     drawnRevision = rows.revision;
     const hasChart = choice().kind !== "table";
     grid.hidden = hasChart;
@@ -67,6 +82,10 @@ export function resultTools(result, grid, link) {
       ? "The link is copied."
       : "The address of this page is now the link.";
   };
+  const showWall = () => {
+    history.replaceState(null, "", link());
+    grid.closest("main").dispatchEvent(new Event("show-wall"));
+  };
 
   const button = (/** @type {string} */ name, /** @type {() => unknown} */ onclick) =>
     element("button", { type: "button", onclick }, name);
@@ -74,6 +93,7 @@ export function resultTools(result, grid, link) {
     button("CSV", () => save("csv", asCsv)),
     button("JSON", () => save("json", asJson)),
     button("Copy link", share),
+    button("Wall", showWall),
   ];
   const keep = () => keepDialog(result.statement.text, grid.closest("main"), choice().kind);
   if (!result.isLive) actions.push(button("Keep up to date", keep));
@@ -86,7 +106,7 @@ export function resultTools(result, grid, link) {
     element("span", {}, ...actions),
   );
   restart();
-  return { parts: [bar, notice, chart.main], restart, update };
+  return { heading, parts: [bar, notice, chart.main], restart, update };
 }
 
 /** Says what a download lacks, if anything. @param {Result} result */

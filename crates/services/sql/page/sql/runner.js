@@ -19,6 +19,12 @@ export class Runner {
   answers = new Watched([]);
   isRunning = new Watched(false);
   #abort = new AbortController();
+  #hasStartedAll = false;
+
+  /** Whether all statements have had their turn, and some answer no longer follows its data. */
+  get hasOldAnswers() {
+    return this.#hasStartedAll && this.answers.value.some(({ table }) => !table || table.hasEnded);
+  }
 
   stop() {
     this.#abort.abort();
@@ -35,6 +41,7 @@ export class Runner {
     this.stop();
     this.#abort = new AbortController();
     const { signal } = this.#abort;
+    this.#hasStartedAll = false;
     this.answers.value = [];
     this.isRunning.value = true;
     let statement = { text: sql.trim() };
@@ -65,6 +72,7 @@ export class Runner {
     } catch (error) {
       if (!signal.aborted) this.#fail(statement, error);
     } finally {
+      if (this.#abort.signal === signal) this.#hasStartedAll = true;
       await Promise.all(endless);
       // Another run may have begun.
       if (this.#abort.signal === signal) this.isRunning.value = false;
