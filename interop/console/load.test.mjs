@@ -51,7 +51,7 @@ async function downloaded(format) {
 test("the demo goes from sources through a view to a sink, and can be removed", async () => {
   await ui.visit("");
   await ui.press("Run a demo pipeline");
-  for (const name of [/^View demo.revenue/, /^Topic demo-revenue .*flows to demo-report-sink/])
+  for (const name of [/^View demo.revenue .*flows to demo.report/, /^Sink demo.report/])
     await page.getByRole("link", { name }).waitFor();
 
   await follow("SUBSCRIBE demo.revenue;", "bars");
@@ -310,10 +310,17 @@ if (process.env.LONG) {
     await page.getByRole("row", { name: /loans Following 1/ }).waitFor();
 
     await ui.visit("flow");
-    await ui.seen(/library-loans/);
+    await ui.seen("library.loans");
     await ui.seen(/delay \d/);
 
-    await page.getByRole("link", { name: /library-source/ }).click();
+    await page.getByRole("link", { name: /^Source library/ }).click();
+    await page.getByRole("row", { name: /loans Following 1/ }).waitFor();
+    await ui.follow("library.loans");
+    await page.getByRole("cell", { name: "1", exact: true }).waitFor();
+    await ui.look("relations-captured");
+    await ui.follow("library");
+    await ui.seen("CREATE SOURCE library");
+    await ui.follow("Connector");
     await ui.seen(/Following/);
     await ui.press("Delete");
     await ui.press("Drop source");

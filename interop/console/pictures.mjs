@@ -19,7 +19,7 @@ async function takePicture(path, viewport, prepare) {
 await takePicture("docs/console.png", { width: 1440, height: 520 }, async (ui) => {
   await ui.visit("");
   await ui.press("Run a demo pipeline");
-  await ui.seen("demo-report-sink");
+  await ui.seen("demo.report");
   await ui.page.waitForTimeout(SAMPLING_TIME);
 });
 

@@ -87,6 +87,18 @@ export async function getText(path, signal) {
   return (await respond(path, { signal })).text().catch(broken);
 }
 
+/** The same for a request with a body. @param {string} path @param {unknown} body @param {AbortSignal} signal */
+export async function postForText(path, body, signal) {
+  const headers = { "Content-Type": "application/json" };
+  const response = await respond(path, {
+    method: "POST",
+    body: JSON.stringify(body),
+    headers,
+    signal,
+  });
+  return response.text().catch(broken);
+}
+
 /** @param {string} path @param {AbortSignal} [signal] */
 export function get(path, signal) {
   return send("GET", path, undefined, signal);

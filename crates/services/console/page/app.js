@@ -14,6 +14,12 @@ import { emptyState, page } from "./ui/layout.js";
 const SECTIONS = [
   { path: "", name: "Overview", icon: "overview", load: () => import("./overview/view.js") },
   { path: "flow", name: "Flow", icon: "flow", load: () => import("./flow/view.js") },
+  {
+    path: "relations",
+    name: "Relations",
+    icon: "relation",
+    load: () => import("./relations/view.js"),
+  },
   { path: "topics", name: "Topics", icon: "topic", load: () => import("./topics/view.js") },
   { path: "groups", name: "Groups", icon: "group", load: () => import("./groups/view.js") },
   { path: "sql", name: "SQL", icon: "query", load: () => import("./sql.js") },

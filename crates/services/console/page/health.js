@@ -1,6 +1,7 @@
 /** Shows the health of all parts. It is loaded apart from the rest of a page, which may wait for a broker that is down. */
 /** @import { Finding, Health } from "./types.js" */
 import { get } from "./api.js";
+import { pathOfFinding } from "./relations/directory.js";
 import { fill, h } from "./ui/dom.js";
 import { counted, words } from "./ui/format.js";
 import { badge, callout, link, withCode } from "./ui/layout.js";
@@ -60,7 +61,7 @@ export function healthView(signal, onchange) {
   return h(
     "section",
     { class: "health", "aria-label": "Health" },
-    watch(signal, draw, [parts, urgent, more]),
+    watchFindings(signal, draw, [parts, urgent, more]),
   );
 }
 
@@ -69,24 +70,28 @@ export function connectorFindings(signal, cluster, name) {
   const list = h("div", { class: "findings" });
   const isOwn = (/** @type {Finding} */ { server, subject }) =>
     server === cluster && subject === `connector \`${name}\``;
-  return watch(signal, ({ findings }) => fill(list, findings.filter(isOwn).map(findingView)), list);
+  return watchFindings(
+    signal,
+    ({ findings }) => fill(list, findings.filter(isOwn).map(findingView)),
+    list,
+  );
 }
 
 /**
  * A function as the source keeps a new view from beginning with an old response.
  * @param {AbortSignal} signal @param {(health: Health) => void} draw @param {import("./ui/dom.js").Content} content
  */
-function watch(signal, draw, content) {
+export function watchFindings(signal, draw, content) {
   return live(signal, () => get("api/findings", signal), draw, content, INTERVAL, {
     isLongPoll: true,
   });
 }
 
 /** @param {Finding} finding */
-function findingView(finding) {
+export function findingView(finding) {
   const { severity, subject, what, next_step, is_stale } = finding;
-  const path = pathOfSubject(finding);
-  const about = path ? [`${words(subject.split(" ")[0])} `, link(path)] : withCode(subject);
+  const path = pathOfSubject(finding) ?? pathOfFinding(finding);
+  const about = path ? [`${words(subject.split(" `")[0])} `, link(path)] : withCode(subject);
   return callout(
     severity === "note" ? "plain" : TONES[severity],
     h("p", {}, is_stale && [badge("Stale"), " "], h("strong", {}, about), " ", withCode(what), "."),

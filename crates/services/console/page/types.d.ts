@@ -269,6 +269,7 @@ export type TableStatus = {
   phase: string;
   rows: Maybe;
   delay_ms: Maybe;
+  error?: string | null;
 };
 export type ConnectorStatus = {
   /** Its name in statements, if it is a source or a sink of SQL. */
@@ -312,3 +313,74 @@ export type SchemaVersion = {
   schema: string;
   references?: SchemaReference[];
 };
+
+export type RelationColumn = {
+  name: string;
+  type: string;
+  isKey: boolean;
+}
+
+/** An entry of SQL's `GET /relations`. */
+export type RelationEntry = {
+  kind: "source" | "table" | "view" | "materialized view" | "sink";
+  name: string;
+  owner?: string;
+  system?: string | null;
+  isWritable?: boolean;
+  columns: RelationColumn[];
+  inputs: string[];
+  inputTopics: string[];
+  topic: string | null;
+  deadLetterTopic?: string | null;
+  internalTopics: string[];
+  prefixes: string[];
+  group: string | null;
+  connector?: {
+    name: string;
+    group: string;
+    deliversEvents: boolean;
+    status: {
+      state: string;
+      error: string | null;
+      eventDelayMs: number | null;
+      tables: TableStatus[];
+    } | null;
+  } | null;
+}
+
+/** An entry of SQL's `GET /views`. */
+export type ViewStatus = {
+  name: string;
+  topic: string;
+  sources: string[];
+  group: string;
+  family?: { group: string };
+  isReplacement: boolean;
+  state: string;
+  error: string | null;
+  delayMs: number;
+  stateBytes: number;
+  growthBytesPerDay: number;
+  failingRows: number;
+  rejectedRows: number;
+  lateRows: number;
+}
+
+export type RelationStatus = {
+  /** There is none if nothing runs for the relation. */
+  state: string | null;
+  tone: "good" | "warning" | "bad" | "plain";
+  delay: number | null;
+  error: string | null;
+}
+
+export type Relation = RelationEntry & {
+  id: string;
+  path: string[];
+  /** Its name without the schema `public`. */
+  title: string;
+  schema: string;
+  label: string;
+  query?: ViewStatus;
+  status: RelationStatus;
+}

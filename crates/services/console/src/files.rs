@@ -29,7 +29,9 @@ const FILES: &[(&str, &str)] = files! {
         "security/acls.js" "security/audit.js" "security/quotas.js" "security/users.js" "security/view.js" "sql.js"
         "styles/frame.css" "styles/parts.css" "styles/views.css" "topics/actions.js" "topics/configs.js"
         "topics/deleted.js" "topics/iceberg.js" "topics/load.js" "connectors/database.js"
-        "connectors/managed.js"
+        "connectors/managed.js" "flow/bundles.js" "relations/actions.js" "relations/directory.js"
+        "relations/links.js" "relations/load.js" "relations/relation.js" "relations/rows.js"
+        "relations/tabs.js" "relations/view.js"
         "topics/topic.js" "topics/view.js" "ui/chart.js" "ui/dialog.js" "ui/dom.js" "ui/form.js"
         "ui/format.js" "ui/icons.js" "ui/json.js" "ui/layout.js" "ui/live.js" "ui/table.js" "ui/tree.js"
     ]

@@ -14,7 +14,7 @@ import { tablesOf } from "./connect.js";
 const SQL_NAME = /^([a-z\d_]+|(?:"[^"]*")+)(?:\.([a-z\d_]+|(?:"[^"]*")+))?$/;
 
 /** @type {Column<TableStatus>[]} */
-const COLUMNS = [
+export const TABLE_COLUMNS = [
   { title: "Table", value: ({ name }) => name },
   { title: "State", value: ({ phase }) => phase, cell: ({ phase }) => stateBadge(phase) },
   {
@@ -39,7 +39,7 @@ export function isManaged({ name, type, sql_name: claimed = "" }) {
 }
 
 export function tablesCard() {
-  const table = new Table({ label: "Tables", columns: COLUMNS, key: ({ name }) => name });
+  const table = new Table({ label: "Tables", columns: TABLE_COLUMNS, key: ({ name }) => name });
   const element = card("Tables", [], table.element);
   const update = (/** @type {ConnectorStatus} */ status) => {
     element.hidden = !status.sql_name;

@@ -1,13 +1,20 @@
-/** Joins topics, groups, connectors and queries to one graph. The group of a sink connector or a query becomes a part of its node. */
-/** @import { GroupRow, Pace, TopicRow } from "../types.js" */
+/**
+ * Joins relations, topics, groups, connectors and queries to one graph. The group of a sink connector or a query becomes a
+ * part of its vertex. A relation also takes in its topic and its connector.
+ */
+/** @import { GroupRow, Pace, Relation, TopicRow } from "../types.js" */
+import { Directory, isViewGroup, ownsTopic } from "../relations/directory.js";
 
 /**
  * @typedef {object} Vertex
  * @property {string} id
- * @property {"topic" | "group" | "connector" | "query"} kind
+ * @property {"topic" | "group" | "connector" | "query" | "relation"} kind
  * @property {string} name
  * @property {string} label What it is, such as "Source" or "Table".
  * @property {string[]} path The parts of its address.
+ * @property {Record<string, string>} [parameters] Those of its address.
+ * @property {Relation[]} [relations] The one that it stands for, or those of a bundle.
+ * @property {string} [bundle] The key of the bundle that it joins in a large flow.
  * @property {string | null} [state]
  * @property {TopicRow} [topic]
  * @property {Pace} [pace]
@@ -15,19 +22,20 @@
  *
  * @typedef {{ from: string, to: string, isMoving: boolean }} Edge
  * @typedef {{ vertices: Vertex[], edges: Edge[] }} Graph
- * @typedef {{ cluster: string, name: string, isSink: boolean, state: string, delay?: number | null, topics: string[], group: string, queue: string | null }} FlowConnector
- * @typedef {{ id: string, state: string, sources: string[], sinks: string[], viewGroup?: string, trunkGroup?: string }} FlowQuery
- * Its sources and sinks are topics. A materialized view names its group, and that of its family.
+ * @typedef {{ cluster: string, name: string, isSink: boolean, isManaged?: boolean, state: string, delay?: number | null, topics: string[], group: string, queue: string | null }} FlowConnector
+ * @typedef {{ id: string, state: string, sources: string[], sinks: string[] }} FlowQuery
+ * Its sources and sinks are topics.
  */
 
-/** @param {{ topics: TopicRow[], groups: GroupRow[], connectors: FlowConnector[], queries: FlowQuery[] }} parts @returns {Graph} */
-export function build({ topics, groups, connectors, queries }) {
+/** @param {{ topics: TopicRow[], groups: GroupRow[], connectors: FlowConnector[], queries: FlowQuery[], directory?: Directory }} parts @returns {Graph} */
+export function build({ topics, groups, connectors, queries, directory = new Directory() }) {
   const known = new Map(topics.map((topic) => [topic.name, topic]));
   const unclaimed = new Map(groups.map((group) => [group.id, group]));
   /** @type {Map<string, Vertex>} */
   const vertices = new Map();
   /** @type {Map<string, Edge>} */
   const edges = new Map();
+  const standIns = standInsOf(directory);
 
   /** @param {Vertex} vertex @param {string[]} inputs @param {string[]} outputs @param {GroupRow | undefined} group */
   const add = (vertex, inputs, outputs, group) => {
@@ -41,12 +49,21 @@ export function build({ topics, groups, connectors, queries }) {
         : group?.pace;
     vertices.set(vertex.id, { ...vertex, pace });
     if (group) unclaimed.delete(group.id);
-    const isRunning = vertex.kind === "group" || vertex.state === "RUNNING";
+    const isRunning = vertex.kind === "group" || isWorking(vertex);
     const connect = (/** @type {string} */ name, /** @type {boolean} */ isInput) => {
       const topic = known.get(name);
       if (!topic) return;
-      const id = `topic ${name}`;
-      vertices.set(id, { id, kind: "topic", name, label: "Topic", path: ["topics", name], topic });
+      const id = standIns.get(name) ?? `topic ${name}`;
+      if (id === vertex.id) return;
+      if (!standIns.has(name))
+        vertices.set(id, {
+          id,
+          kind: "topic",
+          name,
+          label: "Topic",
+          path: ["topics", name],
+          topic,
+        });
       const rate =
         isInput && group ? group.topics.find((read) => read.name === name)?.pace.rate : topic.rate;
       const [from, to] = isInput ? [id, vertex.id] : [vertex.id, id];
@@ -56,7 +73,32 @@ export function build({ topics, groups, connectors, queries }) {
     outputs.forEach((name) => connect(name, false));
   };
 
-  for (const { cluster, name, isSink, state, delay, topics, group, queue } of connectors) {
+  for (const relation of directory.all) {
+    const vertex = relationVertex(relation, directory);
+    const own = relation.topic ? [relation.topic] : [];
+    const queue = relation.deadLetterTopic ? [relation.deadLetterTopic] : [];
+    if (relation.kind === "source")
+      add({ ...vertex, topic: known.get(own[0]) }, own, [], undefined);
+    else add(vertex, relation.inputTopics, [...own, ...queue], undefined);
+
+    for (const input of directory.inputsOf(relation)) {
+      const rate = known.get(input.topic ?? own[0])?.rate;
+      const edge = { from: input.id, to: vertex.id, isMoving: isWorking(vertex) && Boolean(rate) };
+      edges.set(JSON.stringify([edge.from, edge.to]), edge);
+    }
+  }
+  for (const {
+    cluster,
+    name,
+    isSink,
+    state,
+    delay,
+    topics,
+    group,
+    queue,
+    isManaged,
+  } of connectors) {
+    if (isManaged && directory.all.some(({ connector }) => connector?.name === name)) continue;
     const vertex = {
       id: `connector ${cluster} ${name}`,
       name,
@@ -72,30 +114,26 @@ export function build({ topics, groups, connectors, queries }) {
       isSink ? unclaimed.get(group) : undefined,
     );
   }
-  for (const { id, state, sources, sinks, viewGroup, trunkGroup } of queries) {
-    const trunk = trunkGroup && unclaimed.get(trunkGroup);
-    const group = viewGroup
-      ? unclaimed.get(viewGroup)
-      : groups.find(
-          (group) => group.id.startsWith("_confluent-ksql-") && group.id.endsWith(`query_${id}`),
-        );
+  for (const { id, state, sources, sinks } of queries) {
+    const group = groups.find(
+      (group) => group.id.startsWith("_confluent-ksql-") && group.id.endsWith(`query_${id}`),
+    );
     add(
       {
         id: `query ${id}`,
         kind: "query",
         name: id,
-        label: viewGroup ? "View" : "Query",
+        label: "Query",
         state,
         path: group ? ["groups", group.id] : ["sql"],
       },
       sources,
       sinks,
-      group && trunk ? withTrunk(group, trunk) : group,
+      group,
     );
   }
   for (const group of [...unclaimed.values()]) {
-    // A dropped view keeps its group for a day.
-    if (/^_confluent-ksql-.*query_view\./.test(group.id)) continue;
+    if (isViewGroup(group.id) || directory.ofGroup(group.id).length > 0) continue;
     const inputs = group.topics
       .map(({ name }) => name)
       .filter((name) => known.get(name)?.isInternal === false);
@@ -111,10 +149,51 @@ export function build({ topics, groups, connectors, queries }) {
   return { vertices: [...vertices.values()], edges: [...edges.values()] };
 }
 
-/** The trunk of a family reads the sources for its members. @param {GroupRow} member @param {GroupRow} trunk @returns {GroupRow} */
-function withTrunk(member, trunk) {
-  const lag = trunk.pace.lag == null ? null : trunk.pace.lag + (member.pace.lag ?? 0);
-  return { ...trunk, id: member.id, pace: { ...trunk.pace, lag } };
+/** @param {Vertex} vertex */
+function isWorking({ state, relations }) {
+  return relations
+    ? !["failed", "waiting", "paused", "stopped"].includes(state ?? "")
+    : state === "RUNNING";
+}
+
+/** Returns the id of the relation that is drawn for a topic: its table or view, or else its only source. @param {Directory} directory */
+function standInsOf(directory) {
+  /** @type {Map<string, string>} */
+  const standIns = new Map();
+  for (const [topic, relations] of groupBy(directory.all, (it) => it.topic)) {
+    const sources = relations.filter(({ kind }) => kind === "source");
+    const standIn = relations.find(ownsTopic) ?? (sources.length === 1 ? sources[0] : null);
+    if (topic && standIn) standIns.set(topic, standIn.id);
+  }
+  return standIns;
+}
+
+/** @param {Relation} relation @param {Directory} directory @returns {Vertex} */
+function relationVertex(relation, directory) {
+  const { id, kind, title, label, path, status, connector } = relation;
+  const innerKind = kind.endsWith("view") ? "query" : "relation";
+  return {
+    id,
+    kind: connector || kind === "sink" ? "connector" : innerKind,
+    name: title,
+    label,
+    path,
+    state: status.state,
+    delay: status.delay,
+    relations: [relation],
+    bundle: directory.bundleOf(relation),
+  };
+}
+
+/** A relation is also found by its topic and its connector. @param {Vertex} vertex */
+function namesOf({ name, relations = [] }) {
+  const others = relations.flatMap((it) => [it.name, it.topic, it.connector?.name]);
+  return [name, ...others].flatMap((it) => it?.toLowerCase() ?? []);
+}
+
+/** @param {Vertex} vertex @param {string} text */
+export function isNamed(vertex, text) {
+  return namesOf(vertex).includes(text.trim().toLowerCase());
 }
 
 /** @template Item, Key @param {Item[]} items @param {(item: Item) => Key} keyOf */
@@ -152,11 +231,11 @@ export function reachable(first, next) {
 /** Returns the vertices whose name has a text, with all that flows into them and out of them. @param {Graph} graph @param {string} text */
 export function lineage(graph, text) {
   const wanted = text.trim().toLowerCase();
-  const exact = graph.vertices.filter(({ name }) => name.toLowerCase() === wanted);
+  const exact = graph.vertices.filter((vertex) => isNamed(vertex, wanted));
   const first = (
     exact.length > 0
       ? exact
-      : graph.vertices.filter(({ name }) => name.toLowerCase().includes(wanted))
+      : graph.vertices.filter((vertex) => namesOf(vertex).some((name) => name.includes(wanted)))
   ).map(({ id }) => id);
   const [downstream, upstream] = [
     neighbours(graph.edges, "from", "to"),

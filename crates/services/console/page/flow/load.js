@@ -10,6 +10,8 @@ import {
   topicsOf,
   withTables,
 } from "../connectors/connect.js";
+import { Directory } from "../relations/directory.js";
+import { loadDirectory } from "../relations/load.js";
 import { build } from "./graph.js";
 
 /** @param {AbortSignal} signal @param {string[]} problems @returns {Promise<FlowConnector[]>} */
@@ -26,6 +28,7 @@ async function connectors(signal, problems) {
         cluster,
         name,
         isSink: status.type === "sink",
+        isManaged: Boolean(status.sql_name),
         state: stateOf(status),
         delay: delayOf(status),
         topics,
@@ -48,35 +51,12 @@ async function queries(signal) {
   const persistent = /** @type {FlowQuery[]} */ (queryDescriptions).filter(
     ({ sinks }) => sinks.length > 0,
   );
-  const found = persistent
+  return persistent
     .map(({ id, state, sources, sinks }) => ({
       id,
       state,
       sources: sources.map(topicOf),
       sinks: sinks.map(topicOf),
-    }))
-    .sort((a, b) => a.id.localeCompare(b.id));
-  return [...found, ...(await materializedViews(signal))];
-}
-
-/** @param {AbortSignal} signal @returns {Promise<FlowQuery[]>} */
-export async function materializedViews(signal) {
-  if (!setup.hasSql) return [];
-  /** @type {{ views: { name: string, state: string, sources: string[], topic: string, group: string, family?: { group: string }, isReplacement: boolean }[] }} */
-  const { views } = await get("sql/views", signal).catch((/** @type {unknown} */ error) => {
-    // ksqlDB and earlier releases lack this route.
-    if (error instanceof Failure && error.status === 404) return { views: [] };
-    throw error;
-  });
-  return views
-    .filter(({ isReplacement }) => !isReplacement)
-    .map(({ name, state, sources, topic, group, family }) => ({
-      id: name,
-      state,
-      sources,
-      sinks: [topic],
-      viewGroup: group,
-      trunkGroup: family?.group,
     }))
     .sort((a, b) => a.id.localeCompare(b.id));
 }
@@ -90,15 +70,17 @@ export async function loadFlow(signal) {
     problems.push(`${what} are missing. ${explain(error)}`);
     return [];
   };
-  const [{ topics, sampling }, { groups, problem }, ...rest] = await Promise.all([
-    /** @type {Promise<Topics>} */ (get("api/topics", signal)),
-    /** @type {Promise<Groups>} */ (get("api/groups", signal)),
-    connectors(signal, problems).catch(missing("Connectors")),
-    queries(signal).catch(missing("Queries")),
-  ]);
+  const [{ topics, sampling }, { groups, problem }, allFlowConnectors, allQueries, directory] =
+    await Promise.all([
+      /** @type {Promise<Topics>} */ (get("api/topics", signal)),
+      /** @type {Promise<Groups>} */ (get("api/groups", signal)),
+      connectors(signal, problems).catch(missing("Connectors")),
+      queries(signal).catch(missing("Queries")),
+      loadDirectory(signal).catch((error) => new Directory(missing("Relations")(error))),
+    ]);
   if (problem) problems.push(explain(problem));
   return {
-    graph: build({ topics, groups, connectors: rest[0], queries: rest[1] }),
+    graph: build({ topics, groups, connectors: allFlowConnectors, queries: allQueries, directory }),
     problems,
     sampling,
   };

@@ -1,8 +1,9 @@
-/** The flow of data as a picture: connectors, topics, queries and groups, with their rates and lag. */
+/** The flow of data as a picture: relations, connectors, topics, queries and groups, with their rates and lag. */
 /** @import { Graph, Vertex } from "./graph.js" */
 /** @import { Place } from "./layout.js" */
 /** @import { Finding, Visit } from "../types.js" */
 import { TONES, healthView } from "../health.js";
+import { concerns } from "../relations/directory.js";
 import { address, remember } from "../router.js";
 import { arrange, fill, h, svg } from "../ui/dom.js";
 import { input } from "../ui/form.js";
@@ -10,6 +11,7 @@ import { count, duration, rate, short, words } from "../ui/format.js";
 import { icon } from "../ui/icons.js";
 import { callout, emptyState, page, stateTone } from "../ui/layout.js";
 import { live } from "../ui/live.js";
+import { bundled } from "./bundles.js";
 import { lineage } from "./graph.js";
 import { layOut } from "./layout.js";
 import { loadFlow } from "./load.js";
@@ -34,7 +36,10 @@ function facts({ topic, pace, state, delay }) {
 }
 
 /** @param {Finding} finding @param {Vertex} vertex */
-function isAbout({ subject, server }, { kind, name, path }) {
+function isAbout(finding, { kind, name, path, relations }) {
+  const { subject, server } = finding;
+  if (relations)
+    return relations.some((it) => concerns(finding, it) || subject === `topic \`${it.topic}\``);
   return subject === `${kind} \`${name}\`` && (kind !== "connector" || server === path[1]);
 }
 
@@ -54,7 +59,7 @@ export function view({ query, signal }) {
     remember({ q: filter.value });
     draw();
   };
-  const label = "Follow a topic, group or connector";
+  const label = "Follow a view, topic or other name";
   const filter = input({
     type: "search",
     placeholder: label,
@@ -64,7 +69,7 @@ export function view({ query, signal }) {
   });
 
   function draw() {
-    const shown = filter.value.trim() ? lineage(graph, filter.value) : graph;
+    const shown = bundled(filter.value.trim() ? lineage(graph, filter.value) : graph, filter.value);
     const { places, routes, columns, rows, omitted } = layOut(shown, MAX_VERTICES);
     const room = (board.clientWidth - 32 + GAP) / columns - GAP;
     // A graph that scrolls anyway need not cut its names.
@@ -100,13 +105,16 @@ export function view({ query, signal }) {
           .filter(({ from }) => from === vertex.id)
           .map(({ to }) => names.get(to));
         const finding = findings.find((finding) => isAbout(finding, vertex));
-        const own = vertex.topic?.offline ? "bad" : stateTone(vertex.state ?? "running");
+        const own = vertex.topic?.offline
+          ? "bad"
+          : (vertex.relations?.[0].status.tone ?? stateTone(vertex.state ?? "running"));
         const tone = finding && own !== "bad" ? TONES[finding.status] : own;
         Object.assign(link, {
-          href: address(vertex.path),
+          href: address(vertex.path, vertex.parameters),
           title: finding ? `${vertex.name} ${finding.what}` : vertex.name,
           className: `node ${vertex.kind} ${tone}`,
         });
+        link.classList.toggle("bundle", vertex.parameters !== undefined);
         const { x, y } = point(place);
         Object.assign(link.style, {
           left: `${x}px`,

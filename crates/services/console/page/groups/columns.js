@@ -1,13 +1,16 @@
 /** How groups are shown in lists. */
-/** @import { GroupSummary, Pace } from "../types.js" */
+/** @import { GroupSummary, Pace, Relation } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
+import { ownerNames, relationLink } from "../relations/links.js";
 import { UNKNOWN, count, duration, rate } from "../ui/format.js";
 import { badge, link, stateBadge } from "../ui/layout.js";
 import { numberColumn } from "../ui/table.js";
 
-/** The group of a SQL query is shown by the id of the query. @param {string} id @param {string} [view] Its materialized view. */
-export function groupLink(id, view) {
-  if (view) return [link(["groups", id], {}, view), badge("View")];
+/** The group of a relation is shown by its name, and that of a query by its id. @param {string} id @param {Relation[]} [owners] */
+export function groupLink(id, [owner, ...others] = []) {
+  if (others.length > 0)
+    return [link(["groups", id], {}, `${owner.title} and ${others.length} more`), badge("Family")];
+  if (owner) return [relationLink(owner), badge(owner.label)];
   const query = /^_confluent-ksql-.*?query_(.+)$/.exec(id)?.[1];
   return query ? [link(["groups", id], {}, query), badge("Query")] : link(["groups", id]);
 }
@@ -23,10 +26,15 @@ export function outlook({ lag, lagMs, rate, trend, catchUpMs }) {
   return rate ? "Falling behind" : "Not reading";
 }
 
-/** @template {GroupSummary} Row @param {Column<Row>[]} [more] Columns after the state. @returns {Column<Row>[]} */
+/** @template {GroupSummary & { owners?: Relation[] }} Row @param {Column<Row>[]} [more] Columns after the state. @returns {Column<Row>[]} */
 export function groupColumns(more = []) {
   return [
-    { title: "Group", value: ({ id }) => id, cell: ({ id }) => groupLink(id) },
+    {
+      title: "Group",
+      value: ({ id }) => id,
+      aliases: ({ owners }) => ownerNames(owners),
+      cell: ({ id, owners }) => groupLink(id, owners),
+    },
     { title: "State", value: ({ state }) => state, cell: ({ state }) => stateBadge(state) },
     ...more,
     numberColumn("Members", ({ members }) => members, count, "minor"),

@@ -2,6 +2,9 @@
 /** @import { Group, Member, Position, Visit } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
 import { send, url } from "../api.js";
+import { isViewGroup } from "../relations/directory.js";
+import { ownersPhrase } from "../relations/links.js";
+import { watchNames } from "../relations/load.js";
 import { address, go } from "../router.js";
 import { activityCharts } from "../ui/chart.js";
 import { ask } from "../ui/dialog.js";
@@ -116,10 +119,24 @@ export function groupView({ names: [id], query, signal }) {
     action("Delete", () => latest && deleteGroup(latest), { class: "danger" }),
     action("Reset offsets", () => latest && resetOffsets(latest), { class: "main" }),
   ];
+  const ownership = h("div");
+  watchNames(signal, (directory) => {
+    const owners = directory.ofGroup(id);
+    fill(
+      ownership,
+      owners.length > 0 &&
+        callout("plain", h("p", {}, "This group works for the ", ownersPhrase(owners), ".")),
+    );
+
+    // Other offsets would stop a view.
+    for (const button of actions)
+      button?.toggleAttribute("hidden", owners.length > 0 && isViewGroup(id));
+  });
   return page(
     [id, ["Groups", "groups"]],
     actions,
     live(signal, url`api/group?id=${id}`, draw, [
+      ownership,
       numbers.element,
       notice,
       charts.element,

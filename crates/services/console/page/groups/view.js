@@ -1,8 +1,12 @@
 /** The list of groups. */
 /** @import { GroupRow, Groups, Visit } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
-import { explain } from "../api.js";
+import { explain, setup } from "../api.js";
+import { Directory, isViewGroup } from "../relations/directory.js";
+import { watchNames } from "../relations/load.js";
+import { remember } from "../router.js";
 import { fill, h } from "../ui/dom.js";
+import { checkbox } from "../ui/form.js";
 import { count, duration } from "../ui/format.js";
 import { callout, emptyState, figures, link, page } from "../ui/layout.js";
 import { live } from "../ui/live.js";
@@ -12,13 +16,15 @@ import { groupView } from "./group.js";
 
 const SHOWN_TOPICS = 2;
 
-/** @type {Column<GroupRow>} */
+/** @type {Column<GroupRow & { internalTopics: string[] }>} */
 const TOPICS = {
   title: "Topics",
   value: ({ topics }) => topics.map(({ name }) => name).join(" "),
-  cell: ({ id, topics }) => {
+  cell: ({ id, topics, internalTopics }) => {
     // An application's own topics begin with its id, and say little.
-    const shown = topics.filter(({ name }) => !name.startsWith(`${id}-`)).slice(0, SHOWN_TOPICS);
+    const shown = topics
+      .filter(({ name }) => !name.startsWith(`${id}-`) && !internalTopics.includes(name))
+      .slice(0, SHOWN_TOPICS);
     const more = topics.length > shown.length && h("small", {}, `+${topics.length - shown.length}`);
     return h(
       "div",
@@ -29,6 +35,18 @@ const TOPICS = {
   },
   kind: "minor",
 };
+
+/** Without SQL, this list is the only place that shows the lag of views. @param {GroupRow} group @param {Directory} directory */
+function named(group, directory) {
+  return {
+    ...group,
+    isInternal: setup.hasSql && isViewGroup(group.id),
+    owners: directory.ofGroup(group.id),
+    internalTopics: group.topics
+      .map(({ name }) => name)
+      .filter((name) => directory.isInternalTopic(name)),
+  };
+}
 
 /** @param {Visit} visit */
 export function view(visit) {
@@ -45,7 +63,16 @@ export function view(visit) {
     empty,
   });
   const [numbers, notice] = [figures(), h("div")];
-  const draw = (/** @type {Groups} */ { groups, problem, sampling }) => {
+  let directory = new Directory();
+  /** @type {Groups | undefined} */
+  let latest;
+
+  const draw = () => {
+    if (!latest) return;
+    const { problem, sampling } = latest;
+    const groups = latest.groups
+      .map((group) => named(group, directory))
+      .filter((group) => internal.control.checked || !group.isInternal);
     const known = (/** @type {number} */ value) => (sampling.time === null ? null : value);
     numbers.update([
       ["Groups", count(groups.length)],
@@ -62,16 +89,35 @@ export function view(visit) {
     fill(notice, problem && callout("warning", explain(problem)));
     table.update(groups);
   };
+  const onchange = () => {
+    remember({ internal: internal.control.checked ? "true" : "" });
+    draw();
+  };
+  const internal = checkbox("Show the groups of views", {
+    checked: visit.query.has("internal"),
+    onchange,
+  });
+  const receive = (/** @type {Groups} */ groups) => {
+    latest = groups;
+    internal.element.hidden = !setup.hasSql || !groups.groups.some(({ id }) => isViewGroup(id));
+    draw();
+  };
+  watchNames(visit.signal, (names) => {
+    directory = names;
+    draw();
+  });
+
   const bar = h(
     "div",
     { class: "bar" },
     table.filterField("Filter by group or topic", visit.query),
+    internal.element,
     table.exportButton("groups"),
   );
   return page(
     ["Groups"],
     [],
-    live(visit.signal, "api/groups", draw, [
+    live(visit.signal, "api/groups", receive, [
       notice,
       numbers.element,
       h("div", { class: "card" }, bar, table.element),

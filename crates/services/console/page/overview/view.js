@@ -1,9 +1,11 @@
 /** The cluster at a glance: what is wrong, what flows, and who is behind. */
-/** @import { Health, Overview, Visit } from "../types.js" */
+/** @import { Health, Overview, Relation, Visit } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
-import { materializedViews } from "../flow/load.js";
+import { setup } from "../api.js";
 import { groupLink } from "../groups/columns.js";
 import { healthView } from "../health.js";
+import { Directory, isViewGroup } from "../relations/directory.js";
+import { watchNames } from "../relations/load.js";
 import { address } from "../router.js";
 import { activityCharts } from "../ui/chart.js";
 import { fill, h } from "../ui/dom.js";
@@ -25,9 +27,9 @@ export function view({ signal }) {
       cell: (topic) => recordCount(topic.records, [topic]),
     },
   ];
-  /** @type {Column<Overview["slowest"][0] & { view?: string }>[]} */
+  /** @type {Column<Overview["slowest"][0] & { owners: Relation[] }>[]} */
   const groupColumns = [
-    { title: "Group", cell: ({ id, view }) => groupLink(id, view) },
+    { title: "Group", cell: ({ id, owners }) => groupLink(id, owners) },
     numberColumn("Lag", (group) => group.pace.lag),
     numberColumn("Behind by", (group) => group.pace.lagMs, duration),
   ];
@@ -70,30 +72,27 @@ export function view({ signal }) {
     drawNumbers();
   });
 
-  /** By group. It has every group that the server was asked about. @type {Map<string | undefined, string>} */
-  const viewNames = new Map();
-  const drawGroups = () =>
-    slowest.update(
-      (latest?.slowest ?? []).map((group) => ({ ...group, view: viewNames.get(group.id) })),
-    );
-  const nameViews = async (/** @type {string[]} */ groups) => {
-    const unknown = groups.filter((id) => id.includes("query_view.") && !viewNames.has(id));
-    if (unknown.length === 0) return;
+  let directory = new Directory();
+  const drawLists = () => {
+    if (!latest) return;
+    busiest.update(latest.busiest.filter(({ name }) => !directory.isInternalTopic(name)));
 
-    for (const id of unknown) viewNames.set(id, "");
-    // Without the SQL server, whose outage the health shows, groups keep their ids.
-    for (const { id, viewGroup } of await materializedViews(signal).catch(() => []))
-      viewNames.set(viewGroup, id);
-    drawGroups();
+    // The lag of a dropped view grows until its group expires.
+    const groups = latest.slowest.map((it) => ({ ...it, owners: directory.ofGroup(it.id) }));
+    slowest.update(
+      groups.filter(({ id, owners }) => owners.length > 0 || !isViewGroup(id) || !setup.hasSql),
+    );
   };
+  watchNames(signal, (names) => {
+    directory = names;
+    drawLists();
+  });
   const draw = (/** @type {Overview} */ overview) => {
     fill(cluster, overview.clusterId && `Cluster ${overview.clusterId}`);
     latest = overview;
     drawNumbers();
     charts.update(overview.chart);
-    busiest.update(overview.busiest);
-    drawGroups();
-    nameViews(overview.slowest.map(({ id }) => id));
+    drawLists();
     demo.update(overview);
   };
   const all = (/** @type {string} */ section) =>

@@ -140,7 +140,8 @@ function detailsView({ topic, parameters }, record) {
       { class: "part-head" },
       h("p", { class: "quiet grow" }, facts.join(" · ")),
       button("Copy link", () => copy(location.origin + own)),
-      !isMasked(record) && action("Produce a copy", () => produceRecord(topic, record)),
+      !isMasked(record) &&
+        action("Produce a copy", () => produceRecord(topic, record), { class: "writes" }),
       origin && action("Replay this record", () => replayRecord(topic, record, origin)),
     ),
     error && callout("warning", h("strong", {}, "Error: "), withCode(error)),

@@ -6,11 +6,25 @@ import { groupColumns } from "../groups/columns.js";
 import { recordBrowser } from "../records/browser.js";
 import { importRecords } from "../records/import.js";
 import { produceRecord } from "../records/produce.js";
+import { createSource } from "../relations/actions.js";
+import { Directory, ownsTopic } from "../relations/directory.js";
+import { ownersPhrase } from "../relations/links.js";
+import { watchNames } from "../relations/load.js";
 import { address } from "../router.js";
 import { activityCharts } from "../ui/chart.js";
-import { h } from "../ui/dom.js";
+import { fill, h } from "../ui/dom.js";
 import { bytes, count, rate, recordCount } from "../ui/format.js";
-import { action, badge, card, emptyState, figures, link, page, tabs } from "../ui/layout.js";
+import {
+  action,
+  badge,
+  callout,
+  card,
+  emptyState,
+  figures,
+  link,
+  page,
+  tabs,
+} from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table } from "../ui/table.js";
 import { addPartitions, deleteTopic, emptyTopic } from "./actions.js";
@@ -63,6 +77,7 @@ export function topicView(visit) {
   const numbers = figures();
   /** @type {Topic | undefined} */
   let latest;
+  let directory = new Directory();
   const tab = tabView(current, name, visit, () => latest && addPartitions(latest));
   const draw = (/** @type {Topic} */ topic) => {
     latest = topic;
@@ -77,26 +92,85 @@ export function topicView(visit) {
       ["Replicas", count(partitions[0]?.replicas.length)],
       ["Groups", count(groups.length)],
     ]);
-    tab.update?.(topic);
+    tab.update?.({
+      ...topic,
+      groups: groups.map((it) => ({ ...it, owners: directory.ofGroup(it.id) })),
+    });
   };
+  const sourceButton =
+    setup.hasSql && !setup.refusesUnmasked
+      ? action("Create source", () => createSource(name))
+      : null;
+  const produceButton = action(
+    "Produce record",
+    () => produceRecord(name, undefined, tab.firstRecord?.()),
+    { class: "main writes", icon: "plus" },
+  );
   const actions = [
     h("a", { class: "button", href: address(["flow"], { q: name }) }, "Show in flow"),
     setup.hasSql &&
       !setup.refusesUnmasked &&
       h("a", { class: "button", href: address(["sql"], { topic: name }) }, "Query"),
+    sourceButton,
     setup.connect.length > 0 && action("Iceberg table", () => createIcebergTable(name)),
-    action("Import", () => latest && importRecords(latest)),
-    action("Empty", () => emptyTopic(name), { class: "danger" }),
-    action("Delete", () => latest && deleteTopic(latest), { class: "danger" }),
-    action("Produce record", () => produceRecord(name, undefined, tab.firstRecord?.()), {
-      class: "main",
-      icon: "plus",
-    }),
+    action("Import", () => latest && importRecords(latest), { class: "writes" }),
+    action("Empty", () => emptyTopic(name), { class: "danger writes" }),
+    action("Delete", () => latest && deleteTopic(latest), { class: "danger writes" }),
+    produceButton,
   ];
-  return page(
+  const ownership = h("div");
+  const main = page(
     [name, ["Topics", "topics"]],
     actions,
-    live(visit.signal, url`api/topics/${name}`, draw, [numbers.element, tabBar, tab.element]),
+    live(visit.signal, url`api/topics/${name}`, draw, [
+      ownership,
+      numbers.element,
+      tabBar,
+      tab.element,
+    ]),
+  );
+
+  watchNames(visit.signal, (names) => {
+    directory = names;
+    const owners = names.ofTopic(name);
+    const isInternal = names.isInternalTopic(name);
+    fill(ownership, ownershipNotice(name, names));
+    main.classList.toggle(
+      "written-by-sql",
+      isInternal || owners.some(({ kind }) => kind === "table"),
+    );
+    produceButton?.classList.toggle("main", !owners.some(ownsTopic));
+    sourceButton?.toggleAttribute(
+      "hidden",
+      isInternal || owners.some(({ kind }) => kind !== "sink"),
+    );
+    if (latest) draw(latest);
+  });
+  return main;
+}
+
+/** @param {string} topic @param {Directory} directory */
+function ownershipNotice(topic, directory) {
+  const owners = directory.ofTopic(topic);
+  if (owners.length === 0) return null;
+  if (directory.isInternalTopic(topic))
+    return callout(
+      "plain",
+      h("p", {}, "This is an internal topic of the ", ownersPhrase(owners), "."),
+    );
+
+  const writers = owners.filter(ownsTopic);
+  if (writers.length === 0)
+    return callout("plain", h("p", {}, "This is the topic of the ", ownersPhrase(owners), "."));
+  return callout(
+    "warning",
+    h(
+      "p",
+      {},
+      "These records are the history of the ",
+      ownersPhrase(writers),
+      ", whose page has the present rows. Only SQL should write here.",
+    ),
   );
 }
 
@@ -112,7 +186,11 @@ function tabView(tab, name, visit, grow) {
       key: ({ index }) => index,
     });
     return {
-      element: card("Partitions", action("Add partitions", grow), table.element),
+      element: card(
+        "Partitions",
+        action("Add partitions", grow, { class: "writes" }),
+        table.element,
+      ),
       update: (topic) => table.update(topic.partitions),
     };
   }

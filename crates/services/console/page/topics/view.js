@@ -1,6 +1,9 @@
 /** The list of topics. */
-/** @import { TopicRow, Topics, Visit } from "../types.js" */
+/** @import { Relation, TopicRow, Topics, Visit } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
+import { Directory } from "../relations/directory.js";
+import { ownerNames, ownersPhrase } from "../relations/links.js";
+import { watchNames } from "../relations/load.js";
 import { address, go, remember } from "../router.js";
 import { h } from "../ui/dom.js";
 import { checkbox } from "../ui/form.js";
@@ -13,17 +16,19 @@ import { deletedView } from "./deleted.js";
 import { chooseFile } from "./load.js";
 import { topicView } from "./topic.js";
 
-/** @type {Column<TopicRow>[]} */
+/** @type {Column<TopicRow & { owners: Relation[] }>[]} */
 const COLUMNS = [
   {
     title: "Topic",
     value: (topic) => topic.name,
-    cell: ({ name, isInternal, offline, underReplicated }) => [
+    aliases: ({ owners }) => ownerNames(owners),
+    cell: ({ name, owners, isInternal, offline, underReplicated }) => [
       link(["topics", name]),
       isInternal && badge("Internal"),
       offline > 0
         ? badge(`${offline} offline`, "bad")
         : underReplicated > 0 && badge("Under-replicated", "warning"),
+      owners.length > 0 && h("small", { class: "below" }, "of the ", ownersPhrase(owners)),
     ],
   },
   numberColumn("Partitions", (topic) => topic.partitions, count, "minor"),
@@ -53,8 +58,15 @@ export function view(visit) {
   const numbers = figures();
   /** @type {TopicRow[]} */
   let all = [];
+  let directory = new Directory();
   const draw = () => {
-    const shown = all.filter((topic) => internal.control.checked || !topic.isInternal);
+    const shown = all
+      .map((topic) => ({
+        ...topic,
+        owners: directory.ofTopic(topic.name),
+        isInternal: topic.isInternal || directory.isInternalTopic(topic.name),
+      }))
+      .filter((topic) => internal.control.checked || !topic.isInternal);
     const sum = (/** @type {"partitions" | "records" | "size" | "rate"} */ key) =>
       shown.length > 0 && shown.every((topic) => topic[key] === null)
         ? null
@@ -87,6 +99,10 @@ export function view(visit) {
     all = topics;
     draw();
   };
+  watchNames(visit.signal, (names) => {
+    directory = names;
+    draw();
+  });
   return page(
     ["Topics"],
     [

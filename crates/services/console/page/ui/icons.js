@@ -5,6 +5,7 @@ import { svg } from "./dom.js";
 const PATHS = {
   overview: "M4 4h7v9H4zM15 4h5v5h-5zM15 13h5v7h-5zM4 17h7v3H4z",
   flow: "M3 4h5v5H3zM3 15h5v5H3zM16 9.5h5v5h-5zM8 6.5c5 0 3 5.5 8 5.5M8 17.5c5 0 3-5.5 8-5.5",
+  relation: "M4 5h16v14H4zM4 10h16M4 14.5h16M10 10v9",
   topic: "M3 7h18v10H3zM8 7v10M12 7v10M16 7v10",
   group: "M6 8a3 3 0 1 0 6 0a3 3 0 1 0-6 0M3 20c0-7 12-7 12 0M15 5a3 3 0 0 1 0 6M18 15c2 1 3 3 3 5",
   query: "M3 5h18v14H3zM7 9.5l3 2.5l-3 2.5M13 15h4",

@@ -11,6 +11,7 @@ import { button } from "./layout.js";
  * @typedef {object} Column
  * @property {string} title
  * @property {(row: Row) => string | number | null} [value] What is sorted, filtered and exported. A column of buttons has none.
+ * @property {(row: Row) => string} [aliases] Further text that the filter finds.
  * @property {(row: Row) => Content} [cell] Default: the value.
  * @property {string} [kind] `number`, `code` or `buttons`, and `minor` for a column that narrow screens leave out.
  */
@@ -110,7 +111,7 @@ export class Table {
     const texts = this.#columns.filter((column) => !column.kind?.includes("number"));
     const matches = (/** @type {Row} */ row) =>
       texts.some((column) =>
-        String(column.value?.(row) ?? "")
+        `${column.value?.(row) ?? ""} ${column.aliases?.(row) ?? ""}`
           .toLowerCase()
           .includes(this.#filter),
       );

@@ -1,0 +1,165 @@
+/** What can be done with each kind of relation. A person sees each statement before it runs. */
+/** @import { Relation } from "../types.js" */
+import { explain, setup } from "../api.js";
+import { address, go } from "../router.js";
+import { ask, toast } from "../ui/dialog.js";
+import { h } from "../ui/dom.js";
+import { field, input, textArea } from "../ui/form.js";
+import { action, codeBlock } from "../ui/layout.js";
+import { loadDefinition, loadDirectory, runStatement } from "./load.js";
+
+/** @typedef {(warnings: string[]) => unknown} Warn Shows the warnings of a statement. */
+
+const MAX_EDITOR_ROWS = 16;
+
+/** @param {Relation} relation @param {AbortSignal} signal @param {Warn} warn */
+export function actionsOf(relation, signal, warn) {
+  const { kind, name, connector, inputs, isWritable, query } = relation;
+  const linkButton = (/** @type {string} */ label, /** @type {string} */ href) =>
+    h("a", { class: "button", href }, label);
+  const links = [
+    linkButton("Show in flow", address(["flow"], { q: name })),
+    connector &&
+      setup.connect.length === 1 &&
+      linkButton("Connector", address(["connectors", setup.connect[0], connector.name])),
+  ];
+  if (setup.refusesUnmasked) return links;
+
+  const select = { query: `SELECT * FROM ${name} LIMIT 100;`, dialect: "postgres" };
+  const isOfDatabase = kind === "table" && !isWritable && !relation.group && inputs.length > 0;
+  return [
+    ...links,
+    kind !== "sink" && !connector && linkButton("Query", address(["sql"], select)),
+    (connector || isOfDatabase) && action("Refresh", () => refresh(relation, warn)),
+    kind === "materialized view" &&
+      Boolean(query?.failingRows) &&
+      action("Skip failing rows", () => skipFailingRows(relation, warn)),
+    !isOfDatabase && action("Drop", () => drop(relation), { class: "danger" }),
+    isWritable &&
+      action("Insert row", () => insertRow(relation, warn), { class: "main", icon: "plus" }),
+    // The statement of a connector comes without its secrets, so it cannot be repeated.
+    kind !== "table" &&
+      !connector &&
+      action("Edit", () => edit(relation, signal, warn), { class: "main" }),
+  ];
+}
+
+/** Creates a source that takes its columns from a topic, and opens its page. @param {string} topic */
+export function createSource(topic) {
+  const statement = codeBlock("Statement");
+  const write = () => {
+    statement.textContent = `CREATE SOURCE ${name.value} FROM KAFKA (topic = '${topic}');`;
+  };
+  const name = input({
+    required: true,
+    value: topic.toLowerCase().replace(/\W/g, "_").replace(/^\d/, "_$&"),
+    oninput: write,
+  });
+  write();
+
+  ask({
+    title: `Create a source of ${topic}`,
+    body: [
+      field(
+        "Name",
+        name,
+        "The source takes its format and its columns from the topic. You can edit them afterwards.",
+      ),
+      statement,
+    ],
+    confirm: "Create source",
+    run: async (signal) => {
+      const { message, warnings } = await runStatement(statement.textContent, signal);
+
+      // The server decides on the schema and the spelling.
+      const { all } = await loadDirectory(signal);
+      const created = all.find((it) => it.kind === "source" && it.topic === topic);
+      go(address(created?.path ?? ["relations"]));
+      return [message, ...warnings.map(explain)].join(" ");
+    },
+  });
+}
+
+/** @param {Relation} relation @param {AbortSignal} signal @param {Warn} warn */
+async function edit(relation, signal, warn) {
+  const definition = await loadDefinition(relation, signal).catch((error) => {
+    if (!signal.aborted) toast(explain(error), "warning");
+  });
+  if (!definition) return;
+  if (definition.setZone)
+    return toast("The console would change its time zone to UTC. Replace it with psql.", "warning");
+
+  const effect =
+    relation.kind === "materialized view"
+      ? "Its readers stay. If the view has stopped, the unchanged statement builds it anew."
+      : "The statement takes the place of the present one.";
+  const statement = definition.create.replace(/^CREATE (OR REPLACE )?/i, "CREATE OR REPLACE ");
+  offer({ title: `Edit ${relation.title}`, confirm: "Replace", effect, statement }, warn);
+}
+
+/** @param {Relation} relation @param {Warn} warn */
+function insertRow({ name, title, columns }, warn) {
+  const names = columns.map((it) => `"${it.name.replaceAll('"', '""')}"`).join(", ");
+  const statement = `INSERT INTO ${name} (${names})\nVALUES (${columns.map(() => "DEFAULT").join(", ")});`;
+  const effect = "Write your values in the place of DEFAULT.";
+  offer({ title: `Insert into ${title}`, confirm: "Insert", effect, statement }, warn);
+}
+
+/** @param {Relation} relation @param {Warn} warn */
+function skipFailingRows({ name, title }, warn) {
+  const statement = `ALTER MATERIALIZED VIEW ${name} SET (on_error = 'skip');`;
+  const effect =
+    "The view leaves out each row for which its query fails, also later ones, and warns its readers.";
+  offer(
+    { title: `Skip the failing rows of ${title}`, confirm: "Skip rows", effect, statement },
+    warn,
+  );
+}
+
+/** @param {Relation} relation @param {Warn} warn */
+function refresh({ kind, name, title, connector }, warn) {
+  const statement = `REFRESH ${kind.toUpperCase()} ${name};`;
+  const effect = connector?.deliversEvents
+    ? "This starts the connector again, if it has failed or is missing."
+    : "This copies all rows again, which can take long.";
+  offer({ title: `Refresh ${title}`, confirm: "Refresh", effect, statement }, warn);
+}
+
+/** @param {Relation} relation */
+function drop({ kind, name, title }) {
+  const statement = `DROP ${kind.toUpperCase()} ${name};`;
+  const effect =
+    kind === "sink"
+      ? "This ends the delivery. The target keeps its rows."
+      : "This is refused while a view or a sink depends on it.";
+  ask({
+    title: `Drop the ${kind} ${title}`,
+    body: [h("p", {}, effect), codeBlock("Statement", statement)],
+    confirm: `Drop ${kind}`,
+    isDestructive: true,
+    typed: title,
+    run: async (signal) => {
+      const { message, warnings } = await runStatement(statement, signal);
+      go(address(["relations"]));
+      return [message, ...warnings.map(explain)].join(" ");
+    },
+  });
+}
+
+/** @param {{ title: string, confirm: string, effect: string, statement: string }} request @param {Warn} warn */
+function offer({ title, confirm, effect, statement }, warn) {
+  const editor = textArea(statement, {
+    rows: Math.min(MAX_EDITOR_ROWS, statement.split("\n").length + 4),
+    required: true,
+  });
+  ask({
+    title,
+    body: field("Statement", editor, effect),
+    confirm,
+    run: async (signal) => {
+      const { message, warnings } = await runStatement(editor.value, signal);
+      warn(warnings);
+      return message;
+    },
+  });
+}
