@@ -7,6 +7,7 @@ import { build, lineage } from "../../crates/services/console/page/flow/graph.js
 import { layOut } from "../../crates/services/console/page/flow/layout.js";
 import { fieldText, pathsOf } from "../../crates/services/console/page/records/fields.js";
 import { fromJson } from "../../crates/services/console/page/records/lines.js";
+import { Directory } from "../../crates/services/console/page/relations/directory.js";
 import { diff } from "../../crates/services/console/page/schemas/diff.js";
 import {
   bytes,
@@ -186,20 +187,26 @@ test("the members of a family have the lag and the rate of their trunk", () => {
   });
   const trunk = group("trunk", "sales", { lag: 40, rate: 7 });
   const members = [1, 2].map((lag) => group(lag, "log", { lag, rate: 1 }));
-  const queries = members.map(({ id }) => ({
-    id,
+  const entries = members.map(({ id }) => ({
+    kind: "materialized view",
+    name: id,
+    group: id,
+    inputs: [],
+    inputTopics: ["sales"],
+  }));
+  const views = members.map(({ id }) => ({
+    group: id,
     state: "RUNNING",
     sources: ["sales"],
-    sinks: [],
-    viewGroup: id,
-    trunkGroup: trunk.id,
+    family: { group: trunk.id },
   }));
 
   const { vertices, edges } = build({
     topics: [{ name: "sales" }],
     groups: [trunk, ...members],
     connectors: [],
-    queries,
+    queries: [],
+    directory: new Directory(entries, views),
   });
   const lags = vertices.flatMap(({ pace }) => pace?.lag ?? []);
   assert.deepEqual(lags, [41, 42]);

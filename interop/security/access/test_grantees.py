@@ -326,3 +326,23 @@ def test_captured_tables_get_the_default_grants(company: Company) -> None:
 
     company.sql("erp", "DROP SOURCE erp CASCADE")
     origin.stop()
+
+
+def test_the_list_of_relations_has_only_what_the_caller_may_see(company: Company) -> None:
+    def listed(user: str) -> dict[str, list[str]]:
+        relations = json.loads(company.http(user, "sql", "/relations?status=true")[1])["relations"]
+        return {it["name"]: it["inputs"] for it in relations if "vault" in it["name"]}
+
+    company.sql("bank", "CREATE TABLE bank.vault (id int PRIMARY KEY)")
+    company.sql("bank", "CREATE MATERIALIZED VIEW bank.vaults AS SELECT count(*) FROM bank.vault")
+    create_sink(company, "bank", "bank.vault_copy", "bank.vault")
+    company.sql("bank", f"GRANT SELECT ON bank.vaults TO {TEAM}")
+
+    assert listed("bank") == {
+        "bank.vault": [],
+        "bank.vault_copy": ["bank.vault"],
+        "bank.vaults": ["bank.vault"],
+    }
+    assert listed("tax") == {"bank.vaults": []}
+    assert listed("pay") == {}
+    company.sql("bank", "DROP TABLE bank.vault CASCADE")

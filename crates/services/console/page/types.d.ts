@@ -318,7 +318,7 @@ export type RelationColumn = {
   name: string;
   type: string;
   isKey: boolean;
-}
+};
 
 /** An entry of SQL's `GET /relations`. */
 export type RelationEntry = {
@@ -346,7 +346,7 @@ export type RelationEntry = {
       tables: TableStatus[];
     } | null;
   } | null;
-}
+};
 
 /** An entry of SQL's `GET /views`. */
 export type ViewStatus = {
@@ -364,7 +364,7 @@ export type ViewStatus = {
   failingRows: number;
   rejectedRows: number;
   lateRows: number;
-}
+};
 
 export type RelationStatus = {
   /** There is none if nothing runs for the relation. */
@@ -372,7 +372,7 @@ export type RelationStatus = {
   tone: "good" | "warning" | "bad" | "plain";
   delay: number | null;
   error: string | null;
-}
+};
 
 export type Relation = RelationEntry & {
   id: string;
@@ -383,4 +383,4 @@ export type Relation = RelationEntry & {
   label: string;
   query?: ViewStatus;
   status: RelationStatus;
-}
+};

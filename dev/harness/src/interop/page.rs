@@ -34,6 +34,7 @@ pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
         "console/pages",
         "console/daily",
         "console/load",
+        "console/relations",
     ];
     run_files(
         session,
@@ -63,6 +64,7 @@ pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
             "console/pages",
             "console/daily",
             "console/load",
+            "console/relations",
             "console/large",
         ],
         &[("LONG", "1")],

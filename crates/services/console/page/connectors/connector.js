@@ -3,6 +3,8 @@
 /** @import { Column } from "../ui/table.js" */
 import { Failure, get, getText, send } from "../api.js";
 import { connectorFindings } from "../health.js";
+import { workerNotice } from "../relations/links.js";
+import { watchNames } from "../relations/load.js";
 import { address, go } from "../router.js";
 import { ask, attempt } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
@@ -132,10 +134,15 @@ export function connectorView(visit) {
     action("Restart", operate("POST", "restart?includeTasks=true", "is restarting")),
     action("Delete", remove, { class: "danger" }),
   ];
+  const ownership = h("div");
+  watchNames(signal, ({ all }) => {
+    const owners = all.filter(({ connector }) => connector?.name === name);
+    fill(ownership, workerNotice("connector", owners));
+  });
   return page(
     [name, ["Connectors", "connectors"]],
     actions,
-    live(signal, load, draw, [numbers.element, tabBar, tab], 2000),
+    live(signal, load, draw, [ownership, numbers.element, tabBar, tab], 2000),
   );
 }
 

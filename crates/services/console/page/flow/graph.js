@@ -40,8 +40,9 @@ export function build({ topics, groups, connectors, queries, directory = new Dir
   /** @param {Vertex} vertex @param {string[]} inputs @param {string[]} outputs @param {GroupRow | undefined} group */
   const add = (vertex, inputs, outputs, group) => {
     // A query reads each record again from its repartition topic, which is not drawn.
+    const read = vertex.relations?.[0].query?.sources ?? inputs;
     const rates = group?.topics
-      .filter(({ name }) => inputs.includes(name))
+      .filter(({ name }) => read.includes(name))
       .flatMap(({ pace }) => pace.rate ?? []);
     const pace =
       group && rates?.length
@@ -79,7 +80,7 @@ export function build({ topics, groups, connectors, queries, directory = new Dir
     const queue = relation.deadLetterTopic ? [relation.deadLetterTopic] : [];
     if (relation.kind === "source")
       add({ ...vertex, topic: known.get(own[0]) }, own, [], undefined);
-    else add(vertex, relation.inputTopics, [...own, ...queue], undefined);
+    else add(vertex, relation.inputTopics, [...own, ...queue], groupOf(relation, groups));
 
     for (const input of directory.inputsOf(relation)) {
       const rate = known.get(input.topic ?? own[0])?.rate;
@@ -147,6 +148,16 @@ export function build({ topics, groups, connectors, queries, directory = new Dir
     if (inputs.length > 0) add({ ...vertex, kind: "group" }, inputs, [], group);
   }
   return { vertices: [...vertices.values()], edges: [...edges.values()] };
+}
+
+/** The trunk of a family reads the sources for its members. @param {Relation} relation @param {GroupRow[]} groups */
+function groupOf({ group, query, connector }, groups) {
+  const member = groups.find(({ id }) => id === (group ?? connector?.group));
+  const trunk = groups.find(({ id }) => id === query?.family?.group);
+  if (!member || !trunk) return member;
+
+  const lag = trunk.pace.lag == null ? null : trunk.pace.lag + (member.pace.lag ?? 0);
+  return { ...trunk, id: member.id, pace: { ...trunk.pace, lag } };
 }
 
 /** @param {Vertex} vertex */

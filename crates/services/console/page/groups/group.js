@@ -3,7 +3,7 @@
 /** @import { Column } from "../ui/table.js" */
 import { send, url } from "../api.js";
 import { isViewGroup } from "../relations/directory.js";
-import { ownersPhrase } from "../relations/links.js";
+import { workerNotice } from "../relations/links.js";
 import { watchNames } from "../relations/load.js";
 import { address, go } from "../router.js";
 import { activityCharts } from "../ui/chart.js";
@@ -122,11 +122,7 @@ export function groupView({ names: [id], query, signal }) {
   const ownership = h("div");
   watchNames(signal, (directory) => {
     const owners = directory.ofGroup(id);
-    fill(
-      ownership,
-      owners.length > 0 &&
-        callout("plain", h("p", {}, "This group works for the ", ownersPhrase(owners), ".")),
-    );
+    fill(ownership, workerNotice("group", owners));
 
     // Other offsets would stop a view.
     for (const button of actions)

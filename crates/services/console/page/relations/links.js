@@ -2,7 +2,7 @@
 /** @import { Relation } from "../types.js" */
 import { h } from "../ui/dom.js";
 import { words } from "../ui/format.js";
-import { badge, link } from "../ui/layout.js";
+import { badge, callout, link } from "../ui/layout.js";
 
 /** @param {Relation} relation */
 export function relationLink({ path, title }) {
@@ -23,6 +23,12 @@ export function ownersPhrase([first, ...others]) {
     relationLink(first),
     others.length > 0 && ` and ${others.length} more`,
   );
+}
+
+/** @param {"group" | "connector"} noun @param {Relation[]} owners */
+export function workerNotice(noun, owners) {
+  if (owners.length === 0) return null;
+  return callout("plain", h("p", {}, `This ${noun} works for the `, ownersPhrase(owners), "."));
 }
 
 /** Returns the names by which a list is filtered. @param {Relation[]} [owners] */

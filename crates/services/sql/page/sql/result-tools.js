@@ -100,7 +100,7 @@ export function resultTools(result, grid, link) {
 
   const bar = element(
     "div",
-    { class: "result-tools", onchange: restart, hidden: columns.length === 0 },
+    { class: "result-tools", oninput: restart, hidden: columns.length === 0 },
     label("Show", selects.kind),
     ...axes,
     element("span", {}, ...actions),
