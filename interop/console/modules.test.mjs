@@ -193,6 +193,8 @@ test("the members of a family have the lag and the rate of their trunk", () => {
     group: id,
     inputs: [],
     inputTopics: ["sales"],
+    internalTopics: [],
+    prefixes: [],
   }));
   const views = members.map(({ id }) => ({
     group: id,

@@ -5,7 +5,7 @@ import { after, afterEach, before, test } from "node:test";
 import { openBrowser } from "./browser.mjs";
 import { eventually, mainstem, outcome, scratch, startConsole, startDev } from "./platform.mjs";
 
-const HASH = /_confluent|query_view|[\da-f]{16}/;
+const HASH = /_confluent|query_view|[\da-f]{12}/;
 let dev, ui, page;
 
 const sql = (statements) => mainstem(["sql", "--url", dev.sql, "-e", statements]);
@@ -65,7 +65,7 @@ test("a sink that is behind leads to the view before it, which is mended there",
   await row("Porto 7");
 
   await ui.follow("report");
-  await row(/prices Following 3/);
+  await row(/prices Following/);
   await page.getByText("It depends on").waitFor({ state: "detached" });
   assert.match(await sql("CHECK SINK report"), /prices +equal +3 /);
   ui.assertQuiet(/status of 400.*query-stream/);
@@ -106,7 +106,7 @@ test("lists name the relation, and fold its internal topics and groups away", as
   await page.getByLabel("Show the groups of views").check();
   await ui.enter(
     page
-      .getByRole("cell", { name: /^prices ?View/ })
+      .getByRole("cell", { name: /^public.prices ?View/ })
       .getByRole("link")
       .first(),
   );
@@ -226,8 +226,28 @@ test("a wall has titled charts with a time axis, and nothing else", async () => 
   await sql("UPDATE hours SET sold = sold + 1");
   await page.clock.fastForward(60_000);
   await ui.seen("1,252");
+
+  // No old figure stays while the server is away.
+  await page.route("**/sql/**", (route) => route.abort());
+  await page.clock.fastForward(60_000);
+  await ui.seen("The server cannot be reached");
+  assert.equal(await page.locator("figure").count(), 0);
+  await page.unroute("**/sql/**");
+  await page.clock.fastForward(60_000);
+  await ui.seen("1,252");
+  ui.assertQuiet(/ERR_FAILED/);
+
   await ui.press("Show the editor");
   await page.getByRole("textbox", { name: "SQL statements" }).waitFor();
+});
+
+test("the link of a wall changes nothing", async () => {
+  const checked = page.waitForResponse(/console\/check/);
+  await ui.visit("sql?wall=true&query=DELETE FROM hours RETURNING sold;");
+  await checked;
+  await page.clock.fastForward(60_000);
+  await page.locator('.answers[aria-busy="false"]').waitFor();
+  assert.match(await sql("SELECT count(*) FROM hours"), /71/);
 });
 
 test("a flow of a hundred views has few boxes, which lead to each view", async () => {

@@ -1,7 +1,7 @@
 /** How groups are shown in lists. */
 /** @import { GroupSummary, Pace, Relation } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
-import { ownerNames, relationLink } from "../relations/links.js";
+import { ownerNames } from "../relations/links.js";
 import { UNKNOWN, count, duration, rate } from "../ui/format.js";
 import { badge, link, stateBadge } from "../ui/layout.js";
 import { numberColumn } from "../ui/table.js";
@@ -9,8 +9,8 @@ import { numberColumn } from "../ui/table.js";
 /** The group of a relation is shown by its name, and that of a query by its id. @param {string} id @param {Relation[]} [owners] */
 export function groupLink(id, [owner, ...others] = []) {
   if (others.length > 0)
-    return [link(["groups", id], {}, `${owner.title} and ${others.length} more`), badge("Family")];
-  if (owner) return [relationLink(owner), badge(owner.label)];
+    return [link(["groups", id], {}, `${owner.name} and ${others.length} more`), badge("Family")];
+  if (owner) return [link(owner.path), badge(owner.label)];
   const query = /^_confluent-ksql-.*?query_(.+)$/.exec(id)?.[1];
   return query ? [link(["groups", id], {}, query), badge("Query")] : link(["groups", id]);
 }

@@ -126,15 +126,23 @@ function refresh({ kind, name, title, connector }, warn) {
 }
 
 /** @param {Relation} relation */
-function drop({ kind, name, title }) {
+function effectOfDrop({ kind, connector, isWritable, topic }) {
+  if (kind === "sink") return "This ends the delivery. The target keeps its rows.";
+  if (connector)
+    return "This deletes the source's tables with all their rows, and undo does not bring them back as tables. The database keeps its rows.";
+  if (isWritable)
+    return `This deletes all its rows. While the topic ${topic} is under Topics, Recently deleted, restoring it brings the table back.`;
+  if (kind === "source") return "Its topic keeps the records.";
+  return kind === "view" ? "It stores no rows." : "Queries can no longer read its rows.";
+}
+
+/** @param {Relation} relation */
+function drop(relation) {
+  const { kind, name, title } = relation;
   const statement = `DROP ${kind.toUpperCase()} ${name};`;
-  const effect =
-    kind === "sink"
-      ? "This ends the delivery. The target keeps its rows."
-      : "This is refused while a view or a sink depends on it.";
   ask({
     title: `Drop the ${kind} ${title}`,
-    body: [h("p", {}, effect), codeBlock("Statement", statement)],
+    body: [h("p", {}, effectOfDrop(relation)), codeBlock("Statement", statement)],
     confirm: `Drop ${kind}`,
     isDestructive: true,
     typed: title,

@@ -46,14 +46,20 @@ export class Directory {
   /** @type {Relation[]} */
   all;
   #byId;
+  #byTopic;
+  #byInternalTopic;
+  #byPrefix;
+  #byConnectorGroup;
   /** @type {Map<Relation, number>} */
   #depths = new Map();
 
   /** @param {RelationEntry[]} entries @param {ViewStatus[]} views */
   constructor(entries = [], views = []) {
+    const queries = new Map(views.map((view) => [view.group, view]));
+    const databases = entries.filter(({ kind, connector }) => kind === "source" && connector);
     this.all = entries.map((entry) => {
       const [folder, label] = KINDS[entry.kind];
-      const query = views.find(({ group }) => group === entry.group);
+      const query = queries.get(entry.group ?? "");
       return {
         ...entry,
         id: idOf(folder, entry.name),
@@ -62,10 +68,16 @@ export class Directory {
         schema: /^((?:"[^"]*")+|[^."]+)\./.exec(entry.name)?.[1] ?? "",
         label,
         query,
-        status: statusOf(entry, query, entries),
+        status: statusOf(entry, query, databases),
       };
     });
     this.#byId = new Map(this.all.map((relation) => [relation.id, relation]));
+    this.#byTopic = indexOf(this.all, ({ topic }) => (topic ? [topic] : []));
+    this.#byInternalTopic = indexOf(this.all, ({ internalTopics }) => internalTopics);
+    this.#byPrefix = indexOf(this.all, ({ prefixes }) => prefixes);
+    this.#byConnectorGroup = indexOf(this.all, ({ connector }) =>
+      connector ? [connector.group] : [],
+    );
   }
 
   /** @param {string} folder @param {string} name */
@@ -81,9 +93,9 @@ export class Directory {
   /** Returns its inputs, and those who write a topic that it reads. @param {Relation} relation */
   upstreamOf(relation) {
     const topics = relation.kind === "source" ? [relation.topic] : relation.inputTopics;
-    const writers = this.all.filter(
-      ({ kind, topic }) => kind !== "source" && topic && topics.includes(topic),
-    );
+    const writers = topics
+      .flatMap((topic) => this.#byTopic(topic ?? ""))
+      .filter(({ kind }) => kind !== "source");
     return [...new Set([...this.inputsOf(relation), ...writers])];
   }
 
@@ -120,32 +132,48 @@ export class Directory {
 
   /** Returns those that keep their rows or their state in a topic. @param {string} topic */
   ofTopic(topic) {
-    return this.all.filter((it) => it.topic === topic || isInternalTo(it, topic));
+    return [
+      ...new Set([
+        ...this.#byTopic(topic),
+        ...this.#byInternalTopic(topic),
+        ...this.#withPrefixOf(topic),
+      ]),
+    ];
   }
 
   /** @param {string} topic */
   isInternalTopic(topic) {
-    return this.all.some((it) => isInternalTo(it, topic));
+    return this.#byInternalTopic(topic).length > 0 || this.#withPrefixOf(topic).length > 0;
   }
 
   /** @param {string} id */
   ofGroup(id) {
-    return this.all.filter((it) => it.connector?.group === id || hasPrefixOf(it, id));
+    return [...this.#byConnectorGroup(id), ...this.#withPrefixOf(id)];
+  }
+
+  /** Each prefix ends with a dot. @param {string} name */
+  #withPrefixOf(name) {
+    return [...name.matchAll(/\./g)].flatMap(({ index }) =>
+      this.#byPrefix(name.slice(0, index + 1)),
+    );
   }
 }
 
-/** @param {Relation} relation @param {string} topic */
-export function isInternalTo(relation, topic) {
-  return relation.internalTopics.includes(topic) || hasPrefixOf(relation, topic);
+/** Returns a function that finds the relations with a key. @param {Relation[]} relations @param {(relation: Relation) => string[]} keysOf */
+function indexOf(relations, keysOf) {
+  /** @type {Map<string, Relation[]>} */
+  const index = new Map();
+  for (const relation of relations) {
+    for (const key of keysOf(relation)) {
+      if (!index.has(key)) index.set(key, []);
+      index.get(key)?.push(relation);
+    }
+  }
+  return (/** @type {string} */ key) => index.get(key) ?? [];
 }
 
-/** @param {Relation} relation @param {string} name */
-function hasPrefixOf({ prefixes }, name) {
-  return prefixes.some((prefix) => name.startsWith(prefix));
-}
-
-/** @param {RelationEntry} entry @param {ViewStatus | undefined} query @param {RelationEntry[]} entries @returns {RelationStatus} */
-function statusOf(entry, query, entries) {
+/** @param {RelationEntry} entry @param {ViewStatus | undefined} query @param {RelationEntry[]} databases @returns {RelationStatus} */
+function statusOf(entry, query, databases) {
   const connector = entry.connector?.status;
   if (connector) {
     const { tables, error, eventDelayMs } = connector;
@@ -167,7 +195,8 @@ function statusOf(entry, query, entries) {
 
   // The source of a database reports on its tables.
   const source =
-    entry.kind === "table" && entries.find((it) => it.name === entry.inputs[0])?.connector?.status;
+    entry.kind === "table" &&
+    databases.find((it) => it.name === entry.inputs[0])?.connector?.status;
   if (source) {
     const table = source.tables.find(({ topic }) => topic === entry.topic);
     if (!table || source.state !== "running") return judged("waiting", null, null);

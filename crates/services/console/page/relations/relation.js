@@ -9,7 +9,7 @@ import { bytes, count, counted, duration, words } from "../ui/format.js";
 import { callout, figures, page, withCode } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { actionsOf } from "./actions.js";
-import { concerns, isInternalTo } from "./directory.js";
+import { concerns } from "./directory.js";
 import { relationLink, statusBadge } from "./links.js";
 import { loadDirectory } from "./load.js";
 import { relationTabs } from "./tabs.js";
@@ -85,7 +85,7 @@ async function loadDetails(folder, name, signal) {
   const parts =
     relation.kind === "source" && relation.connector ? directory.readersOf(relation) : [relation];
   const isOwn = (/** @type {TopicRow} */ { name }) =>
-    parts.some((it) => it.topic === name || isInternalTo(it, name));
+    directory.ofTopic(name).some((it) => parts.includes(it));
   return { relation, directory, topics: topics.filter(isOwn) };
 }
 

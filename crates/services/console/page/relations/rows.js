@@ -52,15 +52,20 @@ export function omittedRows(which, { name }, signal) {
 function resultView(signal, load, interval) {
   const notices = h("div", { class: "notices" });
   const holder = h("div", { class: "relation-rows" });
+  let shownNotices = "";
   let shownNames = "";
   let table = tableOf([]);
 
   const draw = (/** @type {Result} */ { names, rows, warnings, error }) => {
-    fill(
-      notices,
-      error && callout("bad", explain(error)),
-      warnings.map((it) => callout("warning", explain(it))),
-    );
+    // An open hint must stay open.
+    if (JSON.stringify([error, warnings]) !== shownNotices) {
+      shownNotices = JSON.stringify([error, warnings]);
+      fill(
+        notices,
+        error && errorView(error),
+        warnings.map((it) => callout("warning", explain(it))),
+      );
+    }
     if (JSON.stringify(names) !== shownNames) {
       shownNames = JSON.stringify(names);
       table = tableOf(names);
@@ -70,6 +75,13 @@ function resultView(signal, load, interval) {
     table.update(rows.map((values, place) => ({ values, place })));
   };
   return live(signal, load, draw, h("div", {}, notices, holder), interval);
+}
+
+/** The hint is written for the prompt, and the page has buttons for most remedies. @param {string} error */
+function errorView(error) {
+  const [message, ...hints] = error.split("\n");
+  const hint = hints.length > 0 && h("details", {}, h("summary", {}, "Hint"), hints.join(" "));
+  return callout("bad", h("p", {}, explain(message)), hint);
 }
 
 /** @param {string[]} names @returns {Table<{ values: string[], place: number }>} */

@@ -51,7 +51,7 @@ export function view(visit) {
   const bar = h(
     "div",
     { class: "bar" },
-    table.filterField("Filter by name, kind or state", visit.query),
+    table.filterField("Filter relations", visit.query),
     table.exportButton("relations"),
   );
   return page(
