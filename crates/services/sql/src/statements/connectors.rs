@@ -412,7 +412,7 @@ fn find(scope: &Scope<'_>, subject: &Subject) -> Result<(Arc<ManagedConnector>, 
     }
 }
 
-fn may_see(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<bool> {
+pub(super) fn may_see(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<bool> {
     Ok(scope
         .execution
         .has(&[connector.right(Operation::Describe)])?
@@ -420,7 +420,10 @@ fn may_see(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<bool> {
 }
 
 /// A message can quote a row, so only the owner sees it.
-fn visible_status(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<ManagedStatus> {
+pub(super) fn visible_status(
+    scope: &Scope<'_>,
+    connector: &ManagedConnector,
+) -> Result<ManagedStatus> {
     let asked = scope
         .client
         .control
