@@ -20,3 +20,6 @@ pub use run::{Error, Run, check};
 
 /// The setting that makes a topic a copy. Its value names the origin.
 pub const COPY_OF: &str = "mainstem.copy.of";
+
+/// The setting that reserves a topic for one transactional id. No copy may get it.
+pub const WRITER: &str = "mainstem.writer";

@@ -267,6 +267,9 @@ config! {
         /// Makes the topic a copy with the offsets of another, which is named as `CLUSTER-ID:TOPIC-ID`. Producers get
         /// POLICY_VIOLATION. `mainstem mirror --keep-offsets` sets it, and `mainstem mirror finish` removes it.
         "mainstem.copy.of" => mainstem_copy_of: Option<String> = None, NO_DEFAULT, INTERNAL;
+        /// The only transactional id that may write the topic. Other producers get POLICY_VIOLATION. SQL sets it on the
+        /// topics of tables. It is listed only when it is asked for by name, so that mirrors do not copy it.
+        "mainstem.writer" => mainstem_writer: Option<String> = None, NO_DEFAULT, INTERNAL;
         /// Maximum size of one record of a compressed batch, after decompression. A producer that sends a larger one gets
         /// INVALID_RECORD. Records that are stored already stay readable, and are still compacted.
         "max.decompressed.message.bytes" => max_decompressed_message_bytes: ByteCount = ByteCount(2_147_483_639),

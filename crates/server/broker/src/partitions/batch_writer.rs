@@ -82,7 +82,7 @@ impl BatchWriter {
         partition: &Arc<Partition>,
         records: Bytes,
     ) -> Result<(), WriteError> {
-        if topic.copy_of().is_some() {
+        if topic.copy_of().is_some() || topic.writer().is_some() {
             return Err(ErrorCode::POLICY_VIOLATION.into());
         }
         if !partition.has_enough_replicas() {

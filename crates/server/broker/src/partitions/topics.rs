@@ -44,6 +44,12 @@ impl Topic {
         origin.filter(|origin| !origin.is_empty() && !self.is_internal)
     }
 
+    /// Returns the only transactional id that may write it, if it is reserved for one.
+    pub(crate) fn writer(&self) -> Option<&str> {
+        let writer = self.record_limits.mainstem_writer.as_deref();
+        writer.filter(|writer| !writer.is_empty() && !self.is_internal)
+    }
+
     /// Whether its logs have a remote tier, on a broker that has a store.
     pub(crate) fn is_tiered(&self) -> bool {
         self.config.remote_storage_enable && !self.is_internal

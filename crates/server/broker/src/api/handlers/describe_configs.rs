@@ -34,6 +34,9 @@ use protocol::{
 };
 use std::collections::HashSet;
 
+/// A mirror copies all listed settings, and with this one it could not write its own copy.
+const UNLISTED_SETTING: &str = copies::WRITER;
+
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::DescribeConfigs,
     versions: 1..=4,
@@ -83,7 +86,9 @@ pub(crate) async fn handle(
                 .flatten()
                 .map(|key| &**key)
                 .collect();
-            let asked = |entry: &Entry| keys.is_empty() || keys.contains(&*entry.name);
+            let asked = |entry: &Entry| {
+                keys.contains(&*entry.name) || (keys.is_empty() && entry.name != UNLISTED_SETTING)
+            };
             let result = |entry: Entry| {
                 to_result(
                     entry,

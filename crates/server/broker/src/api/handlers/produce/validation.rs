@@ -15,6 +15,8 @@ const TOPIC_IDS_FROM_VERSION: i16 = 13;
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 const READ_ONLY_COPY: &str =
     "the topic is a read-only copy (mainstem.copy.of); promote it with `mainstem mirror finish`";
+const OTHER_WRITER: &str = "the topic belongs to a table; change its rows with SQL or in their \
+    database, or if the table is gone, run `mainstem config unset topic NAME mainstem.writer`";
 
 /// The minimum timeout of a request. Clients that do not wait for replicas may send 0, but the
 /// response can still have to wait for this broker's disk.
@@ -85,7 +87,13 @@ impl Validator {
                 topic,
                 partition: 0,
             };
-            self.check_topic(&context, data, acks, first_slot)
+            self.check_topic(
+                &context,
+                data,
+                acks,
+                transactional_id.as_deref(),
+                first_slot,
+            )
         });
         let response = ProduceResponse {
             responses: responses.collect(),
@@ -125,6 +133,7 @@ impl Validator {
         context: &RequestContext,
         data: TopicProduceData,
         acks: Acks,
+        transactional_id: Option<&str>,
         first_slot: Slot,
     ) -> TopicProduceResponse {
         let topics = context.services().topics.load();
@@ -152,7 +161,8 @@ impl Validator {
                 index,
             };
 
-            let partition = writable_partition(context, topic, index, acks).and_then(|partition| {
+            let partition = writable_partition(context, topic, index, acks, transactional_id);
+            let partition = partition.and_then(|partition| {
                 match earlier_error(context, named, || sequences_of(records.as_ref())) {
                     Some(code) => Err(code),
                     None => Ok(partition),
@@ -175,7 +185,8 @@ impl Validator {
                 Err(code) => {
                     count_failure(context, topic);
                     note_refusal(context, named, sequences_of(records.as_ref()), code);
-                    let message = (code == ErrorCode::POLICY_VIOLATION).then_some(READ_ONLY_COPY);
+                    let policy = topic.copy_of().map_or(OTHER_WRITER, |_| READ_ONLY_COPY);
+                    let message = (code == ErrorCode::POLICY_VIOLATION).then_some(policy);
                     refusal(index, code, message.map(str::to_owned))
                 }
             });
@@ -296,6 +307,7 @@ fn writable_partition<'t>(
     topic: &'t Topic,
     index: i32,
     acks: Acks,
+    transactional_id: Option<&str>,
 ) -> Result<&'t Arc<Partition>, ErrorCode> {
     let partition = topic.partition(index)?;
     if acks == Acks::Invalid {
@@ -304,7 +316,10 @@ fn writable_partition<'t>(
     if topic.is_internal && context.client_id() != ADMIN_CLIENT_ID {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
-    if topic.copy_of().is_some() {
+    let has_other_writer = topic
+        .writer()
+        .is_some_and(|it| Some(it) != transactional_id);
+    if topic.copy_of().is_some() || has_other_writer {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
 
