@@ -48,7 +48,12 @@ use choice::CleanableRange;
 use config::TopicConfig;
 use key_map::{KeyHasher, Limits};
 use parking_lot::Mutex;
-use std::{collections::HashSet, ops::ControlFlow, sync::Arc, time::Duration};
+use std::{
+    collections::HashSet,
+    ops::ControlFlow,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 /// The settings of a topic that only compaction acts on.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -113,6 +118,9 @@ pub struct Candidate {
     cleanable: CleanableRange,
     truncations: u64,
     keeps_deletions: bool,
+    /// A key can be personal data too. So with a maximum lag, its tombstone must not wait for new
+    /// records to start a round.
+    has_expired_tombstones: bool,
 }
 
 impl Candidate {
@@ -132,12 +140,16 @@ impl Candidate {
         let has_max_lag = millis(config.max_lag) < i64::MAX;
         let facts = log.cleaning_facts(checkpoint, has_max_lag)?;
         let cleanable = choice::cleanable(&facts, &config, now_ms);
+        let has_expired_tombstones = has_max_lag
+            && facts.clean_bytes > 0
+            && log.next_delete_horizon_ms.load(Relaxed) < now_ms;
         Ok(Some(Self {
             log: Arc::clone(log),
             config,
             cleanable,
             truncations,
             keeps_deletions: false,
+            has_expired_tombstones,
         }))
     }
 
@@ -148,6 +160,7 @@ impl Candidate {
     pub fn keeping_deletions(self) -> Self {
         Self {
             keeps_deletions: true,
+            has_expired_tombstones: false,
             ..self
         }
     }
@@ -171,9 +184,9 @@ impl Candidate {
     }
 
     /// Whether enough of the log is dirty, or a record has waited for longer than
-    /// `max.compaction.lag.ms`.
+    /// `max.compaction.lag.ms`. With that setting, an expired tombstone counts too.
     pub fn is_due(&self) -> bool {
-        self.cleanable.is_due(&self.config)
+        self.has_expired_tombstones || self.cleanable.is_due(&self.config)
     }
 
     /// The part of the log that was not cleaned yet, from 0 to 1.

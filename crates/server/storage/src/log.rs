@@ -127,6 +127,8 @@ pub struct Log {
     closed: AtomicBool,
     /// A copy of it grows in another directory. Set under the first lock.
     is_moving: AtomicBool,
+    /// When the next tombstone of the clean part expires. It is 0 until a round has found that out.
+    pub(crate) next_delete_horizon_ms: AtomicI64,
     /// An append has found the disk full, since somebody has last asked.
     pub(crate) has_met_full_disk: AtomicBool,
     /// The first offset of each [`LogPin`]. No other lock is taken under it.

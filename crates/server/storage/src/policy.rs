@@ -44,6 +44,19 @@ pub(crate) fn must_roll(
     segment.size > 0 && (full || old || segment.index_full) || far
 }
 
+/// Whether the active segment is closed without an append, so that compaction reaches it.
+pub(crate) fn is_overdue(segment: &ActiveSegment, max_lag_ms: i64, now_ms: i64) -> bool {
+    /// Otherwise records with old timestamps would get a new segment at each check.
+    const MIN_OPEN_MS: i64 = 600_000;
+
+    let open_ms = now_ms.saturating_sub(segment.created_ms);
+    let waited_ms = match segment.first_timestamp {
+        Some(first) if (0..=now_ms).contains(&first) => now_ms - first,
+        _ => open_ms,
+    };
+    segment.size > 0 && waited_ms > max_lag_ms && open_ms > max_lag_ms.min(MIN_OPEN_MS)
+}
+
 /// A number below `segment.jitter.ms` that depends on nothing but its arguments.
 pub(crate) fn jitter_ms(config: &LogConfig, log: u64, base: Offset) -> i64 {
     let bound = millis(config.segment_jitter_ms);

@@ -25,7 +25,7 @@ use crate::{
     context::{NodeContext, internal_topics::SHARE_TOPIC, tasks},
     partitions::topics::Topics,
 };
-use base::{ByteCount, TopicId};
+use base::{ByteCount, ColdSort, TopicId};
 use config::CleanerConfig;
 use host::clock;
 use host::threads::Threads;
@@ -425,8 +425,13 @@ impl Cleaning {
                     continue;
                 }
 
+                // A full disk can refuse a new segment, and then cleaning matters all the more.
+                if let Err(error) = log.roll_if_overdue(config.max_lag, now_ms) {
+                    tracing::warn!(partition = %log.partition(), %error, "cannot close a segment for compaction");
+                }
+
                 match Candidate::of(log, config, now_ms) {
-                    Ok(Some(candidate)) if candidate.dirty_bytes() > 0 => {
+                    Ok(Some(candidate)) if candidate.dirty_bytes() > 0 || candidate.is_due() => {
                         dirty.push(dirty_log(&candidate));
                         // After the look at the log: what can be cleaned was committed before.
                         candidates.push(match replicas.are_all_in_sync(topic.id, index) {
@@ -449,13 +454,24 @@ impl Cleaning {
         shared.schedule.observe(dirty, now);
         failed.retain(|(partition, _)| shared.schedule.may_begin(partition, now));
         candidates.retain(|candidate| shared.schedule.may_begin(candidate.partition(), now));
+
+        // A busy cleaner would never get to a large log with one deletion, or with only an expired
+        // tombstone. So while a log has passed its deadline, all take turns.
+        let mut candidates = Candidate::by_urgency(candidates);
+        if candidates
+            .iter()
+            .any(|it| !it.overdue().is_zero() || it.dirty_bytes() == 0)
+        {
+            candidates.cold_sort_by_key(|it| shared.schedule.waited(it.partition(), now));
+        }
         drop(shared);
+
         for (partition, error) in failed {
             self.end_round(&partition, Outcome::from(&error), None);
         }
 
         DueLogs {
-            candidates: Candidate::by_urgency(candidates),
+            candidates,
             fresh_until: Some(now + begun.elapsed() * SCAN_VALIDITY_FACTOR),
         }
     }

@@ -18,7 +18,7 @@ use crate::{
 };
 use base::Offset;
 use records::BatchHeader;
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 pub(super) fn clean(
     candidate: &Candidate,
@@ -33,6 +33,7 @@ pub(super) fn clean(
         cleanable,
         truncations,
         keeps_deletions,
+        ..
     } = candidate;
 
     // A record goes because of a newer one, which must survive a loss of power then.
@@ -46,6 +47,7 @@ pub(super) fn clean(
         filter: BatchFilter::new(hasher),
         pace,
         report: Report::default(),
+        next_delete_horizon_ms: i64::MAX,
     };
     round.prove_txn_indexes()?;
 
@@ -61,6 +63,8 @@ pub(super) fn clean(
     };
     round.rewrite(&rules)?;
     log.set_cleaned_offset(mapped_end)?;
+    log.next_delete_horizon_ms
+        .store(round.next_delete_horizon_ms, Relaxed);
     Ok(Report {
         clean_end: mapped_end,
         key_map_utilization: keys.utilization(),
@@ -75,6 +79,8 @@ struct Round<'a> {
     pace: &'a mut Pace<'a>,
 
     report: Report,
+    /// The earliest of the batches with tombstones that stay.
+    next_delete_horizon_ms: i64,
 }
 
 /// What is known of the segments before the one at hand.
@@ -288,6 +294,19 @@ impl Round<'_> {
             .filter
             .clean(header, body, kind, rules, past.has_unread);
         self.report.records_without_key += std::mem::take(&mut self.filter.records_without_key);
+
+        let horizon = match &outcome {
+            Ok(Outcome::Unchanged) => header.delete_horizon(),
+            Ok(Outcome::Rewritten(batch)) => batch.header().delete_horizon(),
+            _ => None,
+        };
+        // A batch keeps its horizon when its tombstones are gone.
+        if let Some(horizon) = horizon.filter(|it| *it >= rules.now_ms || rules.keeps_deletions)
+            && kind == Kind::Data
+        {
+            self.next_delete_horizon_ms = self.next_delete_horizon_ms.min(horizon);
+        }
+
         match outcome {
             Ok(Outcome::Unchanged) => output.keep(header, body)?,
             Ok(Outcome::Emptied) => output.put(&header.emptied(), &[])?,

@@ -262,6 +262,7 @@ impl Log {
             known_damage: Mutex::default(),
             verifications: Mutex::default(),
             closed: AtomicBool::new(false),
+            next_delete_horizon_ms: AtomicI64::new(0),
             is_moving: AtomicBool::new(false),
             has_met_full_disk: AtomicBool::new(false),
             pins: Mutex::default(),

@@ -4,12 +4,15 @@ use crate::{
     Error, LogConfig, fs,
     names::suffix,
     open_files::FileKind,
-    policy::{self, ActiveSegment, RetentionInfo},
+    policy::{self, ActiveSegment, RetentionInfo, millis},
     producer_snapshot,
     segment::{Active, Closed},
 };
 use base::Offset;
-use std::sync::{Arc, atomic::Ordering::Release};
+use std::{
+    sync::{Arc, atomic::Ordering::Release},
+    time::Duration,
+};
 
 impl Log {
     pub(super) fn active_facts(&self, active: &Active, config: &LogConfig) -> ActiveSegment {
@@ -28,6 +31,17 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check_usable()?;
         self.roll_to(&mut writer, self.log_end_offset(), now_ms)
+    }
+
+    /// Closes the active segment if its first record has waited for `max.compaction.lag.ms`. An
+    /// append does that too, but an idle topic gets none.
+    pub fn roll_if_overdue(&self, max_lag: Duration, now_ms: i64) -> Result<(), Error> {
+        let config = self.config();
+        let segment = self.active_facts(&self.view.read().active, &config);
+        if policy::is_overdue(&segment, millis(max_lag), now_ms) {
+            self.roll(now_ms)?;
+        }
+        Ok(())
     }
 
     /// Moves the log end offset forward, over offsets whose records compaction has removed

@@ -111,6 +111,12 @@ impl Schedule {
         }
     }
 
+    /// Returns for how long a log has been due without being cleaned.
+    pub(super) fn waited(&self, partition: &TopicPartition, now: Instant) -> Duration {
+        let since = self.due_since.get(partition);
+        since.map_or(Duration::ZERO, |it| now.saturating_duration_since(*it))
+    }
+
     pub(super) fn may_begin(&self, partition: &TopicPartition, now: Instant) -> bool {
         !self.in_progress.contains(partition)
             && self
