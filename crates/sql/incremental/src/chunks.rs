@@ -131,6 +131,30 @@ impl ChunkStore {
         Ok(has_worked)
     }
 
+    /// Does a short step towards merging all entries once in each interval, after which no chunk
+    /// has what was deleted before. Returns whether there was such a step.
+    pub fn purge(&mut self, space: &mut dyn State, interval_ms: i64, now_ms: i64) -> Result<bool> {
+        if !self.manifest.merges.is_empty() {
+            self.is_saved = false;
+            return merge::advance(&mut self.manifest, space);
+        }
+
+        // Only the journal and a newer run can hide an entry.
+        let is_pure = self.manifest.runs.len() <= 1 && self.manifest.journal_chunks == 0;
+        let is_recent = |purged_ms: i64| (now_ms - purged_ms).abs() < interval_ms;
+        if is_pure || self.manifest.purged_ms.is_some_and(is_recent) {
+            return Ok(false);
+        }
+
+        self.is_saved = false;
+        self.manifest.purged_ms = Some(now_ms);
+        self.write_run(space)?;
+        if self.manifest.runs.len() > 1 {
+            merge::begin(&mut self.manifest, 0);
+        }
+        Ok(true)
+    }
+
     fn append_to_journal(&mut self, space: &mut dyn State) -> Result<()> {
         let mut block = BlockWriter::default();
         self.top.buffer.take_unsaved(|version| block.push(version));

@@ -93,6 +93,11 @@ impl WorkerInput<'_> {
         *self.position
     }
 
+    /// Returns the record that [`Self::take`] would return.
+    pub fn peek(&self) -> Option<&InputRecord> {
+        self.waiting.front()
+    }
+
     /// Returns the offset of the record that [`Self::take`] would return.
     pub fn next_offset(&self) -> Option<i64> {
         Some(self.waiting.front()?.offset)

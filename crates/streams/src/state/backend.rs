@@ -11,6 +11,8 @@ mod fjall;
 mod long_keys;
 mod memory;
 mod prefixed;
+#[cfg(feature = "disk")]
+mod purge;
 
 #[cfg(feature = "disk")]
 pub use disk::Disk;
@@ -65,6 +67,12 @@ pub trait Backend: fmt::Debug + Send + Sync {
     /// The size of the backend's files in bytes. `None` if it has none.
     fn size_on_disk(&self) -> Option<u64> {
         None
+    }
+
+    /// Removes all that was deleted or replaced so far from the backend's files. It may write the
+    /// whole state again, and fails while an older snapshot is in use.
+    fn purge(&self) -> Result<(), BoxError> {
+        Ok(())
     }
 
     /// The map as it is now. Later writes do not change it. It is to be dropped soon, as it keeps

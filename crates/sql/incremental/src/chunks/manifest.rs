@@ -22,6 +22,9 @@ pub(super) struct Manifest {
     pub live_bytes: usize,
     /// The same without the changes in the buffer.
     pub live_run_bytes: usize,
+    /// When the last purge has begun, in milliseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub purged_ms: Option<i64>,
     last_run_id: u64,
 }
 

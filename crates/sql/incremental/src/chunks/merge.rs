@@ -22,13 +22,7 @@ const MAX_SPACE_AMPLIFICATION: usize = 2;
 /// Does one step of the newest merge, which is the smallest. Returns whether there was any.
 pub(super) fn advance(manifest: &mut Manifest, space: &mut dyn State) -> Result<bool> {
     if let Some(first_input) = next_merge(manifest) {
-        let positions = vec![Position::default(); manifest.runs.len() - first_input];
-        let output = manifest.new_run();
-        manifest.merges.push(Merge {
-            first_input,
-            positions,
-            output,
-        });
+        begin(manifest, first_input);
     }
     let Some(mut merge) = manifest.merges.pop() else {
         return Ok(false);
@@ -45,6 +39,17 @@ pub(super) fn advance(manifest: &mut Manifest, space: &mut dyn State) -> Result<
         manifest.merges.push(merge);
     }
     Ok(true)
+}
+
+/// Begins to merge a run with all newer ones. None of them may be the input of another merge.
+pub(super) fn begin(manifest: &mut Manifest, first_input: usize) {
+    let positions = vec![Position::default(); manifest.runs.len() - first_input];
+    let output = manifest.new_run();
+    manifest.merges.push(Merge {
+        first_input,
+        positions,
+        output,
+    });
 }
 
 /// Returns the index of a run that should be merged with all newer ones.

@@ -93,6 +93,11 @@ impl Process {
         for _ in 0..random.below(16) {
             self.store.maintain(&mut self.space)?;
         }
+        // The number of the commit stands for the time.
+        if random.below(8) == 0 {
+            self.store
+                .purge(&mut self.space, 60, commit.number.cast_signed())?;
+        }
         self.store.save(&mut self.space)?;
 
         *commit = Commit {

@@ -157,6 +157,10 @@ impl Backend for Disk {
             .ok()?
     }
 
+    fn purge(&self) -> Result<(), BoxError> {
+        self.with_database(OpenDatabase::purge)
+    }
+
     fn snapshot(&self) -> Box<dyn Snapshot> {
         self.with_database(|database| Ok(database.snapshot()))
             .unwrap_or_else(|error| Box::new(FailedSnapshot(error.into())))

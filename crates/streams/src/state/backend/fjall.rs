@@ -332,6 +332,10 @@ impl OpenDatabase {
         self.database.disk_space().ok()
     }
 
+    pub(super) fn purge(&self) -> Result<(), BoxError> {
+        Ok(super::purge::purge(&self.database, &self.entries)?)
+    }
+
     pub(super) fn snapshot(&self) -> Box<dyn Snapshot> {
         Box::new(View {
             entries: self.entries.clone(),

@@ -73,6 +73,10 @@ impl Backend for Prefixed {
         self.inner.memory_for_changes()
     }
 
+    fn purge(&self) -> Result<(), BoxError> {
+        self.inner.purge()
+    }
+
     fn snapshot(&self) -> Box<dyn Snapshot> {
         Box::new(PrefixedSnapshot {
             inner: self.inner.snapshot(),
