@@ -71,6 +71,9 @@ pub(crate) struct ClientArguments {
         default_value_t
     )]
     format: Format,
+    /// In CSV, put an apostrophe before text that a spreadsheet would run as a formula.
+    #[arg(long)]
+    escape_formulas: bool,
     /// Variable for the statements, which write it as `${NAME}`. Repeatable.
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = crate::text::key_value)]
     define: Vec<(String, String)>,
@@ -113,6 +116,7 @@ fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
         execute,
         file,
         format,
+        escape_formulas,
         define,
         dialect,
         url,
@@ -127,6 +131,7 @@ fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
         None => None,
     };
     let mut session = Session::new(Api::new(url, profile, login)?, format, define);
+    session.csv.escapes_formulas = escape_formulas;
     session.choose_dialect(dialect.or_else(|| statements.is_none().then(dialect::remembered)?));
     match statements {
         Some(statements) => crate::runtime::block_on(session.run_all(&statements, file.as_deref())),

@@ -2,20 +2,49 @@
 //! empty string is `""`.
 use serde_json::value::RawValue;
 
-/// Returns the line for a JSON array, without a line break, or `None` if the text is no array.
-pub(super) fn line(array: &str) -> Option<String> {
-    let cells: Vec<&RawValue> = serde_json::from_str(array).ok()?;
-    Some(Vec::from_iter(cells.iter().map(|raw| cell(raw.get()))).join(","))
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Encoder {
+    pub escapes_formulas: bool,
+    /// Whether a line has had one that was not escaped.
+    pub has_written_formula: bool,
 }
 
-/// A number keeps its digits, and a nested value stays JSON.
-fn cell(json: &str) -> String {
-    match serde_json::from_str::<Option<String>>(json) {
-        Ok(None) => String::new(),
-        Ok(Some(text)) => quoted(&text),
-        Err(_) if json.starts_with(['[', '{']) => quoted(json),
-        Err(_) => schema::infer::without_padding(json).to_owned(),
+impl Encoder {
+    /// Returns the line for a JSON array, without a line break, or `None` if the text is no array.
+    pub(super) fn line(&mut self, array: &str) -> Option<String> {
+        let cells: Vec<&RawValue> = serde_json::from_str(array).ok()?;
+        Some(Vec::from_iter(cells.iter().map(|raw| self.cell(raw.get()))).join(","))
     }
+
+    /// A number keeps its digits, and a nested value stays JSON.
+    fn cell(&mut self, json: &str) -> String {
+        match serde_json::from_str::<Option<String>>(json) {
+            Ok(None) => String::new(),
+            Ok(Some(text)) => self.text(&text),
+            Err(_) if json.starts_with(['[', '{']) => quoted(json),
+            Err(_) => schema::infer::without_padding(json).to_owned(),
+        }
+    }
+
+    fn text(&mut self, text: &str) -> String {
+        if !self.escapes_formulas {
+            self.has_written_formula |= is_formula(text);
+            return quoted(text);
+        }
+
+        // All text gets quotes, because some spreadsheets also begin a cell after a semicolon.
+        let apostrophe = if is_formula(text) { "'" } else { "" };
+        format!("\"{apostrophe}{}\"", text.replace('"', "\"\""))
+    }
+}
+
+/// The console has the same rule.
+fn is_formula(text: &str) -> bool {
+    const SIGNS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+
+    let is_negative_number = text.starts_with('-') && text.parse().is_ok_and(f64::is_finite);
+    text.starts_with(['\t', '\r', '\n'])
+        || (text.trim_start().starts_with(SIGNS) && !is_negative_number)
 }
 
 fn quoted(text: &str) -> String {

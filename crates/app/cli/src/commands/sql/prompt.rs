@@ -61,6 +61,7 @@ Other commands: help, output table, output json, output csv, run script 'FILE', 
 pub(super) struct Session {
     api: Api,
     format: Format,
+    pub csv: csv::Encoder,
     properties: BTreeMap<String, String>,
     variables: BTreeMap<String, String>,
     /// Whether Ctrl-C ends only the query.
@@ -73,6 +74,7 @@ impl Session {
         Self {
             api,
             format,
+            csv: csv::Encoder::default(),
             properties: BTreeMap::new(),
             variables,
             is_prompt: false,
@@ -251,7 +253,7 @@ impl Session {
         }
         let names = header["columnNames"].as_array();
         if names.is_some() && self.format == Format::Csv {
-            return show_csv(&header["columnNames"], response).await;
+            return show_csv(self.csv, &header["columnNames"], response).await;
         }
         let (Some(names), Format::Table) = (names, self.format) else {
             // Lines of PRINT, or JSON for a program.
@@ -372,13 +374,24 @@ fn row_error(line: &str) -> Failure {
     }
 }
 
-async fn show_csv(names: &Value, response: &mut Response) -> Result<(), Failure> {
+async fn show_csv(
+    mut encoder: csv::Encoder,
+    names: &Value,
+    response: &mut Response,
+) -> Result<(), Failure> {
     // A file must get the data unchanged, and a terminal must not obey its control characters.
     let is_terminal = io::stdout().is_terminal();
     let mut next = Some(names.to_string());
 
     while let Some(array) = next {
-        let line = csv::line(&array).ok_or_else(|| row_error(&array))?;
+        let has_warned = encoder.has_written_formula;
+        let line = encoder.line(&array).ok_or_else(|| row_error(&array))?;
+        if encoder.has_written_formula && !has_warned {
+            note!(
+                "warning: a spreadsheet would run some of this text as a formula; --escape-formulas keeps it as text"
+            );
+        }
+
         if is_terminal {
             output::print_line(&terminal::visible_lines(&line))?;
         } else {
