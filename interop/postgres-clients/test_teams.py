@@ -110,6 +110,22 @@ class TeamCase(Case):
 
 
 class Owners(TeamCase):
+    def test_a_team_shares_a_deployment(self) -> None:
+        site = self.site
+        file = site.home / "shared.sql"
+        file.write_text("CREATE TABLE shop.shared (n int);")
+        url = f"--url {site.url('sql')}"
+        apply = f"sql apply shared.sql {url}"
+        site.run("ada", apply)
+        self.assertIn("--owner", site.attempt("bob", f"{apply} --owner Group:shop").stderr)
+        self.assertIn("must be member", site.attempt("ada", f"{apply} --owner Group:pay").stderr)
+
+        site.run("ada", f"{apply} --owner Group:shop")
+        site.run("bob", f"sql plan shared.sql {url} --owner Group:shop --check")
+        self.assertIn("must be owner", site.attempt("eve", apply).stderr)
+        file.write_text("")
+        self.assertIn("shop.shared", site.run("bob", f"{apply} --prune --accept-loss"))
+
     def test_work_outlasts_the_colleague_who_made_and_edited_it(self) -> None:
         site = self.site
         site.add_user("leaver", "join shop leaver")

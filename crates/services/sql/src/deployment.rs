@@ -54,6 +54,8 @@ pub(crate) struct Request {
     pub prune: bool,
     #[serde(default)]
     pub accept_loss: bool,
+    /// The role that gets the deployment. Its objects keep their owners.
+    pub owner: Option<String>,
     /// Whether statements write its sources, and nothing outside is reached.
     #[serde(skip)]
     pub is_test: bool,

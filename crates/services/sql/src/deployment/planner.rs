@@ -21,6 +21,7 @@ use crate::{
     engine::{Engine, Session, Topics},
     request::dialect::Dialect,
     statements::{
+        editor::Editor,
         routing::{PostgresStatement, Route, Router, ViewRequest},
         scope::{Client, Scope},
     },
@@ -134,20 +135,36 @@ impl<'a> Planner<'a> {
     fn new(client: &Client, request: &'a Request, round: usize) -> Result<Self> {
         let scope = client.scope(&[])?;
         let roles = scope.execution.roles()?;
-        let stored = match scope.objects().deployments.get(&request.name) {
+        let mut stored = match scope.objects().deployments.get(&request.name) {
             Some(known) if roles.owns(&known.privileges) => Deployment::clone(known),
             Some(_) => {
                 return Err(Error::new(
                     codes::INSUFFICIENT_PRIVILEGE,
                     format!("must be owner of deployment {}", request.name),
                 )
-                .with_hint("Choose another with --name."));
+                .with_hint(
+                    "Its owner can give it to a team with --owner. Or choose another with --name.",
+                ));
             }
             None => Deployment {
                 privileges: roles.new_privileges(),
                 ..Deployment::default()
             },
         };
+
+        let mut plan = Plan::default();
+        if let Some(role) = &request.owner {
+            let owner = Editor::new(&scope)?.new_owner(role)?;
+            if owner != stored.privileges.owner {
+                stored.privileges.owner = owner;
+                plan.report.changes.push(PlannedChange {
+                    action: Verb::Change,
+                    object: format!("owner of deployment {}", request.name),
+                    loss: None,
+                    is_loss_accepted: false,
+                });
+            }
+        }
 
         let topics = client
             .control
@@ -172,7 +189,7 @@ impl<'a> Planner<'a> {
             unswapped: BTreeSet::new(),
             is_incomplete: false,
             is_first_round: round == 0,
-            plan: Plan::default(),
+            plan,
         })
     }
 

@@ -217,7 +217,7 @@ impl<'a> Editor<'a> {
     }
 
     /// Returns the stored form of a new owner. Nobody gets the rights of another by giving them a view.
-    fn new_owner(&self, role: &str) -> Result<Option<String>> {
+    pub(crate) fn new_owner(&self, role: &str) -> Result<Option<String>> {
         let principal = principal_of(role);
         if !self.roles.may_act_as(&principal) {
             return Err(denied(format!("must be member of role \"{role}\"")));

@@ -57,6 +57,9 @@ struct FileArguments {
     /// its extension.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
+    /// Give the deployment to a user or a team, such as Group:shop, whose members can then apply it.
+    #[arg(long, value_name = "ROLE")]
+    owner: Option<String>,
     /// Drop the objects and columns that have left the file.
     #[arg(long)]
     prune: bool,
@@ -110,12 +113,18 @@ pub(super) fn export(arguments: ExportArguments) -> Result<(), Failure> {
 impl FileArguments {
     fn request(&self) -> Result<Value, Failure> {
         let stem = self.path.file_stem().unwrap_or_default().to_string_lossy();
-        Ok(json!({
+        let mut request = json!({
             "name": self.name.as_deref().unwrap_or(&stem),
             "script": super::read_statements(&self.path)?,
             "variables": Value::from_iter(self.define.iter().cloned()),
             "prune": self.prune,
-        }))
+        });
+
+        // Earlier servers refuse a field that they do not know.
+        if let Some(owner) = &self.owner {
+            request["owner"] = owner.as_str().into();
+        }
+        Ok(request)
     }
 
     /// Prints the changes, and returns their number.
