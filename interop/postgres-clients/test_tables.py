@@ -268,11 +268,22 @@ class OwnRules(TableCase):
         self.fails("2BP01", "RAW", ours().query, "DROP TABLE a")
         ours().query("DROP STREAM raw")
 
-    def test_a_foreign_record_is_an_error(self) -> None:
-        ours().produce("a", ['{"id":1}|{"id":1,"n":5}'], "--raw", "-K", "|")
+    def test_a_foreign_record_is_refused(self) -> None:
+        for topic in ["a", "_confluent-ksql-default_query_journal.public"]:
+            with self.assertRaisesRegex(AssertionError, "belongs to a table"):
+                ours().produce(topic, ['{"id":1}|{"id":1,"n":5}'], "--raw", "-K", "|")
         ours().query("INSERT INTO a VALUES (2, 2)")
-        self.fails("55000", "no transaction of its table", ours().query, "TABLE a")
-        self.assertEqual(ours().query("SELECT n FROM topics.a"), [(1,), (5,), (2,)])
+        self.assertEqual(ours().query("TABLE a"), [(1, 1), (2, 2)])
+
+        # A mirror would copy a listed setting, and then could not write its copy.
+        listed = ours().command("kafka-configs", "--describe", "--topic", "a", "--all")
+        self.assertNotIn("mainstem.writer", listed)
+
+    def test_a_view_adopts_the_topic_of_an_empty_table(self) -> None:
+        ours().query("CREATE TABLE heir (n int)")
+        ours().query("DROP TABLE heir; CREATE MATERIALIZED VIEW heir AS SELECT n FROM a")
+        self.assertEqual(ours().query("TABLE heir"), [(1,)])
+        ours().query("DROP MATERIALIZED VIEW heir DELETE TOPIC")
 
     def test_deleted_records_are_an_error(self) -> None:
         ours().command("config", "set", "topic", "a", "cleanup.policy=delete")

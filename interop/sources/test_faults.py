@@ -138,9 +138,11 @@ def test_a_lost_topic_is_built_again(pg: Source, verb: str, suffix: str) -> None
     assert_right(pg)
 
 
-@pytest.mark.parametrize("header", ["other=1", "mainstem.table.version=1"])
-def test_a_foreign_record_is_an_error_until_the_refresh(pg: Source, header: str) -> None:
+def test_a_foreign_record_is_an_error_until_the_refresh(pg: Source) -> None:
+    """It has a row's header, or readers would skip it. The topic takes it, as on Apache Kafka."""
     begin(pg)
+    header = "mainstem.table.version=1"
+    pg.platform.command("config", "set", "topic", f"{pg.name}-items", "mainstem.writer=")
     pg.platform.produce(
         f"{pg.name}-items", ['{"id":9,"n":9}'], "--key", '{"id":9}', "--header", header
     )

@@ -26,6 +26,7 @@ mod server_checks;
 mod sources;
 #[cfg(test)]
 mod tests;
+mod upkeep;
 mod versions;
 mod views;
 

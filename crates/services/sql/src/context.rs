@@ -2,5 +2,6 @@
 
 pub(crate) mod blocking;
 pub(crate) mod environment;
+pub(crate) mod erasure;
 pub(crate) mod session_review;
 pub(crate) mod shared_engine;

@@ -17,6 +17,7 @@
 //! | `relations`, `views`, `commands`, `connectors` | What keeps running: tables and sources, materialized views, the command topic, and the connectors of sinks and databases. |
 //! | `adhoc`, `subscriptions`, `statements` | PostgreSQL's dialect: `SELECT`, `SUBSCRIBE`, and all other statements. |
 //! | `deployment` (each one module) | Makes the catalog equal a file. |
+//! | `upkeep` | Checks and mends tables in the background, and keeps the deadline for deletions. |
 //! | `ksql` | Runs ksqlDB's dialect. Earlier layers reach it only through `KsqlBridge` and `ServiceMember`. |
 //! | `server`, `ports` | Builds the parts, and hands them the requests of REST and of PostgreSQL's protocol. |
 //!
@@ -54,6 +55,7 @@ mod runtime;
 pub mod server;
 mod statements;
 mod subscriptions;
+mod upkeep;
 mod views;
 
 pub use ksql::tester;

@@ -37,5 +37,7 @@ mod sink_topics;
 mod source_flush;
 pub(crate) mod subscription;
 mod table_commit;
+mod table_refresh;
 mod view_status;
+mod webhook_deletion;
 mod writes;

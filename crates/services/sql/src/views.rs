@@ -16,7 +16,7 @@ pub(crate) mod creation;
 mod delivery;
 mod delivery_status;
 pub(crate) mod derived_topics;
-mod event_time;
+pub(crate) mod event_time;
 mod failing_row;
 pub(crate) mod family;
 pub(crate) mod family_choice;

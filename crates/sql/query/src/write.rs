@@ -128,6 +128,11 @@ impl Write {
         &self.plan.tables
     }
 
+    /// Whether it is a `DELETE`.
+    pub fn is_delete(&self) -> bool {
+        matches!(self.plan.action, Action::Delete)
+    }
+
     /// Returns the types of its parameters.
     pub fn parameters(&self) -> &[Type] {
         self.plan.source.parameters()

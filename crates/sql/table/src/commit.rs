@@ -1,9 +1,9 @@
 //! Pure: decides whether a transaction may commit, and what it adds to the journal.
 use crate::{
-    Difference, Draft, Error, Moment, Result, RowRecord, TableId, TableState, TopicIdentity,
-    Versions,
+    Difference, Draft, DroppedTable, Error, Moment, Result, RowRecord, TableId, TableState,
+    TopicIdentity, Versions,
     draft::Totals,
-    journal::{description_key, to_json},
+    journal::{description_key, dropped_key, to_json},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +22,41 @@ pub struct Commit {
     pub read: BTreeMap<TableId, TableState>,
     /// The tables that the journal forgets.
     pub dropped: BTreeSet<TableId>,
+    /// The tables with records from a [`Survey`](crate::Survey). They have no other changes.
+    pub rewritten: BTreeMap<TableId, Rewrite>,
+    /// The dropped tables whose topics are deleted now.
+    pub deleted: BTreeMap<TableId, DroppedTable>,
+    /// The dropped tables that come back, unless another writer has been faster.
+    pub returned: BTreeMap<TableId, TableState>,
+}
+
+/// Rows and tombstones that are written again.
+#[derive(Debug)]
+pub struct Rewrite {
+    /// The state that they were computed from.
+    pub base: TableState,
+    /// No two have the same key.
+    pub records: Vec<RowRecord>,
+    pub(crate) totals: Totals,
+    /// All rows before this offset count from now on, whoever has written them.
+    pub(crate) accepted_end: Option<i64>,
+}
+
+impl Rewrite {
+    /// Returns one that leaves the number of rows as it is.
+    pub fn new(base: TableState, records: Vec<RowRecord>) -> Self {
+        Self {
+            totals: Totals::of(&base),
+            base,
+            records,
+            accepted_end: None,
+        }
+    }
+
+    /// Returns how many rows the table has afterwards.
+    pub fn rows(&self) -> u64 {
+        self.totals.rows
+    }
 }
 
 /// The records that a commit adds to the journal.
@@ -58,7 +93,14 @@ impl Commit {
             base: &difference.base,
             totals: &difference.totals,
         });
-        written.chain(replaced).collect()
+        let rewritten = self.rewritten.iter().map(|(id, rewrite)| TableWrite {
+            id,
+            count: rewrite.records.len() as u64,
+            records: Box::new(rewrite.records.iter().cloned().map(Ok)),
+            base: &rewrite.base,
+            totals: &rewrite.totals,
+        });
+        written.chain(replaced).chain(rewritten).collect()
     }
 
     /// Fails with [`Error::Conflict`] if a table has changed since it was read.
@@ -76,6 +118,14 @@ impl Commit {
                 },
             );
         }
+        for (id, state) in &self.returned {
+            // Its descriptions went with it, so all are written again.
+            let undescribed = TableState {
+                version: 0,
+                ..state.clone()
+            };
+            moment.tables.entry(id.clone()).or_insert(undescribed);
+        }
 
         let writes = self.writes();
         let bases = writes.iter().map(|it| (it.id, it.base));
@@ -86,6 +136,15 @@ impl Commit {
             }
         }
 
+        for (id, rewrite) in &self.rewritten {
+            if let Some(end) = rewrite.accepted_end {
+                // No reader can have counted more records than offsets. One that has counted fewer
+                // takes that for compaction, and checks the number of its rows.
+                let partition = &mut state_of(&mut moment, id)?.partitions[0];
+                partition.end = partition.end.max(end);
+                partition.records = partition.end.unsigned_abs();
+            }
+        }
         for write in writes {
             let state = state_of(&mut moment, write.id)?;
             state.partitions[0].records += write.count;
@@ -113,6 +172,9 @@ impl Commit {
         for id in &self.dropped {
             let versions = moment.tables.remove(id).map_or(0, |it| it.version);
             records.extend((1..=versions).map(|number| (description_key(id, number), None)));
+        }
+        for (id, table) in &self.deleted {
+            records.push((dropped_key(id), Some(to_json(table))));
         }
         Ok(records)
     }

@@ -181,7 +181,7 @@ impl Description {
     }
 }
 
-/// All descriptions that a table has had, the first of which has the number 1. Rows are never
+/// All descriptions that a table has had, the first of which has the number 1. Rows are not
 /// rewritten for a new version, so each of them can still be needed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
@@ -190,6 +190,16 @@ pub struct Versions {
 }
 
 impl Versions {
+    /// Returns the number of the last version with a column that is dropped now, or else 0.
+    pub fn last_with_dropped_column(&self) -> u32 {
+        let is_dropped = |column: &TableColumn| self.current.column(column.id).is_none();
+        let found = self
+            .earlier
+            .iter()
+            .rposition(|it| it.columns.iter().any(is_dropped));
+        found.map_or(0, |index| index as u32 + 1)
+    }
+
     /// Returns those of a new table.
     pub fn new(first: Description) -> Self {
         Self {

@@ -26,6 +26,12 @@ pub enum Error {
     /// The table has got other columns since the reader has looked it up.
     #[error("the table has just been altered")]
     NewerVersion,
+    /// The rows of an earlier time are wanted, which had another description.
+    #[error("the table was created or altered after that time")]
+    AlteredSince,
+    /// The rows of an earlier time are wanted, which the topics no longer have.
+    #[error("compaction has removed the table's history of that time")]
+    CompactedHistory,
     /// The journal no longer lists the table.
     #[error("the table has been dropped")]
     Dropped,
@@ -116,8 +122,14 @@ impl From<Error> for sql_values::Error {
             ),
             Error::Loss(_) | Error::DamagedTable(_) => (
                 "55000",
-                "Drop the table and create it again, or run REFRESH TABLE if a source writes it. \
-                 Until then, the schema topics shows the records that are left.",
+                "REFRESH TABLE copies a source's table again, and accepts the remaining rows of \
+                 any other. If that fails too, drop the table and create it again. The schema \
+                 topics shows the records that are left.",
+            ),
+            Error::AlteredSince | Error::CompactedHistory => (
+                "55000",
+                "Choose a later time, or take the rows from a copy that \
+                 `mainstem backup restore-topic --as` makes.",
             ),
             Error::Stopped(_) | Error::UnknownRow | Error::UnreadableCondition => {
                 ("55000", "The other tables of its source go on.")

@@ -21,6 +21,8 @@ use serde::{Deserialize, Serialize};
 
 /// Half the time for which tombstones stay.
 const MAX_BOOKMARK_AGE_MS: i64 = 84 * 3_600_000;
+/// No deadline for deletions lets a tombstone expire so soon.
+const RECENT_MS: i64 = 5000;
 /// One call reads at most so far, so that its caller can report progress.
 const MAX_READ_OFFSETS: i64 = 50_000;
 
@@ -56,6 +58,8 @@ pub struct Feed {
     log: Log,
     leader_epoch: i32,
     position: i64,
+    /// When it has last read all that it was asked to.
+    caught_up_ms: Option<i64>,
     changes: Changes,
 }
 
@@ -90,6 +94,7 @@ impl Feed {
             leader_epoch: leader_epoch(&log).await?,
             log,
             position: 0,
+            caught_up_ms: None,
             changes: Changes {
                 selection,
                 delivered: None,
@@ -113,14 +118,13 @@ impl Feed {
         now_ms: i64,
     ) -> Result<bool> {
         let end = self.end().await?;
-        // The marker of the last transaction follows its records.
-        let may_lack_tombstones =
-            end > bookmark.offset + 1 && now_ms - bookmark.time_ms > MAX_BOOKMARK_AGE_MS;
+        let age_ms = now_ms - bookmark.time_ms;
         if bookmark.log != self.log.topic.id
             || is_restored(bookmark.leader_epoch, self.leader_epoch)
-            || may_lack_tombstones
             || !(self.start().await?..=end).contains(&bookmark.offset)
             || self.has_other_record(bookmark.last_record).await?
+            || (end > bookmark.offset + 1 && age_ms > MAX_BOOKMARK_AGE_MS)
+            || Box::pin(self.may_lack_tombstones(bookmark.offset..end, age_ms)).await?
         {
             return Ok(false);
         }
@@ -132,6 +136,21 @@ impl Feed {
         self.changes.delivered = Some(bookmark.offset);
         self.changes.last_record = bookmark.last_record;
         Ok(true)
+    }
+
+    /// Whether tombstones can have expired among some offsets that have been unread for so long.
+    async fn may_lack_tombstones(&self, unread: std::ops::Range<i64>, age_ms: i64) -> Result<bool> {
+        // The marker of the last transaction follows its records.
+        if unread.end <= unread.start + 1 || age_ms < RECENT_MS {
+            return Ok(false);
+        }
+
+        // A deadline for deletions shortens the life of tombstones.
+        let retention_ms = self.log.time_setting("delete.retention.ms").await?;
+        if retention_ms.is_some_and(|it| age_ms < it / 2) {
+            return Ok(false);
+        }
+        crate::gaps::has_removed_records(&self.log.cluster, &self.log.partition(), unread).await
     }
 
     /// From the next read on, it reveals no row that was gone before this time.
@@ -170,11 +189,20 @@ impl Feed {
     /// Reads a part of the way to the end of a table's moment, or to an end of a view's log.
     /// Returns whether there is more to read. After an error, the feed must be dropped.
     pub async fn read(&mut self, format: &RowFormat, end: i64) -> Result<bool> {
+        let now_ms = host::clock::now_ms();
+        let until = end.min(self.position + MAX_READ_OFFSETS);
+
+        // A sink keeps its feed while it is paused. The next one finds the same, and starts a copy.
+        if let Some(time_ms) = self.caught_up_ms
+            && Box::pin(self.may_lack_tombstones(self.position..until, now_ms - time_ms)).await?
+        {
+            return Err(self.log.shortened());
+        }
+
         let changes = &mut self.changes;
         changes.epochs.aim_at(end);
 
         let mut first_unread = None;
-        let until = end.min(self.position + MAX_READ_OFFSETS);
         let apply = |records: &[ConsumedRecord]| {
             for record in records {
                 if format.is_view() && changes.epochs.ends_before(record.offset) {
@@ -189,7 +217,12 @@ impl Feed {
 
         self.position = first_unread.unwrap_or(self.position);
         self.changes.epochs.arrive_at(self.position);
-        Ok(first_unread.is_none() && self.position < end)
+
+        let has_more = first_unread.is_none() && self.position < end;
+        if !has_more {
+            self.caught_up_ms = Some(now_ms);
+        }
+        Ok(has_more)
     }
 
     /// Whether it has read up to a moment with these columns. Fails while a view's query does.
@@ -308,7 +341,9 @@ impl Changes {
             return Ok(());
         }
 
-        let entry = format.entry(record)?;
+        let Some(entry) = format.entry(record) else {
+            return Ok(());
+        };
         let earlier = self.remember(&entry)?;
         if Some(record.offset) < self.delivered {
             return Ok(());

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `moment` | the latest [`Moment`]; it follows the descriptions that it needs |
 //! | `description/TABLE/VERSION` | a [`Description`](crate::Description), until its table is dropped |
+//! | `dropped/TABLE` | a [`DroppedTable`] |
 //! | `position`, `origin/NAME` | what the writer of a [`source`](crate::source) needs to resume |
 //!
 //! Readers skip other keys and unknown fields. A change that they must not overlook raises
@@ -144,6 +145,30 @@ pub struct PartitionState {
     pub records: u64,
     /// How many keys have a row. A reader that has more has missed a tombstone.
     pub rows: u64,
+}
+
+impl PartitionState {
+    /// Returns where the topic ends if only the marker of its transaction follows the last record.
+    pub(crate) fn end_of_marker(self) -> i64 {
+        self.end + i64::from(self.end > 0)
+    }
+}
+
+/// What brings a dropped table back. It is written only after the topic's deletion, so it proves
+/// that somebody has undone that if the topic exists.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DroppedTable {
+    /// Its last state.
+    pub state: TableState,
+    /// The time of the command, which tells one drop of a table from the next.
+    pub dropped_at_ms: i64,
+    /// The topic's last one. Undo raises it, unlike a broker that has not heard of the deletion.
+    pub leader_epoch: i32,
+}
+
+pub(crate) fn dropped_key(table: &TableId) -> String {
+    format!("dropped/{table}")
 }
 
 pub(crate) fn description_key(table: &TableId, version: u32) -> String {

@@ -59,8 +59,7 @@ impl Snapshot {
         let mut counted = from.records;
         let mut bytes = 0;
         let collect = |records: &[ConsumedRecord]| {
-            for record in records {
-                let row = RowRecord::read(record)?;
+            for row in records.iter().filter_map(RowRecord::read) {
                 bytes += row.size() + CHANGE_OVERHEAD_BYTES;
                 if bytes <= MAX_BYTES {
                     changes.insert(codec.copy_key(&row.key)?, row);

@@ -18,7 +18,9 @@
 //! - What a reader shows is the state of all its tables at one moment, also after compaction.
 //! - Commits of one journal are serializable: all writers share one transactional id.
 //! - Equal keys have equal bytes, so any consumer can keep a correct copy.
-//! - A topic that was replaced, shortened or written by somebody else is a [`Loss`].
+//! - A topic that was replaced or shortened is a [`Loss`].
+//! - Records of other producers change no row. Mainstem's brokers refuse them ([`reservation`]).
+//!   Elsewhere readers skip them, and a [`Survey`] finds the rows to save from compaction.
 //!
 //! Not here: SQL, rights, and the protocols of databases.
 #![forbid(unsafe_code)]
@@ -34,7 +36,9 @@ mod error;
 pub mod events;
 pub mod feed;
 mod follower;
+pub mod gaps;
 mod holds;
+mod inspector;
 pub mod journal;
 mod later;
 mod log;
@@ -42,21 +46,24 @@ pub mod log_id;
 pub mod manifest;
 mod reader;
 mod replace;
+pub mod reservation;
 pub mod results;
 mod rows;
 mod snapshot;
 pub mod source;
 mod spool;
+mod survey;
 mod writer;
 
-pub use commit::Commit;
+pub use commit::{Commit, Rewrite};
 pub use copy::CopySpace;
 pub use description::{Description, TableColumn, Versions};
 pub use directory::Directory;
 pub use draft::{Changes, Draft, DraftWriter, Undo};
 pub use error::{Error, Loss, Result};
 pub use follower::{Follower, Step};
-pub use journal::{Moment, TableId, TableState, TopicIdentity};
+pub use inspector::Inspector;
+pub use journal::{DroppedTable, Moment, TableId, TableState, TopicIdentity};
 pub use reader::{Reader, ReaderHost};
 pub use replace::{Difference, Part, Replacement, RowCounts, Workspace};
 pub use rows::{
@@ -66,6 +73,7 @@ pub use rows::{
 pub use snapshot::Snapshot;
 pub use spool::Spool;
 pub use sql_values::Collation;
+pub use survey::Survey;
 pub use writer::Writer;
 
 #[cfg(test)]

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use client::{
     Admin, Cluster, Consumer, ErrorCode, OnUnknownTopic, TopicPartition,
     admin::{
+        DescribeConfigsOptions,
         IsolationLevel::{self, ReadCommitted, ReadUncommitted},
-        OffsetSpec,
+        OffsetSpec, Resource,
     },
     consumer::{Config, ConsumedRecord, End, OnOutOfRange, Start},
 };
@@ -129,6 +130,32 @@ impl Log {
         Ok(())
     }
 
+    /// Returns a setting of the topic, unless it has none or the brokers hide it.
+    pub(crate) async fn setting(&self, name: &str) -> Result<Option<String>> {
+        let resource = [Resource::Topic(self.topic.name.clone())];
+        let options = DescribeConfigsOptions {
+            names: Some(vec![name.to_owned()]),
+            ..DescribeConfigsOptions::default()
+        };
+        let described = Admin::new(&self.cluster)
+            .describe_configs(&resource, &options)
+            .await;
+
+        match described.only() {
+            Ok(entries) => Ok(entries
+                .into_iter()
+                .find(|it| it.name == name)
+                .and_then(|it| it.value)),
+            Err(error) if is_refusal(&error) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Does the same for a setting in milliseconds.
+    pub(crate) async fn time_setting(&self, name: &str) -> Result<Option<i64>> {
+        Ok(self.setting(name).await?.and_then(|it| it.parse().ok()))
+    }
+
     pub(crate) fn shortened(&self) -> Error {
         Loss::Shortened(self.topic.name.clone()).into()
     }
@@ -149,9 +176,21 @@ impl Log {
         Ok(consumer)
     }
 
-    fn partition(&self) -> TopicPartition {
+    pub(crate) fn partition(&self) -> TopicPartition {
         TopicPartition::new(self.topic.name.as_str(), self.partition)
     }
+}
+
+/// Whether the brokers do not know a setting, or do not let this client see or change it.
+pub(crate) fn is_refusal(error: &client::Error) -> bool {
+    const CODES: [ErrorCode; 4] = [
+        ErrorCode::INVALID_CONFIG,
+        ErrorCode::INVALID_REQUEST,
+        ErrorCode::POLICY_VIOLATION,
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+    ];
+    matches!(error, client::Error::UnsupportedApi { .. })
+        || error.code().is_some_and(|code| CODES.contains(&code))
 }
 
 /// The last moment before a position in a journal.

@@ -229,15 +229,19 @@ impl Reader {
                 return Ok(());
             };
             let mut upserts = Upserts::new();
+            let mut offsets = Vec::with_capacity(records.len());
             for record in records {
-                let row = RowRecord::read(record)?;
+                let Some(row) = RowRecord::read(record) else {
+                    continue;
+                };
+                offsets.push(record.offset);
                 upserts.insert(codec.copy_key(&row.key)?, row.packed()?);
             }
 
-            let counted = copy.rows.checkpoint() + records.len() as u64;
+            let counted = copy.rows.checkpoint() + offsets.len() as u64;
             copy.rows.apply(upserts, RecordMark::of(last), counted)?;
-            for record in records {
-                follower.count_record(id, record.offset);
+            for offset in offsets {
+                follower.count_record(id, offset);
             }
             Ok(())
         };

@@ -45,21 +45,27 @@ pub struct RowRecord {
 }
 
 impl RowRecord {
-    /// Fails for a record that no writer of a table has produced.
-    pub(crate) fn read(record: &ConsumedRecord) -> Result<Self> {
-        let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
-        let version = header.and_then(|it| header_version(it.value.as_deref()?));
-        let (Some(version), Some(key)) = (version, record.key.clone()) else {
-            return Err(Loss::ForeignRecords(record.at.topic.to_string()).into());
-        };
-        Ok(Self {
-            version,
-            key,
+    /// Returns `None` for a stray record, which no writer of a table has produced.
+    pub(crate) fn read(record: &ConsumedRecord) -> Option<Self> {
+        let header = record.headers.iter().find(|it| it.key == VERSION_HEADER)?;
+        Some(Self {
+            version: header_version(header.value.as_deref()?)?,
+            key: record.key.clone()?,
             value: record.value.clone(),
         })
     }
 
-    pub(crate) fn size(&self) -> usize {
+    /// Reads a record of Streams. Returns `None` for a stray one.
+    pub fn of_input(record: &streams::InputRecord) -> Option<Self> {
+        Some(Self {
+            version: header_version(record.headers.last(VERSION_HEADER)?)?,
+            key: record.key.clone()?,
+            value: record.value.clone(),
+        })
+    }
+
+    /// Returns the size of its key and its value.
+    pub fn size(&self) -> usize {
         self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
     }
 }

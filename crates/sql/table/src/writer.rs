@@ -4,7 +4,7 @@
 //! its producer and then read the journal knows the last moment. If another one writes after that,
 //! it has fenced this one, whose commit then fails.
 use crate::{
-    Commit, Error, Moment, Result, RowRecord, TopicIdentity, VERSION_HEADER,
+    Commit, Error, Moment, Result, RowRecord, TableId, TableState, TopicIdentity, VERSION_HEADER,
     commit::JournalEntries,
     journal::{MOMENT_KEY, to_json},
     log::{JournalTail, Log},
@@ -47,7 +47,8 @@ pub struct Writer {
 }
 
 enum Attempt {
-    Committed,
+    /// It has replaced this moment.
+    Committed(Moment),
     /// Nothing was committed, and the next attempt needs a new producer.
     Aborted,
     /// Like `Aborted`, but the error can have another cause than a competing writer.
@@ -69,13 +70,27 @@ impl Writer {
     /// After an error other than [`Error::InDoubt`], nothing was committed. If the call is dropped,
     /// the commit may still happen.
     pub async fn commit(&mut self, commit: &Commit) -> Result<()> {
+        self.replace_moment(commit).await.map(drop)
+    }
+
+    /// Takes a table out of the journal, and returns its last state if it was there.
+    pub async fn drop_table(&mut self, table: &TableId) -> Result<Option<TableState>> {
+        let commit = Commit {
+            dropped: [table.clone()].into(),
+            ..Commit::default()
+        };
+        Ok(self.replace_moment(&commit).await?.tables.remove(table))
+    }
+
+    /// Commits, and returns the moment before.
+    async fn replace_moment(&mut self, commit: &Commit) -> Result<Moment> {
         let began = Instant::now();
         let mut backoff = FIRST_BACKOFF;
         let limit = bulk_timeout(commit).unwrap_or(TIMEOUT);
         let mut last_error = Error::Conflict;
         while began.elapsed() < limit {
             last_error = match Box::pin(self.attempt(commit)).await {
-                Ok(Attempt::Committed) => return Ok(()),
+                Ok(Attempt::Committed(earlier)) => return Ok(earlier),
                 Ok(Attempt::Aborted) => Error::Conflict,
                 Ok(Attempt::MaybeFenced(error)) => error.into(),
                 Err(Error::Cluster(error)) if is_fenced(&error) => Error::Conflict,
@@ -129,10 +144,10 @@ impl Writer {
         }
 
         self.tail.position = offset + 1;
-        self.tail.moment = entries.moment;
+        let earlier = std::mem::replace(&mut self.tail.moment, entries.moment);
         self.tail.moment_offset = offset;
         self.until_visible(commit).await;
-        Ok(Attempt::Committed)
+        Ok(Attempt::Committed(earlier))
     }
 
     /// Fences all other writers, and reads what they have committed.
@@ -247,6 +262,7 @@ impl Writer {
             .written
             .keys()
             .chain(commit.replaced.keys())
+            .chain(commit.rewritten.keys())
             .filter_map(|id| self.tail.moment.tables.get(id))
         {
             ends.push((

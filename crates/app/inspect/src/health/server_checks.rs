@@ -7,7 +7,7 @@ use super::{
     queries, registry,
     results::Observation,
     server::{error_of, json_of, message_of},
-    server_groups, sources, views,
+    server_groups, sources, upkeep, views,
 };
 use crate::doctor::{ClusterState, Severity};
 use connect_api::status::ConnectorStatus;
@@ -175,6 +175,9 @@ async fn check_sql(server: &Server) -> Result<Observation, CheckError> {
         let listing = json_of(&response)?;
         for view in listing["views"].as_array().into_iter().flatten() {
             observation.problems.extend(views::problems(view));
+        }
+        for entry in listing["upkeep"].as_array().into_iter().flatten() {
+            observation.problems.push(upkeep::problem(entry));
         }
         for source in listing["sources"].as_array().into_iter().flatten() {
             observation

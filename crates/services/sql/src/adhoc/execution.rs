@@ -299,11 +299,14 @@ impl Execution {
     }
 
     fn bare_topic(&self, name: &str) -> Result<Option<Arc<SourceTable>>> {
-        self.wait(pin!(self.adhoc.adhoc_tables.topic_table(
-            &self.access,
-            name,
-            TopicName::Bare
-        )))
+        let look_up = self
+            .adhoc
+            .adhoc_tables
+            .topic_table(&self.access, name, TopicName::Bare);
+        match self.wait(pin!(look_up))? {
+            Some(found) if self.is_of_dropped_table(&found.source.topic)? => Ok(None),
+            found => Ok(found),
+        }
     }
 
     fn prefers_topic(&self, name: &str) -> bool {

@@ -29,6 +29,8 @@ pub(crate) struct Objects {
     pub functions: BTreeMap<String, Arc<StoredFunction>>,
     /// The last view of each topic that has none now, and when it was dropped, in milliseconds.
     pub dropped: BTreeMap<String, (Arc<Relation>, i64)>,
+    /// The same for the latest dropped tables, by the ids of their topics.
+    pub dropped_tables: BTreeMap<String, (Arc<Relation>, i64)>,
 }
 
 /// Who owns an object, and who else may read the view, or create objects in the schema.

@@ -192,6 +192,12 @@ impl Relation {
         Some(source)
     }
 
+    /// Returns its source if that is a webhook with a primary key, whose rows `DELETE` can remove.
+    pub(crate) fn keyed_webhook(&self) -> Option<&DeclaredSource> {
+        self.source()
+            .filter(|it| it.webhook().is_some() && it.rows.is_keyed())
+    }
+
     /// Gives a stored table the latest of these columns.
     pub(crate) fn set_stored(&mut self, table: StoredTable) {
         assert!(self.is_stored_table(), "a relation keeps its kind");

@@ -4,7 +4,7 @@ use postgres_wire::codes;
 use query::{Error, Result};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use table::{RowCodec, Snapshot, TableId, TopicIdentity, Versions};
+use table::{Commit, Rewrite, RowCodec, Snapshot, TableId, TopicIdentity, Versions};
 
 /// A table whose rows statements write, or a database source.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -27,6 +27,15 @@ impl StoredTable {
         ))
     }
 
+    /// Returns the commit that writes some of its rows again.
+    pub(crate) fn commit_of(&self, rewrite: Rewrite) -> Commit {
+        Commit {
+            described: [(self.id.clone(), self.versions.clone())].into(),
+            rewritten: [(self.id.clone(), rewrite)].into(),
+            ..Commit::default()
+        }
+    }
+
     /// Returns its columns with the hidden ones, which the query of its view lacks.
     pub(crate) fn columns(&self) -> Vec<query::Column> {
         let columns = self.versions.current().columns.iter();
@@ -41,7 +50,34 @@ pub(crate) struct TableTopics {
     pub journal: TopicIdentity,
 }
 
+impl Relation {
+    /// Returns its table if that is committed, and statements write it.
+    pub(crate) fn written_table(&self) -> Option<(&StoredTable, &TableTopics)> {
+        let table = self.stored().filter(|it| it.captured.is_none())?;
+        Some((table, table.topics.as_ref()?))
+    }
+}
+
 impl Objects {
+    /// Remembers a relation that was just dropped, if it is a table. Undo can bring its topic back.
+    pub(crate) fn note_dropped_table(&mut self, relation: &Arc<Relation>, time_ms: i64) {
+        /// Each command copies the catalog.
+        const MAX_TABLES: usize = 1000;
+
+        let Some(topics) = relation.table_topics() else {
+            return;
+        };
+        let dropped = &mut self.dropped_tables;
+        dropped.insert(topics.rows.id.clone(), (Arc::clone(relation), time_ms));
+
+        if dropped.len() > MAX_TABLES
+            && let Some((oldest, _)) = dropped.iter().min_by_key(|(_, (_, time_ms))| *time_ms)
+        {
+            let oldest = oldest.clone();
+            dropped.remove(&oldest);
+        }
+    }
+
     pub(crate) fn stored_tables(&self) -> impl Iterator<Item = (&Relation, &StoredTable)> {
         self.relations
             .values()

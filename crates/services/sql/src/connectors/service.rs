@@ -170,7 +170,7 @@ impl ManagedConnectors {
             });
         }
 
-        match self.stored.create_topic(&name).await? {
+        match self.stored.create_topic(&name, None).await? {
             Some(created) => Ok(created),
             None => self.stored.identity(&name).await,
         }

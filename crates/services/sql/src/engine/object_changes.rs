@@ -322,6 +322,21 @@ impl Engine {
         for topic in taken.chain(changes.deleted_topic.as_deref()) {
             self.objects.dropped.remove(topic);
         }
+
+        for view in old_views
+            .iter()
+            .filter(|it| changes.views[&it.id].is_none())
+        {
+            self.objects.note_dropped_table(view, changes.time_ms);
+        }
+        for topics in changes
+            .views
+            .values()
+            .flatten()
+            .filter_map(Relation::table_topics)
+        {
+            self.objects.dropped_tables.remove(&topics.rows.id);
+        }
         Ok(())
     }
 

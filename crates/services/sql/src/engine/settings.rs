@@ -170,6 +170,8 @@ settings! {
     Session "mainstem.sql.check.edits": Type::Boolean, "true", "Whether a headless server rebuilds an edited query that does not fit its state. With `false`, it warns and keeps the state.";
     File "mainstem.sql.connect.checks.rights": Type::Boolean, "false",
         "Whether Connect has the cluster's users and ACLs, so that CREATE CONNECTOR needs no right on the cluster here.";
+    File "mainstem.sql.erasure.ms": Type::Integer(30_000, 1 << 52), "",
+        "Time within which a deleted row leaves the topics and the state of tables and views. It also deletes the topics of dropped views. If empty, there is no deadline.";
     File "mainstem.sql.expression.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
         "Memory budget of the expressions of one row. It must be equal on all servers.";
     File "mainstem.wasm.fuel": Type::Integer(1000, i64::MAX as u64), "100000000", "Fuel for one call of a function in WebAssembly. An instruction takes about one unit.";

@@ -596,6 +596,7 @@ async fn materialized_views(server: Server) -> RestResult<Json<Value>> {
     let views = &server.components.materialized;
     let mut listing = views.list(&server.access).await?;
     listing["sources"] = source_health::list(&server).await?;
+    listing["upkeep"] = server.components.upkeep.list(&server.access).await?;
     Ok(Json(listing))
 }
 

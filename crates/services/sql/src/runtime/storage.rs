@@ -91,6 +91,17 @@ impl Storage {
         })
     }
 
+    /// Whether a namespace exists. In doubt it does.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        let names = blocking(|| self.state().ok()?.namespaces().ok());
+        names.is_none_or(|it| it.contains(&self.full_name(name)))
+    }
+
+    /// Removes all deleted entries from the folder's files. It blocks until they are written again.
+    pub(crate) fn purge(&self) -> Result<(), streams::BoxError> {
+        self.state()?.backend().purge()
+    }
+
     /// Returns a name that no namespace has or had.
     pub(crate) fn unique_name(&self) -> String {
         let now = SystemTime::now()

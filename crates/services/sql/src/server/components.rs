@@ -32,6 +32,7 @@ use crate::{
     relations::{inference::Inference, sources::service::Sources, tables::journals::StoredTables},
     rights::user_limits::UserLimits,
     runtime::{member::ServiceMember, selects::Selects, services::Services},
+    upkeep::problems::Problems,
     views::{context::ViewContext, service::MaterializedViews},
 };
 use parking_lot::Mutex;
@@ -61,6 +62,7 @@ pub(crate) struct Components {
     pub entrance: Entrance,
     pub info: ServerInfo,
     pub metrics: MetricsPage,
+    pub upkeep: Arc<Problems>,
 }
 
 impl Components {
@@ -338,6 +340,7 @@ impl Components {
             entrance,
             info,
             metrics,
+            upkeep: Arc::default(),
         }
     }
 }

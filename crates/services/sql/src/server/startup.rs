@@ -50,6 +50,7 @@ async fn follow_topic(
         tokio::spawn(Box::pin(
             crate::statements::database_sources::follow_sources(Arc::downgrade(&components.adhoc)),
         ));
+        crate::upkeep::start(&components.adhoc, &components.upkeep);
         let follower = Arc::downgrade(&components.follower);
         tokio::spawn(Box::pin(crate::server::grant_expiry::watch_grantees(
             follower.clone(),

@@ -123,11 +123,11 @@ impl<'a> Router<'a> {
                 if self
                     .engine
                     .find_relation(&target.table, &self.search_path)
-                    .is_some_and(|it| it.is_source()) =>
+                    .is_some_and(|it| it.is_source() && !self.deletes_from_webhook(&target)) =>
             {
                 let message = format!("{} is a source, which no statement writes", target.table);
                 return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
-                    .with_hint("Send the rows to its topic or its webhook."));
+                    .with_hint("Send the rows to its topic or its webhook. DELETE works on a webhook with a primary key."));
             }
             Some(target)
                 if let Some(view) = self.engine.find_relation(&target.table, &self.search_path)
@@ -175,12 +175,18 @@ impl<'a> Router<'a> {
     pub(crate) fn takes_write(&self, target: &WriteTarget) -> bool {
         // The other entrances leave it to ksqlDB's parser to say what its tables have instead.
         self.names_stored_table(&target.table)
+            || self.deletes_from_webhook(target)
             || (!target.may_be_ksql
                 && (self.dialect.is_none()
                     || self
                         .engine
                         .schema_with(&target.table, &self.search_path)
                         .is_none()))
+    }
+
+    fn deletes_from_webhook(&self, target: &WriteTarget) -> bool {
+        let relation = self.engine.find_relation(&target.table, &self.search_path);
+        target.verb == WriteVerb::Delete && relation.is_some_and(|it| it.keyed_webhook().is_some())
     }
 
     /// EXPLAIN has PostgreSQL's dialect if the session has chosen that, or if ksqlDB's has no plan.

@@ -16,7 +16,7 @@ use crate::{
 };
 use query::{
     Error, Result, SqlState,
-    definition::{Change, Name, Statement},
+    definition::{Change, Name, Statement, Subject},
 };
 
 /// The limits of one transaction. Its command must fit into one record anyway.
@@ -46,6 +46,10 @@ impl ViewSession<'_> {
                 rows: inspection::rows(&self.client.scope(self.edits)?, asked)?,
             },
             Statement::Flush(name) => self.flush(name.as_ref())?,
+            Statement::Rewind(name, time) => Response::Done(self.refresh_table(name, Some(time))?),
+            Statement::Refresh(Subject::Table(name)) if self.is_written_table(name)? => {
+                Response::Done(self.refresh_table(name, None)?)
+            }
             Statement::Refresh(subject) => Response::Done(connectors::refresh(
                 &self.client.scope(self.edits)?,
                 subject,

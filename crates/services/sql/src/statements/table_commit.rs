@@ -19,7 +19,7 @@ use crate::{
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use std::collections::BTreeSet;
-use table::{Commit, TableId, TopicIdentity, Writer};
+use table::{Commit, DroppedTable, TableId, TopicIdentity, Writer};
 use web::Operation;
 
 /// After these errors, the command may still be written.
@@ -43,6 +43,8 @@ pub(super) fn commit(
             .stored_tables()
             .filter(|(view, _)| edits.iter().any(|it| it.changes_view(view.id))),
     );
+
+    release_for_views(&scope, &touched)?;
 
     let mut objects = scope.objects().clone();
     let mut created = Vec::new();
@@ -80,6 +82,26 @@ pub(super) fn mixed_transaction() -> Error {
     let message =
         "a transaction that changes the catalog can write only the tables that it has created";
     Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint("Use two transactions.")
+}
+
+/// A new materialized view can adopt the empty topic of a table that its transaction drops.
+fn release_for_views(scope: &Scope<'_>, touched: &[(&Relation, &StoredTable)]) -> Result<()> {
+    let relations = &scope.objects().relations;
+    if relations
+        .values()
+        .all(|it| it.is_plain() || !it.is_inlined())
+    {
+        return Ok(());
+    }
+
+    let Client { adhoc, control, .. } = scope.client;
+    let dropped = touched
+        .iter()
+        .filter(|(it, _)| !relations.contains_key(&it.id));
+    for (_, topics) in dropped.filter_map(|(it, _)| it.written_table()) {
+        control.wait(Box::pin(adhoc.stored.release_if_empty(&topics.rows)))??;
+    }
+    Ok(())
 }
 
 /// Gives each new table its topics. `created` has those tables, also after an error.
@@ -130,7 +152,9 @@ fn topics_for(scope: &Scope<'_>, view: &Relation) -> Result<TableTopics> {
         ])?;
 
         let journal = control.wait(Box::pin(adhoc.stored.provide_journal(&view.schema)))??;
-        let mut found = control.wait(Box::pin(adhoc.stored.create_topic(&topic)))??;
+        let mut found = control.wait(Box::pin(
+            adhoc.stored.create_topic(&topic, Some(&journal.name)),
+        ))??;
         if found.is_none() && scope.client.access.applies_file {
             found = control.wait(Box::pin(adhoc.stored.abandoned_topic(&topic)))??;
         }
@@ -217,22 +241,32 @@ fn follow_catalog(client: &Client, earlier: &StoredTable) {
 
 fn remove(client: &Client, objects: &Objects, table: &TableId, topics: &TableTopics) -> Result<()> {
     // After this, no transaction writes the topic. The topic also goes if the journal is lost.
-    let dropped = [table.clone()].into();
-    let forgotten = write_journal(
-        client,
-        &topics.journal,
-        &Commit {
-            dropped,
-            ..Commit::default()
-        },
-    );
+    let Client { adhoc, control, .. } = client;
+    let mut writer = control.wait(adhoc.stored.writer(&topics.journal))??;
+    let last_state = control.wait(Box::pin(writer.drop_table(table)))?;
+    drop(writer);
 
     // A materialized view of the same transaction can have adopted the topic, if it was empty.
-    if objects.by_topic(&topics.rows.name).is_none() {
-        client
-            .control
-            .wait(Box::pin(client.adhoc.stored.delete_topic(&topics.rows)))??;
-    }
+    let leader_epoch = match objects.by_topic(&topics.rows.name) {
+        Some(_) => None,
+        None => control.wait(Box::pin(adhoc.stored.delete_topic(&topics.rows)))??,
+    };
 
-    forgotten
+    // With this entry, the table comes back if its topic does.
+    if let Some(state) = last_state?
+        && let Some(leader_epoch) = leader_epoch
+        && let Some(&(_, dropped_at_ms)) = objects.dropped_tables.get(&topics.rows.id)
+    {
+        let dropped = DroppedTable {
+            state,
+            dropped_at_ms,
+            leader_epoch,
+        };
+        let commit = Commit {
+            deleted: [(table.clone(), dropped)].into(),
+            ..Commit::default()
+        };
+        write_journal(client, &topics.journal, &commit)?;
+    }
+    Ok(())
 }

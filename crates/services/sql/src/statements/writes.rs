@@ -19,6 +19,7 @@ use super::{
     scope::{Client, Scope},
     session::ViewSession,
     table_commit::{commit_rows, mixed_transaction},
+    webhook_deletion::{self, webhook_of},
 };
 use crate::{
     catalog::{relation::Relation, stored_table::StoredTable},
@@ -87,6 +88,10 @@ fn write_and_commit(client: &Client, request: &WriteRequest<'_, '_>) -> Result<W
     loop {
         *client.control.tables.lock() = TableTransaction::default();
         let planned = PlannedWrite::new(client, &[], request)?;
+        if let Some(source) = webhook_of(&planned.scope, planned.writes[0].table()) {
+            return webhook_deletion::run(&planned.scope, source, &planned.writes[0], request);
+        }
+
         let topics = planned.target(&planned.writes[0]).0.table_topics();
         let journal = &topics
             .expect("only a transaction block has new tables")
@@ -121,6 +126,13 @@ impl<'a> PlannedWrite<'a> {
         writes[0].columns().map(request.check_columns).transpose()?;
 
         let planned = Self { scope, writes };
+        let is_of_webhook = |it: &Write| webhook_of(&planned.scope, it.table()).is_some();
+        if planned.writes.iter().any(is_of_webhook) {
+            check_writes_enabled(&planned.scope)?;
+            webhook_deletion::check(&planned.writes[0], request)?;
+            return Ok(planned);
+        }
+
         planned.check_rights()?;
         planned.check_transaction(edits)?;
         Ok(planned)
@@ -272,6 +284,7 @@ pub(super) fn plan(scope: &Scope<'_>, text: &str, types: &[Type]) -> Result<Vec<
         Some((view, stored)) => view
             .check_not_captured()
             .map(|()| stored.versions.current().rules()),
+        None if let Some(source) = webhook_of(scope, table) => Ok(source.description.rules()),
         None => Err(
             unsupported(&format!("this statement cannot change \"{}\"", table.name)).with_hint(
                 "It needs a table of CREATE TABLE name (columns), without AS and KAFKA_TOPIC. In a \

@@ -271,7 +271,7 @@ impl<'a> Feed<'a> {
         let adhoc = &self.subscriber.adhoc;
         let age_ms = adhoc.environment.now() - earlier.time_ms;
         if count == snapshot.moment.records - earlier.records
-            || !snapshot.rows.may_be_compacted(age_ms)
+            || !snapshot.rows.may_be_compacted(age_ms, &adhoc.environment)
         {
             return Ok(true);
         }
@@ -308,8 +308,8 @@ impl<'a> Feed<'a> {
             subscriber.wait(reader.next().map_err(system_error))?
         {
             subscriber.check()?;
-            count += records.len() as i64;
-            for record in &records {
+            for record in records.iter().filter(|it| !snapshot.rows.is_stray(it)) {
+                count += 1;
                 let change = snapshot.rows.change_for(
                     partition,
                     record,

@@ -10,6 +10,7 @@ use crate::{
         stored_table::{StoredTable, TableTopics},
     },
     cluster::brokers::system_error,
+    context::{environment::Environment, erasure::Deadline},
     relations::sources::{
         copy::row_definition,
         decoder::{BadRecords, SourceDecoder},
@@ -235,15 +236,23 @@ impl Rows {
         }
     }
 
+    /// Whether another producer has written this record to the topic of a table.
+    pub(super) fn is_stray(&self, record: &InputRecord) -> bool {
+        matches!(self, Self::Keyed(_, Keys::Table(_)))
+            && table::RowRecord::of_input(record).is_none()
+    }
+
     /// Whether compaction can be the reason that a topic has fewer records after a moment of this
     /// age than expected. Otherwise the missing offsets are transaction markers.
-    pub(super) fn may_be_compacted(&self, age_ms: i64) -> bool {
+    pub(super) fn may_be_compacted(&self, age_ms: i64, environment: &Environment) -> bool {
         /// Compaction spares the active segment, and looks for work only every few seconds.
         const RECENT_MS: i64 = 5_000;
 
         match self {
             Self::Keyed(_, Keys::Table(_)) => true,
-            Self::Keyed(_, Keys::View) => age_ms >= COMPACTION_LAG_MS / 2,
+            Self::Keyed(_, Keys::View) => {
+                age_ms >= environment.within_deadline(COMPACTION_LAG_MS, Deadline::interval_ms) / 2
+            }
             Self::Keyed(_, Keys::Source(_)) => age_ms >= RECENT_MS,
             Self::Appended(_) => false,
         }

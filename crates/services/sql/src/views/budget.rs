@@ -4,7 +4,7 @@
 //! A dropped view counts for as long as it keeps its state. That may be the only copy of a
 //! history, so only its owner deletes it earlier.
 use super::{
-    context::{BytesByWorker, SUSPENSION_MS, ViewContext, ViewSize},
+    context::{BytesByWorker, ViewContext, ViewSize},
     event_time::{earlier_late_topics, late_topic},
     family::trunks_and_views,
     progress::Progress,
@@ -144,7 +144,7 @@ impl ViewAllowance {
         let now_ms = context.environment.now();
         let has_state = |view: &WantedView| {
             view.dropped_at_ms
-                .is_none_or(|it| now_ms - it < SUSPENSION_MS)
+                .is_none_or(|it| now_ms - it < context.suspension_ms())
         };
         views.retain(|it| has_state(it) && owner_of(it) == self.owner);
 

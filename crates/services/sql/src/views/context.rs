@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     catalog::definition::{Definition, RecordSource, ViewRole, WantedView},
-    context::{environment::Environment, shared_engine::SharedEngine},
+    context::{environment::Environment, erasure::Deadline, shared_engine::SharedEngine},
     engine::Engine,
     runtime::{
         applications::ApplicationHost, member::ServiceMember, outage::RegistryWait,
@@ -24,8 +24,7 @@ use std::{
 };
 use streams::BoxError;
 
-/// For how long a dropped view keeps its state.
-pub(super) const SUSPENSION_MS: i64 = 24 * 3_600_000;
+const SUSPENSION_MS: i64 = 24 * 3_600_000;
 
 /// The limit of a view's topics. A joined or aggregated row is larger than its records.
 pub(super) const MAX_RECORD_BYTES: i64 = 8 << 20;
@@ -93,6 +92,17 @@ impl ViewContext {
         self.applications().cluster()
     }
 
+    /// Returns for how long a dropped view keeps its state.
+    pub(super) fn suspension_ms(&self) -> i64 {
+        self.environment
+            .within_deadline(SUSPENSION_MS, Deadline::retention_ms)
+    }
+
+    /// A dropped view resumes only well before any server deletes its state.
+    pub(super) fn resumption_ms(&self) -> i64 {
+        self.suspension_ms() / 24 * 23
+    }
+
     pub(super) fn admin(&self) -> Admin {
         Admin::new(self.cluster())
     }
@@ -155,7 +165,7 @@ pub(crate) fn kept_namespaces(view: &WantedView) -> Vec<String> {
     names
 }
 
-fn copy_namespace(id: &str) -> String {
+pub(super) fn copy_namespace(id: &str) -> String {
     format!("materialized/{id}/copy")
 }
 

@@ -180,16 +180,17 @@ impl ResultCopy {
         }
 
         let open = || Box::pin(Replica::open(&self.namespace, &self.log));
-        let mut replica = match slot.take() {
-            Some(replica) => replica,
-            None => open().await?,
+        let replica = match slot.take() {
+            Some(replica) => slot.insert(replica),
+            None => slot.insert(open().await?),
         };
-        if !replica.can_continue(end) {
+        if !replica.can_continue(&self.log, end).await? {
+            *slot = None;
             self.namespace.replace().map_err(system_error)?;
-            replica = open().await?;
+            *slot = Some(open().await?);
         }
 
-        let mut replica = MutexGuard::map(slot, |slot| slot.insert(replica));
+        let mut replica = MutexGuard::map(slot, |slot| slot.as_mut().expect("it was just opened"));
         replica.read(&self.log, end, &self.watchers).await?;
         Ok(replica)
     }

@@ -6,7 +6,7 @@ mod new_branch;
 pub(crate) mod revision;
 
 use super::{
-    context::{MAX_RECORD_BYTES, SUSPENSION_MS},
+    context::MAX_RECORD_BYTES,
     copy::TOMBSTONE_RETENTION_MS,
     family_choice::{FamilyRequest, Relatives},
     fencing::delete_topics,
@@ -36,9 +36,6 @@ use incremental::ViewPlan;
 use query::{Error, Result, SqlState};
 use sql_topology::view::{PublicCodec, PublicLayout};
 use std::{collections::BTreeSet, sync::Arc};
-
-/// A dropped view resumes only well before any server deletes its state.
-const RESUMPTION_MS: i64 = SUSPENSION_MS - 3_600_000;
 
 /// A reader of the result log that is less far behind sees every record of an epoch.
 pub(crate) const COMPACTION_LAG_MS: i64 = 600_000;
@@ -235,7 +232,7 @@ impl MaterializedViews {
     fn has_state(&self, new: &NewView) -> bool {
         let now = self.context.environment.now();
         new.dropped_at_ms
-            .is_none_or(|time| now - time < RESUMPTION_MS)
+            .is_none_or(|time| now - time < self.context.resumption_ms())
     }
 
     /// Returns a warning if the view no longer reads a source whose history only it has.
@@ -293,7 +290,7 @@ impl MaterializedViews {
             hint += &format!(
                 " To keep its history, undo the change of the view or of what it reads, and \
                  create it within {} hours of the DROP.",
-                RESUMPTION_MS / 3_600_000
+                self.context.resumption_ms() / 3_600_000
             );
         }
         let message = format!("the dropped view cannot resume, and {loss}");

@@ -64,7 +64,7 @@ fn list_ends(cluster: Cluster) -> ListEnds {
 }
 
 /// Whether an internal topic of a view has late or rejected records.
-pub(super) fn is_kept_topic(name: &str) -> bool {
+pub(crate) fn is_kept_topic(name: &str) -> bool {
     is_rejected_topic(name)
         || name
             .rsplit_once("-late-")

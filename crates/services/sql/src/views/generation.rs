@@ -2,7 +2,7 @@
 use super::{
     awaited_moment::AwaitedMoment,
     connector_feed,
-    context::{SUSPENSION_MS, ViewContext, namespace},
+    context::{ViewContext, namespace},
     delivery::{self, DeliveryBacklog},
     fencing::{delete_kept_topics, delete_topics, retire, take_over},
     handover::until_drained_is,
@@ -255,7 +255,7 @@ impl Generation {
                 .dropped_at_ms
                 .map_or(0, |time| self.context.environment.now() - time);
             sleep(Duration::from_millis(
-                (SUSPENSION_MS - age).max(0).unsigned_abs(),
+                (self.context.suspension_ms() - age).max(0).unsigned_abs(),
             ))
             .await;
             self.delete_state().await;

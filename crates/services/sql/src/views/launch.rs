@@ -12,6 +12,7 @@ use super::{
 use crate::{
     catalog::definition::{Definition, RecordSource, ViewSource, WantedView},
     cluster::brokers::system_error,
+    context::erasure::Deadline,
     engine::streams_settings,
     relations::sources::decoder::SourceDecoder,
     runtime::{applications::DEFAULT_SESSION_TIMEOUT, outage::RegistryWait},
@@ -42,6 +43,9 @@ const UNUSED_SETTINGS: [&str; 3] = [
     "cache.max.bytes.buffering",
     "statestore.cache.max.bytes",
 ];
+
+/// How often workers delete the messages that they have read. It is the default of Streams.
+const INBOX_PURGE_INTERVAL_MS: i64 = 30_000;
 
 /// A worker sorts its changes in this part of the memory that all queries have for theirs.
 const BUFFERS_PER_BUDGET: u64 = 6;
@@ -212,6 +216,7 @@ fn job(
         max_state_bytes: view.max_state_bytes,
         allowance,
         max_buffer_bytes: buffer_bytes.clamp(MIN_BUFFER_BYTES, MAX_BUFFER_BYTES) as usize,
+        purge_interval_ms: Deadline::of(&context.environment).map(Deadline::interval_ms),
         max_threads: config.threads,
         cache: Arc::clone(context.chunk_cache.get_or_init(new_cache)),
         ticks: Arc::clone(&context.relay.ticks),
@@ -249,6 +254,12 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
             .entry(name.to_owned())
             .or_insert_with(|| MAX_RECORD_BYTES.to_string());
     }
+    let purge_interval_ms = context
+        .environment
+        .within_deadline(INBOX_PURGE_INTERVAL_MS, Deadline::interval_ms);
+    given
+        .entry("repartition.purge.interval.ms".to_owned())
+        .or_insert_with(|| purge_interval_ms.to_string());
     if !given.keys().any(|key| key.ends_with("compression.type")) {
         settings.compress_internal_topics([context.result_log(&view.id)]);
     }

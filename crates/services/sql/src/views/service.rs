@@ -1,7 +1,7 @@
 //! The materialized views of a server: starts and stops their generations as the catalog says.
 use super::{
     balancing::keep_balancing,
-    context::ViewContext,
+    context::{ViewContext, copy_namespace},
     copy::{IndexList, ViewSnapshot},
     family::trunks_and_views,
     generation::{Generation, Target},
@@ -237,6 +237,15 @@ impl MaterializedViews {
     /// Begins to build the new indexes of a view, and to delete those that are dropped.
     pub(crate) fn update_indexes(&self, view: &Definition) {
         self.context.copy(view).follow();
+    }
+
+    /// Brings the copy of a view up to date, if this server has one.
+    pub(crate) async fn update_copy(&self, view: &Definition) -> Result<()> {
+        let has_copy = self.context.services.storage.has(&copy_namespace(&view.id));
+        if has_copy && self.current(view).is_ok() {
+            self.context.copy(view).latest().await?;
+        }
+        Ok(())
     }
 
     /// Returns the latest epoch. It waits for a backfill, for an epoch that is partly written, and

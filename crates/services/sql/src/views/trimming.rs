@@ -1,9 +1,8 @@
 //! Deletes the records of a trunk's log that no branch needs. Any server may do that.
-use super::{
-    context::{SUSPENSION_MS, ViewContext},
-    progress::Progress,
+use super::{context::ViewContext, progress::Progress};
+use crate::{
+    catalog::definition::Definition, cluster::brokers::system_error, context::erasure::Deadline,
 };
-use crate::{catalog::definition::Definition, cluster::brokers::system_error};
 use client::{
     TopicPartition,
     admin::{IsolationLevel, OffsetSpec},
@@ -11,7 +10,7 @@ use client::{
 use query::Result;
 use std::time::Duration;
 
-const INTERVAL: Duration = Duration::from_secs(180);
+const INTERVAL_MS: i64 = 180_000;
 /// A view that is being defined may start at such a recent record, and is in no catalog yet.
 const MIN_AGE_MS: i64 = 300_000;
 /// A view that has stopped must not fill the disks. After this time, it needs a rebuild.
@@ -19,8 +18,11 @@ const MAX_AGE_MS: i64 = 7 * 24 * 3_600_000;
 
 /// Never returns.
 pub(super) async fn keep_trimming(context: &ViewContext, trunk: &Definition) {
+    let interval_ms = context
+        .environment
+        .within_deadline(INTERVAL_MS, Deadline::interval_ms);
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(Duration::from_millis(interval_ms.unsigned_abs())).await;
         if let Err(error) = trim(context, trunk).await {
             tracing::warn!("the topic {} was not trimmed: {error}", trunk.topic);
         }
@@ -37,7 +39,7 @@ async fn trim(context: &ViewContext, trunk: &Definition) -> Result<()> {
             && family.trunk.id == trunk.id
             && view
                 .dropped_at_ms
-                .is_none_or(|time| now - time < SUSPENSION_MS)
+                .is_none_or(|time| now - time < context.suspension_ms())
         {
             let progress = Progress::of(context, &view.definition).await?;
             positions.push(*progress.offsets.get(&log).unwrap_or(&family.start.offset));
@@ -47,9 +49,15 @@ async fn trim(context: &ViewContext, trunk: &Definition) -> Result<()> {
         return Ok(());
     };
 
+    let limited = |age_ms| {
+        context
+            .environment
+            .within_deadline(age_ms, Deadline::retention_ms)
+    };
+
     // This comes last, so that it also finds the records that were written meanwhile.
-    let recent = first_offset_since(context, &log, now - MIN_AGE_MS).await?;
-    let unexpired = first_offset_since(context, &log, now - MAX_AGE_MS).await?;
+    let recent = first_offset_since(context, &log, now - limited(MIN_AGE_MS)).await?;
+    let unexpired = first_offset_since(context, &log, now - limited(MAX_AGE_MS)).await?;
     let needed = recent.map_or(slowest, |recent| recent.min(slowest));
 
     let before = [(log, needed.max(unexpired.unwrap_or(0)))].into();

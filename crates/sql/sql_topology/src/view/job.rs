@@ -65,6 +65,8 @@ pub struct ViewJob {
     pub max_memory_bytes: usize,
     /// The memory in which one worker sorts the changes of its state.
     pub max_buffer_bytes: usize,
+    /// How often deleted rows are removed from the state, if they have a deadline.
+    pub purge_interval_ms: Option<i64>,
     /// A worker takes further threads for a large batch, while fewer than these work for views.
     pub max_threads: usize,
     /// Keeps the chunks that the workers of all views have read.

@@ -8,7 +8,7 @@ use super::{
 use query::Value;
 use std::{collections::BTreeMap, sync::Arc};
 use streams::{InputRecord, WorkerInput};
-use table::{Follower, Loss, Moment, RowRecord, Step, TableId, VERSION_HEADER, header_version};
+use table::{Follower, Loss, Moment, RowRecord, Step, TableId};
 
 /// A journal among the inputs of a worker, and those of its tables that the view reads.
 pub(super) struct JournalInputs {
@@ -76,6 +76,10 @@ impl JournalInputs {
             (Ok(Step::ReadRows), Some(table)) => {
                 self.follower.lacks_rows(table, position(&inputs[input]))
             }
+            // No moment may ever follow a stray record, and the view must not seem to lag.
+            (Ok(Step::Show), Some(_)) => inputs[input]
+                .peek()
+                .is_some_and(|it| self.is_stray(input, it)),
             _ => false,
         }
     }
@@ -94,6 +98,11 @@ impl JournalInputs {
                 .take_journal_end(end, position(&inputs[self.journal]));
         }
         Ok(())
+    }
+
+    /// Whether another producer has written this record to the topic of a table.
+    pub(super) fn is_stray(&self, input: usize, record: &InputRecord) -> bool {
+        table_at(&self.tables, input).is_some() && RowRecord::of_input(record).is_none()
     }
 
     /// Takes note of a record of any input, and returns whether it is a moment.
@@ -124,22 +133,11 @@ impl TableSource {
         record: &InputRecord,
         columns: &[usize],
     ) -> table::Result<Option<Vec<Value>>> {
-        let version = record
-            .headers
-            .last(VERSION_HEADER)
-            .and_then(|it| header_version(it));
-        let (Some(version), Some(key)) = (version, record.key.clone()) else {
+        let Some(row) = RowRecord::of_input(record) else {
             return Err(Loss::ForeignRecords(topic.to_owned()).into());
         };
 
-        self.codec.decode(
-            &RowRecord {
-                version,
-                key,
-                value: record.value.clone(),
-            },
-            columns,
-        )
+        self.codec.decode(&row, columns)
     }
 }
 

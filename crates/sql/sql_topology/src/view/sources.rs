@@ -277,7 +277,10 @@ impl Sources {
         }
 
         let partition = context.task.sources[index].partition().partition;
-        let records = self.take_records(index, &mut context.task.sources, is_completing)?;
+        let mut records = self.take_records(index, &mut context.task.sources, is_completing)?;
+        let taken = records.len();
+        records.retain(|it| !self.is_stray(index, it));
+
         for source in self.readers[index].clone() {
             self.event_time.look_for_writers(source);
             let mut rows = self.read(source, partition, &records, exchange)?;
@@ -293,7 +296,7 @@ impl Sources {
                 .keep_late_rows(source, context.task, exchange);
             stages[source].run(context, exchange)?;
         }
-        Ok(records.len())
+        Ok(taken)
     }
 
     /// Whether the events of an input would only pile up in a lookup, whose table is not loaded.
@@ -321,10 +324,16 @@ impl Sources {
             && self.may_read(index, inputs, is_completing)
             && let Some(record) = inputs[index].take()
         {
-            self.note(index, &record)?;
+            if !self.is_stray(index, &record) {
+                self.note(index, &record)?;
+            }
             records.push(record);
         }
         Ok(records)
+    }
+
+    fn is_stray(&self, index: usize, record: &InputRecord) -> bool {
+        self.journals.iter().any(|it| it.is_stray(index, record))
     }
 
     /// Takes note of what a record means for the end of the epoch.

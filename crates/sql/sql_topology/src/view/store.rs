@@ -81,6 +81,17 @@ impl Store {
         Ok(true)
     }
 
+    /// Does a step of removing deleted entries from the chunks. Returns whether one was due.
+    pub(super) fn purge(&mut self, task: &mut WorkerContext<'_>) -> Result<bool> {
+        let (Some(interval_ms), Format::Chunks) = (self.job.purge_interval_ms, self.format) else {
+            return Ok(false);
+        };
+        let now_ms = task.wall_time();
+        Ok(self
+            .chunks
+            .purge(&mut TaskStore::chunks(task), interval_ms, now_ms)?)
+    }
+
     /// Prepares a commit, and brings the size of the keys and values up to date.
     pub(super) fn save(&mut self, bytes: &mut i64, task: &mut WorkerContext<'_>) -> Result<()> {
         self.chunks.save(&mut TaskStore::chunks(task))?;

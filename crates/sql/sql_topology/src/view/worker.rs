@@ -147,8 +147,12 @@ impl Epochs {
         let _reserved = self.cost.reserve_core();
         let began = Instant::now();
         let mut step = WorkerStep::default();
+
+        // Epochs come before a purge, but even a worker that never waits gets on with it.
+        step.has_worked |= context.store.purge(context.task)?;
         step.next_step = loop {
             match self.turn(context)? {
+                Turn::Waits(_) if context.store.purge(context.task)? => step.has_worked = true,
                 Turn::Waits(until) => break until,
                 Turn::Worked => step.has_worked = true,
             }
@@ -355,11 +359,14 @@ impl Epochs {
             } else {
                 self.next_epoch_ms(context.task)
             };
+        let for_purge = self.next_purging_epoch_ms();
+        let due = due.into_iter().chain(for_purge).min();
         if due.is_none_or(|due| due > now) {
             return Turn::Waits(due.into_iter().chain(for_tick).chain(for_timeout).min());
         }
 
         let control = &mut self.control;
+        control.publisher.needs_marker |= for_purge.is_some_and(|due| due <= now);
         control.barrier = Barrier {
             epoch: control.barrier.epoch + 1,
             revision: revision::number_of(&self.latest),
@@ -374,6 +381,14 @@ impl Epochs {
         control.records = 0;
         control.phase = Phase::Reading;
         Turn::Worked
+    }
+
+    /// Returns when an idle view starts an empty epoch, if deletions have a deadline. That forgets
+    /// deleted keys, and its barriers and its marker close the segments of the internal topics.
+    fn next_purging_epoch_ms(&self) -> Option<i64> {
+        let interval_ms = self.job.purge_interval_ms?;
+        let is_idle = !self.control.is_completing && !self.job.is_frozen;
+        is_idle.then_some(self.control.report.began_ms + interval_ms)
     }
 
     /// Chooses the tick of the next epoch. Returns when to look again, if records wait for one.

@@ -68,17 +68,14 @@ impl RowFormat {
         }
     }
 
-    pub(super) fn entry<'a>(&self, record: &'a ConsumedRecord) -> Result<Entry<'a>, Loss> {
+    /// Returns `None` for a stray record.
+    pub(super) fn entry<'a>(&self, record: &'a ConsumedRecord) -> Option<Entry<'a>> {
         let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
         let version = header.and_then(|it| header_version(it.value.as_deref()?));
-        let (Some(version), Some(key)) = (version.or(self.is_view().then_some(0)), &record.key)
-        else {
-            return Err(Loss::ForeignRecords(record.at.topic.to_string()));
-        };
-        Ok(Entry {
+        Some(Entry {
             is_deletion: record.value.is_none(),
-            version,
-            key,
+            version: version.or(self.is_view().then_some(0))?,
+            key: record.key.as_deref()?,
             row: record.value.as_deref().unwrap_or_default(),
         })
     }

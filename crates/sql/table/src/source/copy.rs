@@ -93,9 +93,8 @@ impl TableCopy {
         let mut by_key = Self::default();
         let mut count = 0;
         let apply = |records: &[ConsumedRecord]| {
-            count += records.len() as u64;
-            for record in records {
-                let row = RowRecord::read(record)?;
+            for row in records.iter().filter_map(RowRecord::read) {
+                count += 1;
                 let value = row.value.as_deref().map(|value| match content {
                     Content::Keys => &[],
                     Content::Rows => value,

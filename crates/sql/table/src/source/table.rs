@@ -70,12 +70,15 @@ pub struct SourceTable {
     pub(super) backlog: Backlog,
     /// Whether its backlog waits for the end of a merge.
     pub(super) is_frozen: bool,
+    /// No stray record before this offset endangers a row.
+    pub(super) checked_end: i64,
 }
 
 impl SourceTable {
     pub(super) fn new(id: TableId, state: TableState, versions: &Versions) -> Self {
         Self {
             id,
+            checked_end: state.partition().end,
             state: TableState {
                 has_later_rows: false,
                 held_at: None,

@@ -1,10 +1,10 @@
 //! Names, creates, checks and deletes the topics of a source.
 
 use super::MAX_BATCH_BYTES;
-use crate::{Loss, Result, TableState, TopicIdentity, log::Log, log_id};
+use crate::{Loss, Result, TableState, TopicIdentity, log::Log, log_id, reservation};
 use client::{
     Admin, Cluster, ErrorCode, TopicPartition,
-    admin::{CreateOptions, IsolationLevel::ReadUncommitted, NewTopic, OffsetSpec},
+    admin::{IsolationLevel::ReadUncommitted, NewTopic, OffsetSpec},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -51,6 +51,7 @@ pub(crate) async fn find(cluster: &Cluster, name: &str) -> Result<Option<TopicId
 pub(super) async fn provide(
     cluster: &Cluster,
     name: &str,
+    journal: &str,
     settings: &[(&str, &str)],
 ) -> Result<TopicIdentity> {
     let max_bytes = MAX_BATCH_BYTES.to_string();
@@ -68,9 +69,7 @@ pub(super) async fn provide(
             .collect(),
         ..NewTopic::default()
     };
-    if let Err(error) = Admin::new(cluster)
-        .create_topic(&topic, CreateOptions::default())
-        .await
+    if let Err(error) = Box::pin(reservation::create(&Admin::new(cluster), &topic, journal)).await
         && error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS)
     {
         return Err(error.into());
@@ -95,7 +94,7 @@ pub(super) async fn delete(cluster: &Cluster, topic: &TopicIdentity) -> Result<(
 }
 
 /// Returns the names of the topics that were deleted, restored or shortened at either end.
-pub(super) async fn damaged(cluster: &Cluster, tables: &[&TableState]) -> Result<BTreeSet<String>> {
+pub(crate) async fn damaged(cluster: &Cluster, tables: &[&TableState]) -> Result<BTreeSet<String>> {
     let admin = Admin::new(cluster);
     let present = BTreeSet::from_iter(admin.list_topics().await?.iter().map(|it| log_id::of(it)));
 

@@ -1,6 +1,7 @@
 //! The tables of one source, and their topics.
 
 mod commit;
+mod rewriting;
 mod rows;
 
 use super::{MAX_BATCH_BYTES, SourceTable, topics};
@@ -40,6 +41,9 @@ struct Position {
     reserved: BTreeSet<String>,
     /// The tables whose topics are deleted once no moment has them.
     retired: BTreeMap<TableId, TableState>,
+    /// For each table, the version up to which its rows were rid of dropped columns.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    purged: BTreeMap<TableId, u32>,
 }
 
 /// The only writer of a source's journal. After an error of Kafka or of the disk, and after a call
@@ -72,7 +76,7 @@ impl SourceWriter {
         let name = super::journal_name(schema, id);
         let journal = Log::new(
             cluster,
-            &topics::provide(cluster, &name, topics::JOURNAL_SETTINGS).await?,
+            &topics::provide(cluster, &name, &name, topics::JOURNAL_SETTINGS).await?,
         );
         let producer = Producer::new(cluster, producer_config(name))
             .init_transactions()
@@ -196,7 +200,13 @@ impl SourceWriter {
         }
 
         let topic = self.reserve_topic(name).await?;
-        let topic = topics::provide(&self.journal.cluster, &topic, topics::ROW_SETTINGS).await?;
+        let topic = topics::provide(
+            &self.journal.cluster,
+            &topic,
+            &self.journal.topic.name,
+            topics::ROW_SETTINGS,
+        )
+        .await?;
         self.position.reserved.remove(&topic.name);
         self.retire(name);
 
@@ -220,11 +230,13 @@ impl SourceWriter {
     }
 
     /// Returns the tables whose topics have lost records. They must be described and replaced.
+    /// The others are saved from stray records.
     pub async fn find_damage(&mut self) -> Result<Vec<String>> {
         self.journal.check_identity().await?;
         self.journal.check_reaches(self.journal_end).await?;
         let states = Vec::from_iter(self.tables.values().map(SourceTable::state));
-        let damaged = topics::damaged(&self.journal.cluster, &states).await?;
+        let mut damaged = topics::damaged(&self.journal.cluster, &states).await?;
+        Box::pin(self.rewrite_rows(&mut damaged)).await?;
 
         let mut names = Vec::new();
         for (name, table) in &mut self.tables {
@@ -250,6 +262,7 @@ impl SourceWriter {
 
     fn retire(&mut self, name: &str) {
         if let Some(table) = self.tables.remove(name) {
+            self.position.purged.remove(&table.id);
             self.position.retired.insert(table.id, table.state);
         }
     }

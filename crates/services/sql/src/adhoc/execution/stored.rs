@@ -3,6 +3,7 @@ use super::Execution;
 use crate::{
     adhoc::limits::MEMORY,
     catalog::{relation::Relation, stored_table::StoredTable},
+    cluster::brokers::topic_id,
 };
 use parking_lot::Mutex;
 use postgres_wire::{Database, system_table};
@@ -21,6 +22,23 @@ impl Execution {
     pub(crate) fn stored_table(&self, table: &Table) -> Option<(&Relation, &StoredTable)> {
         let view = self.view_of(table)?;
         Some((view, view.stored()?))
+    }
+
+    /// Whether a topic has the history of a dropped table, which must not pass for its rows.
+    pub(super) fn is_of_dropped_table(&self, topic: &str) -> Result<bool> {
+        let dropped = &self.engine.objects().dropped_tables;
+        if dropped.is_empty() {
+            return Ok(false);
+        }
+
+        let id = self
+            .control
+            .wait(Box::pin(topic_id(self.adhoc.sources.cluster()?, topic)))??;
+        Ok(id.is_some_and(|id| {
+            dropped
+                .keys()
+                .any(|it| table::log_id::is_same_topic(it, &id))
+        }))
     }
 
     /// Admits a statement that writes some tables. The caller has checked the rights on those.

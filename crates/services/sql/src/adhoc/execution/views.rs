@@ -109,7 +109,7 @@ impl Execution {
         Ok(!self.has(&rights)?.contains(&false))
     }
 
-    pub(super) fn view_of(&self, table: &Table) -> Option<&Relation> {
+    pub(crate) fn view_of(&self, table: &Table) -> Option<&Relation> {
         let view = self.engine.objects().relation(&table.schema, &table.name)?;
         (view.oid() == table.oid).then_some(&**view)
     }

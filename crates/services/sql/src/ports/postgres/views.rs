@@ -43,7 +43,10 @@ impl StatementCall<'_> {
         let names = match &request.statement {
             Statement::Subscribe(statement) => return self.describe_subscription(statement),
             Statement::Inspect(asked) => Some(inspection::columns(asked)),
-            Statement::Change(_) | Statement::Flush(_) | Statement::Refresh(_) => None,
+            Statement::Change(_)
+            | Statement::Flush(_)
+            | Statement::Refresh(_)
+            | Statement::Rewind(..) => None,
         };
 
         Ok(Description {
@@ -54,7 +57,7 @@ impl StatementCall<'_> {
             }),
             is_write: matches!(
                 request.statement,
-                Statement::Change(_) | Statement::Refresh(_)
+                Statement::Change(_) | Statement::Refresh(_) | Statement::Rewind(..)
             ),
         })
     }

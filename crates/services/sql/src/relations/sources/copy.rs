@@ -9,7 +9,7 @@ use crate::{
     runtime::source_findings::Findings,
 };
 use bytes::{Buf, BufMut, Bytes};
-use client::Cluster;
+use client::{Cluster, TopicPartition};
 use query::{Result, Value, algebra::encode_row};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -24,6 +24,8 @@ pub(super) struct SourceCopy {
     pub rows: LocalCopy<Checkpoint>,
     /// How far it has read each partition.
     positions: Vec<i64>,
+    /// Up to where it is known to have missed no tombstone. It is empty until the copy is filled.
+    verified: Vec<i64>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -68,11 +70,20 @@ impl SourceCopy {
         let rows = LocalCopy::open(cluster, namespace, origin, Arc::new(SourceRows), start).await?;
 
         let origin = rows.origin();
-        let positions = (0..)
+        let positions: Vec<i64> = (0..)
             .zip(&origin.starts)
             .map(|(partition, start)| origin.next_offset(partition).max(*start))
             .collect();
-        Ok(Self { rows, positions })
+        let verified = if positions == origin.starts {
+            Vec::new()
+        } else {
+            positions.clone()
+        };
+        Ok(Self {
+            rows,
+            positions,
+            verified,
+        })
     }
 
     /// Whether the topic has only grown, and still has all tombstones that are unread. Otherwise a
@@ -129,7 +140,29 @@ impl SourceCopy {
             *position = (*position).max(*end);
         }
         self.rows.checkpoint_mut().complete_ms = now_ms;
+        if self.verified.is_empty() {
+            self.verified.clone_from(&self.positions);
+        }
         Ok(())
+    }
+
+    /// Whether compaction has removed records before it has read them. Transactions leave gaps too,
+    /// but those do not count.
+    pub(super) async fn has_missed_records(&mut self, cluster: &Cluster) -> Result<bool> {
+        if self.rows.checkpoint().has_gaps {
+            for (index, from) in self.verified.iter().enumerate() {
+                let at = TopicPartition::new(self.rows.origin().topic.name.as_str(), index as i32);
+                if table::gaps::has_removed_records(cluster, &at, *from..self.positions[index])
+                    .await?
+                {
+                    return Ok(true);
+                }
+            }
+        }
+
+        self.rows.checkpoint_mut().has_gaps = false;
+        self.verified.clone_from(&self.positions);
+        Ok(false)
     }
 
     /// An error changes nothing.

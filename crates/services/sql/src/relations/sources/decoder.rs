@@ -129,6 +129,11 @@ impl SourceDecoder {
         Ok(self.keys.tombstone(&self.keys.key_of(row))?.key)
     }
 
+    /// Returns the record key for the values of a primary key.
+    pub(crate) fn encode_key(&self, key: &[Value]) -> Result<Bytes> {
+        Ok(self.keys.tombstone(key)?.key)
+    }
+
     /// Fails only for an outage of the schema registry, on which it blocks.
     pub(crate) fn decode(&self, partition: i32, record: &InputRecord) -> Result<SourceChange> {
         let record = self.with_schema_ids(record);

@@ -129,7 +129,9 @@ impl Sources {
             Some(copy) => slot.insert(copy),
             None => slot.insert(open().await?),
         };
-        if (retries && copy.rows.checkpoint().bad_records.count > 0)
+        // An earlier run has not stored where its gaps were.
+        if (is_first_use && copy.rows.checkpoint().has_gaps)
+            || (retries && copy.rows.checkpoint().bad_records.count > 0)
             || !copy.can_continue(cluster, &present, now_ms).await?
         {
             namespace.replace().map_err(system_error)?;
@@ -138,8 +140,7 @@ impl Sources {
 
         Box::pin(copy.read(cluster, decoder, &present.ends, now_ms)).await?;
 
-        // The markers of transactions leave gaps too, so this is done only once in a run.
-        if is_first_use && copy.rows.checkpoint().has_gaps {
+        if Box::pin(copy.has_missed_records(cluster)).await? {
             namespace.replace().map_err(system_error)?;
             *copy = open().await?;
             Box::pin(copy.read(cluster, decoder, &present.ends, now_ms)).await?;
@@ -152,6 +153,20 @@ impl Sources {
             keyed_rows: Some(copy.rows.snapshot()?),
             bad_records: copy.rows.checkpoint().bad_records.clone(),
         })
+    }
+
+    /// Deletes the copy of a source, if there is one.
+    pub(crate) async fn clear_copy(&self, id: RelationId, source: &TopicSource) -> Result<()> {
+        let name = namespace(id, source);
+        if !self.storage.has(&name) {
+            return Ok(());
+        }
+
+        let slot = Arc::clone(self.copies.lock().entry(name.clone()).or_default());
+        let mut slot = slot.lock().await;
+        *slot = None;
+        self.storage.copy(name).replace().map_err(system_error)?;
+        Ok(())
     }
 
     pub(crate) fn remember_sample(&self, source: &TopicSource, findings: &Findings) {
@@ -281,21 +296,36 @@ impl Sources {
         let producer = self
             .producer
             .get_or_init(|| Producer::new(cluster, Config::default()));
+
+        // After partitions were added, older rows of a key can be in any of them.
+        let mut all_partitions = Vec::new();
+        if records.iter().any(|it| it.value.is_none()) {
+            let count = extent(cluster, topic).await?.ends.len();
+            all_partitions.extend((0..count as i32).map(Some));
+        }
+
         let mut deliveries = Vec::new();
         for new in records {
             let headers = Vec::from_iter(new.headers.iter().map(|(name, value)| Header {
                 key: name.as_bytes(),
                 value: value.as_deref(),
             }));
-            let record = Record {
-                topic,
-                partition: None,
-                timestamp: Some(new.timestamp),
-                key: new.key.as_deref(),
-                value: new.value.as_deref(),
-                headers: &headers,
+            let partitions = if new.value.is_none() {
+                &all_partitions[..]
+            } else {
+                &[None]
             };
-            deliveries.push(producer.send(record).await.map_err(system_error)?);
+            for &partition in partitions {
+                let record = Record {
+                    topic,
+                    partition,
+                    timestamp: Some(new.timestamp),
+                    key: new.key.as_deref(),
+                    value: new.value.as_deref(),
+                    headers: &headers,
+                };
+                deliveries.push(producer.send(record).await.map_err(system_error)?);
+            }
         }
 
         for delivery in deliveries {

@@ -1,6 +1,7 @@
 //! The readers and writers of a server, one of each for a journal.
 use super::held::HeldReader;
 use crate::{
+    catalog::stored_table::StoredTable,
     cluster::brokers::pause,
     context::{environment::Environment, shared_engine::SharedEngine},
     runtime::{applications::ApplicationHost, member::ServiceMember, storage::Storage},
@@ -24,6 +25,8 @@ pub(crate) struct StoredTables {
     member: Arc<dyn ServiceMember>,
     storage: Arc<Storage>,
     journals: Mutex<BTreeMap<TopicIdentity, Journal>>,
+    /// The tables whose last read has met a loss, perhaps that of another table in the same query.
+    pub failed_reads: Mutex<BTreeSet<TableId>>,
 }
 
 #[derive(Clone)]
@@ -46,6 +49,7 @@ impl StoredTables {
             member: Arc::clone(member),
             storage: Arc::clone(storage),
             journals: Mutex::default(),
+            failed_reads: Mutex::default(),
         }
     }
 
@@ -70,9 +74,25 @@ impl StoredTables {
             }
             match outcome {
                 Err(table::Error::PastHold | table::Error::NoCommonMoment) => pause(began).await,
+                Err(loss @ table::Error::Loss(_)) => {
+                    self.failed_reads.lock().extend(tables.keys().cloned());
+                    return Err(loss.into());
+                }
                 outcome => return Ok(outcome?),
             }
         }
+    }
+
+    /// Brings the copy of one table up to date.
+    pub(crate) async fn update_copy(
+        &self,
+        table: &StoredTable,
+        journal: &TopicIdentity,
+    ) -> Result<()> {
+        let tables = [(table.id.clone(), Arc::new(RowCodec::new(&table.versions)))].into();
+        Box::pin(self.snapshots(journal, &tables)).await?;
+        self.failed_reads.lock().remove(&table.id);
+        Ok(())
     }
 
     /// Waits until no other session of this server writes a journal.

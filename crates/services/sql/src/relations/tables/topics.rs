@@ -1,17 +1,21 @@
 //! Creates and deletes the topics of stored tables.
 use super::journals::StoredTables;
 use crate::{
-    cluster::{brokers::extent, topic_settings::visible_settings},
+    cluster::{
+        brokers::{extent, topic_id},
+        topic_settings::visible_settings,
+    },
     engine::find_setting,
 };
 use client::{
     Admin, ErrorCode,
     admin::{CreateOptions, NewTopic},
+    restores::highest_epoch,
 };
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use std::time::Duration;
-use table::TopicIdentity;
+use table::{TopicIdentity, reservation};
 use tokio::time::{Instant, sleep};
 
 const SETTINGS: [(&str, &str); 5] = [
@@ -46,14 +50,19 @@ impl StoredTables {
             );
         }
 
-        match self.create_topic(&name).await? {
+        match self.create_topic(&name, Some(&name)).await? {
             Some(created) => Ok(created),
             None => self.identity(&name).await,
         }
     }
 
     /// Returns `None` if the topic exists. A table deletes its topic, so it adopts none.
-    pub(crate) async fn create_topic(&self, name: &str) -> Result<Option<TopicIdentity>> {
+    /// With a journal, only the writer of that may write it.
+    pub(crate) async fn create_topic(
+        &self,
+        name: &str,
+        journal: Option<&str>,
+    ) -> Result<Option<TopicIdentity>> {
         let setting = |name| find_setting(&self.environment.settings, name);
         let min_replicas = setting("ksql.internal.topic.min.insync.replicas")
             .map(|it| ("min.insync.replicas", it));
@@ -69,31 +78,47 @@ impl StoredTables {
                 .collect(),
         };
 
-        match self
-            .admin()?
-            .create_topic(&topic, CreateOptions::default())
-            .await
-        {
-            Ok(_) => self.identity(name).await.map(Some),
+        let admin = self.admin()?;
+        let created = match journal {
+            Some(journal) => Box::pin(reservation::create(&admin, &topic, journal)).await,
+            None => admin
+                .create_topic(&topic, CreateOptions::default())
+                .await
+                .map(drop),
+        };
+        match created {
+            Ok(()) => self.identity(name).await.map(Some),
             Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Ok(None),
             Err(error) => Err(failed(error)),
         }
     }
 
-    /// Deletes a topic, unless another one has taken its name.
-    pub(crate) async fn delete_topic(&self, topic: &TopicIdentity) -> Result<()> {
+    /// Deletes a topic, unless another one has taken its name. Returns its last leader epoch.
+    pub(crate) async fn delete_topic(&self, topic: &TopicIdentity) -> Result<Option<i32>> {
         let admin = self.admin()?;
         let outcome = match admin.describe_topic(&topic.name).await {
             Ok(found) if table::log_id::of(&found) == topic.id => {
-                admin.delete_topic(&topic.name).await
+                let deleted = admin.delete_topic(&topic.name).await;
+                deleted.map(|()| Some(highest_epoch(&found)))
             }
-            other => other.map(drop),
+            other => other.map(|_| None),
         };
 
         match outcome {
-            Err(error) if !is_unknown(&error) => Err(failed(error)),
-            _ => Ok(()),
+            Err(error) if is_unknown(&error) => Ok(None),
+            outcome => outcome.map_err(failed),
         }
+    }
+
+    /// Opens the topic of a table to other writers if it is empty, so that a view can adopt it.
+    pub(crate) async fn release_if_empty(&self, topic: &TopicIdentity) -> Result<()> {
+        let cluster = self.applications()?.cluster();
+        if topic_id(cluster, &topic.name).await?.as_ref() == Some(&topic.id)
+            && extent(cluster, &topic.name).await?.ends == [0]
+        {
+            reservation::release(cluster, topic).await?;
+        }
+        Ok(())
     }
 
     /// Waits until the brokers know a new topic.

@@ -6,6 +6,7 @@ use crate::{
         kafka::{offsets, reader_with},
     },
     context::blocking::blocking,
+    relations::sources::copy::has_tombstones,
 };
 use bytes::Bytes;
 use client::{
@@ -112,9 +113,19 @@ impl Replica {
     }
 
     /// Whether the log has not become shorter, and still has all tombstones that are unread.
-    pub(super) fn can_continue(&self, end: i64) -> bool {
+    pub(super) async fn can_continue(&self, log: &ResultLog, end: i64) -> Result<bool> {
+        /// No deadline for deletions lets a tombstone expire so soon.
+        const RECENT_MS: i64 = 5000;
+
         let age_ms = host::clock::now_ms() - self.position().complete_ms;
-        self.position().next_offset <= end && age_ms < TOMBSTONE_RETENTION_MS / 2
+        let next_offset = self.position().next_offset;
+        if next_offset > end || age_ms >= TOMBSTONE_RETENTION_MS / 2 {
+            return Ok(false);
+        }
+        if next_offset == end || age_ms < RECENT_MS {
+            return Ok(true);
+        }
+        Box::pin(has_tombstones(&log.cluster, &log.partition.topic, age_ms)).await
     }
 
     /// Reads to a recent end of the log, and on to the next marker if that comes soon.

@@ -98,7 +98,15 @@ impl Parser<'_> {
 
     fn refresh(&mut self) -> Result<Statement> {
         if !self.eat("materialized view") {
-            return self.subject().map(Statement::Refresh);
+            return match self.subject()? {
+                super::Subject::Table(name) if self.eat("as of") => {
+                    if self.kind(0) != Some(TokenKind::String) {
+                        return Err(self.unexpected());
+                    }
+                    Ok(Statement::Rewind(name, self.advance()))
+                }
+                subject => Ok(Statement::Refresh(subject)),
+            };
         }
 
         self.eat("concurrently");

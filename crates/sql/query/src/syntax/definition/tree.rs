@@ -20,6 +20,8 @@ pub enum Statement {
     Flush(Option<Name>),
     /// `REFRESH SOURCE`, `REFRESH TABLE` or `REFRESH SINK`.
     Refresh(Subject),
+    /// `REFRESH TABLE ... AS OF`, with the text of its time.
+    Rewind(Name, String),
     /// `SUBSCRIBE`.
     Subscribe(Subscribe),
 }

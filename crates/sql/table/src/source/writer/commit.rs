@@ -229,17 +229,23 @@ async fn send_pending(transaction: &Transaction<'_>, tables: &mut Tables) -> Res
         let count = table.pending.len() as u64;
         let mut rows = take(&mut table.pending).into_iter().map(Ok);
         if let Some(last) = send_rows(transaction, &table.state.topic.name, &mut rows).await? {
-            sent.push((&mut table.state, count, last));
+            sent.push((&mut table.state, &mut table.checked_end, count, last));
         }
     }
     transaction.flush().await;
 
-    for (state, count, last) in sent {
+    for (state, checked_end, count, last) in sent {
         // A broker that had to be asked twice may no longer know the offset.
         let end = last.wait().await?.offset.ok_or(Error::Conflict)? + 1;
         let partition = &mut state.partitions[0];
         if end < partition.end + count.cast_signed() {
             return Err(Loss::Shortened(state.topic.name.clone()).into());
+        }
+
+        // Unless there is room for more than the last commit's marker, no stray record has come.
+        let first = end - count.cast_signed();
+        if *checked_end >= partition.end && first <= partition.end_of_marker().max(*checked_end) {
+            *checked_end = end;
         }
         partition.end = end;
         partition.records += count;

@@ -1,0 +1,27 @@
+//! What a server does for tables and deletions without being asked.
+//!
+//! Every server does all of it, so each job must be harmless when two do it at once. What a job
+//! cannot mend becomes a problem in the health view, until a later round no longer finds it.
+mod dropped_views;
+mod job;
+mod local_erasure;
+pub(crate) mod problems;
+mod table_checks;
+mod table_return;
+mod topic_deadlines;
+
+use crate::{adhoc::queries::AdHocQueries, context::erasure::Deadline};
+use problems::Problems;
+use std::sync::Arc;
+
+/// Starts the jobs, which end with the server.
+pub(crate) fn start(adhoc: &Arc<AdHocQueries>, problems: &Arc<Problems>) {
+    job::spawn(table_checks::TableChecks::default(), adhoc, problems);
+    job::spawn(table_return::TableReturn::default(), adhoc, problems);
+
+    if let Some(deadline) = Deadline::of(&adhoc.environment) {
+        job::spawn(topic_deadlines::TopicDeadlines(deadline), adhoc, problems);
+        job::spawn(dropped_views::DroppedViews(deadline), adhoc, problems);
+        job::spawn(local_erasure::LocalErasure(deadline), adhoc, problems);
+    }
+}

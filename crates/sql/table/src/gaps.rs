@@ -1,0 +1,74 @@
+//! Tells the gaps of compaction from those of transactions, which look the same to a consumer.
+use crate::Result;
+use bytes::Bytes;
+use client::{
+    Cluster, OnUnknownTopic, Topic, TopicPartition,
+    protocol::{
+        FetchRequest,
+        fetch::request::{FetchPartition, FetchTopic},
+    },
+};
+use records::Batches;
+use std::ops::Range;
+
+const FETCH_BYTES: i32 = 1 << 20;
+
+/// Whether one of these offsets has neither a record nor a transaction marker any more. If the
+/// partition's leader does not tell, the answer is yes.
+pub async fn has_removed_records(
+    cluster: &Cluster,
+    at: &TopicPartition,
+    offsets: Range<i64>,
+) -> Result<bool> {
+    if offsets.is_empty() {
+        return Ok(false);
+    }
+    let topic = cluster.fresh_topic(&at.topic, OnUnknownTopic::Fail).await?;
+
+    let mut next = offsets.start;
+    while next < offsets.end {
+        let fetched = Box::pin(fetch(cluster, &topic, at.partition, next)).await;
+        let end = gapless_end(fetched.unwrap_or_default(), next);
+        if end == next {
+            return Ok(true);
+        }
+        next = end;
+    }
+    Ok(false)
+}
+
+/// Returns how far some batches have every offset from `next` on.
+fn gapless_end(batches: Bytes, mut next: i64) -> i64 {
+    for batch in Batches::new(batches).flatten() {
+        let end = batch.last_offset().0 + 1;
+        let is_whole = i64::from(batch.record_count) == end - batch.base_offset.0;
+        if batch.base_offset.0 > next || !is_whole {
+            break;
+        }
+        next = next.max(end);
+    }
+    next
+}
+
+async fn fetch(cluster: &Cluster, topic: &Topic, index: i32, offset: i64) -> Option<Bytes> {
+    let partition = topic.partitions.iter().find(|it| it.index == index)?;
+    let request = FetchRequest {
+        topics: vec![FetchTopic {
+            topic: (&*topic.name).into(),
+            topic_id: topic.id.0,
+            partitions: vec![FetchPartition {
+                partition: index,
+                current_leader_epoch: partition.leader_epoch,
+                fetch_offset: offset,
+                partition_max_bytes: FETCH_BYTES,
+                ..FetchPartition::default()
+            }],
+        }],
+        ..FetchRequest::default()
+    };
+
+    let broker = cluster.node(partition.leader?).await.ok()?;
+    let mut response = broker.request(&request).await.ok()?;
+    let data = response.responses.pop()?.partitions.pop()?;
+    Some(data.records?.into_bytes())
+}
