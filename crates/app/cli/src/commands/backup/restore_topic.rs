@@ -5,6 +5,7 @@
 mod as_copy;
 pub(super) mod copy;
 mod in_place;
+mod tables;
 
 use super::{PointArguments, describe};
 use crate::{
@@ -128,6 +129,8 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
         // The copy of a mirror stays promoted.
         settings.remove(COPY_OF);
     }
+    // It would refuse the restored records. SQL sets it again where it is needed.
+    settings.remove(copies::WRITER);
     settings.extend(arguments.topic_config.iter().cloned());
 
     let mut restore = Restore {
@@ -141,6 +144,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
         replication_factor,
         admin,
     };
+    Box::pin(restore.check_table()).await?;
     Box::pin(restore.warn_of_earlier_topic()).await;
     if *name == arguments.topic {
         let Some(obstacle) = Box::pin(restore.in_place()).await? else {
