@@ -1,0 +1,222 @@
+"""With a deadline, a deleted value leaves all files of the platform while nothing else changes."""
+
+import subprocess
+import time
+
+import psycopg
+import pytest
+from marks import files_with, new_mark
+
+from suitekit.processes import kill, run, start
+from suitekit.servers import MAINSTEM, start_postgres, until
+from suitekit.waiting import until_matches
+from suitekit.web import fetch
+
+DEADLINE_S = 30
+# The brokers' own delays come on top of the deadline, and are minutes or a day by default.
+PROMPT_BROKER = [
+    "log.cleaner.backoff.ms=200",
+    "log.initial.task.delay.ms=0",
+    "log.retention.check.interval.ms=500",
+    "log.segment.delete.delay.ms=0",
+    "mainstem.undo.retention.ms=0",
+]
+JOIN = "FROM shop.orders o JOIN shop.people p ON p.id = o.person"
+# The options and the query of each view.
+VIEWS = {
+    "spent": ("partitions = 2", f"SELECT email, sum(amount) AS n {JOIN} GROUP BY email"),
+    "related": ("family = true", f"SELECT email, count(*) {JOIN} WHERE amount > 97 GROUP BY 1"),
+    "overall": ("family = false", "SELECT count(DISTINCT email), sum(n) FROM spent"),
+}
+
+
+@pytest.fixture
+def shop():
+    server = start_postgres("-c", "wal_level=logical")
+    server.query("""
+        CREATE SCHEMA shop;
+        CREATE TABLE people (id int PRIMARY KEY, email text);
+        CREATE TABLE orders (id int PRIMARY KEY, person int, amount int);
+        CREATE TABLE cards (id int PRIMARY KEY, card text, n int);
+        INSERT INTO people SELECT n, repeat(md5(n::text), 8) FROM generate_series(1, 1500) n;
+        INSERT INTO orders SELECT n, n, n % 100 FROM generate_series(1, 1500) n;
+        CREATE VIEW shop.people AS TABLE people;
+        CREATE VIEW shop.orders AS TABLE orders;
+    """)
+    for name, (_, query) in VIEWS.items():
+        server.query(f"CREATE VIEW {name} AS {query}")
+    yield server
+    server.stop()
+
+
+def check_totals(dev, shop):
+    dev.query("FLUSH")
+    for name in [*VIEWS, "shop.people"]:
+        assert sorted(dev.query(f"TABLE {name}")) == sorted(shop.query(f"TABLE {name}"))
+
+
+def spread(dev, shop, mark):
+    """Brings a mark into each kind of copy."""
+    shop.query("UPDATE people SET email = %s WHERE id = 99", [mark])
+    shop.query("INSERT INTO cards VALUES (1, %s, 5)", [mark])
+    dev.query(f"CREATE SOURCE shop FROM POSTGRES (url = '{shop.url}')")
+    dev.query("FLUSH")
+    for name, (options, query) in VIEWS.items():
+        dev.query(f"CREATE MATERIALIZED VIEW {name} WITH ({options}) AS {query}")
+    dev.query("CREATE MATERIALIZED VIEW dropped AS SELECT email FROM shop.people WHERE id = 99")
+
+    dev.query("CREATE TABLE clients (name text PRIMARY KEY, card text, n int)")
+    dev.query("CREATE INDEX ON clients (n)")
+    dev.query("INSERT INTO clients VALUES (%s, '', 1), ('ada', %s, 2)", [mark, mark])
+
+    dev.query("CREATE SOURCE signups (email text PRIMARY KEY, n int) FROM WEBHOOK")
+    rows = [{"email": mark, "n": 1, "undeclared": mark}, {"email": "ada", "n": 2}]
+    fetch(dev.addresses["sql"] + "/sources/signups", rows)
+    dev.produce("signups", [f'{{"email":"bad"}}|{{"n":"{mark}"}}'], "--raw", "-K", "|")
+    dev.query(
+        "CREATE MATERIALIZED VIEW signed WITH (on_error = 'skip') AS SELECT sum(n) FROM signups"
+    )
+
+    assert dev.query("SHOW REJECTED ROWS FROM signed")
+
+    for name in [*VIEWS, "shop.people", "dropped", "clients", "signups", "signed", "shop.cards"]:
+        dev.query(f"TABLE {name} LIMIT 1")
+
+
+def delete(dev, shop):
+    dev.query("DROP MATERIALIZED VIEW dropped")
+    shop.query("DELETE FROM people WHERE id = 99; ALTER TABLE cards DROP card")
+    dev.query("DELETE FROM clients WHERE n = 1")
+    dev.query("ALTER TABLE clients DROP card")
+    run(MAINSTEM, "sql", "--url", dev.addresses["sql"], "-e", "DELETE FROM signups WHERE n = 1")
+    dev.produce("signups", ['{"email":"bad"}|'], "--raw", "-K", "|", "-Z")
+    dev.query("FLUSH")
+
+
+def test_a_marked_row_leaves_every_file(start_dev, shop, tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    dev = start_dev(f"mainstem.sql.erasure.ms={DEADLINE_S * 1000}", *PROMPT_BROKER)
+    mark = new_mark()
+    spread(dev, shop, mark)
+
+    # This shows that the search sees through each format.
+    places = " ".join(files_with(tmp_path, mark))
+    for place in ["shop-people", "spent", "results", "changelog", "ksql-default_/"]:
+        assert place in places
+
+    delete(dev, shop)
+    deleted_at = time.monotonic()
+    time.sleep(DEADLINE_S)
+    print("left at the deadline:", files_with(tmp_path, mark))
+    # A busy machine gets more time. Without the deadline, the mark would stay for ever.
+    until_matches(lambda: time.sleep(1) or sorted(files_with(tmp_path, mark)), [])
+    print(f"gone after {time.monotonic() - deleted_at:.0f} s")
+
+    assert dev.query("TABLE clients") == dev.query("TABLE signups") == [("ada", 2)]
+    assert dev.query("TABLE shop.cards") == [(1, 5)]
+    assert dev.query("TABLE signed") == [(2,)]
+
+    # The purged state still has all other rows.
+    shop.query("UPDATE orders SET amount = amount + 1, person = person + 1")
+    check_totals(dev, shop)
+    dev.stop()
+
+
+def test_a_busy_cleaner_gets_to_a_single_deletion(start_dev):
+    dev = start_dev("log.cleaner.backoff.ms=50", "log.cleaner.io.max.bytes.per.second=50000")
+    busy = ["a", "b", "c"]
+    settings = ["cleanup.policy=compact", "max.compaction.lag.ms=100", "delete.retention.ms=100"]
+    for topic in [*busy, "quiet"]:
+        dev.command("topic", "create", topic, *(f"--config={it}" for it in settings))
+
+    # Each round reads this again, which keeps the cleaner busy. Yet they are dirtier than `quiet`.
+    for topic in busy:
+        dev.produce(topic, [f"large|{'x' * 30_000}"], "--raw", "-K", "|")
+
+    def has(key):
+        return key in dev.command("consume", "quiet", "-o", "beginning", "-e", "-K", "|")
+
+    def is_compacted_under_load():
+        for _ in range(20):
+            for producer in producers:
+                print(f"k|{'x' * 100}", file=producer.stdin, flush=True)
+            time.sleep(0.02)
+        return not has("ada|")
+
+    rows = [f"{key}|{new_mark()}" for key in ["ada", *range(1000)]]
+    dev.produce("quiet", [*rows, "first|"], "--raw", "-K", "|", "-Z")
+    until(lambda: not has("first|"))
+
+    options = ["--raw", "-K", "|", "-b", dev.addresses["kafka"]]
+    producers = [start(MAINSTEM, "produce", it, *options, stdin=subprocess.PIPE) for it in busy]
+    for _ in range(3):
+        assert not is_compacted_under_load()
+    dev.produce("quiet", ["ada|"], "--raw", "-K", "|", "-Z")
+    until(is_compacted_under_load, 60)
+    for producer in producers:
+        kill(producer)
+    dev.stop()
+
+
+@pytest.fixture(scope="module")
+def dev(start_dev):
+    return start_dev("log.cleaner.backoff.ms=50")
+
+
+def test_delete_removes_the_rows_of_a_webhook_with_a_key(dev):
+    dev.query("CREATE SOURCE paid (n int, shop text, id int, PRIMARY KEY (id, shop)) FROM WEBHOOK")
+    dev.query("CREATE SOURCE clicks (n int) FROM WEBHOOK")
+    dev.query("CREATE MATERIALIZED VIEW takings AS SELECT sum(n) FROM paid")
+    fetch(
+        dev.addresses["sql"] + "/sources/paid", [{"id": n, "shop": "a", "n": n} for n in [1, 2, 3]]
+    )
+
+    assert dev.query("DELETE FROM paid WHERE n < %s RETURNING id", [3]) == [(1,), (2,)]
+    for refused in ["BEGIN; DELETE FROM paid", "UPDATE paid SET n = 0", "DELETE FROM clicks"]:
+        with pytest.raises(psycopg.errors.FeatureNotSupported):
+            dev.query(refused)
+
+    dev.query("FLUSH")
+    assert dev.query("SELECT n FROM paid") == dev.query("TABLE takings") == [(3,)]
+
+
+def test_delete_erases_rows_from_before_a_webhook_got_more_partitions(dev):
+    dev.query("CREATE SOURCE grown (id int PRIMARY KEY) FROM WEBHOOK")
+    fetch(dev.addresses["sql"] + "/sources/grown", [{"id": n} for n in range(20)])
+    tool = [MAINSTEM, "kafka-topics", "--bootstrap-server", dev.addresses["kafka"]]
+    run(*tool, "--alter", "--topic", "grown", "--partitions", 3)
+
+    dev.query("DELETE FROM grown")
+    dev.command(
+        "config", "set", "topic", "grown", "max.compaction.lag.ms=100", "delete.retention.ms=100"
+    )
+    until(lambda: not dev.command("consume", "grown", "-o", "beginning", "-e", "-K", "|"))
+    assert dev.query("TABLE grown") == []
+
+
+def test_a_running_server_misses_no_tombstone_that_has_expired(dev):
+    def produce(*lines):
+        dev.produce("users", lines, "--raw", "-K", "|", "-Z")
+
+    dev.query("CREATE SOURCE users (id int PRIMARY KEY) FROM WEBHOOK")
+    produce('{"id":1}|{}', '{"id":2}|{}')
+    assert dev.query("TABLE users") == [(1,), (2,)]
+
+    produce('{"id":1}|')
+    eager = ["segment.ms=50", "min.cleanable.dirty.ratio=0", "delete.retention.ms=0"]
+    dev.command("config", "set", "topic", "users", *eager)
+    consume = ["consume", "users", "-o", "beginning", "-e", "-K", "|"]
+    until(lambda: produce('{"id":2}|{}') or '"id":1' not in dev.command(*consume))
+
+    dev.command("config", "set", "topic", "users", "delete.retention.ms=86400000")
+    assert dev.query("TABLE users") == [(2,)]
+
+
+def test_transaction_markers_do_not_make_a_copy_start_again(dev, start_sql_server):
+    server = start_sql_server(dev.addresses["kafka"])
+    dev.query("CREATE TABLE ledger (id int PRIMARY KEY)")
+    server.query("CREATE SOURCE ledger (id int PRIMARY KEY) FROM KAFKA (topic = 'ledger')")
+    for n in range(1, 4):
+        dev.query("INSERT INTO ledger VALUES (%s)", [n])
+        assert len(server.query("TABLE ledger")) == n
+    assert (server.home / "log").read_text().count("reading ledger from its start") == 1
