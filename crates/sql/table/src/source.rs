@@ -16,6 +16,7 @@ mod backlog;
 mod chunk;
 mod copy;
 mod filter;
+mod key_set;
 mod merge;
 mod requests;
 mod scratch;

@@ -20,14 +20,16 @@
 //! Without a key, nothing tells which row a change is of. So all chunks come from one snapshot, and
 //! the changes after it wait in the table's backlog.
 
-use super::{ChunkRow, Mismatch, RowChange, Scratch, SourceTable, copy::TableCopy};
+use super::{
+    ChunkRow, Mismatch, RowChange, Scratch, SourceTable, copy::TableCopy, key_set::KeySet,
+};
 use crate::{
     Cell, Result, RowRecord,
     journal::{from_json, to_json},
 };
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// If more rows are lost, a further merge reads the whole table.
 const MAX_LOST_KEYS: usize = 1000;
@@ -76,7 +78,7 @@ pub(super) struct Merge {
     /// A [`Touch`] for each touched key.
     touched: Scratch,
     /// The keys that a chunk had before they were touched.
-    read: Scratch,
+    read: KeySet,
     /// The number of rows that are known to be right.
     pub(super) rows: u64,
     pub(super) partial_rows: u64,
@@ -84,16 +86,8 @@ pub(super) struct Merge {
     lost_keys: BTreeSet<Bytes>,
     /// Whether partial rows can be anywhere, and not only after the last chunk.
     pub(super) seeks_lost_rows: bool,
-    sweep: Option<SweepPosition>,
-}
-
-/// The old keys and the read ones are both sorted, so they are walked side by side.
-#[derive(Debug, Default)]
-struct SweepPosition {
-    last_old: Bytes,
-    next_read: VecDeque<(Bytes, Bytes)>,
-    read_cursor: Bytes,
-    has_all_read: bool,
+    /// The last old key that the sweep has dealt with.
+    swept: Option<Bytes>,
 }
 
 impl Goal {
@@ -109,13 +103,13 @@ impl Merge {
             goal,
             old: None,
             touched: Scratch::default(),
-            read: Scratch::default(),
+            read: KeySet::default(),
             rows: 0,
             partial_rows: 0,
             lost_rows: 0,
             lost_keys: BTreeSet::new(),
             seeks_lost_rows: false,
-            sweep: None,
+            swept: None,
         }
     }
 
@@ -147,7 +141,7 @@ impl Merge {
             return self.settle(table, key, row);
         }
 
-        let awaits_chunk = keeps_key && self.sweep.is_none() && !self.seeks_lost_rows;
+        let awaits_chunk = keeps_key && self.swept.is_none() && !self.seeks_lost_rows;
         let mut values = match self.touch_of(&key)? {
             None if awaits_chunk => BTreeMap::new(),
             Some(Touch::Partial(values)) if keeps_key => values,
@@ -196,7 +190,7 @@ impl Merge {
             return self.settle(table, key, row).map(|()| None);
         }
 
-        self.read.set(&key, Some(Bytes::from_static(b"1")))?;
+        self.read.insert(&key)?;
         self.rows += 1;
         let mismatch = match old {
             Some(old) if old == value => return Ok(None),
@@ -225,7 +219,8 @@ impl Merge {
         }
 
         for key in keys {
-            if table.has_key() && self.sweep_to(&key)? {
+            self.swept = Some(key.clone());
+            if self.read.contains(&key)? {
                 continue;
             }
             match self.touch_of(&key)? {
@@ -281,28 +276,11 @@ impl Merge {
         table.store(key, row)
     }
 
-    /// Moves the sweep to an old key, and returns whether a chunk has had that.
-    fn sweep_to(&mut self, key: &Bytes) -> Result<bool> {
-        let sweep = self.sweep.get_or_insert_default();
-        sweep.last_old = key.clone();
-        loop {
-            match sweep.next_read.front() {
-                Some((read, _)) if read < key => drop(sweep.next_read.pop_front()),
-                Some((read, _)) => return Ok(read == key),
-                None if sweep.has_all_read => return Ok(false),
-                None => {
-                    sweep.next_read = self.read.next_page(&mut sweep.read_cursor)?.into();
-                    sweep.has_all_read = sweep.next_read.is_empty();
-                }
-            }
-        }
-    }
-
     /// Returns the texts of a row, if the table is known to have the right one.
     fn right_row(&self, table: &SourceTable, key: &Bytes) -> Result<Option<Vec<Option<String>>>> {
         let is_right = match self.touch_of(key)? {
             Some(touch) => touch == Touch::Written,
-            None => self.goal == Goal::Complete || self.read.get(key)?.is_some(),
+            None => self.goal == Goal::Complete || self.read.contains(key)?,
         };
         match table.copy.as_ref().filter(|_| is_right) {
             Some(copy) => copy.get(key)?.map(|it| table.codec.texts(&it)).transpose(),
@@ -340,9 +318,9 @@ impl Merge {
 
     /// Whether a chunk or the sweep has counted the row of an untouched key.
     fn is_counted(&mut self, key: &Bytes) -> Result<bool> {
-        let is_kept = self.goal == Goal::Complete
-            && self.sweep.as_ref().is_some_and(|it| *key <= it.last_old);
-        Ok(self.read.get(key)?.is_some() || is_kept && self.old().get(key)?.is_some())
+        let is_kept =
+            self.goal == Goal::Complete && self.swept.as_ref().is_some_and(|last| key <= last);
+        Ok(self.read.contains(key)? || is_kept && self.old().get(key)?.is_some())
     }
 
     fn counter_of(&mut self, touch: &Touch) -> Option<&mut u64> {

@@ -154,7 +154,7 @@ impl World {
     fn begin_merge(&mut self) {
         self.table.merge = Some(Merge {
             touched: Scratch::in_memory(),
-            read: Scratch::in_memory(),
+            read: KeySet::in_memory(),
             ..Merge::new(self.goal)
         });
         self.merge_start = self.applied;
