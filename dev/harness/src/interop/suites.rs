@@ -685,7 +685,7 @@ const SUITES: &[Suite] = &[
         about: "written tables beside PostgreSQL, also on two servers that are killed",
         set: Set::All,
         needs: &[Need::PostgresClients, Need::Pytest],
-        minutes: 4,
+        minutes: 15,
         placement: Placement::Shared,
         run: views::run_tables,
     },

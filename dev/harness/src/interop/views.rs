@@ -70,6 +70,8 @@ pub(super) fn run_tables(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_tables.py");
     check(session, "test_table_files.py");
     check(session, "test_table_faults.py");
+    check(session, "test_table_repair.py");
+    check(session, "test_erasure.py");
     Ok(())
 }
 
@@ -90,9 +92,16 @@ pub(super) fn run_table_outage(session: &mut Session<'_>) -> Result<()> {
 
 pub(super) fn run_tables_on_kafka(session: &mut Session<'_>) -> Result<()> {
     let kafka = session.broker_of(Kind::Kafka, "kafka", &[("log.cleaner.backoff.ms", "50")])?;
-    let mut python = python(session.tools);
-    python.env("KAFKA", &kafka.address);
-    pytest::check(session, &mut python, "test_table_faults.py");
+    for tests in [
+        "test_table_faults.py",
+        "test_table_repair.py::test_stray_records_change_no_row_even_after_compaction",
+        "test_table_repair.py::test_a_row_that_a_stray_record_has_replaced_is_a_loss_until_refresh",
+        "test_table_repair.py::test_refresh_accepts_a_stray_record_with_a_copied_header",
+    ] {
+        let mut python = python(session.tools);
+        python.env("KAFKA", &kafka.address);
+        pytest::check(session, &mut python, tests);
+    }
     Ok(())
 }
 

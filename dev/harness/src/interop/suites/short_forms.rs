@@ -144,6 +144,10 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "test_tables.py::",
             "test_a_correction_writes_only_the_difference_under_a_view",
             "test_a_server_that_has_missed_a_tombstone_starts_again",
+            "test_undo_brings_a_dropped_table_back",
+            "test_earlier_rows_come_back_under_a_view",
+            "test_stray_records_change_no_row_even_after_compaction",
+            "test_delete_removes_the_rows_of_a_webhook_with_a_key",
         ],
     },
     ShortForm {
