@@ -130,9 +130,10 @@ fn lost_position(query: &Value, id: &str) -> Option<Diagnosis> {
 fn missed_rows(query: &Value) -> Option<Diagnosis> {
     let count =
         Some(&query["recordErrors"][OLDER_THAN_TABLE]).filter(|count| is_positive(count))?;
+    let rows = if *count == 1 { "row" } else { "rows" };
     Some(Diagnosis::new(
         Note,
-        format!("has found no partner for {count} rows, because the table's row is newer"),
+        format!("has found no partner for {count} {rows}, because the table's row is newer"),
         "to join with the current rows, write FOR SYSTEM_TIME AS OF PROCTIME() behind the table",
     ))
 }

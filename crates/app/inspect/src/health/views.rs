@@ -5,6 +5,7 @@ use crate::doctor::{
     Severity::{Broken, Note, Warning},
 };
 use serde_json::Value;
+use terminal::counted;
 
 const SINK: &str = "sink";
 const MAX_DELAY_S: i64 = 30;
@@ -51,47 +52,52 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
         let is_recent = view["lastRejectionAgeMs"].as_i64() < Some(DAY_MS);
         found.push(Diagnosis::new(
             if is_recent { Warning } else { Note },
-            format!("has rejected {count} rows"),
+            format!("has rejected {}", counted(count.unsigned_abs(), "row")),
             list_rejected,
         ));
     }
 
-    for (field, severity, what, next_step) in [
+    for (field, severity, noun, what, next_step) in [
         (
             "failingRows",
             Warning,
-            "rows for which its query fails",
+            "row",
+            "for which its query fails",
             read.as_str(),
         ),
         (
             "skippedRecords",
             Note,
-            "records that it could not read",
+            "record",
+            "that it could not read",
             read.as_str(),
         ),
         (
             "lateRows",
             Note,
-            "rows that it left out as late",
+            "row",
+            "that it left out as late",
             list_late.as_str(),
         ),
         (
             "futureRows",
             Note,
-            "rows from the future, which close no windows",
+            "row",
+            "from the future, which can close no windows",
             "correct their producer's clock, or raise the source's `max_ahead`",
         ),
         (
             "unfitValues",
             Warning,
-            "values that are NULL in its topic",
+            "value",
+            "that became NULL in its topic",
             cast,
         ),
     ] {
         if let Some(count @ 1..) = view[field].as_i64() {
             found.push(Diagnosis::new(
                 severity,
-                format!("has {count} {what}"),
+                format!("has {} {what}", counted(count.unsigned_abs(), noun)),
                 next_step,
             ));
         }

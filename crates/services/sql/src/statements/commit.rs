@@ -493,8 +493,9 @@ pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
         .wait(adhoc.materialized.status(definition))?
         .failing_rows
     {
+        let rows = if count == 1 { "row" } else { "rows" };
         client.warn(format!(
-            "the query of {} fails for {count} rows; a SELECT from it says why",
+            "the query of {} fails for {count} {rows}; a SELECT from it says why",
             view.full_name()
         ));
     }

@@ -241,8 +241,9 @@ impl MaterializedViews {
             (status.trends.late_rows, "LATE"),
         ] {
             if count > 0 {
+                let rows = if count == 1 { "row" } else { "rows" };
                 warnings.push(format!(
-                    "{name} has left out {count} rows; SHOW {kind} ROWS FROM {name} lists them"
+                    "{name} has left out {count} {rows}; SHOW {kind} ROWS FROM {name} lists them"
                 ));
             }
         }
