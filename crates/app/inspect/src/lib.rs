@@ -21,6 +21,7 @@ pub mod move_in;
 pub mod moves;
 pub mod offset_reset;
 pub mod search;
+pub mod sql_writer;
 pub mod streams;
 pub mod time_lag;
 pub mod top;

@@ -1,4 +1,5 @@
 //! What the console and the command line both do with topics.
+use crate::sql_writer::SqlWriter;
 use client::{Admin, Error, ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 
@@ -38,17 +39,21 @@ pub async fn delete_records(
     before: &BTreeMap<TopicPartition, i64>,
 ) -> Result<(), Error> {
     let deleted = admin.delete_records(before).await.all::<Vec<_>>();
-    deleted.map(drop).map_err(|error| match error.code() {
-        Some(code @ ErrorCode::POLICY_VIOLATION) => {
-            let message = "records cannot be deleted while it is only compacted; set \
-                 cleanup.policy=compact,delete, which also applies its retention, and set it back \
-                 afterwards";
-            Error::Refused {
-                subject: format!("topic `{topic}`"),
-                code,
-                message: Some(message.to_owned()),
-            }
-        }
-        _ => error,
+    match deleted {
+        Err(error) if error.code() == Some(ErrorCode::POLICY_VIOLATION) => {}
+        outcome => return outcome.map(drop),
+    }
+
+    let message = match SqlWriter::of(admin, topic).await {
+        Some(writer) => format!("it {}", writer.advice_on_emptying()),
+        None => "records cannot be deleted while it is only compacted; if it belongs to a SQL \
+            table, use TRUNCATE; otherwise set cleanup.policy=compact,delete, which also applies \
+            its retention, and set it back afterwards"
+            .to_owned(),
+    };
+    Err(Error::Refused {
+        subject: format!("topic `{topic}`"),
+        code: ErrorCode::POLICY_VIOLATION,
+        message: Some(message),
     })
 }

@@ -1,4 +1,5 @@
 //! Lists deleted topics and removed records, brings them back, and purges them.
+use crate::sql_writer::SqlWriter;
 pub use ::undo::{
     Error as Refusal,
     messages::{
@@ -7,7 +8,7 @@ pub use ::undo::{
     },
 };
 use ::undo::{UndoRequest, messages::Call};
-use client::{Bytes, Cluster, Connection};
+use client::{Admin, Bytes, Cluster, Connection, ErrorCode};
 use terminal::counted;
 
 const _: () = assert!(::undo::TOPIC_RESTORE_STEP == client::restores::TOPIC_RESTORE_STEP);
@@ -41,7 +42,25 @@ pub async fn bring_back(cluster: &Cluster, command: Command) -> Result<Outcome, 
 
 /// Sends a command to any broker.
 pub async fn send(cluster: &Cluster, command: Command) -> Result<Reply, Error> {
+    // Without `replace`, the usual refusal would advise it.
+    if let Command::ReturnTopic { new_name, id, .. } = &command {
+        check_no_table(cluster, new_name, *id).await?;
+    }
     send_to(&cluster.any().await?, command, Bytes::new()).await
+}
+
+/// A table whose topic is replaced cannot be read, and it keeps an older table from coming back.
+async fn check_no_table(cluster: &Cluster, topic: &str, Id(id): Id) -> Result<(), Refusal> {
+    if SqlWriter::of(&Admin::new(cluster), topic).await != Some(SqlWriter::Table) {
+        return Ok(());
+    }
+
+    // After DROP TABLE, the newer topic is the one that was deleted last.
+    let message = format!(
+        "the topic `{topic}` exists, and belongs to a SQL table; run `mainstem undo topic` with \
+         --as NAME, or drop that table and then add --id {id}"
+    );
+    Err(Refusal::refused(ErrorCode::TOPIC_ALREADY_EXISTS, message))
 }
 
 /// Sends a command with record batches to one broker.

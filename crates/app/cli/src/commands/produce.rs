@@ -18,10 +18,11 @@ use crate::{
 use clap::{Args, ValueEnum};
 use clap_complete::engine::ArgValueCompleter;
 use client::{
-    Error, OnUnknownTopic, Producer,
+    Admin, Error, OnUnknownTopic, Producer,
     producer::{Acks, Codec, Compression, Config, Header, Record},
 };
 use encode::SchemaArguments;
+use inspect::sql_writer::SqlWriter;
 use limits::Limits;
 use sender::RecordSender;
 use std::{
@@ -240,6 +241,15 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             partitions,
         }
         .into());
+    }
+
+    // The brokers themselves refuse the records for a reserved topic.
+    if SqlWriter::of(&Admin::new(&cluster), &arguments.topic).await == Some(SqlWriter::Unreserved) {
+        note!(
+            "warning: `{}` belongs to a materialized view or a SQL table, and its consumers will \
+             take these records for rows; change the rows with SQL instead",
+            arguments.topic
+        );
     }
 
     if !arguments.cluster.sets(&["batch.size"])? {

@@ -155,6 +155,7 @@ impl From<Error> for Failure {
             (_, ErrorCode::INVALID_CONFIG | ErrorCode::INVALID_TOPIC_EXCEPTION) => {
                 failure(Exit::Usage)
             }
+            (_, ErrorCode::TOPIC_ALREADY_EXISTS) => failure(Exit::Exists),
             (_, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => failure(Exit::NotFound),
             _ => failure(Exit::Other),
         }

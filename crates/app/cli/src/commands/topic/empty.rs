@@ -113,6 +113,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             counted(views, "materialized view")
         );
     }
+    if let Some(writer) = inspect::sql_writer::SqlWriter::of(&admin, name).await {
+        note!("warning: `{name}` {}", writer.advice_on_emptying());
+    }
     if arguments.dry_run {
         return output::say(&format!("would delete {what}"));
     }

@@ -1,17 +1,19 @@
 //! Keeps the topic of a SQL table from being restored alone, because its journal would not fit it.
 use super::Restore;
 use crate::failure::{Exit, Failure};
+use inspect::sql_writer::{SqlWriter, is_journal_of_schema};
 use records::DEFAULT_INFLATED_LIMIT;
 
 const VERSION_HEADER: &[u8] = b"mainstem.table.version";
 
 impl Restore<'_> {
     pub(super) async fn check_table(&self) -> Result<(), Failure> {
-        if !self.is_of_table().await? {
+        let replaces_table = SqlWriter::of(&self.admin, self.name).await == Some(SqlWriter::Table);
+        if !replaces_table && !self.is_of_table().await? {
             return Ok(());
         }
 
-        if self.arguments.new_name.is_some() {
+        if !replaces_table && self.arguments.new_name.is_some() {
             note!(
                 "warning: `{}` will be no table, but a topic with a table's history; a source with the table's PRIMARY KEY reads its rows",
                 self.name
@@ -71,8 +73,4 @@ impl Restore<'_> {
         }
         Ok(false)
     }
-}
-
-fn is_journal_of_schema(topic: &str) -> bool {
-    topic.starts_with("_confluent-ksql-") && topic.contains("query_journal.")
 }
