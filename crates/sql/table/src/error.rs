@@ -32,6 +32,12 @@ pub enum Error {
     /// The rows of an earlier time are wanted, which the topics no longer have.
     #[error("compaction has removed the table's history of that time")]
     CompactedHistory,
+    /// The journal has no moment of that time, and so does not tell whether the table existed.
+    #[error("the table did not exist at that time, or its history no longer reaches so far back")]
+    BeforeHistory,
+    /// A feed has waited for so long that it may have missed a tombstone. A new one must take over.
+    #[error("compaction has removed changes before they were read")]
+    ExpiredChanges,
     /// The journal no longer lists the table.
     #[error("the table has been dropped")]
     Dropped,
@@ -126,7 +132,7 @@ impl From<Error> for sql_values::Error {
                  any other. If that fails too, drop the table and create it again. The schema \
                  topics shows the records that are left.",
             ),
-            Error::AlteredSince | Error::CompactedHistory => (
+            Error::AlteredSince | Error::BeforeHistory | Error::CompactedHistory => (
                 "55000",
                 "Choose a later time, or take the rows from a copy that \
                  `mainstem backup restore-topic --as` makes.",
@@ -135,6 +141,7 @@ impl From<Error> for sql_values::Error {
                 ("55000", "The other tables of its source go on.")
             }
             Error::Conflict
+            | Error::ExpiredChanges
             | Error::PastHold
             | Error::NoCommonMoment
             | Error::NewerVersion

@@ -192,11 +192,11 @@ impl Feed {
         let now_ms = host::clock::now_ms();
         let until = end.min(self.position + MAX_READ_OFFSETS);
 
-        // A sink keeps its feed while it is paused. The next one finds the same, and starts a copy.
+        // A sink keeps its feed while it is paused, and while it waits to try again.
         if let Some(time_ms) = self.caught_up_ms
             && Box::pin(self.may_lack_tombstones(self.position..until, now_ms - time_ms)).await?
         {
-            return Err(self.log.shortened());
+            return Err(Error::ExpiredChanges);
         }
 
         let changes = &mut self.changes;

@@ -141,7 +141,7 @@ impl Inspector {
         Box::pin(self.journal.read(&mut 0, self.tail.position, find)).await?;
 
         if next_number.is_some_and(|it| it != found.number + 1) {
-            return Err(Error::CompactedHistory);
+            return Err(Error::BeforeHistory);
         }
         Ok(found)
     }

@@ -380,7 +380,10 @@ impl Backlog {
     ) -> Result<()> {
         loop {
             self.feed.hide_history_before(since_ms);
-            self.read(session, input, state).await?;
+            if !self.read(session, input, state).await? {
+                *self = Self::begin(session, input, self.stored.take(), self.copy).await?;
+                continue;
+            }
             if self.copy.is_some() || !self.feed.has_hidden_changes() {
                 return Ok(());
             }
@@ -390,12 +393,13 @@ impl Backlog {
         }
     }
 
+    /// Returns `false` if the feed has waited for too long, so that a new one must take over.
     async fn read(
         &mut self,
         session: &mut Session,
         input: &Input,
         state: Option<&TableState>,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         self.feed.check_log().await.map_err(read_error)?;
         let end = self.end(state).await?;
         if end < self.feed.position() {
@@ -405,15 +409,15 @@ impl Backlog {
             )));
         }
 
-        while self
-            .feed
-            .read(&input.format, end)
-            .await
-            .map_err(read_error)?
-        {
+        loop {
+            match self.feed.read(&input.format, end).await {
+                Ok(true) => {}
+                Ok(false) => return Ok(true),
+                Err(table::Error::ExpiredChanges) => return Ok(false),
+                Err(error) => return Err(read_error(error)),
+            }
             session.step().await?;
         }
-        Ok(())
     }
 
     /// `rows` is how many the table has at this moment, if its journal says so.
