@@ -8,6 +8,7 @@ use super::{
     inspection,
     routing::ViewRequest,
     scope::Client,
+    sink_flush,
     table_commit::{commit, mixed_transaction},
 };
 use crate::{
@@ -45,7 +46,10 @@ impl ViewSession<'_> {
                 columns: inspection::columns(asked),
                 rows: inspection::rows(&self.client.scope(self.edits)?, asked)?,
             },
-            Statement::Flush(name) => self.flush(name.as_ref())?,
+            Statement::Flush(name) => {
+                self.flush(name.as_ref())?;
+                Response::Done("Up to date.".to_owned())
+            }
             Statement::Rewind(name, time) => Response::Done(self.refresh_table(name, Some(time))?),
             Statement::Refresh(Subject::Table(name)) if self.is_written_table(name)? => {
                 Response::Done(self.refresh_table(name, None)?)
@@ -147,7 +151,25 @@ impl ViewSession<'_> {
         self.client.wait(adhoc.features.require_tables(access))
     }
 
-    fn flush(&self, name: Option<&Name>) -> Result<Response> {
+    fn flush(&self, name: Option<&Name>) -> Result<()> {
+        let scope = self.client.scope(self.edits)?;
+        let sink = name.map(|it| sink_flush::sink_of_relations(&scope, it));
+        let Some(sink) = sink.transpose()?.flatten() else {
+            return self.flush_views(name);
+        };
+
+        for relation in scope.objects().delivered_by(&sink.role).into_values() {
+            if scope.execution.may_see(relation)? {
+                self.flush_views(Some(&Name {
+                    schema: Some(relation.schema.clone()),
+                    name: relation.name.clone(),
+                }))?;
+            }
+        }
+        sink_flush::await_tables(&self.client, &sink)
+    }
+
+    fn flush_views(&self, name: Option<&Name>) -> Result<()> {
         let named = name
             .map(|it| self.client.scope(self.edits)?.view_or_sink(it))
             .transpose()?;
@@ -194,8 +216,8 @@ impl ViewSession<'_> {
 
         // A plain FLUSH is for queries, which must not wait for other systems.
         if let Some(name) = name {
-            super::sink_flush::await_delivery(&scope, name)?;
+            sink_flush::await_delivery(&scope, name)?;
         }
-        Ok(Response::Done("Up to date.".to_owned()))
+        Ok(())
     }
 }

@@ -1,6 +1,6 @@
-//! Lets `FLUSH name` wait until a sink's connector has delivered what its query has written.
+//! Lets `FLUSH name` wait until a sink's connector has delivered what was written before.
 use super::{
-    connectors::{ask, status},
+    connectors::{ask, may_see, status},
     scope::{Client, Scope},
 };
 use crate::{
@@ -26,8 +26,26 @@ pub(super) fn await_delivery(scope: &Scope<'_>, name: &Name) -> Result<()> {
     if sink.delivers_events() {
         return await_events(scope.client, sink, definition);
     }
+    await_tables(scope.client, sink)
+}
 
-    let tables = ask(scope.client, sink, TableAction::Flush, None)?;
+/// Finds a sink without a query that the caller may see. A relation of that name comes first.
+pub(super) fn sink_of_relations(
+    scope: &Scope<'_>,
+    name: &Name,
+) -> Result<Option<ManagedConnector>> {
+    let path = scope.client.state.search_path();
+    let Some(sink) = scope.objects().find_sink(name, &path) else {
+        return Ok(None);
+    };
+    if sink.own_view().is_some() || scope.visible(name).is_ok() {
+        return Ok(None);
+    }
+    Ok(may_see(scope, sink)?.then(|| ManagedConnector::clone(sink)))
+}
+
+pub(super) fn await_tables(client: &Client, sink: &ManagedConnector) -> Result<()> {
+    let tables = ask(client, sink, TableAction::Flush, None)?;
     if tables.iter().any(|it| it.error.is_some()) {
         return Err(undelivered(sink, "degraded"));
     }
