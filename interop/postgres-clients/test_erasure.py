@@ -79,6 +79,9 @@ def spread(dev, shop, mark):
 
     assert dev.query("SHOW REJECTED ROWS FROM signed")
 
+    dev.query("CREATE SOURCE visits (id int PRIMARY KEY, name text) FROM WEBHOOK")
+    fetch(dev.addresses["sql"] + "/sources/visits", [{"id": 1, "name": mark}])
+
     for name in [*VIEWS, "shop.people", "dropped", "clients", "signups", "signed", "shop.cards"]:
         dev.query(f"TABLE {name} LIMIT 1")
 
@@ -90,7 +93,17 @@ def delete(dev, shop):
     dev.query("ALTER TABLE clients DROP card")
     run(MAINSTEM, "sql", "--url", dev.addresses["sql"], "-e", "DELETE FROM signups WHERE n = 1")
     dev.produce("signups", ['{"email":"bad"}|'], "--raw", "-K", "|", "-Z")
+    drop_column_of_webhook(dev)
     dev.query("FLUSH")
+
+
+def drop_column_of_webhook(dev):
+    warnings = []
+    with dev.connect() as connection:
+        connection.add_notice_handler(lambda it: warnings.append(it.message_primary))
+        connection.execute("CREATE OR REPLACE SOURCE visits (id int PRIMARY KEY) FROM WEBHOOK")
+    assert "send the rows again without it" in str(warnings)
+    fetch(dev.addresses["sql"] + "/sources/visits", [{"id": 1}])
 
 
 def test_a_marked_row_leaves_every_file(start_dev, shop, tmp_path, monkeypatch):

@@ -1,7 +1,7 @@
 //! Changes the options of a materialized view, and the declaration of a source. COMMIT then decides
 //! whether each view goes on in place, or is rebuilt.
 use super::{Editor, require_kind};
-use crate::catalog::relation::Relation;
+use crate::{catalog::relation::Relation, context::erasure::Deadline};
 use postgres_wire::codes;
 use query::{
     Error, Result,
@@ -47,6 +47,24 @@ impl Editor<'_> {
         self.with_options(view, &[option])
     }
 
+    /// A source only reads its records. Writing them again could undo a row that arrives meanwhile.
+    fn warn_of_kept_field(&self, source: &Relation, column: &str) {
+        let client = self.scope.client;
+        if Deadline::of(&client.adhoc.environment).is_none() {
+            return;
+        }
+
+        let next_step = match source.keyed_webhook() {
+            Some(_) => "send the rows again without it, or DELETE them",
+            None => "replace or delete those records",
+        };
+        client.warn(format!(
+            "the deadline for deletions does not reach the column {column}, because the topic {} \
+             keeps its records as they were sent; to erase it, {next_step}",
+            source.read_topic().unwrap_or_default()
+        ));
+    }
+
     pub(super) fn create_or_replace_source(&mut self, create: &CreateSource) -> Result<String> {
         let name = &create.table.name;
         let found = self.objects.relation(&self.schema_for(name), &name.name);
@@ -70,6 +88,10 @@ impl Editor<'_> {
 
         let columns = created.table().columns;
         let has_column = |name: &String| columns.iter().any(|it| it.name == *name);
+        for column in old.query.columns.iter().filter(|it| !has_column(&it.name)) {
+            self.warn_of_kept_field(&old, &column.name);
+        }
+
         let mut notes = old.notes.clone();
         notes
             .indexes
