@@ -9,6 +9,7 @@ pub(crate) mod problems;
 mod table_checks;
 mod table_return;
 mod topic_deadlines;
+mod view_topics;
 
 use crate::{adhoc::queries::AdHocQueries, context::erasure::Deadline};
 use problems::Problems;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 pub(crate) fn start(adhoc: &Arc<AdHocQueries>, problems: &Arc<Problems>) {
     job::spawn(table_checks::TableChecks::default(), adhoc, problems);
     job::spawn(table_return::TableReturn::default(), adhoc, problems);
+    job::spawn(view_topics::ViewTopics::default(), adhoc, problems);
 
     if let Some(deadline) = Deadline::of(&adhoc.environment) {
         job::spawn(topic_deadlines::TopicDeadlines(deadline), adhoc, problems);

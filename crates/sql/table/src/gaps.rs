@@ -1,4 +1,5 @@
 //! Tells the gaps of compaction from those of transactions, which look the same to a consumer.
+//! The headers of batches also show which records no transaction has written.
 use crate::Result;
 use bytes::Bytes;
 use client::{
@@ -35,6 +36,31 @@ pub async fn has_removed_records(
         next = end;
     }
     Ok(false)
+}
+
+/// Returns the latest timestamp of the records outside transactions among some offsets. It moves
+/// their start past what it has read, and stops early if the partition's leader does not respond.
+pub async fn last_plain_record_ms(
+    cluster: &Cluster,
+    topic: &Topic,
+    partition: i32,
+    offsets: &mut Range<i64>,
+) -> Option<i64> {
+    let mut last_ms = None;
+    while offsets.start < offsets.end {
+        let start = offsets.start;
+        let fetched = Box::pin(fetch(cluster, topic, partition, start)).await;
+        for batch in Batches::new(fetched.unwrap_or_default()).flatten() {
+            offsets.start = offsets.start.max(batch.last_offset().0 + 1);
+            if !batch.is_transactional() && batch.record_count > 0 {
+                last_ms = last_ms.max(Some(batch.max_timestamp));
+            }
+        }
+        if offsets.start == start {
+            break;
+        }
+    }
+    last_ms
 }
 
 /// Returns how far some batches have every offset from `next` on.

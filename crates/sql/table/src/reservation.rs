@@ -1,6 +1,7 @@
 //! Reserves the topics of tables for their writer, so that Mainstem's brokers refuse all others.
 //!
 //! The writer is named by its transactional id, which in all releases is the journal's name.
+//! An empty name refuses nobody, and only tells tools that SQL writes the topic.
 use crate::{
     Result, TopicIdentity,
     log::{Log, is_refusal},
@@ -51,6 +52,11 @@ pub async fn ensure(cluster: &Cluster, topic: &TopicIdentity, journal: &str) -> 
         .await?;
     }
     Ok(false)
+}
+
+/// Notes that SQL writes a topic, which stays open to all producers.
+pub async fn mark(cluster: &Cluster, topic: &TopicIdentity) -> Result<()> {
+    ensure(cluster, topic, "").await.map(drop)
 }
 
 /// Opens a topic to all producers.

@@ -135,11 +135,7 @@ export function topicView(visit) {
     const owners = names.ofTopic(name);
     const isInternal = names.isInternalTopic(name);
     fill(ownership, ownershipNotice(name, names));
-    main.classList.toggle(
-      "written-by-sql",
-      isInternal || owners.some(({ kind }) => kind === "table"),
-    );
-    produceButton?.classList.toggle("main", !owners.some(ownsTopic));
+    main.classList.toggle("written-by-sql", isInternal || owners.some(ownsTopic));
     sourceButton?.toggleAttribute(
       "hidden",
       isInternal || owners.some(({ kind }) => kind !== "sink"),

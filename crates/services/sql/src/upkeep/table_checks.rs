@@ -23,7 +23,7 @@ const INTERVAL_MS: i64 = 15_000;
 /// hour for which compaction spares a record.
 const RESERVATION_INTERVAL: Duration = Duration::from_secs(600);
 /// A stray record is reported for so long.
-const STRAY_WARNING_MS: i64 = 24 * 3_600_000;
+pub(super) const STRAY_WARNING_MS: i64 = 24 * 3_600_000;
 /// A read can wait for hours while a source copies its table. The next round goes on with it.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -69,6 +69,13 @@ impl Job for TableChecks {
             outcome = outcome.and(checked);
             self.journals.insert(journal.clone(), check);
         }
+
+        let now_ms = adhoc.environment.now();
+        let checks = self.journals.values().flat_map(|it| &it.tables);
+        *adhoc.stored.with_strays.lock() = checks
+            .filter(|(_, check)| check.has_recent_stray(now_ms))
+            .map(|(id, _)| id.clone())
+            .collect();
 
         // A table can have been dropped meanwhile.
         let engine = adhoc.engine.current();
@@ -264,9 +271,14 @@ impl TableCheck {
         }
     }
 
+    fn has_recent_stray(&self, now_ms: i64) -> bool {
+        self.last_stray_ms > Some(now_ms - STRAY_WARNING_MS)
+    }
+
     fn stray_warning(&self, table: &Table<'_>, now_ms: i64) -> Option<Problem> {
-        self.last_stray_ms
-            .filter(|it| now_ms.saturating_sub(*it) < STRAY_WARNING_MS)?;
+        if !self.has_recent_stray(now_ms) {
+            return None;
+        }
         Some(Problem::of(
             table.relation,
             format!(

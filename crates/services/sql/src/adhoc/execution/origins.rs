@@ -23,6 +23,15 @@ impl Execution {
         let mut event_topics = BTreeSet::new();
         for view in views.values() {
             warnings.extend(connectors.own_warnings(objects, view));
+            if let Some(table) = view.stored()
+                && self.adhoc.stored.with_strays.lock().contains(&table.id)
+            {
+                warnings.insert(format!(
+                    "the table {} ignores records that another producer has written to its topic; \
+                     write those rows with INSERT",
+                    view.full_name()
+                ));
+            }
             for input in view.definition().iter().flat_map(|it| &it.sources) {
                 if let ViewSource::Topic(source) = input {
                     self.warn_of_running_findings(source)?;

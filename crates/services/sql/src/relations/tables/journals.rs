@@ -27,6 +27,8 @@ pub(crate) struct StoredTables {
     journals: Mutex<BTreeMap<TopicIdentity, Journal>>,
     /// The tables whose last read has met a loss, perhaps that of another table in the same query.
     pub failed_reads: Mutex<BTreeSet<TableId>>,
+    /// The tables whose topics have lately got records of other producers.
+    pub with_strays: Mutex<BTreeSet<TableId>>,
 }
 
 #[derive(Clone)]
@@ -50,6 +52,7 @@ impl StoredTables {
             storage: Arc::clone(storage),
             journals: Mutex::default(),
             failed_reads: Mutex::default(),
+            with_strays: Mutex::default(),
         }
     }
 
