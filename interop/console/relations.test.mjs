@@ -132,7 +132,7 @@ test("two clicks make a source of a topic, with its columns", async () => {
   await ui.press("Create source");
   await ui.confirm("Create source");
   await ui.seen("ms numeric", page.getByRole("group", { name: "Definition" }));
-  await row(/home/);
+  await row(/\bhome\b/);
   await look("relations-source");
 });
 
@@ -179,6 +179,55 @@ test("a stopped view is found through a further view, and built anew", async () 
   await ui.follow("busiest");
   await ui.follow("board");
   await row(/busiest Following/);
+});
+
+test("a view skips its failing rows, and its topic takes no records", async () => {
+  await sql(
+    "CREATE MATERIALIZED VIEW each_item AS SELECT shop, amount / items AS price FROM takings",
+  );
+  await ui.visit("relations/views/each_item");
+  await ui.press("Skip failing rows");
+  await ui.confirm("Skip rows");
+  await row("Oslo 20");
+  assert.equal(await page.getByRole("row", { name: /^Porto/ }).count(), 0);
+
+  await ui.visit("topics/each_item");
+  await ui.seen("the history of the materialized view each_item");
+  assert.ok(!(await offers("Produce record")));
+  ui.assertQuiet(/status of 400.*query-stream/);
+});
+
+test("Refresh corrects a target that somebody has changed", async () => {
+  const update = `import sqlite3, sys
+with sqlite3.connect(sys.argv[1]) as target: target.execute("UPDATE prices SET price = 0")`;
+  execFileSync("python3", ["-c", update, `${scratch}/report.db`]);
+  assert.doesNotMatch(await sql("CHECK SINK report"), /prices +equal/);
+
+  await ui.visit("relations/sinks/report");
+  await ui.press("Refresh");
+  await ui.confirm("Refresh");
+  assert.match(await sql("CHECK SINK report"), /prices +equal/);
+});
+
+test("a view lists its late rows", async () => {
+  await sql(`CREATE SOURCE taps (at timestamptz, who text, WATERMARK FOR at AS at - interval '1 second') FROM WEBHOOK;
+    CREATE MATERIALIZED VIEW hourly AS
+    SELECT date_trunc('hour', at) AS hour, count(who) FROM taps GROUP BY 1 EMIT ON WINDOW CLOSE;`);
+  for (const tap of [
+    { at: "2020-01-02 00:00Z", who: "punctual" },
+    { at: "2020-01-01 00:00Z", who: "straggler" },
+  ]) {
+    await mainstem(["produce", "taps", "-b", dev.kafka], `${JSON.stringify(tap)}\n`);
+    await sql("FLUSH hourly");
+  }
+
+  await ui.visit("relations/views/hourly");
+  await ui.follow("Late rows");
+  await row(/straggler/);
+  await look("relations-late");
+
+  await ui.visit("relations");
+  await sql("DROP SOURCE taps CASCADE; DROP MATERIALIZED VIEW each_item;");
 });
 
 test("a read-only console offers no change, and one with masks shows no rows", async (context) => {

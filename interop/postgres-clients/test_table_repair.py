@@ -67,6 +67,12 @@ def doctor(kafka, sql):
     return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 
 
+def printed(*arguments):
+    """Returns the output of a command with its warnings and errors."""
+    done = subprocess.run([MAINSTEM, *arguments], capture_output=True, text=True, check=False)
+    return done.stdout + done.stderr
+
+
 class OpenTopic:
     """The topic of a table that takes any record, as on Apache Kafka."""
 
@@ -118,6 +124,9 @@ def test_stray_records_change_no_row_even_after_compaction(kafka, server):
     server.stop()
     server.start()
     until(lambda: "another producer" in doctor(kafka, server.http))
+    for name in ["saved", "saved_total"]:
+        query = ["sql", "--url", server.http, "-e", f"SELECT * FROM {name}"]
+        assert "the table saved ignores records" in printed(*query)
 
     server.stop()
     topic.compact_until_gone(STRAYS[0])
@@ -250,6 +259,88 @@ def test_undo_brings_a_dropped_table_back(dev):
     assert rows_after_undo(dev, "old_prices") == [(1, 11, None), (4, 5, None)]
     dev.query("DELETE FROM old_prices")
     assert dev.query("TABLE prices") == ROWS
+
+
+def test_undo_does_not_replace_a_newer_table(dev):
+    fill(dev, "twice")
+    dev.query("DROP TABLE twice")
+    dev.query("CREATE TABLE twice (n int)")
+    for options in [[], ["--replace"]]:
+        refusal = printed("undo", "topic", "twice", *options, "-b", dev.addresses["kafka"])
+        assert "belongs to a SQL table" in refusal and "--replace" not in refusal
+    assert dev.query("TABLE twice") == []
+
+    dev.query("DROP TABLE twice")
+    dev.command("undo", "topic", "twice", "--id=" + refusal.split("--id ")[1].split()[0])
+    assert rows_after_undo(dev, "twice") == ROWS
+
+
+def test_emptying_the_topic_of_a_table_advises_truncate(dev):
+    fill(dev, "filled")
+    refusal = printed("topic", "empty", "filled", "--yes", "-b", dev.addresses["kafka"])
+    assert "TRUNCATE" in refusal and "cleanup.policy" not in refusal
+    assert dev.query("TABLE filled") == ROWS
+
+
+def test_produce_and_doctor_warn_of_stray_records_in_the_topic_of_a_view(dev):
+    kafka = dev.addresses["kafka"]
+    for name in ["clean", "soiled"]:
+        fill(dev, name)
+        add_total(dev, name)
+
+    def is_warned():
+        produce = ["produce", "soiled_total", "--raw", "--key", "x", "x", "-b", kafka]
+        return "belongs to a materialized view" in printed(*produce)
+
+    until(is_warned)
+    until(lambda: "producer in its topic soiled_total" in doctor(kafka, dev.addresses["sql"]))
+    assert "its topic clean_total" not in doctor(kafka, dev.addresses["sql"])
+    assert total(dev, "soiled") == 60
+
+    dev.query("DROP MATERIALIZED VIEW soiled_total")
+    until(lambda: not is_warned())
+
+
+def test_a_sink_keeps_the_error_of_its_view_while_changes_expire(dev, tmp_path):
+    def result_logs():
+        topics = dev.command("kafka-topics", "--list").split()
+        return {it for it in topics if it.endswith(".results")}
+
+    other_logs = result_logs()
+    fill(dev, "parts")
+    dev.query("CREATE MATERIALIZED VIEW shares AS SELECT id, 60 / n AS n FROM parts")
+    dev.query(f"CREATE SINK waiting FROM shares INTO JDBC (url = 'sqlite:{tmp_path}/kept.db')")
+    dev.query("FLUSH waiting")
+    [log] = result_logs() - other_logs
+    expiry = ["max.compaction.lag.ms=100", "delete.retention.ms=100"]
+    dev.command("config", "set", "topic", log, *EAGER, *expiry)
+
+    # Each failed round doubles the sink's backoff, so it reads nothing during the pause.
+    dev.query("INSERT INTO parts VALUES (4, 0)")
+    dev.query("FLUSH shares")
+    until(lambda: "has 1 row for" in doctor(dev.addresses["kafka"], dev.addresses["sql"]))
+    for _ in range(5):
+        assert "division by zero" in str(dev.query("CHECK SINK waiting"))
+    dev.query("DELETE FROM parts WHERE id = 1")
+    time.sleep(7)
+    assert "division by zero" in str(dev.query("CHECK SINK waiting"))
+
+    dev.query("DELETE FROM parts WHERE n = 0")
+    dev.query("FLUSH waiting")
+    with closing(sqlite3.connect(tmp_path / "kept.db")) as target:
+        assert target.execute("SELECT id, n FROM shares ORDER BY 1").fetchall() == [(2, 3), (3, 2)]
+    dev.query("DROP SINK waiting")
+
+
+def test_a_compacted_journal_does_not_claim_that_a_table_existed(dev):
+    too_early = now(dev)
+    dev.query("CREATE SCHEMA young")
+    fill(dev, "young.t")
+    journal = "_confluent-ksql-default_query_journal.young"
+    dev.command("config", "set", "topic", journal, *EAGER, "max.compaction.lag.ms=100")
+
+    statement = f"REFRESH TABLE young.t AS OF '{too_early}'"
+    until(lambda: "did not exist" in printed("sql", "--url", dev.addresses["sql"], "-e", statement))
 
 
 def test_a_table_waits_for_its_dropped_schema(dev):
