@@ -130,7 +130,7 @@ impl Inspector {
             for record in records {
                 match Moment::read(record.key.as_deref(), record.value.as_deref())? {
                     Some(moment) if next_number.is_none() && record.timestamp <= time_ms => {
-                        found = moment
+                        found = moment;
                     }
                     Some(moment) => next_number = next_number.or(Some(moment.number)),
                     None => {}

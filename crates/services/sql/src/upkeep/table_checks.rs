@@ -140,7 +140,7 @@ impl JournalCheck {
             match Box::pin(check.run(adhoc, table, &mut self.inspector)).await {
                 Ok(()) => problems.extend(check.stray_warning(table, adhoc.environment.now())),
                 Err(error) if error.code() == codes::NOT_IN_PREREQUISITE_STATE => {
-                    problems.push(table.broken(&error))
+                    problems.push(table.broken(&error));
                 }
                 Err(error) => outcome = Err(error),
             }

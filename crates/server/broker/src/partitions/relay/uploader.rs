@@ -165,7 +165,7 @@ impl Uploader {
                 .record_batches(records.partition.topic_id, batches);
             if is_worthwhile {
                 relay.update(&records.partition, |extents| {
-                    extents.add(records.epoch, extent.clone())
+                    extents.add(records.epoch, extent.clone());
                 });
             } else {
                 self.send_directly(records);
@@ -182,7 +182,7 @@ impl Uploader {
 
     fn send_directly(&self, records: &NewRecords) {
         self.relay.update(&records.partition, |extents| {
-            extents.skip_to(records.epoch, records.offsets.end)
+            extents.skip_to(records.epoch, records.offsets.end);
         });
         records.partition.wake_followers();
     }
