@@ -9,6 +9,8 @@ use bytes::{Buf, Bytes};
 /// Holds keys in their form as JSON. Its calls block on the disk.
 #[derive(Debug, Default)]
 pub(super) struct KeySet {
+    /// The members of each group. A key without a group has an entry of its own, which cannot be
+    /// mistaken for a group, because it does not end in two digits.
     groups: Scratch,
     /// The group of the last insert. It is stored when another one follows.
     open: Option<Group>,

@@ -87,7 +87,7 @@ pub(super) struct Merge {
     /// Whether partial rows can be anywhere, and not only after the last chunk.
     pub(super) seeks_lost_rows: bool,
     /// The last old key that the sweep has dealt with.
-    swept: Option<Bytes>,
+    last_swept_key: Option<Bytes>,
 }
 
 impl Goal {
@@ -109,7 +109,7 @@ impl Merge {
             lost_rows: 0,
             lost_keys: BTreeSet::new(),
             seeks_lost_rows: false,
-            swept: None,
+            last_swept_key: None,
         }
     }
 
@@ -141,7 +141,7 @@ impl Merge {
             return self.settle(table, key, row);
         }
 
-        let awaits_chunk = keeps_key && self.swept.is_none() && !self.seeks_lost_rows;
+        let awaits_chunk = keeps_key && self.last_swept_key.is_none() && !self.seeks_lost_rows;
         let mut values = match self.touch_of(&key)? {
             None if awaits_chunk => BTreeMap::new(),
             Some(Touch::Partial(values)) if keeps_key => values,
@@ -219,7 +219,7 @@ impl Merge {
         }
 
         for key in keys {
-            self.swept = Some(key.clone());
+            self.last_swept_key = Some(key.clone());
             if self.read.contains(&key)? {
                 continue;
             }
@@ -318,8 +318,8 @@ impl Merge {
 
     /// Whether a chunk or the sweep has counted the row of an untouched key.
     fn is_counted(&mut self, key: &Bytes) -> Result<bool> {
-        let is_kept =
-            self.goal == Goal::Complete && self.swept.as_ref().is_some_and(|last| key <= last);
+        let is_kept = self.goal == Goal::Complete
+            && self.last_swept_key.as_ref().is_some_and(|last| key <= last);
         Ok(self.read.contains(key)? || is_kept && self.old().get(key)?.is_some())
     }
 
