@@ -126,7 +126,7 @@ def test_stray_records_change_no_row_even_after_compaction(kafka, server):
     until(lambda: "another producer" in doctor(kafka, server.http))
     for name in ["saved", "saved_total"]:
         query = ["sql", "--url", server.http, "-e", f"SELECT * FROM {name}"]
-        assert "the table saved ignores records" in printed(*query)
+        assert "the table public.saved ignores records" in printed(*query)
 
     server.stop()
     topic.compact_until_gone(STRAYS[0])
