@@ -24,12 +24,23 @@ pub(crate) struct InputRun {
     pub(crate) decoded: Vec<Decoded>,
 }
 
+/// Where the records of a partition come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Feed {
+    Consumer,
+    /// The task's worker supplies them, and the consumer is paused.
+    Worker,
+    /// The consumer takes over again, once it has moved past the supplied records.
+    AwaitsSeek,
+}
+
 /// An input partition with the records that wait.
 pub(crate) struct Partition {
     pub(crate) at: TopicPartition,
     /// The source that reads it.
     pub(crate) source: usize,
     pub(crate) waiting: VecDeque<InputRecord>,
+    pub(crate) feed: Feed,
     /// How the source finds the time of a record.
     pub(crate) timestamps: Timestamps,
     /// One for each of the first waiting records whose time has been extracted. That includes the
@@ -60,6 +71,7 @@ impl Partition {
             source,
             timestamps,
             waiting: VecDeque::new(),
+            feed: Feed::Consumer,
             decoded: VecDeque::new(),
             waiting_bytes: 0,
             time: -1,

@@ -3,7 +3,7 @@
 //! An operator of the DSL is handed records in the order of their timestamps. A [`Worker`] takes
 //! them when it is ready, and can send messages to the other workers of its application. Streams
 //! gives it what every task has: a store with a changelog, transactions, failover and standbys.
-use super::engine::Engine;
+use super::{engine::Engine, partition_group::Feed};
 use crate::{
     model::{
         error::{BoxError, Error},
@@ -21,8 +21,10 @@ use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
     sync::Arc,
+    task::{Wake, Waker},
     time::Instant,
 };
+use tokio::sync::Notify;
 
 /// The name of the workers' store.
 pub(crate) const STORE: &str = "state";
@@ -54,6 +56,8 @@ pub struct WorkerStep {
     pub defers_commit: bool,
     /// When the next step is due without new records, in milliseconds since 1970.
     pub next_step: Option<i64>,
+    /// Until the next step, a partition is not fetched while so many of its bytes wait.
+    pub max_waiting_bytes: Option<usize>,
 }
 
 /// Opens the worker of a task, whose store is restored by then.
@@ -75,6 +79,7 @@ pub struct WorkerInput<'a> {
     pub(super) waiting: &'a mut VecDeque<InputRecord>,
     pub(super) waiting_bytes: &'a mut usize,
     pub(super) position: &'a mut Option<i64>,
+    pub(super) feed: &'a mut Feed,
 }
 
 impl WorkerInput<'_> {
@@ -88,6 +93,11 @@ impl WorkerInput<'_> {
         self.waiting.len()
     }
 
+    /// Returns the size of their keys, values and headers.
+    pub fn waiting_bytes(&self) -> usize {
+        *self.waiting_bytes
+    }
+
     /// Returns the offset before which all records are taken, once that is known.
     pub fn position(&self) -> Option<i64> {
         *self.position
@@ -96,6 +106,11 @@ impl WorkerInput<'_> {
     /// Returns the record that [`Self::take`] would return.
     pub fn peek(&self) -> Option<&InputRecord> {
         self.waiting.front()
+    }
+
+    /// Returns the last record that is fetched and not taken.
+    pub fn peek_last(&self) -> Option<&InputRecord> {
+        self.waiting.back()
     }
 
     /// Returns the offset of the record that [`Self::take`] would return.
@@ -114,6 +129,39 @@ impl WorkerInput<'_> {
         *self.waiting_bytes -= record.size();
         *self.position = Some(record.offset + 1);
         Some(record)
+    }
+
+    /// Stops fetching the partition, and adds later records of it that the worker has got elsewhere.
+    /// Those that it leaves out count as processed. So do all before `end`, if none waits.
+    pub fn supply(&mut self, records: Vec<InputRecord>, end: Option<i64>) {
+        *self.feed = Feed::Worker;
+        for record in records {
+            assert!(
+                Some(record.offset) >= self.waiting_end().or(*self.position),
+                "records are supplied in the order of their offsets"
+            );
+            *self.waiting_bytes += record.size();
+            self.waiting.push_back(record);
+        }
+
+        if self.waiting.is_empty() {
+            *self.position = end.max(*self.position);
+        }
+    }
+
+    /// Fetches the partition again, from the end of what was [supplied](Self::supply).
+    pub fn resume_fetching(&mut self) {
+        if *self.feed == Feed::Worker {
+            *self.feed = Feed::AwaitsSeek;
+        }
+    }
+}
+
+struct ThreadWaker(Arc<Notify>);
+
+impl Wake for ThreadWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_one();
     }
 }
 
@@ -156,6 +204,11 @@ impl WorkerContext<'_> {
     /// group, or 0 before the first step. Any of them may have to take this worker's state over.
     pub fn common_version(&self) -> u16 {
         self.common_version
+    }
+
+    /// Returns a waker with which any thread can ask for the next step of this worker.
+    pub fn waker(&self) -> Waker {
+        Arc::new(ThreadWaker(Arc::clone(&self.engine.host.wake))).into()
     }
 
     /// Whether the step should end.

@@ -23,7 +23,7 @@ type PartitionCounts = Arc<dyn Fn(&str) -> Option<u32> + Send + Sync>;
 #[derive(Clone)]
 pub struct TaskHost {
     runtime: Option<Handle>,
-    pub(super) wake: Arc<Notify>,
+    pub(crate) wake: Arc<Notify>,
     partition_counts: Option<PartitionCounts>,
     interrupt: Option<Arc<AtomicBool>>,
     /// How long a call is repeated in an outage before the task fails.

@@ -5,7 +5,10 @@ use crate::{
         error::{BoxError, Error},
         record::OutputRecord,
     },
-    processing::worker::{MakeWorker, STORE, Worker, WorkerContext, WorkerInput, WorkerStep},
+    processing::{
+        partition_group::{Feed, Partition},
+        worker::{MakeWorker, STORE, Worker, WorkerContext, WorkerInput, WorkerStep},
+    },
 };
 use client::TopicPartition;
 use std::{cell::Cell, collections::BTreeMap, sync::Arc, time::Instant};
@@ -54,6 +57,29 @@ impl Task {
         }
     }
 
+    /// Whether its worker supplies the records of an input itself.
+    pub(crate) fn is_supplied(&self, at: &TopicPartition) -> bool {
+        let is_it = |input: &Partition| input.feed == Feed::Worker && input.at == *at;
+        self.worker.is_some() && self.inputs.partitions.iter().any(is_it)
+    }
+
+    /// Returns the inputs that its worker has just stopped supplying, each with its next offset.
+    pub(crate) fn take_seeks(&mut self) -> Vec<(TopicPartition, i64)> {
+        let mut seeks = Vec::new();
+        for input in &mut self.inputs.partitions {
+            if input.feed == Feed::AwaitsSeek {
+                input.feed = Feed::Consumer;
+                let waiting_end = input.waiting.back().map(|it| it.offset + 1);
+                seeks.extend(
+                    waiting_end
+                        .or(input.position)
+                        .map(|it| (input.at.clone(), it)),
+                );
+            }
+        }
+        seeks
+    }
+
     pub(crate) fn step_worker(
         &mut self,
         wall_time: i64,
@@ -98,6 +124,7 @@ impl Task {
             waiting: &mut input.waiting,
             waiting_bytes: &mut input.waiting_bytes,
             position: &mut input.position,
+            feed: &mut input.feed,
         });
         let mut context = WorkerContext {
             inbox: inputs.next().expect("the inbox is the first input"),

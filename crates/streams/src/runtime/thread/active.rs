@@ -27,6 +27,8 @@ pub(super) struct ActiveTask {
     /// The bytes of its changes that wait for a commit, as of its last step.
     pub(super) uncommitted: usize,
     pub(super) step_size: StepSize,
+    /// The limit that its worker has set for each input.
+    pub(super) max_waiting_bytes: Option<usize>,
     /// Since when an input is empty while others have records.
     pub(super) idle_since: Option<Instant>,
     /// The last one that the task was offered.
@@ -121,6 +123,7 @@ impl ActiveTask {
             has_worked: has_new_start,
             uncommitted: 0,
             step_size: StepSize::new(),
+            max_waiting_bytes: None,
             idle_since: None,
             last_watermark: None,
             disorder,
@@ -137,7 +140,9 @@ impl ActiveTask {
 
     /// Whether an input is empty although the broker has more of it, or may have.
     pub(super) fn expects_records(&self, consumer: &Consumer) -> bool {
-        let is_open = |at: &&TopicPartition| !self.inputs[*at].is_at_limit(at, consumer);
+        let is_open = |at: &&TopicPartition| {
+            !self.inputs[*at].is_at_limit(at, consumer) && !self.task.is_supplied(at)
+        };
         self.empty_inputs().filter(is_open).any(|at| {
             consumer.current_lag(at).is_none_or(|lag| lag > 0)
                 || self.inputs[at]
@@ -226,9 +231,14 @@ impl ActiveTask {
 
     pub(super) fn gauges(&self, consumer: &Consumer, held_by: Option<String>) -> TaskGauges {
         let lag = |at: &TopicPartition| {
+            let unfetched = if self.task.is_supplied(at) {
+                0
+            } else {
+                consumer.current_lag(at)?
+            };
             Some((
                 at.clone(),
-                consumer.current_lag(at)? + i64::try_from(self.task.waiting_in(at)).ok()?,
+                unfetched + i64::try_from(self.task.waiting_in(at)).ok()?,
             ))
         };
         TaskGauges {

@@ -180,6 +180,10 @@ impl Inputs {
             let waiting = running.task.waiting_in(at);
             let is_full = buffer.bytes(waiting) > share
                 || waiting >= self.shared.config.buffered_records
+                || running
+                    .max_waiting_bytes
+                    .is_some_and(|max| running.task.waiting_bytes_in(at) >= max)
+                || running.task.is_supplied(at)
                 || buffer.is_at_limit(at, &self.consumer);
             match (std::mem::replace(&mut buffer.is_paused, is_full), is_full) {
                 (false, true) => self.consumer.pause(slice::from_ref(at))?,

@@ -24,7 +24,13 @@ impl StreamThread {
                 .task
                 .step_worker(wall_time, began + STEP_TIME, self.group.worker_version)?;
 
-        let processed = waiting - running.task.waiting();
+        for (at, offset) in running.task.take_seeks() {
+            self.inputs.consumer.seek(&at, offset)?;
+        }
+        running.max_waiting_bytes = step.max_waiting_bytes;
+
+        // The worker may have supplied further records.
+        let processed = waiting.saturating_sub(running.task.waiting());
         self.shared.metrics.processed.add(processed as u64);
         self.commits.has_progress |= step.has_worked;
         self.commits.is_urgent |= step.is_awaited;
