@@ -1,7 +1,22 @@
 //! Says which records a result is made of, so that a reader can tell whether two results are of the
 //! same moment. Markers and checkpoints store it as JSON.
+//!
+//! A view of stored tables sleeps through the commits of other tables. So beside its moment of the
+//! journal, its coverage says where all tables ended then, and which of them it reads. It *fits* a
+//! later moment at which those have the same ends:
+//!
+//! ```text
+//! offset of the moment   10    12    14
+//! orders                 5     8     8     a view of orders is published at 12
+//! payments               7     7     9     one of payments from 10 fits that, but not 14
+//! ```
+//!
+//! Without these ends, as in the markers of release 0.3.0, only the same moment fits.
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// Offsets of a partition. For each of them, the result is that of the records before it.
 ///
@@ -37,50 +52,103 @@ impl From<Cut> for [i64; 2] {
     }
 }
 
+/// The tables of a journal at one moment, by the ids of their topics.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableEnds {
+    /// It lacks the tables whose rows are not of this moment.
+    pub ends: Arc<BTreeMap<String, i64>>,
+    /// The tables that the result depends on. With `None`, it fits no other moment.
+    pub read: Option<BTreeSet<String>>,
+}
+
+impl TableEnds {
+    /// Whether a result of this moment is also that of another one.
+    pub fn fits(&self, other: &Self) -> bool {
+        let is_same = |table: &String| {
+            let end = self.ends.get(table);
+            end.is_some() && end == other.ends.get(table)
+        };
+        self.read.as_ref().is_some_and(|it| it.iter().all(is_same))
+    }
+}
+
+/// By the ids of their journals.
+pub type CoveredTables = BTreeMap<String, TableEnds>;
+
 /// The cut of each partition of some logs, by the ids of their topics. Nothing is read of a
 /// partition after the listed ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Coverage(BTreeMap<String, Vec<Cut>>);
+#[serde(transparent)]
+pub struct Coverage {
+    cuts: BTreeMap<String, Vec<Cut>>,
+    /// They are of the moment before each journal's [`Cut::min`]. Release 0.3.0 could not read them
+    /// among the cuts, so whoever stores a coverage gives them a field of their own.
+    #[serde(skip)]
+    tables: CoveredTables,
+}
 
 impl Coverage {
+    /// Returns the part that its JSON leaves out.
+    pub fn tables(&self) -> &CoveredTables {
+        &self.tables
+    }
+
+    /// Puts that part back.
+    #[must_use]
+    pub fn with_tables(self, tables: CoveredTables) -> Self {
+        Self { tables, ..self }
+    }
+
     /// Whether it has no log.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.cuts.is_empty()
     }
 
     /// Returns the ids of its logs.
     pub fn logs(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str)
+        self.cuts.keys().map(String::as_str)
     }
 
     /// Returns the cut of a partition.
     pub fn cut(&self, log: &str, partition: usize) -> Cut {
-        self.0
+        self.cuts
             .get(log)
             .map_or(Cut::default(), |cuts| cut_in(cuts, partition))
     }
 
     /// Replaces the cut of a partition.
     pub fn set(&mut self, log: &str, partition: usize, cut: Cut) {
-        let cuts = self.0.entry(log.to_owned()).or_default();
+        let cuts = self.cuts.entry(log.to_owned()).or_default();
         cuts.resize(cuts.len().max(partition + 1), Cut::default());
         cuts[partition] = cut;
+        self.tables.remove(log);
+    }
+
+    /// Replaces the moment of a journal by the one that ends at this offset.
+    pub fn set_moment(&mut self, journal: &str, end: i64, tables: Option<TableEnds>) {
+        self.set(journal, 0, Cut::at(end));
+        self.tables
+            .extend(tables.map(|it| (journal.to_owned(), it)));
     }
 
     /// Takes the later cut of each partition.
     pub fn advance(&mut self, other: &Self) {
+        for log in other.logs() {
+            let order = other.cut(log, 0).min.cmp(&self.cut(log, 0).min);
+            if order.is_gt() {
+                self.tables.remove(log);
+            }
+            if let Some(tables) = other.tables.get(log).filter(|_| order.is_ge()) {
+                self.tables.insert(log.to_owned(), tables.clone());
+            }
+        }
         self.combine(other, i64::max);
-    }
-
-    /// Keeps the offsets for which both results hold. There may be [none](Self::conflicts).
-    pub fn intersect(&mut self, other: &Self) {
-        self.combine(other, i64::min);
     }
 
     /// Returns the logs of which one intersected result has a record that another one lacks.
     pub fn conflicts(&self) -> impl Iterator<Item = &str> {
         let conflicting = self
-            .0
+            .cuts
             .iter()
             .filter(|(_, cuts)| cuts.iter().any(|cut| cut.max < cut.min));
         conflicting.map(|(log, _)| log.as_str())
@@ -88,9 +156,10 @@ impl Coverage {
 
     /// Whether the other has a record of one of its logs that it lacks.
     pub fn is_behind(&self, other: &Self) -> bool {
-        self.0.iter().any(|(log, own)| {
-            let mut wanted = other.0.get(log).into_iter().flatten().enumerate();
+        self.cuts.iter().any(|(log, own)| {
+            let mut wanted = other.cuts.get(log).into_iter().flatten().enumerate();
             wanted.any(|(partition, cut)| cut_in(own, partition).max < cut.min)
+                && !self.fits(log, other)
         })
     }
 
@@ -99,16 +168,21 @@ impl Coverage {
         self.last_records().eq(other.last_records())
     }
 
+    fn fits(&self, journal: &str, other: &Self) -> bool {
+        let both = self.tables.get(journal).zip(other.tables.get(journal));
+        both.is_some_and(|(own, other)| own.fits(other))
+    }
+
     fn last_records(&self) -> impl Iterator<Item = (&String, i64)> {
-        self.0
+        self.cuts
             .iter()
             .flat_map(|(log, cuts)| cuts.iter().map(move |cut| (log, cut.min)))
     }
 
     fn combine(&mut self, other: &Self, choose_max: fn(i64, i64) -> i64) {
-        for (log, theirs) in &other.0 {
-            let Some(own) = self.0.get_mut(log) else {
-                self.0.insert(log.clone(), theirs.clone());
+        for (log, theirs) in &other.cuts {
+            let Some(own) = self.cuts.get_mut(log) else {
+                self.cuts.insert(log.clone(), theirs.clone());
                 continue;
             };
 
@@ -122,12 +196,34 @@ impl Coverage {
     }
 }
 
-/// Collecting intersects.
+/// Collecting intersects: it keeps the offsets for which all results hold. There may be
+/// [none](Coverage::conflicts).
 impl<'a> FromIterator<&'a Self> for Coverage {
     fn from_iter<I: IntoIterator<Item = &'a Self>>(results: I) -> Self {
-        let mut common = Self::default();
+        let results = Vec::from_iter(results);
+        let mut latest = Self::default();
+        for result in &results {
+            latest.advance(result);
+        }
+
+        let mut common = Self::default().with_tables(latest.tables.clone());
+        for tables in common.tables.values_mut() {
+            tables.read = Some(BTreeSet::new());
+        }
+
         for result in results {
-            common.intersect(result);
+            let mut moved = result.clone();
+            for (journal, tables) in &mut common.tables {
+                if result.fits(journal, &latest) {
+                    moved.set(journal, 0, Cut::at(latest.cut(journal, 0).min));
+                    if let Some(read) = &mut tables.read {
+                        read.extend(result.tables[journal].read.iter().flatten().cloned());
+                    }
+                } else if result.cuts.contains_key(journal) {
+                    tables.read = None;
+                }
+            }
+            common.combine(&moved, i64::min);
         }
         common
     }

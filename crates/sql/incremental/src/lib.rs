@@ -48,7 +48,7 @@ mod watermarks;
 
 pub use change::decode_row;
 pub use chunks::{ChunkCache, ChunkState, ChunkStore, Fork};
-pub use coverage::{Coverage, Cut};
+pub use coverage::{Coverage, CoveredTables, Cut, TableEnds};
 pub use host::{Error, Job, Output, Progress, Sink, State};
 pub use ordered_rows::POSITION_BYTES;
 pub use pipeline::Pipeline;

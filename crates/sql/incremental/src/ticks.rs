@@ -9,7 +9,7 @@
 //! the most trailing zeros, as all others have done or will do. So fast and slow views still meet.
 //!
 //! Ticks are only advice: a reader compares [`Coverage`]s itself. A lost message costs it time.
-use crate::Coverage;
+use crate::{Coverage, CoveredTables};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +27,9 @@ pub struct TickMessage {
     paced: BTreeSet<String>,
     /// The next tick.
     proposal: Coverage,
+    /// Those of the proposal.
+    #[serde(skip_serializing_if = "CoveredTables::is_empty")]
+    tables: CoveredTables,
 }
 
 /// What one server knows of the ticks, and what it has yet to send. Times are in milliseconds.
@@ -78,7 +81,9 @@ impl Ticks {
 
     /// Returns the requests and proposals since the last call.
     pub fn take_outgoing(&mut self) -> Option<TickMessage> {
-        self.outgoing.take()
+        let mut message = self.outgoing.take()?;
+        message.tables.clone_from(message.proposal.tables());
+        Some(message)
     }
 
     /// Takes the next message of any server. It has the same number on all of them.
@@ -92,7 +97,7 @@ impl Ticks {
         self.requests
             .extend(message.paced.into_iter().map(|log| (log, now)));
 
-        let proposal = message.proposal;
+        let proposal = message.proposal.with_tables(message.tables);
         if !proposal.is_empty() {
             self.latest.advance(&proposal);
             self.ticks.push(Tick {

@@ -74,6 +74,7 @@ pub use job::{
 };
 pub use limits::{OutputLimits, TopicLimits};
 pub use marker::CoveringMarker;
+pub use moments::table_ends;
 pub use public::{PublicCodec, PublicLayout};
 pub use rejections::{ProvideTopic, RejectedRecord, RejectionJob};
 pub use report::Report;

@@ -3,11 +3,15 @@
 //! The marker of a view says what its rows cover. An input is *behind* if another one has a record
 //! that it lacks, and the epoch goes on until none is. While a log is [paced](incremental::Ticks),
 //! the inputs that come from it are also read only up to a tick.
-use super::job::{SourceFormat, ViewJob};
-use incremental::{Coverage, Cut};
+use super::{
+    job::{SourceFormat, ViewJob},
+    moments::table_ends,
+};
+use incremental::{Coverage, CoveredTables, Cut, TableEnds};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 use streams::WorkerInput;
+use table::Moment;
 
 /// A view whose records have waited so long for a tick ignores ticks for as long again. So neither
 /// an outage of their topic nor a stopped view below it can stop this one.
@@ -20,6 +24,16 @@ pub(super) struct Reading {
     own: Coverage,
     /// What the views among those cover, by the id of their result log.
     upstream: BTreeMap<String, Coverage>,
+    /// The tables of `own`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    tables: CoveredTables,
+    /// Those of `upstream`.
+    #[serde(
+        default,
+        rename = "upstreamTables",
+        skip_serializing_if = "BTreeMap::is_empty"
+    )]
+    upstream_tables: BTreeMap<String, CoveredTables>,
 }
 
 impl Reading {
@@ -27,12 +41,25 @@ impl Reading {
     pub(super) fn merge(mut self, other: Self) -> Self {
         self.own.advance(&other.own);
         self.upstream.extend(other.upstream);
+        self.tables.extend(other.tables);
+        self.upstream_tables.extend(other.upstream_tables);
         self
     }
 
     /// Returns what the view covers, once all workers are merged.
     pub(super) fn coverage(&self) -> Coverage {
-        self.upstream.values().chain([&self.own]).collect()
+        let own = self.own.clone().with_tables(self.tables.clone());
+        let upstream = Vec::from_iter(self.upstream.keys().map(|log| self.upstream_of(log)));
+        upstream.iter().chain([&own]).collect()
+    }
+
+    fn upstream_of(&self, log: &str) -> Coverage {
+        let tables = self.upstream_tables.get(log).cloned().unwrap_or_default();
+        self.upstream
+            .get(log)
+            .cloned()
+            .unwrap_or_default()
+            .with_tables(tables)
     }
 }
 
@@ -45,6 +72,8 @@ struct Input {
     has_marks: bool,
     /// The offset after the last record that counts, or 0 if none is known.
     read_end: i64,
+    /// For a journal: the tables at that moment.
+    tables: Option<TableEnds>,
     /// For a view: what its last marker covers.
     upstream: Coverage,
     required: Target,
@@ -83,6 +112,26 @@ impl Input {
         }
     }
 
+    /// Whether it is a journal whose tables have the same rows at the moment of a coverage.
+    fn fits(&self, coverage: &Coverage) -> bool {
+        let other = || coverage.tables().get(self.log.as_ref()?);
+        self.tables
+            .as_ref()
+            .is_some_and(|own| other().is_some_and(|other| own.fits(other)))
+    }
+
+    /// For a journal: the offset of its next record. It has slept through all ticks before that.
+    fn slept_until(&self, input: &WorkerInput<'_>) -> Option<i64> {
+        self.tables.as_ref().and(input.next_offset())
+    }
+
+    fn is_before_tick(&self, tick: Target, input: &WorkerInput<'_>) -> bool {
+        match self.slept_until(input) {
+            Some(offset) => offset < tick.offset,
+            None => self.is_before(tick, input),
+        }
+    }
+
     fn is_before(&self, target: Target, input: &WorkerInput<'_>) -> bool {
         target.needs_later_marker || self.cut(input).max < target.offset
     }
@@ -111,10 +160,8 @@ impl Alignment {
                 partition,
                 has_marks: has_marks == Some(true),
                 read_end: log.map_or(0, |log| stored.own.cut(log, partition).min),
-                upstream: log
-                    .and_then(|log| stored.upstream.get(log))
-                    .cloned()
-                    .unwrap_or_default(),
+                upstream: log.map(|log| stored.upstream_of(log)).unwrap_or_default(),
+                tables: log.and_then(|log| stored.tables.get(log)).cloned(),
                 required: Target::default(),
                 stop: None,
             }
@@ -136,17 +183,31 @@ impl Alignment {
             if !own.upstream.is_empty() {
                 reading.upstream.insert(log.clone(), own.upstream.clone());
             }
+
+            if let Some(tables) = &own.tables {
+                reading.tables.insert(log.clone(), tables.clone());
+            }
+            if !own.upstream.tables().is_empty() {
+                reading
+                    .upstream_tables
+                    .insert(log.clone(), own.upstream.tables().clone());
+            }
         }
         reading
     }
 
-    /// Takes note of a record of a topic, or of a moment of a journal.
+    /// Takes note of a record of a topic.
     pub(super) fn note_record(&mut self, index: usize, offset: i64) {
         let input = &mut self.inputs[index];
         input.read_end = offset + 1;
         if input.stop.is_some() {
             self.waiting_since_ms = None;
         }
+    }
+
+    pub(super) fn note_moment(&mut self, index: usize, offset: i64, tables: TableEnds) {
+        self.note_record(index, offset);
+        self.inputs[index].tables = Some(tables);
     }
 
     pub(super) fn note_marker(&mut self, index: usize, offset: i64, upstream: Coverage) {
@@ -164,14 +225,14 @@ impl Alignment {
 
     pub(super) fn is_behind(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
         let own = &self.inputs[index];
-        own.is_before(own.required, &inputs[index])
+        own.is_before(own.required, &inputs[index]) && !own.fits(&self.required)
     }
 
     /// Whether the next record of an input lies beyond the tick of this epoch.
     pub(super) fn is_at_stop(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
         let own = &self.inputs[index];
         own.stop
-            .is_some_and(|stop| !own.is_before(stop, &inputs[index]))
+            .is_some_and(|stop| !own.is_before_tick(stop, &inputs[index]))
     }
 
     /// Whether any records wait for a tick.
@@ -194,7 +255,7 @@ impl Alignment {
                 input.stop = is_paced.then(Target::default);
             }
             if self.inputs.iter().any(|input| input.stop.is_some()) {
-                self.stop = ticks.next_stop(covered);
+                self.stop = ticks.next_stop(&after_sleep(covered, &self.inputs, inputs));
             }
         });
         self.update_targets();
@@ -210,9 +271,13 @@ impl Alignment {
             let mut proposal = Coverage::default();
             for (own, input) in self.inputs.iter().zip(inputs) {
                 if let (Some(log), Some(_), Some(end)) = (&own.log, own.stop, input.waiting_end())
-                    && !own.is_before(own.target(ticks.latest()), input)
+                    && !own.is_before_tick(own.target(ticks.latest()), input)
                 {
-                    proposal.set(log, own.partition, Cut::at(end));
+                    if own.tables.is_some() {
+                        proposal.set_moment(log, end, last_waiting_tables(input));
+                    } else {
+                        proposal.set(log, own.partition, Cut::at(end));
+                    }
                 }
             }
             ticks.propose(&proposal);
@@ -232,6 +297,24 @@ impl Alignment {
             input.stop = input.stop.map(|_| input.target(&self.stop));
         }
     }
+}
+
+/// Moves the journals of a coverage past the moments that the view has slept through.
+fn after_sleep(covered: &Coverage, own: &[Input], inputs: &[WorkerInput<'_>]) -> Coverage {
+    let mut moved = covered.clone();
+    for (own, input) in own.iter().zip(inputs) {
+        if let Some((log, offset)) = own.log.as_ref().zip(own.slept_until(input)) {
+            moved.set_moment(log, offset, None);
+        }
+    }
+    moved
+}
+
+/// With these in a tick, the readers of a sleeping view can tell that it has reached that tick.
+fn last_waiting_tables(journal: &WorkerInput<'_>) -> Option<TableEnds> {
+    let record = journal.peek_last()?;
+    let moment = Moment::read(record.key.as_deref(), record.value.as_deref()).ok()??;
+    Some(table_ends(&moment, &[]))
 }
 
 /// Returns the id of an input's topic, and whether that has markers or moments.

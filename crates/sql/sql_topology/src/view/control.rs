@@ -12,7 +12,7 @@ use super::{
     sources::SourceState,
     store::Format,
 };
-use incremental::Coverage;
+use incremental::{Coverage, CoveredTables};
 use serde::{Deserialize, Serialize};
 use streams::WorkerContext;
 
@@ -82,6 +82,9 @@ pub(super) struct Control {
     pub reading: Reading,
     /// What all workers had read at the last first barrier.
     pub coverage: Option<Coverage>,
+    /// Those of the coverage.
+    #[serde(default, skip_serializing_if = "CoveredTables::is_empty")]
+    tables: CoveredTables,
     #[serde(skip)]
     pub alignment_timeout: AlignmentTimeout,
     /// How far it is with the step from one revision to the next.
@@ -93,12 +96,16 @@ pub(super) struct Control {
 
 impl Control {
     pub(super) fn load(job: &ViewJob, task: &WorkerContext<'_>) -> Result<Self> {
-        let control: Self = match task.get(&Area::Control.key(0, &[]))? {
+        let mut control: Self = match task.get(&Area::Control.key(0, &[]))? {
             Some(stored) => {
                 serde_json::from_slice(stored.strip_prefix(CHUNKS_PREFIX).unwrap_or(&stored))?
             }
             None => Self::default(),
         };
+        control.coverage = control
+            .coverage
+            .take()
+            .map(|it| it.with_tables(control.tables.clone()));
 
         // A new branch has an offset without a report, and can begin anywhere before a snapshot.
         let reports = job.committed_reports(task);
@@ -114,7 +121,14 @@ impl Control {
         Ok(control)
     }
 
-    pub(super) fn save(&self, task: &mut WorkerContext<'_>) -> Result<()> {
+    pub(super) fn save(&mut self, task: &mut WorkerContext<'_>) -> Result<()> {
+        self.tables = self
+            .coverage
+            .as_ref()
+            .map(Coverage::tables)
+            .cloned()
+            .unwrap_or_default();
+
         let mut stored = Vec::new();
         if self.format != Format::Entries {
             stored.extend_from_slice(CHUNKS_PREFIX);

@@ -1,6 +1,6 @@
 //! Pure: the marker of a result log, together with what the rows before it cover.
 use super::results::Marker;
-use incremental::Coverage;
+use incremental::{Coverage, CoveredTables};
 use serde::{Deserialize, Serialize};
 
 /// The whole value of a marker's record.
@@ -13,4 +13,7 @@ pub struct CoveringMarker {
     /// and in a marker of release 0.2.0.
     #[serde(default)]
     pub coverage: Coverage,
+    /// Those of the coverage.
+    #[serde(default, skip_serializing_if = "CoveredTables::is_empty")]
+    pub tables: CoveredTables,
 }

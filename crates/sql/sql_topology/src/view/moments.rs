@@ -5,6 +5,7 @@ use super::{
     error::{Error, Result},
     job::{ListEnd, SourceFormat, TableSource, ViewJob},
 };
+use incremental::TableEnds;
 use query::Value;
 use std::{collections::BTreeMap, sync::Arc};
 use streams::{InputRecord, WorkerInput};
@@ -105,17 +106,25 @@ impl JournalInputs {
         table_at(&self.tables, input).is_some() && RowRecord::of_input(record).is_none()
     }
 
-    /// Takes note of a record of any input, and returns whether it is a moment.
-    pub(super) fn note(&mut self, input: usize, record: &InputRecord) -> table::Result<bool> {
+    /// Takes note of a record of any input, and returns its tables if it is a moment.
+    pub(super) fn note(
+        &mut self,
+        input: usize,
+        record: &InputRecord,
+    ) -> table::Result<Option<TableEnds>> {
         if let Some(table) = table_at(&self.tables, input) {
             self.follower.count_record(table, record.offset);
         } else if input == self.journal
             && let Some(moment) = Moment::read(record.key.as_deref(), record.value.as_deref())?
         {
             self.follower.take_moment(record.offset, &moment);
-            return Ok(true);
+            return Ok(Some(table_ends(&moment, &self.table_ids())));
         }
-        Ok(false)
+        Ok(None)
+    }
+
+    fn table_ids(&self) -> Vec<TableId> {
+        self.tables.keys().cloned().collect()
     }
 
     fn step(&self, inputs: &[WorkerInput<'_>]) -> table::Result<Step> {
@@ -138,6 +147,26 @@ impl TableSource {
         };
 
         self.codec.decode(&row, columns)
+    }
+}
+
+/// Returns where all tables end for a reader of some. A hold can keep it at an earlier moment.
+pub fn table_ends(moment: &Moment, read: &[TableId]) -> TableEnds {
+    let hold = moment.hold_of(read);
+    let mut ends = BTreeMap::new();
+    for state in moment.tables.values().filter(|it| it.error.is_none()) {
+        let partition = match hold {
+            Some(_) => state.at_hold(hold).map(|it| it.partition()),
+            // The end of a held table stays, although its database may have changed it.
+            None => state.held_at.is_none().then(|| state.partition()),
+        };
+        ends.extend(partition.map(|it| (state.topic.id.clone(), it.end)));
+    }
+
+    let topic_of = |id: &TableId| Some(moment.tables.get(id)?.topic.id.clone());
+    TableEnds {
+        ends: Arc::new(ends),
+        read: read.iter().map(topic_of).collect(),
     }
 }
 

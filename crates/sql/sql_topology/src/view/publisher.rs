@@ -150,16 +150,18 @@ impl Publisher {
         }
 
         if std::mem::take(&mut self.needs_marker) || is_first {
+            // Nobody must wait for a frozen view to catch up.
+            let coverage = coverage
+                .filter(|_| !job.is_frozen)
+                .cloned()
+                .unwrap_or_default();
             let marker = serde_json::to_vec(&CoveringMarker {
                 marker: Marker {
                     generation: job.generation,
                     layout: job.layout,
                 },
-                // Nobody must wait for a frozen view to catch up.
-                coverage: coverage
-                    .filter(|_| !job.is_frozen)
-                    .cloned()
-                    .unwrap_or_default(),
+                tables: coverage.tables().clone(),
+                coverage,
             })?;
             context.task.write(
                 &job.result_log,

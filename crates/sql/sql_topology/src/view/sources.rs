@@ -339,9 +339,9 @@ impl Sources {
     /// Takes note of what a record means for the end of the epoch.
     fn note(&mut self, index: usize, record: &InputRecord) -> Result<()> {
         for journal in &mut self.journals {
-            if journal.note(index, record)? {
+            if let Some(tables) = journal.note(index, record)? {
                 let moment = journal.follower.hold().unwrap_or(record.offset);
-                self.alignment.note_record(index, moment);
+                self.alignment.note_moment(index, moment, tables);
             }
         }
 
@@ -351,8 +351,13 @@ impl Sources {
                 SourceFormat::Records(_) => self.alignment.note_record(index, record.offset),
                 SourceFormat::View { .. } if record.key.as_deref() == Some(MARKER) => {
                     let json = record.value.as_deref().unwrap_or_default();
-                    let CoveringMarker { marker, coverage } = serde_json::from_slice(json)?;
-                    self.alignment.note_marker(index, record.offset, coverage);
+                    let CoveringMarker {
+                        marker,
+                        coverage,
+                        tables,
+                    } = serde_json::from_slice(json)?;
+                    self.alignment
+                        .note_marker(index, record.offset, coverage.with_tables(tables));
                     self.states[source].marked_generation = Some(marker.generation);
                 }
                 SourceFormat::View { .. } => self.states[source].marked_generation = None,

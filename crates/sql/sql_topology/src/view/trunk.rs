@@ -7,13 +7,13 @@ use super::{
     pieces::PIECE_BYTES,
     results::{FAILURE, ResultChange},
     store::{Context, successor},
-    trunk_log::{Kind, Positions, TrunkMarker},
+    trunk_log::{Kind, Positions, TABLES_HEADER, TrunkMarker},
 };
 use bytes::Bytes;
 use incremental::{Coverage, State};
 use serde::{Deserialize, Serialize};
-use std::sync::atomic::Ordering::Relaxed;
-use streams::WorkerContext;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
+use streams::{Headers, OutputRecord, Partitioning, WorkerContext};
 
 const PAGE_ENTRIES: usize = 256;
 
@@ -112,32 +112,46 @@ impl TrunkWriter {
                 coverage: coverage.clone(),
                 positions: self.positions.clone(),
             };
-            self.write(
+            let mut headers = Headers::default();
+            if !coverage.tables().is_empty() {
+                headers.push(TABLES_HEADER, serde_json::to_vec(coverage.tables())?);
+            }
+            self.write_with_headers(
                 job,
                 Kind::Marker,
                 serde_json::to_vec(&marker)?.into(),
+                headers,
                 context,
             );
         }
         Ok(())
     }
 
-    fn write(
+    fn write(&mut self, job: &ViewJob, kind: Kind, value: Bytes, context: &mut Context<'_, '_>) {
+        self.write_with_headers(job, kind, value, Headers::default(), context);
+    }
+
+    fn write_with_headers(
         &mut self,
         job: &ViewJob,
         kind: Kind,
         mut value: Bytes,
+        headers: Headers,
         context: &mut Context<'_, '_>,
     ) {
         while value.len() > PIECE_BYTES {
             self.write(job, Kind::Fragment, value.split_to(PIECE_BYTES), context);
         }
 
-        context.task.write(
-            &job.result_log,
-            kind.key(self.next_sequence).into(),
-            Some(value),
-        );
+        let record = OutputRecord {
+            topic: Arc::clone(&job.result_log),
+            partition: Partitioning::ByKey,
+            timestamp: context.task.wall_time(),
+            key: Some(kind.key(self.next_sequence).into()),
+            value: Some(value),
+            headers,
+        };
+        context.task.write_records([record]);
         self.next_sequence += 1;
         self.has_unmarked_records = kind != Kind::Marker;
     }

@@ -14,6 +14,10 @@ use std::collections::BTreeMap;
 /// The next offset of each partition, by its topic and its number.
 pub(super) type Positions = BTreeMap<String, BTreeMap<i32, i64>>;
 
+/// The header of a marker with the [tables](Coverage::tables) of its coverage, as JSON. Release 0.3.0
+/// would take a further field of the value for a log.
+pub(super) const TABLES_HEADER: &str = "tables";
+
 /// The value of a marker, as JSON.
 #[derive(Serialize, Deserialize)]
 pub(super) struct TrunkMarker {

@@ -14,7 +14,7 @@ use client::{
     admin::OffsetSpec,
     consumer::{Consumer, End, FetchedBatch, OnOutOfRange, Start},
 };
-use incremental::Coverage;
+use incremental::{Coverage, CoveredTables};
 use query::Result;
 use serde::{Deserialize, Serialize};
 use sql_topology::view::CoveringMarker;
@@ -64,6 +64,9 @@ pub(super) struct Position {
     /// The latest one that was read.
     pub marker: Option<Marker>,
     pub coverage: Coverage,
+    /// Those of the coverage.
+    #[serde(default)]
+    pub tables: CoveredTables,
     /// Whether no record has followed it.
     pub is_at_marker: bool,
     /// When the replica was begun, or last had all of the log.
@@ -180,10 +183,14 @@ impl Replica {
             match key {
                 MARKER => {
                     let json = record.value.unwrap_or_default();
-                    let CoveringMarker { marker, coverage } =
-                        serde_json::from_slice(&json).map_err(system_error)?;
+                    let CoveringMarker {
+                        marker,
+                        coverage,
+                        tables,
+                    } = serde_json::from_slice(&json).map_err(system_error)?;
                     position.marker = Some(marker);
                     position.coverage = coverage;
+                    position.tables = tables;
 
                     if !watchers.is_empty() {
                         self.rows

@@ -45,7 +45,7 @@ impl ViewSnapshot {
         }
 
         let end = position.end;
-        let mut coverage = position.coverage;
+        let mut coverage = position.coverage.with_tables(position.tables);
         coverage.set(&view.result_log_id, 0, Cut::at(end));
         let warnings = check_failures(rows.entries(), view)?;
         Ok(Some(Self {

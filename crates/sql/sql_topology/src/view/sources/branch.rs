@@ -7,7 +7,7 @@ use crate::view::{
     results::{Failure, ROW, ResultChange, failure_change},
     stages::Stage,
     store::Context,
-    trunk_log::{Action, BranchPosition, Positions, TrunkMarker},
+    trunk_log::{Action, BranchPosition, Positions, TABLES_HEADER, TrunkMarker},
 };
 use bytes::Bytes;
 use client::TopicPartition;
@@ -47,8 +47,15 @@ impl Sources {
             Action::NoteMarker => {
                 let marker: TrunkMarker = serde_json::from_slice(&value)?;
                 commit_positions(marker.positions, context.task);
-                self.alignment
-                    .note_marker(index, record.offset, marker.coverage);
+
+                let tables = record
+                    .headers
+                    .last(TABLES_HEADER)
+                    .map(|it| serde_json::from_slice(it));
+                let coverage = marker
+                    .coverage
+                    .with_tables(tables.transpose()?.unwrap_or_default());
+                self.alignment.note_marker(index, record.offset, coverage);
                 return Ok(1);
             }
         };
