@@ -25,6 +25,7 @@ mod flush;
 mod generation;
 mod handover;
 pub(crate) mod indirect_sources;
+mod journal_feeds;
 mod late_records;
 mod launch;
 mod losses;

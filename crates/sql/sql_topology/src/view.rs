@@ -40,6 +40,7 @@ mod event_time;
 mod exchange;
 mod growth;
 mod job;
+mod journal_feed;
 mod limits;
 mod marker;
 mod moments;
@@ -72,6 +73,7 @@ pub use job::{
     MakeDecoder, RowDecoder, SharedTicks, SourceFormat, SourceRow, TableHorizon, TableSource,
     ViewJob,
 };
+pub use journal_feed::JournalFeed;
 pub use limits::{OutputLimits, TopicLimits};
 pub use marker::CoveringMarker;
 pub use moments::table_ends;
@@ -104,7 +106,7 @@ pub fn topology(job: &Arc<ViewJob>) -> Result<Topology, streams::Error> {
     Topology::of_versioned_workers(
         &sources,
         job.plan.partitions(),
-        store::CHUNKS_VERSION,
+        sources::SLEEP_VERSION,
         Arc::new(open),
     )
 }

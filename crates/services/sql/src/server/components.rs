@@ -147,6 +147,7 @@ impl Components {
                 server_id: crate::topology::random_seed(),
                 open_decoder: view_source::decoder,
                 max_memory_bytes: limits.max_memory_bytes,
+                journal_feeds: Default::default(),
                 chunk_cache: Default::default(),
                 view_sizes: Default::default(),
                 relay: Default::default(),

@@ -1,6 +1,7 @@
 //! What all materialized views of a server share, and the names of what they keep.
 use super::{
     copy::{IndexList, ResultCopy},
+    journal_feeds::JournalFeeds,
     source_writers::WriterDirectory,
     tick_relay::TickRelay,
 };
@@ -72,6 +73,7 @@ pub(crate) struct ViewContext {
     pub open_decoder: OpenDecoder,
     /// The maximum size of one group or window partition in memory.
     pub max_memory_bytes: usize,
+    pub journal_feeds: JournalFeeds,
     /// Is made for the first view, when the state and its memory budget are known.
     pub chunk_cache: OnceLock<Arc<ChunkCache>>,
     pub relay: TickRelay,

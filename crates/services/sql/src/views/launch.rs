@@ -124,7 +124,7 @@ fn job(
                 layout: *layout,
             },
             ViewSource::Table(table) => {
-                SourceFormat::Table(Box::new(table_source(context.cluster(), table, &view.plan)))
+                SourceFormat::Table(Box::new(table_source(context, table, &view.plan)))
             }
             ViewSource::Topic(source) => {
                 let registry = context.environment.host.registry.as_ref();

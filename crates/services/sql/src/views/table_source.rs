@@ -1,4 +1,5 @@
 //! Gives the workers of a view what they need to read a stored table.
+use super::context::ViewContext;
 use crate::{catalog::definition::TableInput, cluster::brokers::ends};
 use client::{Cluster, admin::IsolationLevel};
 use incremental::ViewPlan;
@@ -15,15 +16,20 @@ use tokio::runtime::Handle;
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Must be called on the server's runtime.
-pub(super) fn table_source(cluster: &Cluster, table: &TableInput, plan: &ViewPlan) -> TableSource {
+pub(super) fn table_source(
+    context: &ViewContext,
+    table: &TableInput,
+    plan: &ViewPlan,
+) -> TableSource {
     let runtime = Handle::current();
-    let cluster = cluster.clone();
+    let cluster = context.cluster().clone();
     let journal = table.topics.journal.name.clone();
 
     TableSource {
         id: table.id.clone(),
         codec: codec(cluster.clone(), table.clone(), plan),
         journal: journal.clone(),
+        feed: context.journal_feeds.open(&cluster, &table.topics.journal),
         list_journal_end: Arc::new(move |isolation| {
             list_end(&runtime, cluster.clone(), journal.clone(), isolation)
         }),

@@ -245,6 +245,8 @@ pub struct TableSource {
     pub journal: String,
     /// Asks where that ends.
     pub list_journal_end: ListEnd,
+    /// Has the moments that the server reads there.
+    pub feed: Arc<super::JournalFeed>,
 }
 
 /// Blocks until it has the end of a log.

@@ -4,11 +4,12 @@
 use super::{
     error::{Error, Result},
     job::{ListEnd, SourceFormat, TableSource, ViewJob},
+    journal_feed::{JournalFeed, MAX_WAITING_MOMENTS, Subscription},
 };
 use incremental::TableEnds;
 use query::Value;
 use std::{collections::BTreeMap, sync::Arc};
-use streams::{InputRecord, WorkerInput};
+use streams::{InputRecord, WorkerContext, WorkerInput};
 use table::{Follower, Loss, Moment, RowRecord, Step, TableId};
 
 /// A journal among the inputs of a worker, and those of its tables that the view reads.
@@ -16,9 +17,12 @@ pub(super) struct JournalInputs {
     /// The source in whose state the follower is stored.
     pub first_source: usize,
     pub follower: Follower,
-    journal: usize,
+    pub journal: usize,
     tables: BTreeMap<TableId, usize>,
     list_end: ListEnd,
+    feed: Arc<JournalFeed>,
+    /// Set while the moments come from that feed.
+    subscription: Option<Subscription>,
 }
 
 impl JournalInputs {
@@ -47,6 +51,8 @@ impl JournalInputs {
                     journal,
                     tables: BTreeMap::new(),
                     list_end: Arc::clone(&table.list_journal_end),
+                    feed: Arc::clone(&table.feed),
+                    subscription: None,
                 });
                 own.follower.follow(table.id.clone(), 0);
                 own.tables.insert(table.id.clone(), rows);
@@ -57,6 +63,43 @@ impl JournalInputs {
 
     pub(super) fn has(&self, input: usize) -> bool {
         input == self.journal || table_at(&self.tables, input).is_some()
+    }
+
+    /// Takes the moments from the server's feed if it can, and else lets the journal be fetched.
+    /// `is_behind` says that another input is at a later moment. Returns whether to commit.
+    pub(super) fn follow_feed(&mut self, is_behind: bool, task: &mut WorkerContext<'_>) -> bool {
+        let mut needs_commit = false;
+        match self.subscription.as_ref().and_then(Subscription::receive) {
+            Some(delivery) => {
+                needs_commit = delivery.needs_commit && delivery.moments.is_empty();
+                task.sources[self.journal].supply(delivery.moments, delivery.end);
+            }
+            None => self.subscription = None,
+        }
+
+        // What the follower or the other input waits for may be a moment that the feed leaves out.
+        let input = &task.sources[self.journal];
+        let needs_all = !matches!(self.step(&task.sources), Ok(Step::Show | Step::ReadRows))
+            || (is_behind && input.waiting() == 0);
+        if needs_all || input.waiting() > MAX_WAITING_MOMENTS {
+            self.subscription = None;
+        } else if self.subscription.is_none() {
+            let next_offset = input.waiting_end().unwrap_or(position(input));
+            self.subscription = self
+                .feed
+                .subscribe(self.table_ids(), next_offset, task.waker());
+        }
+
+        match self.subscription {
+            Some(_) => task.sources[self.journal].supply(Vec::new(), None),
+            None => self.leave_feed(task),
+        }
+        needs_commit
+    }
+
+    pub(super) fn leave_feed(&mut self, task: &mut WorkerContext<'_>) {
+        self.subscription = None;
+        task.sources[self.journal].resume_fetching();
     }
 
     pub(super) fn is_at_moment(&self, inputs: &[WorkerInput<'_>]) -> bool {

@@ -28,6 +28,9 @@ use std::{collections::BTreeSet, sync::Arc};
 use streams::{InputRecord, WorkerContext, WorkerInput};
 use table::Follower;
 
+/// The first version of workers whose servers can tell that a sleeping view is up to date.
+pub(super) const SLEEP_VERSION: u16 = 2;
+
 /// So many records of a partition are read for each thread, before the stages run.
 const CHUNK_RECORDS: usize = 2048;
 /// Each checkpoint has the keys of unreadable rows, so more of them stop the view.
@@ -113,6 +116,22 @@ impl Sources {
             states[journal.first_source].follower = Some(journal.follower.clone());
         }
         states
+    }
+
+    /// Lets it sleep through the commits of other tables. Returns whether to commit its offsets.
+    pub(super) fn follow_feeds(&mut self, task: &mut WorkerContext<'_>) -> bool {
+        let mut needs_commit = false;
+        for inputs in &mut self.journals {
+            // A lookup reads its journal to the end in each epoch.
+            let is_looked_up = self.event_time.is_looked_up(&task.sources[inputs.journal]);
+            if is_looked_up || task.common_version() < SLEEP_VERSION {
+                inputs.leave_feed(task);
+            } else {
+                let is_behind = self.alignment.is_behind(inputs.journal, &task.sources);
+                needs_commit |= inputs.follow_feed(is_behind, task);
+            }
+        }
+        needs_commit
     }
 
     pub(super) fn skipped_records(&self) -> i64 {

@@ -148,6 +148,8 @@ impl Epochs {
         let began = Instant::now();
         let mut step = WorkerStep::default();
 
+        step.has_worked |= self.sources.follow_feeds(context.task);
+
         // Epochs come before a purge, but even a worker that never waits gets on with it.
         step.has_worked |= context.store.purge(context.task)?;
         step.next_step = loop {
@@ -162,6 +164,9 @@ impl Epochs {
         };
 
         if step.has_worked {
+            // What it has read can change whether it may sleep.
+            self.sources.follow_feeds(context.task);
+
             self.cost.add_time(began.elapsed());
             self.control.report.busy_micros += began.elapsed().as_micros() as u64;
             self.control.report.server = self.job.server;

@@ -7,7 +7,7 @@ use crate::{
     catalog::{relation::Relation, stored_table::StoredTable},
     views::copy::ViewSnapshot,
 };
-use incremental::{Coverage, Cut};
+use incremental::Coverage;
 use query::{Result, Table};
 use std::collections::BTreeMap;
 use table::{Draft, Moment, TopicIdentity};
@@ -64,22 +64,24 @@ impl Execution {
     }
 
     /// Returns the moments at which the tables were taken.
-    pub(super) fn moments_of(&self, meeting: &MeetingTables) -> Coverage {
+    pub(super) fn moments_of(&self, meeting: &MeetingTables) -> Result<Coverage> {
         let mut moments = Coverage::default();
         for (journal, tables) in meeting {
             let offset = self.stored_rows(&tables[0]).snapshot().moment_offset();
-            moments.set(&journal.id, 0, Cut::at(offset + 1));
+            let read = Box::pin(self.adhoc.materialized.table_ends_at(journal, offset));
+            let ends = self.control.wait_checking(read, &|| self.check())??;
+            moments.set_moment(&journal.id, offset + 1, ends);
         }
-        moments
+        Ok(moments)
     }
 
     /// Moves the tables on to the moment of the views.
     pub(super) fn advance_tables(
         &self,
         meeting: &MeetingTables,
+        taken: &Coverage,
         views: &[Result<ViewSnapshot>],
     ) -> Result<()> {
-        let taken = self.moments_of(meeting);
         let wanted: Coverage = views.iter().flatten().map(|it| &it.coverage).collect();
         for (journal, tables) in meeting {
             let end = wanted.cut(&journal.id, 0).min;

@@ -279,10 +279,10 @@ impl Execution {
         }
 
         let meeting = std::mem::take(&mut *self.views.meeting_tables.lock());
-        let earliest = self.moments_of(&meeting);
+        let earliest = self.moments_of(&meeting)?;
         let take = self.adhoc.materialized.snapshots(&reads, &earliest);
         let taken = self.control.wait_checking(take, &|| self.check())?;
-        self.advance_tables(&meeting, &taken)?;
+        self.advance_tables(&meeting, &earliest, &taken)?;
 
         let mut snapshots = self.views.snapshots.lock();
         for (id, snapshot) in ids.into_iter().zip(taken) {
