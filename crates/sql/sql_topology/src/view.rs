@@ -29,12 +29,14 @@
 mod admission;
 mod alignment;
 mod alignment_timeout;
+mod backlogs;
 mod budget;
 mod control;
 mod cores;
 mod decoders;
 mod deletions;
 mod encoding;
+mod epoch_rate;
 mod error;
 mod event_time;
 mod exchange;
@@ -64,7 +66,9 @@ mod trunk_log;
 mod worker;
 
 pub use admission::{Admission, RequestAdmission};
+pub use backlogs::BacklogQueue;
 pub use budget::{Allowance, Remedy, Shortage};
+pub use epoch_rate::EpochRate;
 pub use error::FOREIGN_OFFSETS;
 pub use event_time::{EventTimeJob, LateRecord, ListEnds, Stall, TimedSource};
 pub use growth::Growth;

@@ -148,6 +148,8 @@ impl Components {
                 open_decoder: view_source::decoder,
                 max_memory_bytes: limits.max_memory_bytes,
                 journal_feeds: Default::default(),
+                epoch_rate: Arc::default(),
+                backlogs: Arc::default(),
                 chunk_cache: Default::default(),
                 view_sizes: Default::default(),
                 relay: Default::default(),

@@ -92,8 +92,13 @@ impl MaterializedViews {
             if began.elapsed() > TIMEOUT || !self.may_arrive(view.definition, current, &wanted) {
                 return false;
             }
+
+            let now = self.context.environment.now();
+            // Views that are in the same round of epochs meet without that.
+            if began.elapsed() > TIME_WITHOUT_TICKS || current.coverage.is_behind(earliest) {
+                self.context.epoch_rate.hurry(now);
+            }
             if began.elapsed() > TIME_WITHOUT_TICKS {
-                let now = self.context.environment.now();
                 self.context
                     .relay
                     .ticks

@@ -18,7 +18,7 @@ use client::{Admin, Cluster};
 use incremental::{ChunkCache, ViewPlan};
 use parking_lot::Mutex;
 use schema::registry::Registry;
-use sql_topology::view::RowDecoder;
+use sql_topology::view::{BacklogQueue, EpochRate, RowDecoder};
 use std::{
     collections::BTreeMap,
     sync::{Arc, OnceLock, Weak},
@@ -74,6 +74,8 @@ pub(crate) struct ViewContext {
     /// The maximum size of one group or window partition in memory.
     pub max_memory_bytes: usize,
     pub journal_feeds: JournalFeeds,
+    pub epoch_rate: Arc<EpochRate>,
+    pub backlogs: Arc<BacklogQueue>,
     /// Is made for the first view, when the state and its memory budget are known.
     pub chunk_cache: OnceLock<Arc<ChunkCache>>,
     pub relay: TickRelay,

@@ -149,6 +149,11 @@ impl MaterializedViews {
             }
 
             generation.check()?;
+            if progress.published() > 0 {
+                self.context
+                    .epoch_rate
+                    .hurry(self.context.environment.now());
+            }
             pause(began).await;
         }
     }

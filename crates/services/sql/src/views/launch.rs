@@ -220,6 +220,8 @@ fn job(
         max_threads: config.threads,
         cache: Arc::clone(context.chunk_cache.get_or_init(new_cache)),
         ticks: Arc::clone(&context.relay.ticks),
+        epoch_rate: Arc::clone(&context.epoch_rate),
+        backlogs: Arc::clone(&context.backlogs),
         max_memory_bytes: context.max_memory_bytes,
     })
 }

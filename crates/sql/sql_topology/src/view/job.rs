@@ -73,6 +73,10 @@ pub struct ViewJob {
     pub cache: Arc<ChunkCache>,
     /// Says where epochs should end, so that they meet those of other views.
     pub ticks: Arc<SharedTicks>,
+    /// Says how often epochs may start.
+    pub epoch_rate: Arc<super::EpochRate>,
+    /// Says whose turn it is to read a backlog.
+    pub backlogs: Arc<super::BacklogQueue>,
 }
 
 /// Whose topic a job writes.

@@ -4,6 +4,7 @@ mod screening;
 
 use super::{
     alignment::{Alignment, Reading},
+    backlogs::BACKLOG_BYTES,
     cores,
     decoders::{Decoders, TableRow, decode_table, rejection_reason, threads_for},
     deletions::Retention,
@@ -152,9 +153,7 @@ impl Sources {
     pub(super) fn readable(&self, context: &WorkerContext<'_>, is_completing: bool) -> usize {
         let inputs = &context.sources;
         let records: usize = (0..inputs.len())
-            .filter(|index| {
-                self.may_read(*index, inputs, is_completing) && !self.awaits_table(*index, inputs)
-            })
+            .filter(|index| self.is_readable(*index, inputs, is_completing))
             .map(|index| inputs[index].waiting())
             .sum();
 
@@ -165,6 +164,20 @@ impl Sources {
                 .iter()
                 .filter(|it| it.is_blocked(inputs))
                 .count()
+    }
+
+    /// Whether so much can be read that the worker must wait for its turn.
+    pub(super) fn has_backlog(&self, context: &WorkerContext<'_>, is_completing: bool) -> bool {
+        let inputs = &context.sources;
+        let bytes: usize = (0..inputs.len())
+            .filter(|index| self.is_readable(*index, inputs, is_completing))
+            .map(|index| inputs[index].waiting_bytes())
+            .sum();
+        bytes >= BACKLOG_BYTES
+    }
+
+    fn is_readable(&self, index: usize, inputs: &[WorkerInput<'_>], is_completing: bool) -> bool {
+        self.may_read(index, inputs, is_completing) && !self.awaits_table(index, inputs)
     }
 
     /// Whether this worker has read its partitions up to a horizon. That includes new ones, which
@@ -284,10 +297,9 @@ impl Sources {
 
         let mut turns = (self.next_input..self.readers.len()).chain(0..self.next_input);
 
-        let Some(index) = turns.find(|it| {
-            self.may_read(*it, &context.task.sources, is_completing)
-                && !self.awaits_table(*it, &context.task.sources)
-        }) else {
+        let Some(index) =
+            turns.find(|it| self.is_readable(*it, &context.task.sources, is_completing))
+        else {
             return Ok(0);
         };
         self.next_input = index + 1;

@@ -2,14 +2,16 @@
 mod revision;
 
 use super::{
+    backlogs::{BACKLOG_BYTES, BacklogTicket, PERMIT_MS},
     budget::check_growth,
     control::{Control, Phase, Revising},
     cores::{self, BusyThread, RecordCost},
     deletions::Deletions,
+    epoch_rate::MIN_INTERVAL_MS,
     error::{Error, Result},
     exchange::{Barrier, Exchange, PUBLISHER, unpack},
     growth::Growth,
-    job::{SourceFormat, ViewJob},
+    job::{JobSource, SourceFormat, ViewJob},
     sources::Sources,
     stages::Stage,
     store::{CHUNKS_VERSION, Context, Format, Store},
@@ -18,8 +20,6 @@ use super::{
 use std::{sync::Arc, time::Instant};
 use streams::{BoxError, Worker, WorkerContext, WorkerStep};
 
-/// The time between the starts of two epochs, unless there is a backlog. Each costs a transaction.
-const EPOCH_INTERVAL_MS: i64 = 100;
 const BACKLOG_RECORDS: usize = 5000;
 /// How often a generation that is built looks whether it may publish.
 const GATE_INTERVAL_MS: i64 = 20;
@@ -37,6 +37,8 @@ enum Turn {
     Worked,
     /// Nothing is to do before new records come, or else before this time.
     Waits(Option<i64>),
+    /// It has a backlog, and no permit to read that.
+    Queued,
 }
 
 pub(super) struct ViewWorker {
@@ -88,6 +90,7 @@ struct Epochs {
     sources: Sources,
     deletions: Deletions,
     cost: RecordCost,
+    ticket: BacklogTicket,
     stages: Vec<Stage>,
     exchange: Exchange,
     /// Whether a converted or revised view has yet to start the epoch whose marker says so.
@@ -124,6 +127,7 @@ impl Epochs {
             exchange: Exchange::open(job, context.task)?,
             deletions: Deletions::default(),
             cost: RecordCost::default(),
+            ticket: job.backlogs.join(context.task.waker()),
             stages,
             control,
         })
@@ -155,7 +159,15 @@ impl Epochs {
         step.next_step = loop {
             match self.turn(context)? {
                 Turn::Waits(_) if context.store.purge(context.task)? => step.has_worked = true,
-                Turn::Waits(until) => break until,
+                Turn::Waits(until) => {
+                    self.ticket.release(context.task.wall_time());
+                    break until;
+                }
+                Turn::Queued => {
+                    // A commit frees its buffers.
+                    step.is_awaited = self.control.records > 0;
+                    break Some(context.task.wall_time() + PERMIT_MS);
+                }
                 Turn::Worked => step.has_worked = true,
             }
             if context.task.is_out_of_time() {
@@ -172,10 +184,12 @@ impl Epochs {
             self.control.report.server = self.job.server;
         }
 
+        step.max_waiting_bytes = self.ticket.max_waiting_bytes();
+
         // A single worker gets through a backlog faster with fewer commits.
         let is_catching_up =
             self.job.plan.partitions() == 1 && self.control.records >= BACKLOG_RECORDS;
-        step.is_awaited =
+        step.is_awaited |=
             step.has_worked && !is_catching_up && self.control.phase != Phase::Reading;
 
         // The report is that of the last commit. Several workers need commits for their barriers.
@@ -378,6 +392,7 @@ impl Epochs {
             time_ms: control.barrier.time_ms.max(now),
             ..Barrier::default()
         };
+        self.job.epoch_rate.count(control.report.began_ms, now);
         control.report.began_ms = now;
         control.report.owes_events = self.job.plan.emits();
         if control.report.completed > 0 {
@@ -412,7 +427,7 @@ impl Epochs {
 
         let earliest = self.earliest_epoch_ms(now);
         let waiting: usize = inputs.iter().map(|input| input.waiting()).sum();
-        if earliest > now && waiting < BACKLOG_RECORDS {
+        if earliest > now && waiting < BACKLOG_RECORDS && !has_full_input(context) {
             return Some(earliest);
         }
         self.sources.alignment.propose_tick(inputs);
@@ -423,10 +438,25 @@ impl Epochs {
     fn earliest_epoch_ms(&self, now: i64) -> i64 {
         let began = self.control.report.began_ms;
         if began > now {
-            now
-        } else {
-            began + EPOCH_INTERVAL_MS
+            return now;
         }
+
+        // The delays of several layers must not add up, and events are not delayed at all.
+        let is_view = |source: &JobSource| {
+            matches!(
+                source.format,
+                SourceFormat::View { .. } | SourceFormat::Trunk
+            )
+        };
+        if self.job.plan.emits() || self.job.sources.iter().any(is_view) {
+            return began + MIN_INTERVAL_MS;
+        }
+
+        // It decides again soon, because a statement may begin to wait.
+        self.job
+            .epoch_rate
+            .next_start_ms(began, now)
+            .min(now + MIN_INTERVAL_MS)
     }
 
     /// Returns when the next epoch starts, or when that must be decided again.
@@ -450,7 +480,11 @@ impl Epochs {
             _ if self.is_frozen() => None,
             0 if control.is_completing => None,
             0 => control.report.due_ms.map(|due| due.max(earliest)),
-            1..BACKLOG_RECORDS if !control.is_completing => Some(earliest),
+            1..BACKLOG_RECORDS
+                if !control.is_completing && !self.sources.has_backlog(context, false) =>
+            {
+                Some(earliest)
+            }
             _ => Some(now),
         };
         let for_gate = awaits_gate.then_some(now + GATE_INTERVAL_MS);
@@ -487,6 +521,12 @@ impl Epochs {
             && !self.is_frozen()
         {
             let is_completing = self.control.is_completing;
+            if self.sources.has_backlog(context.task, is_completing)
+                && !self.ticket.acquire(context.task.wall_time())
+            {
+                return Ok(Turn::Queued);
+            }
+
             let count = self.sources.read_chunk(
                 context,
                 &mut self.stages,
@@ -668,4 +708,11 @@ impl Epochs {
         self.control.phase = Phase::Draining;
         stage.run(context, &mut self.exchange)
     }
+}
+
+/// Whether some partition may not be fetched any further before it is read.
+fn has_full_input(task: &WorkerContext<'_>) -> bool {
+    task.sources
+        .iter()
+        .any(|it| it.waiting_bytes() >= BACKLOG_BYTES)
 }
