@@ -47,6 +47,7 @@ pub(crate) mod sink_options;
 mod sink_retention;
 mod source_starts;
 mod source_writers;
+mod spare_columns;
 mod state_reuse;
 pub(crate) mod status;
 mod table_ends;

@@ -14,7 +14,7 @@ mod sink;
 mod succession;
 
 pub use graft::{Refill, RefillOrigin};
-pub use sharing::SharedPart;
+pub use sharing::{BranchColumns, MissingValue, SharedPart};
 pub use sink::{NOT_APPEND_ONLY, SinkRequest, compile_sink};
 
 use crate::{

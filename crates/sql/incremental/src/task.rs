@@ -11,7 +11,7 @@ mod withdrawal;
 pub use refill::KeptRows;
 
 use crate::{
-    Screen, ViewPlan, Watermarks,
+    BranchColumns, MissingValue, Screen, ViewPlan, Watermarks,
     change::{BUFFER_BYTES, Change, consolidate, decode_row},
     host::{Error, Output, Progress, Result, Sink, State},
     operators::{self, Context, FAILURES, Operator, split_address},
@@ -184,12 +184,25 @@ impl Task {
 
     /// Queues the content of an [`Output::Shared`](crate::Output::Shared) in a branch. Its epoch may
     /// end only where one of the trunk has ended.
-    pub fn push_shared(&mut self, mut row: &[u8], weight: i64) -> Result<()> {
-        let queue = split_address(&mut row)
-            .and_then(|output| self.backlog.queues.get_mut(output))
+    ///
+    /// Returns the values that the branch reads, and that the row lacks.
+    pub fn push_shared(
+        &mut self,
+        mut row: &[u8],
+        weight: i64,
+        columns: &BranchColumns,
+    ) -> Result<Vec<MissingValue>> {
+        let output = split_address(&mut row)
+            .filter(|output| *output < self.backlog.queues.len())
             .ok_or(Error::Corrupt("a shared row belongs to no output"))?;
-        queue.push_back(Change::new(decode_row(row)?, weight));
-        Ok(())
+
+        let mut row = decode_row(row)?;
+        let mut missing = Vec::new();
+        if columns.check(output, &mut row, &mut missing) {
+            self.backlog.queues[output].push_back(Change::new(row, weight));
+        }
+        missing.dedup();
+        Ok(missing)
     }
 
     /// Queues the content of an [`Output::Send`](crate::Output::Send).

@@ -205,6 +205,7 @@ impl Objects {
             for column in planned
                 .columns
                 .iter()
+                .filter(|it| !input.optional_columns.contains(it))
                 .filter_map(|it| input.versions.current().columns.get(*it))
             {
                 if later().any(|it| it.column(column.id).is_none_or(|it| !column.reads_like(it))) {

@@ -266,6 +266,13 @@ pub(crate) struct TableInput {
     pub id: TableId,
     pub versions: Versions,
     pub topics: TableTopics,
+    /// In a trunk: the columns whose changes and unreadable values concern only their readers.
+    #[serde(
+        default,
+        rename = "optionalColumns",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub optional_columns: Vec<usize>,
     /// Its entry in the catalog, if a source writes it. Any of its columns can change then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub captured: Option<super::relation::RelationId>,

@@ -6,12 +6,20 @@
 //!
 //! Each member keeps its own application. So it can lag, fail or move without the others.
 use crate::{
-    catalog::definition::{Definition, ViewRole, ViewSource, WantedView},
+    catalog::definition::{Definition, TableInput, ViewRole, ViewSource, WantedView},
+    cluster::brokers::system_error,
     engine::Engine,
 };
-use incremental::{SharedPart, Source, ViewPlan};
+use incremental::{BranchColumns, SharedPart, Source, ViewPlan};
 use std::{collections::BTreeMap, sync::Arc};
 use web::Operation;
+
+/// A family starts by itself only with a view that has so many related ones.
+pub(super) const MIN_RELATED_VIEWS: usize = 2;
+
+/// What a new trunk keeps of a database's tables for later members, by the index of the table. The
+/// members must read the same columns of such a table if it has no entry.
+pub(super) type SpareColumns = BTreeMap<usize, Vec<usize>>;
 
 /// A view, as far as it matters for sharing.
 pub(super) struct Candidate<'a> {
@@ -61,7 +69,11 @@ impl<'a> Candidate<'a> {
         {
             return Err(Obstacle::Sources);
         }
+        Self::of_plan(view)
+    }
 
+    /// A member can have got options since, with which it would not have joined.
+    fn of_plan(view: &'a Definition) -> Result<Self, Obstacle> {
         let mut order = Vec::from_iter(0..view.sources.len());
         order.sort_by_key(|source| view.sources[*source].topic());
         let part = SharedPart::of(&view.plan, &order).ok_or(Obstacle::Sources)?;
@@ -78,19 +90,7 @@ impl<'a> Candidate<'a> {
 
     /// Whether one trunk could serve both, if it had the columns of both.
     pub(super) fn is_related(&self, other: &Self) -> bool {
-        let sources = self.ordered(&self.view.sources);
-        if sources != other.ordered(&other.view.sources) {
-            return false;
-        }
-
-        // A database can change any column, or put a NaN into it. That must stop only its readers.
-        let is_captured =
-            |source: &ViewSource| matches!(source, ViewSource::Table(it) if it.captured.is_some());
-        let mut tables = sources
-            .iter()
-            .zip(self.part.tables())
-            .zip(other.part.tables());
-        tables.all(|((source, own), others)| !is_captured(source) || own.columns == others.columns)
+        self.ordered(&self.view.sources) == other.ordered(&other.view.sources)
             && self.view.skips_errors == other.view.skips_errors
             && self.part.joins_like(&other.part)
     }
@@ -101,23 +101,66 @@ impl<'a> Candidate<'a> {
         let mut pairs = extents.iter().zip(&trunk.extents);
         pairs.all(|(now, then)| now.topic_id == then.topic_id && now.starts == then.starts)
             && self.reads_only(|table, column| trunk.plan.sources()[table].columns.contains(column))
+            && self.reads_required_columns(trunk)
+    }
+
+    /// Whether both read the same columns of a database's tables.
+    pub(super) fn has_same_captured_columns(&self, other: &Self) -> bool {
+        let sources = self.ordered(&self.view.sources);
+        let mut tables = sources
+            .iter()
+            .zip(self.part.tables())
+            .zip(other.part.tables());
+        tables.all(|((source, own), others)| {
+            captured(source).is_none() || own.columns == others.columns
+        })
+    }
+
+    /// A database can change any column, or put a NaN into it. That must stop only its readers.
+    fn reads_required_columns(&self, trunk: &Definition) -> bool {
+        let mut tables = trunk
+            .sources
+            .iter()
+            .zip(trunk.plan.sources())
+            .zip(self.part.tables());
+        tables.all(|((source, shared), own)| {
+            captured(source).is_none_or(|table| {
+                shared
+                    .columns
+                    .iter()
+                    .all(|it| own.columns.contains(it) || table.optional_columns.contains(it))
+            })
+        })
     }
 
     /// Whether a new trunk is likely to pay. It costs more than a view does, and cannot get further
     /// columns. So there must be some related views, and their columns must have stopped growing.
-    pub(super) fn should_start_family(&self, related: &[Self]) -> bool {
-        const MIN_RELATED_VIEWS: usize = 2;
-
+    pub(super) fn should_start_family(&self, related: &[Self], spare: &SpareColumns) -> bool {
         related.len() >= MIN_RELATED_VIEWS
             && self.reads_only(|table, column| {
-                related
-                    .iter()
-                    .any(|it| it.part.tables()[table].columns.contains(column))
+                spare.get(&table).is_some_and(|it| it.contains(column))
+                    || related
+                        .iter()
+                        .any(|it| it.part.tables()[table].columns.contains(column))
             })
     }
 
-    /// Returns a trunk with its own columns, and with those of the related views.
-    pub(super) fn trunk_plan(&self, related: &[Self]) -> ViewPlan {
+    /// Returns the sources of a new trunk with this plan.
+    pub(super) fn trunk_sources(&self, plan: &ViewPlan, spare: &SpareColumns) -> Vec<ViewSource> {
+        let mut sources = self.ordered(&self.view.sources);
+        for &table in spare.keys() {
+            if let ViewSource::Table(input) = &mut sources[table] {
+                let columns = plan.sources()[table].columns.iter().copied();
+                input.optional_columns = columns
+                    .filter(|it| !self.part.joins_on(table, *it))
+                    .collect();
+            }
+        }
+        sources
+    }
+
+    /// Returns a trunk with its own columns, those of the related views, and the spare ones.
+    pub(super) fn trunk_plan(&self, related: &[Self], spare: &SpareColumns) -> ViewPlan {
         let mut tables = self.part.tables().to_vec();
         for (table, Source { columns, .. }) in tables.iter_mut().enumerate() {
             columns.extend(
@@ -125,6 +168,7 @@ impl<'a> Candidate<'a> {
                     .iter()
                     .flat_map(|it| &it.part.tables()[table].columns),
             );
+            columns.extend(spare.get(&table).into_iter().flatten());
             columns.sort_unstable();
             columns.dedup();
         }
@@ -135,6 +179,30 @@ impl<'a> Candidate<'a> {
         let mut tables = self.part.tables().iter().enumerate();
         tables.all(|(table, source)| source.columns.iter().all(|it| is_present(table, it)))
     }
+}
+
+/// Returns the table of a source, if that follows a database.
+pub(super) fn captured(source: &ViewSource) -> Option<&TableInput> {
+    match source {
+        ViewSource::Table(table) if table.captured.is_some() => Some(table),
+        _ => None,
+    }
+}
+
+/// Returns where a generation must expect the placeholders of its trunk.
+pub(super) fn branch_columns(view: &Definition) -> query::Result<BranchColumns> {
+    let has_placeholders =
+        |source: &ViewSource| captured(source).is_some_and(|it| !it.optional_columns.is_empty());
+    let Some(trunk) = view
+        .trunk()
+        .filter(|it| it.sources.iter().any(has_placeholders))
+    else {
+        return Ok(BranchColumns::default());
+    };
+
+    let tables = Vec::from_iter(trunk.sources.iter().map(has_placeholders));
+    let member = Candidate::of_plan(view).map_err(system_error)?;
+    Ok(member.part.branch_columns(&trunk.plan, &tables))
 }
 
 /// Returns the trunks of all families, and then the generations of all views.

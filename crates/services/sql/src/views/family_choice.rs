@@ -1,6 +1,6 @@
 //! Gives a new generation its [family](super::family), if it should have one.
 use super::{
-    family::{Candidate, Obstacle},
+    family::{Candidate, MIN_RELATED_VIEWS, Obstacle, SpareColumns},
     options::ViewOptions,
     progress::Progress,
     service::MaterializedViews,
@@ -119,13 +119,22 @@ impl MaterializedViews {
             .views
             .iter()
             .chain(previous.filter(|it| it.family.is_some()));
-        let related: Vec<_> = others
+        let mut related: Vec<_> = others
             .filter_map(|it| Candidate::of(it).ok())
             .filter(|it| candidate.is_related(it))
             .collect();
 
         let sibling = self.latest_sibling(&candidate, &related, relatives).await?;
-        if sibling.is_none() && wanted.is_none() && !candidate.should_start_family(&related) {
+        let mut spare = SpareColumns::new();
+        if sibling.is_none() && (wanted.is_some() || related.len() >= MIN_RELATED_VIEWS) {
+            spare = Box::pin(self.spare_columns(&candidate, &relatives.access)).await?;
+        }
+        if spare.is_empty() {
+            related.retain(|it| candidate.has_same_captured_columns(it));
+        }
+
+        if sibling.is_none() && wanted.is_none() && !candidate.should_start_family(&related, &spare)
+        {
             return Ok(None);
         }
         if let Some(sibling) = sibling
@@ -140,7 +149,7 @@ impl MaterializedViews {
 
         let trunk = match sibling {
             Some(sibling) => sibling.trunk.clone(),
-            None => self.new_trunk(&candidate, &related, log).await?,
+            None => self.new_trunk(&candidate, &related, &spare, log).await?,
         };
         let present = extent(self.context.cluster(), &trunk.topic).await?;
         let backfill_end = present.ends[0];
@@ -215,6 +224,7 @@ impl MaterializedViews {
         &self,
         candidate: &Candidate<'a>,
         related: &[Candidate<'a>],
+        spare: &SpareColumns,
         mut log: NewTopic,
     ) -> Result<Definition> {
         let id = format!("{:016x}", random_seed());
@@ -229,10 +239,11 @@ impl MaterializedViews {
         let log_id = self.create(&log).await?;
 
         let view = candidate.view;
+        let plan = candidate.trunk_plan(related, spare);
         Ok(Definition {
             id,
-            plan: candidate.trunk_plan(related),
-            sources: candidate.ordered(&view.sources),
+            sources: candidate.trunk_sources(&plan, spare),
+            plan,
             extents: candidate.ordered(&view.extents),
             topic: log.name,
             topic_id: log_id.clone(),

@@ -29,6 +29,7 @@ pub(super) fn table_source(
         id: table.id.clone(),
         codec: codec(cluster.clone(), table.clone(), plan),
         journal: journal.clone(),
+        optional_columns: table.optional_columns.clone(),
         feed: context.journal_feeds.open(&cluster, &table.topics.journal),
         list_journal_end: Arc::new(move |isolation| {
             list_end(&runtime, cluster.clone(), journal.clone(), isolation)

@@ -6,7 +6,10 @@
 //!
 //! A branch takes the weighted rows of these outputs. It applies the conditions that its view had
 //! before and between those joins, and then runs all other operators.
+mod missing;
 mod selection;
+
+pub use missing::{BranchColumns, MissingValue};
 
 use super::{
     Content, Layout, ResultKey, Route, Stage, Step, StepKind, ViewPlan, placement::connect,
@@ -59,6 +62,24 @@ impl SharedPart {
         self.equalities() == other.equalities()
     }
 
+    /// Whether the trunk compares this column of a table in a join.
+    pub fn joins_on(&self, table: usize, column: usize) -> bool {
+        self.equalities()
+            .iter()
+            .any(|(Equality::Inner(slots) | Equality::Left(slots))| {
+                slots.contains(&slot(table, column))
+            })
+    }
+
+    /// Returns what its branch reads. `has_placeholders` says which tables can have a [`MissingValue`].
+    pub fn branch_columns(&self, trunk: &ViewPlan, has_placeholders: &[bool]) -> BranchColumns {
+        let node = |(_, selection): (usize, &Selection)| {
+            let slots = output_slots(trunk.sources(), &selection.tree);
+            missing::Node::new(&selection.tree, &slots, &self.tables, has_placeholders)
+        };
+        BranchColumns(self.outputs().into_iter().map(node).collect())
+    }
+
     /// Returns the plan of a trunk. Its tables must have at least the columns of [`Self::tables`].
     pub fn trunk(&self, tables: &[Source]) -> ViewPlan {
         let mut builder = Builder {
@@ -68,7 +89,7 @@ impl SharedPart {
         };
         for (output, (_, selection)) in self.outputs().into_iter().enumerate() {
             let (mut step, slots) = builder.add_tree(&selection.tree);
-            let wanted = builder.output_slots(&selection.tree);
+            let wanted = output_slots(tables, &selection.tree);
             if slots != wanted {
                 let columns = wanted
                     .iter()
@@ -187,7 +208,7 @@ impl Builder<'_> {
                 let gather = StepKind::Exchange(Route::Hash(Vec::new()));
                 return (
                     self.add(gather, *table, vec![scan]),
-                    self.output_slots(tree),
+                    output_slots(self.tables, tree),
                 );
             }
         };
@@ -218,7 +239,7 @@ impl Builder<'_> {
 
     /// Returns the last step.
     fn add_selection(&mut self, selection: &Selection, mut input: usize) -> usize {
-        let slots = self.output_slots(&selection.tree);
+        let slots = output_slots(self.tables, &selection.tree);
         let on_output = |expressions: &[Expression]| {
             Vec::from_iter(
                 expressions
@@ -236,16 +257,6 @@ impl Builder<'_> {
         self.compute(Operation::Map(on_output(&selection.columns)), vec![input])
     }
 
-    /// Returns the columns of an output. They do not depend on the order of its joins.
-    fn output_slots(&self, tree: &JoinTree) -> Vec<Slot> {
-        let mut slots = Vec::new();
-        for table in tree.tables() {
-            slots.extend(self.tables[table].columns.iter().map(|it| slot(table, *it)));
-        }
-        slots.sort_unstable();
-        slots
-    }
-
     fn compute(&mut self, operation: Operation, inputs: Vec<usize>) -> usize {
         self.add(StepKind::Compute(operation), self.stage, inputs)
     }
@@ -260,6 +271,16 @@ impl Builder<'_> {
         });
         self.steps.len() - 1
     }
+}
+
+/// Returns the columns of an output. They do not depend on the order of its joins.
+fn output_slots(tables: &[Source], tree: &JoinTree) -> Vec<Slot> {
+    let mut slots = Vec::new();
+    for table in tree.tables() {
+        slots.extend(tables[table].columns.iter().map(|it| slot(table, *it)));
+    }
+    slots.sort_unstable();
+    slots
 }
 
 fn position(slots: &[Slot], wanted: Slot) -> usize {

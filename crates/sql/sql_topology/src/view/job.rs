@@ -5,7 +5,7 @@ use super::{
     sink::{Resumption, SinkJob},
 };
 use client::{TopicPartition, admin::IsolationLevel};
-use incremental::{ChunkCache, Ticks, ViewPlan};
+use incremental::{BranchColumns, ChunkCache, Ticks, ViewPlan};
 use parking_lot::Mutex;
 use query::Value;
 use std::{
@@ -36,6 +36,8 @@ pub struct ViewJob {
     pub destination: Destination,
     /// What becomes of the records that it cannot use.
     pub rejections: RejectionJob,
+    /// For a branch: what it reads of its trunk's rows.
+    pub branch_columns: BranchColumns,
     /// Which records its topics take.
     pub limits: super::OutputLimits,
     /// The topic of its [result log](super::results).
@@ -245,6 +247,8 @@ pub struct TableSource {
     pub id: TableId,
     /// Reads its rows.
     pub codec: PinnedCodec,
+    /// For a trunk: the columns that get a placeholder if they cannot be read.
+    pub optional_columns: Vec<usize>,
     /// The topic of the journal.
     pub journal: String,
     /// Asks where that ends.

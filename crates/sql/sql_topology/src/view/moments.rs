@@ -6,7 +6,7 @@ use super::{
     job::{ListEnd, SourceFormat, TableSource, ViewJob},
     journal_feed::{JournalFeed, MAX_WAITING_MOMENTS, Subscription},
 };
-use incremental::TableEnds;
+use incremental::{MissingValue, TableEnds};
 use query::Value;
 use std::{collections::BTreeMap, sync::Arc};
 use streams::{InputRecord, WorkerContext, WorkerInput};
@@ -189,7 +189,34 @@ impl TableSource {
             return Err(Loss::ForeignRecords(topic.to_owned()).into());
         };
 
-        self.codec.decode(&row, columns)
+        match self.codec.decode(&row, columns) {
+            Err(table::Error::Host(_) | table::Error::ChangedColumn(_))
+                if !self.optional_columns.is_empty() =>
+            {
+                let values = columns
+                    .iter()
+                    .map(|it| self.value_or_placeholder(topic, &row, *it));
+                values.collect::<table::Result<_>>().map(Some)
+            }
+            decoded => decoded,
+        }
+    }
+
+    fn value_or_placeholder(
+        &self,
+        topic: &str,
+        row: &RowRecord,
+        column: usize,
+    ) -> table::Result<Value> {
+        let is_optional = self.optional_columns.contains(&column);
+        let missing = match self.codec.decode(row, &[column]) {
+            Err(table::Error::Host(_)) if is_optional => MissingValue::Unreadable(topic.into()),
+            Err(table::Error::ChangedColumn(name)) if is_optional => {
+                MissingValue::ChangedColumn(name.into())
+            }
+            decoded => return Ok(decoded?.and_then(|mut it| it.pop()).unwrap_or_default()),
+        };
+        Ok(missing.into_placeholder())
     }
 }
 

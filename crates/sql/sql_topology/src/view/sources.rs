@@ -25,7 +25,10 @@ use super::{
 use client::partition_for_key;
 use query::{SqlState, Value};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use streams::{InputRecord, WorkerContext, WorkerInput};
 use table::Follower;
 
@@ -54,6 +57,9 @@ pub(super) struct SourceState {
     /// For a table: the keys of the rows with a value that SQL lacks.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     unreadable: BTreeSet<String>,
+    /// For the log of a trunk: the number of its rows with such a value, by the topic of their table.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    unreadable_counts: BTreeMap<String, i64>,
     skipped: i64,
     rejected: i64,
     /// For a stream: how many errors have named their record.
@@ -517,20 +523,26 @@ impl Sources {
         };
 
         if unreadable.len() != count_before {
-            let failure = (!unreadable.is_empty()).then(|| Failure {
-                code: SqlState::DATA_EXCEPTION.0.to_owned(),
-                message: format!("rows of {topic} have values that SQL cannot read"),
-                count: unreadable.len() as i64,
-                is_warning: self.job.skips_errors,
-            });
+            let count = unreadable.len() as i64;
             let name = format!("{}/{}", place.source, self.worker);
-            exchange.add_result(&failure_change(
-                &FailureOrigin::RejectedRecords.key(name.as_bytes()),
-                failure.as_ref(),
-            ));
+            exchange.add_result(&self.unreadable_rows(&name, topic, count));
         }
         self.send_upsert(place, key, row.as_ref(), exchange);
         Ok(())
+    }
+
+    /// Returns the change that tells the view's readers how many such rows a table has.
+    fn unreadable_rows(&self, name: &str, topic: &str, count: i64) -> Vec<u8> {
+        let failure = (count > 0).then(|| Failure {
+            code: SqlState::DATA_EXCEPTION.0.to_owned(),
+            message: format!("rows of {topic} have values that SQL cannot read"),
+            count,
+            is_warning: self.job.skips_errors,
+        });
+        failure_change(
+            &FailureOrigin::RejectedRecords.key(name.as_bytes()),
+            failure.as_ref(),
+        )
     }
 
     fn read_view(&self, place: Place<'_>, exchange: &mut Exchange) -> Result<()> {

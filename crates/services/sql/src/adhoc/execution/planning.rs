@@ -279,6 +279,7 @@ impl Execution {
                 id: stored.id.clone(),
                 versions: stored.versions.clone(),
                 topics: stored.topics.clone().unwrap_or_default(),
+                optional_columns: Vec::new(),
                 captured: view.is_captured().then_some(view.id),
             };
             return Ok(ViewSource::Table(Box::new(input)));

@@ -11,7 +11,7 @@ use crate::view::{
 };
 use bytes::Bytes;
 use client::TopicPartition;
-use incremental::State;
+use incremental::{MissingValue, State};
 use streams::WorkerContext;
 
 impl Sources {
@@ -62,7 +62,14 @@ impl Sources {
 
         for &(change, weight) in &rows {
             match ResultChange::read(change).ok_or(Error::Damaged)?.key {
-                [ROW, row @ ..] => stage.task.push_shared(row, weight)?,
+                [ROW, row @ ..] => {
+                    for missing in stage
+                        .task
+                        .push_shared(row, weight, &self.job.branch_columns)?
+                    {
+                        self.note_missing(missing, weight, exchange)?;
+                    }
+                }
                 // The readers of each view learn of the records that the trunk could not read.
                 _ if self.job.skips_errors => exchange.add_result(&as_warning(change)?),
                 _ => exchange.add_result(change),
@@ -70,6 +77,29 @@ impl Sources {
         }
         stage.run(context, exchange)?;
         Ok(rows.len().max(1))
+    }
+
+    fn note_missing(
+        &mut self,
+        missing: MissingValue,
+        weight: i64,
+        exchange: &mut Exchange,
+    ) -> Result<()> {
+        let topic = match missing {
+            MissingValue::Unreadable(topic) => topic,
+            MissingValue::ChangedColumn(name) => {
+                return Err(table::Error::ChangedColumn(name.to_string()).into());
+            }
+        };
+
+        let stored = self.states[0]
+            .unreadable_counts
+            .entry(topic.to_string())
+            .or_default();
+        *stored += weight;
+        let count = *stored;
+        exchange.add_result(&self.unreadable_rows(&topic, &topic, count));
+        Ok(())
     }
 }
 
