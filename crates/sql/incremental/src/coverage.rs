@@ -13,10 +13,7 @@
 //!
 //! Without these ends, as in the markers of release 0.3.0, only the same moment fits.
 use serde::{Deserialize, Serialize};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Offsets of a partition. For each of them, the result is that of the records before it.
 ///
@@ -56,7 +53,7 @@ impl From<Cut> for [i64; 2] {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableEnds {
     /// It lacks the tables whose rows are not of this moment.
-    pub ends: Arc<BTreeMap<String, i64>>,
+    pub ends: BTreeMap<String, i64>,
     /// The tables that the result depends on. With `None`, it fits no other moment.
     pub read: Option<BTreeSet<String>>,
 }

@@ -199,8 +199,11 @@ impl Subscription {
             .latest
             .as_ref()
             .is_none_or(|it| it.record.offset < subscriber.next_offset);
+        let end = feed.position.filter(|_| has_latest);
+        subscriber.next_offset = subscriber.next_offset.max(end.unwrap_or(0));
+
         Some(Delivery {
-            end: feed.position.filter(|_| has_latest),
+            end,
             ..std::mem::take(&mut subscriber.pending)
         })
     }
@@ -211,3 +214,6 @@ impl Drop for Subscription {
         self.feed.0.lock().subscribers.remove(&self.number);
     }
 }
+
+#[cfg(test)]
+mod simulation;

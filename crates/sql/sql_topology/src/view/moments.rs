@@ -235,7 +235,7 @@ pub fn table_ends(moment: &Moment, read: &[TableId]) -> TableEnds {
 
     let topic_of = |id: &TableId| Some(moment.tables.get(id)?.topic.id.clone());
     TableEnds {
-        ends: Arc::new(ends),
+        ends,
         read: read.iter().map(topic_of).collect(),
     }
 }
