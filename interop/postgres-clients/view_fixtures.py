@@ -121,7 +121,9 @@ class MirroredTable(Table):
 
     def write(self, upserts: list[Row], deletions: Sequence[Row] = ()) -> None:
         super().write(upserts, deletions)
+        self.write_to_postgres(upserts, deletions)
 
+    def write_to_postgres(self, upserts: list[Row], deletions: Sequence[Row]) -> None:
         key = ", ".join(self.key)
         given = f"json_populate_recordset(NULL::{self.name}, %s)"
         postgres().query(

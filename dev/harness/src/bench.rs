@@ -54,6 +54,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         "views" => views::run(rest),
         "large-tables" => views::run_large_tables(rest),
         "event-delay" => views::run_event_delay(rest),
+        "many-views" => views::run_many(rest),
         "large-views" => views::run_large(rest),
         "sources" => sources::run(rest),
         "all" => all::run(&all::Options::parse(rest)?),

@@ -72,6 +72,7 @@ cargo xtask COMMAND
   bench adhoc            lookups beside PostgreSQL, scans and TPC-H beside DuckDB, and large queries
           --records N  --seconds N  --tpch-scale N  --only scans|tpch|large
   bench views            materialized views: cost of a change, delay, large state, TPC-H beside Flink
+  bench many-views       the cost of 50 to 1,000 views of one database, asleep and busy
   bench large-views      the backfill of a large join and reads by index, beside PostgreSQL
   bench large-tables     a scan of a large table and its room on disk, beside PostgreSQL
   bench event-delay      the delay of a filter and a lookup from topic to topic

@@ -39,6 +39,10 @@ pub(crate) fn run_large(arguments: &[String]) -> Result<()> {
     run_script("large-views", "bench_large_views.py", POSTGRES, arguments)
 }
 
+pub(crate) fn run_many(arguments: &[String]) -> Result<()> {
+    run_script("many-views", "bench_many_views.py", "", arguments)
+}
+
 pub(crate) fn run_large_tables(arguments: &[String]) -> Result<()> {
     run_script("large-tables", "bench_large_tables.py", POSTGRES, arguments)
 }
