@@ -172,7 +172,9 @@ def related() -> None:
 
 def sums() -> None:
     columns = ["amount", "buyer", "product", "length(status)", "extract(day FROM day)"]
-    queries = [f"SELECT sum({columns[n % 5]}) FROM shop.orders WHERE amount >= {n}" for n in range(50)]
+    queries = [
+        f"SELECT sum({columns[n % 5]}) FROM shop.orders WHERE amount >= {n}" for n in range(50)
+    ]
     for name, options in [("50 sums", ""), ("50 sums without families", "WITH (family = false)")]:
         with shop_with(queries, options) as shop:
             timer = CpuTimer(shop.pid)

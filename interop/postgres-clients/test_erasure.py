@@ -64,6 +64,8 @@ def spread(dev, shop, mark):
     for name, (options, query) in VIEWS.items():
         dev.query(f"CREATE MATERIALIZED VIEW {name} WITH ({options}) AS {query}")
     dev.query("CREATE MATERIALIZED VIEW dropped AS SELECT email FROM shop.people WHERE id = 99")
+    # Its trunk also keeps the column that it does not read.
+    dev.query("CREATE MATERIALIZED VIEW uses WITH (family = true) AS SELECT sum(n) FROM shop.cards")
 
     dev.query("CREATE TABLE clients (name text PRIMARY KEY, card text, n int)")
     dev.query("CREATE INDEX ON clients (n)")

@@ -2,11 +2,9 @@
 
 import os
 import time
-from collections.abc import Sequence
 from itertools import count, islice
 from random import Random
 
-import psycopg
 import pytest
 import tpch
 from queries import relational
@@ -14,10 +12,10 @@ from test_queries import outcome
 from test_random_views import KINDS, Tables, combined, judge, random_queries
 from test_view_families import TPCH, check, faults, start_pair
 from test_view_moments import create, read, repeating, see_equal_columns
-from view_fixtures import MirroredTable, Row, kafka, postgres, records, statuses
+from view_fixtures import MirroredTable, kafka, postgres, records, statuses
 
 from suitekit.seeds import SEED
-from suitekit.servers import MAINSTEM, SqlServer, until
+from suitekit.servers import MAINSTEM
 
 COMMITS = 10
 
@@ -95,7 +93,9 @@ class TestOneServer:
         queries = {f"sum{n}": f"SELECT sum(length(body)) + {n} FROM pages" for n in range(6)}
         create(server, "family = false", **queries)
 
-        server.query("INSERT INTO pages SELECT n, repeat('x', 2000) FROM generate_series(1, 2000) n")
+        server.query(
+            "INSERT INTO pages SELECT n, repeat('x', 2000) FROM generate_series(1, 2000) n"
+        )
         server.query("FLUSH")
         for number, name in enumerate(queries):
             assert server.query(f"TABLE {name}") == [(4_000_000 + number,)]
@@ -192,7 +192,9 @@ class TestUpgrade:
         first, second = (start_sql_server(kafka(), service="dusk", binary=binary) for _ in range(2))
         first.query("CREATE TABLE calm (n int); CREATE TABLE lively (n int)")
         create(first, "family = true", calm_member="SELECT count(*) AS a FROM calm")
-        create(first, calm_rows="SELECT DISTINCT n FROM calm", livelier="SELECT count(*) FROM lively")
+        create(
+            first, calm_rows="SELECT DISTINCT n FROM calm", livelier="SELECT count(*) FROM lively"
+        )
         create(first, "partitions = 2", both_kinds="SELECT * FROM calm_member, livelier")
 
         def change_and_compare(server, step):

@@ -83,7 +83,9 @@ def test_a_member_skips_an_unreadable_row_as_a_view_does_alone(pg):
     create(pg, {"alone": query}, "on_error = 'skip', family = false")
     create(pg, {"member": query}, "on_error = 'skip', family = true")
 
-    change = "UPDATE buyers SET credit = {0} WHERE id = 2; UPDATE orders SET amount = {0} WHERE id = 3"
+    change = (
+        "UPDATE buyers SET credit = {0} WHERE id = 2; UPDATE orders SET amount = {0} WHERE id = 3"
+    )
     pg.run(change.format("'NaN'"))
     pg.platform.run("FLUSH")
     assert_same(pg.platform.run("TABLE member"), pg.platform.run("TABLE alone"))
