@@ -53,6 +53,13 @@ def test_panels_share_a_trunk_and_a_column_fails_only_its_readers(pg):
     assert set(members) == set(list(panels)[2:])
     assert len({trunk for _, trunk in members.values()}) == 1
 
+    # The trunk has this column, but no panel writes a row for it.
+    consume = ["consume", "sum_tier", "-o", "beginning", "-e"]
+    published = pg.platform.command(*consume)
+    pg.run("UPDATE buyers SET credit = credit + 1")
+    pg.platform.run("FLUSH")
+    assert published and pg.platform.command(*consume) == published
+
     pg.run("UPDATE orders SET amount = 'NaN', status = 'odd' WHERE id = 1")
     check(pg, {name: it for name, it in panels.items() if "amount" not in it})
     pg.platform.run("FLUSH")

@@ -27,7 +27,7 @@ pub struct TickMessage {
     paced: BTreeSet<String>,
     /// The next tick.
     proposal: Coverage,
-    /// Those of the proposal.
+    /// The proposal's tables are sent apart, because release 0.3.0 could not read them within it.
     #[serde(skip_serializing_if = "CoveredTables::is_empty")]
     tables: CoveredTables,
 }

@@ -4,7 +4,7 @@
 //! Ties go as in Kafka Streams, where they follow from the layout of Java's `PriorityQueue`; so
 //! that is what [`Heap`] is.
 
-use super::topology::Timestamps;
+use super::{topology::Timestamps, worker::Feed};
 use crate::model::{
     error::Error,
     record::{Decoded, InputRecord},
@@ -22,16 +22,6 @@ pub(crate) struct InputRun {
     pub(crate) records: Vec<InputRecord>,
     /// One for each record, if the source extracts timestamps.
     pub(crate) decoded: Vec<Decoded>,
-}
-
-/// Where the records of a partition come from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Feed {
-    Consumer,
-    /// The task's worker supplies them, and the consumer is paused.
-    Worker,
-    /// The consumer takes over again, once it has moved past the supplied records.
-    AwaitsSeek,
 }
 
 /// An input partition with the records that wait.

@@ -3,7 +3,7 @@
 //! An operator of the DSL is handed records in the order of their timestamps. A [`Worker`] takes
 //! them when it is ready, and can send messages to the other workers of its application. Streams
 //! gives it what every task has: a store with a changelog, transactions, failover and standbys.
-use super::{engine::Engine, partition_group::Feed};
+use super::engine::Engine;
 use crate::{
     model::{
         error::{BoxError, Error},
@@ -70,6 +70,16 @@ pub(crate) struct Workers {
     pub(crate) count: i32,
     pub(crate) version: u16,
     pub(crate) make: MakeWorker,
+}
+
+/// Where the records of a partition come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Feed {
+    Consumer,
+    /// The task's worker supplies them, and the consumer is paused.
+    Worker,
+    /// The consumer takes over again, once it has moved past the supplied records.
+    AwaitsSeek,
 }
 
 /// A partition that a [`Worker`] reads.

@@ -7,9 +7,11 @@ use super::{
     service::MaterializedViews,
 };
 use crate::{catalog::definition::Definition, cluster::brokers::pause};
-use incremental::Coverage;
+use incremental::{Coverage, TableEnds};
 use query::Result;
+use sql_topology::view::table_ends;
 use std::{sync::Arc, time::Duration};
+use table::{Moment, TopicIdentity};
 use tokio::time::Instant;
 
 /// Views over logs that change now and then meet by themselves within this time.
@@ -58,6 +60,19 @@ impl MaterializedViews {
             ));
         }
         latest
+    }
+
+    /// Returns where the tables end at the moment with this offset, unless that is compacted.
+    pub(crate) async fn table_ends_at(
+        &self,
+        journal: &TopicIdentity,
+        offset: i64,
+    ) -> Result<Option<TableEnds>> {
+        let mut moment = self.context.journal_feeds.moment_at(journal, offset);
+        if moment.is_none() && offset >= 0 {
+            moment = Moment::at(self.context.cluster(), journal, offset).await?;
+        }
+        Ok(moment.map(|it| table_ends(&it, &[])))
     }
 
     async fn latest_epochs(&self, views: &[ViewRead<'_>]) -> Snapshots {

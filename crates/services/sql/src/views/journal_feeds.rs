@@ -1,13 +1,11 @@
 //! Reads each journal once for all views of this server, for as long as one of them runs.
-use super::service::MaterializedViews;
 use client::{
     Cluster, Consumer, TopicPartition,
     admin::IsolationLevel,
     consumer::{Config, End, OnOutOfRange, Start},
 };
-use incremental::TableEnds;
 use parking_lot::Mutex;
-use sql_topology::view::{JournalFeed, table_ends};
+use sql_topology::view::JournalFeed;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Weak},
@@ -41,24 +39,10 @@ impl JournalFeeds {
         feed
     }
 
-    fn moment_at(&self, journal: &TopicIdentity, offset: i64) -> Option<Moment> {
+    /// Returns the moment at an offset, if that is the latest one which this server has read.
+    pub(super) fn moment_at(&self, journal: &TopicIdentity, offset: i64) -> Option<Moment> {
         let feed = self.0.lock().get(journal)?.upgrade()?;
         feed.moment_at(offset)
-    }
-}
-
-impl MaterializedViews {
-    /// Returns where the tables end at the moment with this offset, unless that is compacted.
-    pub(crate) async fn table_ends_at(
-        &self,
-        journal: &TopicIdentity,
-        offset: i64,
-    ) -> query::Result<Option<TableEnds>> {
-        let mut moment = self.context.journal_feeds.moment_at(journal, offset);
-        if moment.is_none() && offset >= 0 {
-            moment = Moment::at(self.context.cluster(), journal, offset).await?;
-        }
-        Ok(moment.map(|it| table_ends(&it, &[])))
     }
 }
 

@@ -24,10 +24,10 @@ pub(super) struct Reading {
     own: Coverage,
     /// What the views among those cover, by the id of their result log.
     upstream: BTreeMap<String, Coverage>,
-    /// The tables of `own`.
+    /// The tables of `own` are stored apart, because release 0.3.0 could not read them within it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     tables: CoveredTables,
-    /// Those of `upstream`.
+    /// The tables of `upstream` are stored apart for the same reason.
     #[serde(
         default,
         rename = "upstreamTables",

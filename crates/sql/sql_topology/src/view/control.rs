@@ -82,7 +82,7 @@ pub(super) struct Control {
     pub reading: Reading,
     /// What all workers had read at the last first barrier.
     pub coverage: Option<Coverage>,
-    /// Those of the coverage.
+    /// The coverage's tables are stored apart, because release 0.3.0 could not read them within it.
     #[serde(default, skip_serializing_if = "CoveredTables::is_empty")]
     tables: CoveredTables,
     #[serde(skip)]

@@ -13,7 +13,7 @@ pub struct CoveringMarker {
     /// and in a marker of release 0.2.0.
     #[serde(default)]
     pub coverage: Coverage,
-    /// Those of the coverage.
+    /// The coverage's tables are stored apart, because release 0.3.0 could not read them within it.
     #[serde(default, skip_serializing_if = "CoveredTables::is_empty")]
     pub tables: CoveredTables,
 }

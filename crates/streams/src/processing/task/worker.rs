@@ -6,8 +6,8 @@ use crate::{
         record::OutputRecord,
     },
     processing::{
-        partition_group::{Feed, Partition},
-        worker::{MakeWorker, STORE, Worker, WorkerContext, WorkerInput, WorkerStep},
+        partition_group::Partition,
+        worker::{Feed, MakeWorker, STORE, Worker, WorkerContext, WorkerInput, WorkerStep},
     },
 };
 use client::TopicPartition;

@@ -64,7 +64,7 @@ pub(super) struct Position {
     /// The latest one that was read.
     pub marker: Option<Marker>,
     pub coverage: Coverage,
-    /// Those of the coverage.
+    /// The coverage's tables are stored apart, because release 0.3.0 could not read them within it.
     #[serde(default)]
     pub tables: CoveredTables,
     /// Whether no record has followed it.
