@@ -149,7 +149,9 @@ impl Components {
                 max_memory_bytes: limits.max_memory_bytes,
                 journal_feeds: Default::default(),
                 epoch_rate: Arc::default(),
-                backlogs: Arc::default(),
+                backlogs: Arc::new(sql_topology::view::BacklogQueue::new(
+                    std::thread::available_parallelism().map_or(1, usize::from),
+                )),
                 chunk_cache: Default::default(),
                 view_sizes: Default::default(),
                 relay: Default::default(),

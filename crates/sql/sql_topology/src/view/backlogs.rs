@@ -30,15 +30,9 @@ struct Queue {
     waiting: VecDeque<(u64, Waker)>,
 }
 
-/// It has one permit for each core.
-impl Default for BacklogQueue {
-    fn default() -> Self {
-        Self::new(std::thread::available_parallelism().map_or(1, usize::from))
-    }
-}
-
 impl BacklogQueue {
-    fn new(cores: usize) -> Self {
+    /// Returns one with a permit for each core.
+    pub fn new(cores: usize) -> Self {
         Self(Mutex::new(Queue {
             permits: cores.max(MIN_PERMITS),
             ..Queue::default()
