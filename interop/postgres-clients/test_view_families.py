@@ -32,6 +32,7 @@ from view_fixtures import (
 )
 
 from suitekit import waiting
+from suitekit.measurements import CpuTimer
 from suitekit.processes import kill
 from suitekit.seeds import SEED
 from suitekit.servers import SqlServer, until
@@ -498,12 +499,19 @@ class TestPlacement:
         }
         create(first, **queries)
         groups = {name: it["group"] for name, it in statuses(first).items()}
-        numbers = count(2)
+        size = 1
 
         def work(name: str) -> str:
             """Changes the table of a view, and returns the server that has applied the change."""
-            tables[name].write([{"id": 1, "n": next(numbers)}])
+            nonlocal size
+            size += 1
+            timers = [CpuTimer(it.process.pid) for it in servers]
+            tables[name].write([{"id": 1, "n": size}])
             first.query(f"FLUSH {name}")
+
+            # A faster build needs a longer series to be as busy.
+            if sum(it.seconds() for it in timers) < 0.3:
+                size += 10_000 + size // 4
             return until(
                 lambda: [it["client"] for it in members(groups[name]) if it["assignment"]]
             )[0]
