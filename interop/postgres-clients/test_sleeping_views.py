@@ -68,7 +68,7 @@ class TestOneServer:
         create(server, rate="SELECT max(n) AS a FROM rates")
         create(server, "family = true", member="SELECT max(n) AS b FROM rates")
         create(server, "partitions = 2", layer="SELECT a, b FROM rate, member")
-        create(server, traded="SELECT max(n) / 20 AS c FROM trades")
+        create(server, traded="SELECT max(n) / 5 AS c FROM trades")
         create(server, torn="SELECT c FROM layer, traded WHERE a <> c OR b <> c")
         create(server, direct="SELECT c FROM rates, traded WHERE n <> c")
         assert_asleep(server, ["rate", "member", "layer"])
@@ -78,9 +78,9 @@ class TestOneServer:
         assert read(server, "SELECT * FROM layer, traded") == ((0, 0, 0), "")
         assert read(server, "SELECT * FROM layer, rates") == ((0, 0, 0), "")
 
-        # Only every twentieth transaction wakes the views of the rates.
+        # Only every fifth transaction wakes the views of the rates.
         trade = """BEGIN; INSERT INTO trades VALUES ({0});
-            UPDATE rates SET n = {0} / 20 WHERE n <> {0} / 20; COMMIT"""
+            UPDATE rates SET n = {0} / 5 WHERE n <> {0} / 5; COMMIT"""
         with server.connect() as writer, repeating(lambda n: writer.execute(trade.format(n))):
             see_equal_columns(server, "SELECT * FROM layer, traded")
             see_equal_columns(server, "SELECT * FROM member, traded, rates")

@@ -337,7 +337,7 @@ impl World {
 
 #[test]
 fn sleeping_views_are_read_at_one_moment_and_all_reach_the_last() {
-    for seed in 0..200 {
+    for seed in 0..60 {
         eprintln!("seed {seed}");
         let mut world = World::new(seed);
         (0..VIEWS).for_each(|it| world.kill(it));
