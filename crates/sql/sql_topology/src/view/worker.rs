@@ -91,6 +91,7 @@ struct Epochs {
     deletions: Deletions,
     cost: RecordCost,
     ticket: BacklogTicket,
+    has_read_since_queued: bool,
     stages: Vec<Stage>,
     exchange: Exchange,
     /// Whether a converted or revised view has yet to start the epoch whose marker says so.
@@ -128,6 +129,7 @@ impl Epochs {
             deletions: Deletions::default(),
             cost: RecordCost::default(),
             ticket: job.backlogs.join(context.task.waker()),
+            has_read_since_queued: false,
             stages,
             control,
         })
@@ -164,8 +166,8 @@ impl Epochs {
                     break until;
                 }
                 Turn::Queued => {
-                    // A commit frees its buffers.
-                    step.is_awaited = self.control.records > 0;
+                    // A commit frees its buffers. It asks only once, because a step follows each.
+                    step.is_awaited = std::mem::take(&mut self.has_read_since_queued);
                     break Some(context.task.wall_time() + PERMIT_MS);
                 }
                 Turn::Worked => step.has_worked = true,
@@ -536,6 +538,7 @@ impl Epochs {
             self.control.records += count;
             self.cost.add_records(count);
             if count > 0 {
+                self.has_read_since_queued = true;
                 return Ok(Turn::Worked);
             }
 
