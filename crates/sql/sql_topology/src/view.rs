@@ -29,17 +29,20 @@
 mod admission;
 mod alignment;
 mod alignment_timeout;
+mod backlogs;
 mod budget;
 mod control;
 mod cores;
 mod decoders;
 mod deletions;
 mod encoding;
+mod epoch_rate;
 mod error;
 mod event_time;
 mod exchange;
 mod growth;
 mod job;
+mod journal_feed;
 mod limits;
 mod marker;
 mod moments;
@@ -63,7 +66,9 @@ mod trunk_log;
 mod worker;
 
 pub use admission::{Admission, RequestAdmission};
+pub use backlogs::BacklogQueue;
 pub use budget::{Allowance, Remedy, Shortage};
+pub use epoch_rate::EpochRate;
 pub use error::FOREIGN_OFFSETS;
 pub use event_time::{EventTimeJob, LateRecord, ListEnds, Stall, TimedSource};
 pub use growth::Growth;
@@ -72,8 +77,10 @@ pub use job::{
     MakeDecoder, RowDecoder, SharedTicks, SourceFormat, SourceRow, TableHorizon, TableSource,
     ViewJob,
 };
+pub use journal_feed::JournalFeed;
 pub use limits::{OutputLimits, TopicLimits};
 pub use marker::CoveringMarker;
+pub use moments::table_ends;
 pub use public::{PublicCodec, PublicLayout};
 pub use rejections::{ProvideTopic, RejectedRecord, RejectionJob};
 pub use report::Report;
@@ -103,7 +110,7 @@ pub fn topology(job: &Arc<ViewJob>) -> Result<Topology, streams::Error> {
     Topology::of_versioned_workers(
         &sources,
         job.plan.partitions(),
-        store::CHUNKS_VERSION,
+        sources::SLEEP_VERSION,
         Arc::new(open),
     )
 }

@@ -4,7 +4,7 @@
 //! Ties go as in Kafka Streams, where they follow from the layout of Java's `PriorityQueue`; so
 //! that is what [`Heap`] is.
 
-use super::topology::Timestamps;
+use super::{topology::Timestamps, worker::Feed};
 use crate::model::{
     error::Error,
     record::{Decoded, InputRecord},
@@ -30,6 +30,7 @@ pub(crate) struct Partition {
     /// The source that reads it.
     pub(crate) source: usize,
     pub(crate) waiting: VecDeque<InputRecord>,
+    pub(crate) feed: Feed,
     /// How the source finds the time of a record.
     pub(crate) timestamps: Timestamps,
     /// One for each of the first waiting records whose time has been extracted. That includes the
@@ -60,6 +61,7 @@ impl Partition {
             source,
             timestamps,
             waiting: VecDeque::new(),
+            feed: Feed::Consumer,
             decoded: VecDeque::new(),
             waiting_bytes: 0,
             time: -1,

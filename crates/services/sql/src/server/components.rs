@@ -147,6 +147,11 @@ impl Components {
                 server_id: crate::topology::random_seed(),
                 open_decoder: view_source::decoder,
                 max_memory_bytes: limits.max_memory_bytes,
+                journal_feeds: Default::default(),
+                epoch_rate: Arc::default(),
+                backlogs: Arc::new(sql_topology::view::BacklogQueue::new(
+                    std::thread::available_parallelism().map_or(1, usize::from),
+                )),
                 chunk_cache: Default::default(),
                 view_sizes: Default::default(),
                 relay: Default::default(),

@@ -3,6 +3,7 @@ use super::{
     admission::admission_check,
     context::{DecoderRequest, MAX_RECORD_BYTES, ViewContext, namespace},
     event_time::{create_late_topics, event_time_job},
+    family::branch_columns,
     rejected_records::rejection_job,
     sink_job::sink_job,
     source_starts::start_offsets,
@@ -124,7 +125,7 @@ fn job(
                 layout: *layout,
             },
             ViewSource::Table(table) => {
-                SourceFormat::Table(Box::new(table_source(context.cluster(), table, &view.plan)))
+                SourceFormat::Table(Box::new(table_source(context, table, &view.plan)))
             }
             ViewSource::Topic(source) => {
                 let registry = context.environment.host.registry.as_ref();
@@ -210,6 +211,7 @@ fn job(
         horizon: Arc::clone(horizon),
         event_time: event_time_job(context, view),
         latest_branch_start: Arc::default(),
+        branch_columns: branch_columns(view)?,
         limits: OutputLimits::default(),
         is_frozen: view.is_frozen,
         skips_errors: view.skips_errors,
@@ -220,6 +222,8 @@ fn job(
         max_threads: config.threads,
         cache: Arc::clone(context.chunk_cache.get_or_init(new_cache)),
         ticks: Arc::clone(&context.relay.ticks),
+        epoch_rate: Arc::clone(&context.epoch_rate),
+        backlogs: Arc::clone(&context.backlogs),
         max_memory_bytes: context.max_memory_bytes,
     })
 }

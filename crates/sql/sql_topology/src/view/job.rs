@@ -5,7 +5,7 @@ use super::{
     sink::{Resumption, SinkJob},
 };
 use client::{TopicPartition, admin::IsolationLevel};
-use incremental::{ChunkCache, Ticks, ViewPlan};
+use incremental::{BranchColumns, ChunkCache, Ticks, ViewPlan};
 use parking_lot::Mutex;
 use query::Value;
 use std::{
@@ -36,6 +36,8 @@ pub struct ViewJob {
     pub destination: Destination,
     /// What becomes of the records that it cannot use.
     pub rejections: RejectionJob,
+    /// For a branch: what it reads of its trunk's rows.
+    pub branch_columns: BranchColumns,
     /// Which records its topics take.
     pub limits: super::OutputLimits,
     /// The topic of its [result log](super::results).
@@ -73,6 +75,10 @@ pub struct ViewJob {
     pub cache: Arc<ChunkCache>,
     /// Says where epochs should end, so that they meet those of other views.
     pub ticks: Arc<SharedTicks>,
+    /// Says how often epochs may start.
+    pub epoch_rate: Arc<super::EpochRate>,
+    /// Says whose turn it is to read a backlog.
+    pub backlogs: Arc<super::BacklogQueue>,
 }
 
 /// Whose topic a job writes.
@@ -241,10 +247,14 @@ pub struct TableSource {
     pub id: TableId,
     /// Reads its rows.
     pub codec: PinnedCodec,
+    /// For a trunk: the columns that get a placeholder if they cannot be read.
+    pub optional_columns: Vec<usize>,
     /// The topic of the journal.
     pub journal: String,
     /// Asks where that ends.
     pub list_journal_end: ListEnd,
+    /// Has the moments that the server reads there.
+    pub feed: Arc<super::JournalFeed>,
 }
 
 /// Blocks until it has the end of a log.

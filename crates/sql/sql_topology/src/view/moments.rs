@@ -4,10 +4,12 @@
 use super::{
     error::{Error, Result},
     job::{ListEnd, SourceFormat, TableSource, ViewJob},
+    journal_feed::{JournalFeed, MAX_WAITING_MOMENTS, Subscription},
 };
+use incremental::{MissingValue, TableEnds};
 use query::Value;
 use std::{collections::BTreeMap, sync::Arc};
-use streams::{InputRecord, WorkerInput};
+use streams::{InputRecord, WorkerContext, WorkerInput};
 use table::{Follower, Loss, Moment, RowRecord, Step, TableId};
 
 /// A journal among the inputs of a worker, and those of its tables that the view reads.
@@ -15,9 +17,12 @@ pub(super) struct JournalInputs {
     /// The source in whose state the follower is stored.
     pub first_source: usize,
     pub follower: Follower,
-    journal: usize,
+    pub journal: usize,
     tables: BTreeMap<TableId, usize>,
     list_end: ListEnd,
+    feed: Arc<JournalFeed>,
+    /// Set while the moments come from that feed.
+    subscription: Option<Subscription>,
 }
 
 impl JournalInputs {
@@ -46,6 +51,8 @@ impl JournalInputs {
                     journal,
                     tables: BTreeMap::new(),
                     list_end: Arc::clone(&table.list_journal_end),
+                    feed: Arc::clone(&table.feed),
+                    subscription: None,
                 });
                 own.follower.follow(table.id.clone(), 0);
                 own.tables.insert(table.id.clone(), rows);
@@ -56,6 +63,43 @@ impl JournalInputs {
 
     pub(super) fn has(&self, input: usize) -> bool {
         input == self.journal || table_at(&self.tables, input).is_some()
+    }
+
+    /// Takes the moments from the server's feed if it can, and else lets the journal be fetched.
+    /// `is_behind` says that another input is at a later moment. Returns whether to commit.
+    pub(super) fn follow_feed(&mut self, is_behind: bool, task: &mut WorkerContext<'_>) -> bool {
+        let mut needs_commit = false;
+        match self.subscription.as_ref().and_then(Subscription::receive) {
+            Some(delivery) => {
+                needs_commit = delivery.needs_commit && delivery.moments.is_empty();
+                task.sources[self.journal].supply(delivery.moments, delivery.end);
+            }
+            None => self.subscription = None,
+        }
+
+        // What the follower or the other input waits for may be a moment that the feed leaves out.
+        let input = &task.sources[self.journal];
+        let needs_all = !matches!(self.step(&task.sources), Ok(Step::Show | Step::ReadRows))
+            || (is_behind && input.waiting() == 0);
+        if needs_all || input.waiting() > MAX_WAITING_MOMENTS {
+            self.subscription = None;
+        } else if self.subscription.is_none() {
+            let next_offset = input.waiting_end().unwrap_or(position(input));
+            self.subscription = self
+                .feed
+                .subscribe(self.table_ids(), next_offset, task.waker());
+        }
+
+        match self.subscription {
+            Some(_) => task.sources[self.journal].supply(Vec::new(), None),
+            None => self.leave_feed(task),
+        }
+        needs_commit
+    }
+
+    pub(super) fn leave_feed(&mut self, task: &mut WorkerContext<'_>) {
+        self.subscription = None;
+        task.sources[self.journal].resume_fetching();
     }
 
     pub(super) fn is_at_moment(&self, inputs: &[WorkerInput<'_>]) -> bool {
@@ -105,17 +149,25 @@ impl JournalInputs {
         table_at(&self.tables, input).is_some() && RowRecord::of_input(record).is_none()
     }
 
-    /// Takes note of a record of any input, and returns whether it is a moment.
-    pub(super) fn note(&mut self, input: usize, record: &InputRecord) -> table::Result<bool> {
+    /// Takes note of a record of any input, and returns its tables if it is a moment.
+    pub(super) fn note(
+        &mut self,
+        input: usize,
+        record: &InputRecord,
+    ) -> table::Result<Option<TableEnds>> {
         if let Some(table) = table_at(&self.tables, input) {
             self.follower.count_record(table, record.offset);
         } else if input == self.journal
             && let Some(moment) = Moment::read(record.key.as_deref(), record.value.as_deref())?
         {
             self.follower.take_moment(record.offset, &moment);
-            return Ok(true);
+            return Ok(Some(table_ends(&moment, &self.table_ids())));
         }
-        Ok(false)
+        Ok(None)
+    }
+
+    fn table_ids(&self) -> Vec<TableId> {
+        self.tables.keys().cloned().collect()
     }
 
     fn step(&self, inputs: &[WorkerInput<'_>]) -> table::Result<Step> {
@@ -137,7 +189,54 @@ impl TableSource {
             return Err(Loss::ForeignRecords(topic.to_owned()).into());
         };
 
-        self.codec.decode(&row, columns)
+        match self.codec.decode(&row, columns) {
+            Err(table::Error::Host(_) | table::Error::ChangedColumn(_))
+                if !self.optional_columns.is_empty() =>
+            {
+                let values = columns
+                    .iter()
+                    .map(|it| self.value_or_placeholder(topic, &row, *it));
+                values.collect::<table::Result<_>>().map(Some)
+            }
+            decoded => decoded,
+        }
+    }
+
+    fn value_or_placeholder(
+        &self,
+        topic: &str,
+        row: &RowRecord,
+        column: usize,
+    ) -> table::Result<Value> {
+        let is_optional = self.optional_columns.contains(&column);
+        let missing = match self.codec.decode(row, &[column]) {
+            Err(table::Error::Host(_)) if is_optional => MissingValue::Unreadable(topic.into()),
+            Err(table::Error::ChangedColumn(name)) if is_optional => {
+                MissingValue::ChangedColumn(name.into())
+            }
+            decoded => return Ok(decoded?.and_then(|mut it| it.pop()).unwrap_or_default()),
+        };
+        Ok(missing.into_placeholder())
+    }
+}
+
+/// Returns where all tables end for a reader of some. A hold can keep it at an earlier moment.
+pub fn table_ends(moment: &Moment, read: &[TableId]) -> TableEnds {
+    let hold = moment.hold_of(read);
+    let mut ends = BTreeMap::new();
+    for state in moment.tables.values().filter(|it| it.error.is_none()) {
+        let partition = match hold {
+            Some(_) => state.at_hold(hold).map(|it| it.partition()),
+            // The end of a held table stays, although its database may have changed it.
+            None => state.held_at.is_none().then(|| state.partition()),
+        };
+        ends.extend(partition.map(|it| (state.topic.id.clone(), it.end)));
+    }
+
+    let topic_of = |id: &TableId| Some(moment.tables.get(id)?.topic.id.clone());
+    TableEnds {
+        ends,
+        read: read.iter().map(topic_of).collect(),
     }
 }
 

@@ -4,6 +4,7 @@ mod screening;
 
 use super::{
     alignment::{Alignment, Reading},
+    backlogs::BACKLOG_BYTES,
     cores,
     decoders::{Decoders, TableRow, decode_table, rejection_reason, threads_for},
     deletions::Retention,
@@ -24,9 +25,15 @@ use super::{
 use client::partition_for_key;
 use query::{SqlState, Value};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use streams::{InputRecord, WorkerContext, WorkerInput};
 use table::Follower;
+
+/// The first version of workers whose servers can tell that a sleeping view is up to date.
+pub(super) const SLEEP_VERSION: u16 = 2;
 
 /// So many records of a partition are read for each thread, before the stages run.
 const CHUNK_RECORDS: usize = 2048;
@@ -50,6 +57,9 @@ pub(super) struct SourceState {
     /// For a table: the keys of the rows with a value that SQL lacks.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     unreadable: BTreeSet<String>,
+    /// For the log of a trunk: the number of its rows with such a value, by the topic of their table.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    unreadable_counts: BTreeMap<String, i64>,
     skipped: i64,
     rejected: i64,
     /// For a stream: how many errors have named their record.
@@ -115,6 +125,22 @@ impl Sources {
         states
     }
 
+    /// Lets it sleep through the commits of other tables. Returns whether to commit its offsets.
+    pub(super) fn follow_feeds(&mut self, task: &mut WorkerContext<'_>) -> bool {
+        let mut needs_commit = false;
+        for inputs in &mut self.journals {
+            // A lookup reads its journal to the end in each epoch.
+            let is_looked_up = self.event_time.is_looked_up(&task.sources[inputs.journal]);
+            if is_looked_up || task.common_version() < SLEEP_VERSION {
+                inputs.leave_feed(task);
+            } else {
+                let is_behind = self.alignment.is_behind(inputs.journal, &task.sources);
+                needs_commit |= inputs.follow_feed(is_behind, task);
+            }
+        }
+        needs_commit
+    }
+
     pub(super) fn skipped_records(&self) -> i64 {
         self.states.iter().map(|state| state.skipped).sum()
     }
@@ -133,9 +159,7 @@ impl Sources {
     pub(super) fn readable(&self, context: &WorkerContext<'_>, is_completing: bool) -> usize {
         let inputs = &context.sources;
         let records: usize = (0..inputs.len())
-            .filter(|index| {
-                self.may_read(*index, inputs, is_completing) && !self.awaits_table(*index, inputs)
-            })
+            .filter(|index| self.is_readable(*index, inputs, is_completing))
             .map(|index| inputs[index].waiting())
             .sum();
 
@@ -146,6 +170,20 @@ impl Sources {
                 .iter()
                 .filter(|it| it.is_blocked(inputs))
                 .count()
+    }
+
+    /// Whether so much can be read that the worker must wait for its turn.
+    pub(super) fn has_backlog(&self, context: &WorkerContext<'_>, is_completing: bool) -> bool {
+        let inputs = &context.sources;
+        let bytes: usize = (0..inputs.len())
+            .filter(|index| self.is_readable(*index, inputs, is_completing))
+            .map(|index| inputs[index].waiting_bytes())
+            .sum();
+        bytes >= BACKLOG_BYTES
+    }
+
+    fn is_readable(&self, index: usize, inputs: &[WorkerInput<'_>], is_completing: bool) -> bool {
+        self.may_read(index, inputs, is_completing) && !self.awaits_table(index, inputs)
     }
 
     /// Whether this worker has read its partitions up to a horizon. That includes new ones, which
@@ -265,10 +303,9 @@ impl Sources {
 
         let mut turns = (self.next_input..self.readers.len()).chain(0..self.next_input);
 
-        let Some(index) = turns.find(|it| {
-            self.may_read(*it, &context.task.sources, is_completing)
-                && !self.awaits_table(*it, &context.task.sources)
-        }) else {
+        let Some(index) =
+            turns.find(|it| self.is_readable(*it, &context.task.sources, is_completing))
+        else {
             return Ok(0);
         };
         self.next_input = index + 1;
@@ -339,9 +376,9 @@ impl Sources {
     /// Takes note of what a record means for the end of the epoch.
     fn note(&mut self, index: usize, record: &InputRecord) -> Result<()> {
         for journal in &mut self.journals {
-            if journal.note(index, record)? {
+            if let Some(tables) = journal.note(index, record)? {
                 let moment = journal.follower.hold().unwrap_or(record.offset);
-                self.alignment.note_record(index, moment);
+                self.alignment.note_moment(index, moment, tables);
             }
         }
 
@@ -351,8 +388,13 @@ impl Sources {
                 SourceFormat::Records(_) => self.alignment.note_record(index, record.offset),
                 SourceFormat::View { .. } if record.key.as_deref() == Some(MARKER) => {
                     let json = record.value.as_deref().unwrap_or_default();
-                    let CoveringMarker { marker, coverage } = serde_json::from_slice(json)?;
-                    self.alignment.note_marker(index, record.offset, coverage);
+                    let CoveringMarker {
+                        marker,
+                        coverage,
+                        tables,
+                    } = serde_json::from_slice(json)?;
+                    self.alignment
+                        .note_marker(index, record.offset, coverage.with_tables(tables));
                     self.states[source].marked_generation = Some(marker.generation);
                 }
                 SourceFormat::View { .. } => self.states[source].marked_generation = None,
@@ -481,20 +523,26 @@ impl Sources {
         };
 
         if unreadable.len() != count_before {
-            let failure = (!unreadable.is_empty()).then(|| Failure {
-                code: SqlState::DATA_EXCEPTION.0.to_owned(),
-                message: format!("rows of {topic} have values that SQL cannot read"),
-                count: unreadable.len() as i64,
-                is_warning: self.job.skips_errors,
-            });
+            let count = unreadable.len() as i64;
             let name = format!("{}/{}", place.source, self.worker);
-            exchange.add_result(&failure_change(
-                &FailureOrigin::RejectedRecords.key(name.as_bytes()),
-                failure.as_ref(),
-            ));
+            exchange.add_result(&self.unreadable_rows(&name, topic, count));
         }
         self.send_upsert(place, key, row.as_ref(), exchange);
         Ok(())
+    }
+
+    /// Returns the change that tells the view's readers how many such rows a table has.
+    fn unreadable_rows(&self, name: &str, topic: &str, count: i64) -> Vec<u8> {
+        let failure = (count > 0).then(|| Failure {
+            code: SqlState::DATA_EXCEPTION.0.to_owned(),
+            message: format!("rows of {topic} have values that SQL cannot read"),
+            count,
+            is_warning: self.job.skips_errors,
+        });
+        failure_change(
+            &FailureOrigin::RejectedRecords.key(name.as_bytes()),
+            failure.as_ref(),
+        )
     }
 
     fn read_view(&self, place: Place<'_>, exchange: &mut Exchange) -> Result<()> {
