@@ -53,8 +53,8 @@ pub use host::{Error, Job, Output, Progress, Sink, State};
 pub use ordered_rows::POSITION_BYTES;
 pub use pipeline::Pipeline;
 pub use plan::{
-    NOT_APPEND_ONLY, PlanOptions, Plans, Refill, RefillOrigin, SharedPart, SinkRequest, Stage,
-    ViewPlan, compile, compile_sink,
+    Misfit, NOT_APPEND_ONLY, PlanOptions, Plans, Refill, RefillOrigin, SharedPart, SinkRequest,
+    Stage, ViewPlan, compile, compile_sink,
 };
 pub use query::algebra::{Source, encode_key, encode_row};
 pub use row_names::{ROW_ID_PREFIX, row_id};

@@ -179,7 +179,7 @@ pub(crate) fn open(
     }
     Ok(Box::new(expiring::Expiring::new(
         operator,
-        number,
+        plan.state_number(number),
         &step.expiries,
     )))
 }
@@ -190,8 +190,7 @@ fn open_without_expiry(
     partition: u32,
     state: &mut dyn State,
 ) -> Result<Box<dyn Operator>> {
-    let steps = &plan.0.layout.steps;
-    let step = &steps[number];
+    let step = &plan.0.layout.steps[number];
     let operation = match &step.kind {
         StepKind::Compute(operation) => operation.clone(),
         StepKind::Exchange(route) => {
@@ -205,32 +204,33 @@ fn open_without_expiry(
         StepKind::Publish => return Ok(Box::new(publish::Publish::open(plan, number, state)?)),
     };
 
+    let stored = plan.state_number(number);
     Ok(match operation {
         Operation::Scan(_) | Operation::Union => Box::new(stateless::Filter(Vec::new())),
-        Operation::OneRow => Box::new(stateless::OneRow::open(number, partition, state)?),
+        Operation::OneRow => Box::new(stateless::OneRow::open(stored, partition, state)?),
         Operation::Map(expressions) => Box::new(stateless::Map(expressions)),
         Operation::Filter(conditions) => Box::new(stateless::Filter(conditions)),
         Operation::Expand(calls) => Box::new(stateless::Expand::new(calls)),
         Operation::Repeat(column) => Box::new(stateless::Repeat(column)),
         Operation::Join(join) => match join.timing {
-            JoinTiming::Regular => Box::new(join::JoinOperator::new(number, join)),
-            JoinTiming::AsOf => Box::new(as_of::AsOfJoin::open(number, join, state)?),
+            JoinTiming::Regular => Box::new(join::JoinOperator::new(stored, join)),
+            JoinTiming::AsOf => Box::new(as_of::AsOfJoin::open(stored, join, state)?),
             JoinTiming::Lookup => Box::new(lookup::Lookup::open(plan, number, join, state)?),
         },
-        Operation::Close(column) => Box::new(close::Close::new(number, column, &step.expiries)?),
+        Operation::Close(column) => Box::new(close::Close::new(stored, column, &step.expiries)?),
         Operation::Aggregate(aggregation) => Box::new(aggregate::AggregateOperator::open(
-            steps,
+            plan,
             number,
             aggregation,
             state,
         )?),
         Operation::Top(top) if top.by_arrival => {
-            Box::new(first_row::FirstRow::new(number, top.partition))
+            Box::new(first_row::FirstRow::new(stored, top.partition))
         }
-        Operation::Top(top) => Box::new(top::TopOperator::new(number, top, step.is_append_only)),
-        Operation::Window(window) => Box::new(window::WindowOperator::open(number, window, state)?),
+        Operation::Top(top) => Box::new(top::TopOperator::new(stored, top, step.is_append_only)),
+        Operation::Window(window) => Box::new(window::WindowOperator::open(stored, window, state)?),
         Operation::Threshold(threshold) => Box::new(threshold::ThresholdOperator::open(
-            number,
+            stored,
             threshold,
             plan.zone(),
             state,

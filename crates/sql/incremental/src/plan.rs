@@ -4,6 +4,7 @@
 //! functions. A release that changes one of them must still run the plans of earlier versions as
 //! they ran before, because a retraction must match the row that was inserted.
 mod comparison;
+mod continuation;
 mod event_time;
 mod explain;
 mod graft;
@@ -13,6 +14,7 @@ mod sharing;
 mod sink;
 mod succession;
 
+pub use continuation::Misfit;
 pub use graft::{Refill, RefillOrigin};
 pub use sharing::SharedPart;
 pub use sink::{NOT_APPEND_ONLY, SinkRequest, compile_sink};
@@ -28,7 +30,11 @@ use query::{
     },
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, fmt, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
 use xxhash_rust::xxh3::xxh3_64;
 
 const VERSION: u32 = 1;
@@ -36,7 +42,7 @@ const VERSION: u32 = 1;
 /// Only grafts and plans with event time have it. An earlier release would ignore their new fields.
 const EVENT_TIME_VERSION: u32 = 2;
 
-/// Only the plans of sinks have it, and those that [`Rules::SmallState`] has changed.
+/// Only the plans of sinks have it, continuations, and those that [`Rules::SmallState`] has changed.
 const SINK_VERSION: u32 = 3;
 
 /// What a plan depends on, besides its query.
@@ -123,6 +129,11 @@ pub(crate) struct Content {
     pub layout: Layout,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     graft: Option<Box<graft::Graft>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    continuation: Option<Box<continuation::Continuation>>,
+    /// The number in the keys of each step's state, if that comes from a plan with other steps.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    state_numbers: BTreeMap<usize, usize>,
     /// The steps whose output begins with an origin.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     origin_steps: BTreeSet<usize>,
@@ -149,6 +160,8 @@ impl Content {
             partitions,
             layout,
             graft: None,
+            continuation: None,
+            state_numbers: BTreeMap::new(),
             result_time: graph.result_time,
             origin_steps: BTreeSet::new(),
         }
@@ -314,6 +327,11 @@ impl ViewPlan {
     /// Returns the time zone in which its expressions are evaluated.
     pub fn zone(&self) -> &Zone {
         &self.0.zone
+    }
+
+    /// Returns the number with which the keys of a step's state begin.
+    pub(crate) fn state_number(&self, step: usize) -> usize {
+        self.0.state_numbers.get(&step).copied().unwrap_or(step)
     }
 
     pub(crate) fn evaluator(&self, max_memory_bytes: usize) -> RowEvaluator {

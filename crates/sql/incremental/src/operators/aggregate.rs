@@ -14,7 +14,7 @@ use crate::{
     front::Front,
     host::{Error, Progress, Result, State},
     pending::Pending,
-    plan::{Step, StepKind},
+    plan::{StepKind, ViewPlan},
     table::{Scan, Table, count_of, row_of, with_order, with_row},
 };
 use query::{
@@ -43,12 +43,13 @@ pub(super) struct AggregateOperator {
 
 impl AggregateOperator {
     pub(super) fn open(
-        steps: &[Step],
+        plan: &ViewPlan,
         number: usize,
         aggregation: Aggregation,
         state: &mut dyn State,
     ) -> Result<Self> {
-        let [groups, values, changed] = Table::of(number);
+        let [groups, values, changed] = Table::of(plan.state_number(number));
+        let steps = &plan.0.layout.steps;
         let is_partial =
             |input: &usize| matches!(steps[*input].kind, StepKind::PartialAggregate(_));
         Ok(Self {

@@ -121,11 +121,13 @@ impl Group {
                 .push((bytes_of(form).ok_or(DAMAGED)?, count.as_int()));
         }
         group.merge(totals.items(), 1)?;
-        for (front, stored) in group.fronts.iter_mut().zip(fronts.items()) {
+
+        // A group from before an edit lacks the aggregates that were added.
+        let stored_count = totals.items().len().min(fronts.items().len());
+        let (fronts, ranks) = fronts.items().split_at(stored_count);
+        for (front, stored) in group.fronts.iter_mut().zip(fronts) {
             *front = Front::from_value(stored);
         }
-
-        let ranks = fronts.items().get(aggregate_count..).unwrap_or_default();
         for [index, stored] in ranks.as_chunks::<2>().0 {
             let ranks = Ranks::from_value(stored).ok_or(DAMAGED)?;
             group.ranks.insert(index.as_int() as usize, ranks);

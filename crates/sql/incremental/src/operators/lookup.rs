@@ -95,7 +95,7 @@ impl Lookup {
         join: Join,
         state: &mut dyn State,
     ) -> Result<Self> {
-        let [partners, waiting, paused] = Table::of(number);
+        let [partners, waiting, paused] = Table::of(plan.state_number(number));
         Ok(Self {
             key_columns: [0, 1].map(|side| join.key_columns(side)),
             join,

@@ -23,7 +23,7 @@ pub(super) struct Publish {
 
 impl Publish {
     pub(super) fn open(plan: &ViewPlan, number: usize, state: &mut dyn State) -> Result<Self> {
-        let [copies, changes] = Table::of(number);
+        let [copies, changes] = Table::of(plan.state_number(number));
         Ok(Self {
             plan: plan.clone(),
             copies,
@@ -120,14 +120,16 @@ impl Operator for Publish {
 }
 
 impl ViewPlan {
-    /// Returns the values of a published row's key, given the bytes of the row and of that key.
-    pub fn decode_key(&self, row: &[u8], key: &[u8]) -> Result<Vec<Value>> {
+    /// Returns the values of a published row's key, given the row and the bytes of that key.
+    pub fn decode_key(&self, row: &[Value], key: &[u8]) -> Result<Vec<Value>> {
         if self.0.key != ResultKey::Hash {
-            return Ok(self.key_of(&decode_row(row)?));
+            return Ok(self.key_of(row));
         }
 
+        // A row that an edit has carried over keeps the hash of its earlier columns.
+        let hash = hash_in(key).ok_or(Error::Corrupt("a key of the result has no hash"))?;
+
         // Keys have no decoder, but they are ordered by the number of the copy.
-        let hash = xxh3_128(row);
         let mut number = 0;
         for bit in (0..i64::BITS - 1).rev() {
             let mut bytes = Vec::new();
@@ -151,4 +153,10 @@ impl ViewPlan {
 
 fn hash_key(hash: u128, number: i64) -> Row {
     vec![format!("{hash:032x}").into(), Value::Int(number)]
+}
+
+/// Reads the digits of [`hash_key`], which follow the byte that says that they are not NULL.
+fn hash_in(key: &[u8]) -> Option<u128> {
+    let digits = str::from_utf8(key.get(1..=32)?).ok()?;
+    u128::from_str_radix(digits, 16).ok()
 }

@@ -23,6 +23,14 @@ pub(super) struct Graft {
     refill: Option<Refill>,
 }
 
+impl Graft {
+    pub(super) fn new(declared: &ViewPlan, refill: Option<Refill>) -> Option<Box<Self>> {
+        let stored = ViewPlan::from_stored(&declared.to_stored()).ok()?;
+        let declared = Content::clone(&stored.0);
+        Some(Box::new(Self { declared, refill }))
+    }
+}
+
 /// How the new tail of a plan gets its first rows.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Refill {
@@ -78,14 +86,20 @@ impl ViewPlan {
             }
         }
 
-        let declared = Content::clone(&Self::from_stored(&self.to_stored()).ok()?.0);
+        // Only the last step of a tail has state.
+        let mut state_numbers = earlier.0.state_numbers.clone();
+        if let Some((_, number)) = state_numbers.pop_last() {
+            state_numbers.insert(layout.steps.len() - 1, number);
+        }
+
         Some(Self(Arc::new(Content {
             version: EVENT_TIME_VERSION
                 .max(self.0.version)
                 .max(earlier.0.version),
             sources,
             layout,
-            graft: Some(Box::new(Graft { declared, refill })),
+            graft: Some(Graft::new(self, refill)?),
+            state_numbers,
             ..Content::clone(&self.0)
         })))
     }

@@ -1,6 +1,9 @@
 //! Decides whether a plan can go on with the state of another, so that no source is read again.
 use super::{Step, StepKind, ViewPlan};
-use query::algebra::{Aggregate, Expression, Method, Operation, Source};
+use query::{
+    Column, Type,
+    algebra::{Aggregate, Expression, Method, Operation, Source},
+};
 
 impl ViewPlan {
     /// Whether it can take the state of an earlier plan over, between two epochs and after
@@ -9,6 +12,7 @@ impl ViewPlan {
         let has_same_frame = self.zone() == earlier.zone()
             && self.partitions() == earlier.partitions()
             && self.stages() == earlier.stages()
+            && earlier.0.state_numbers.is_empty()
             && all_pairs(earlier.sources(), self.sources(), reads_like);
 
         has_same_frame && (self.has_rows_of(earlier) || self.step_to_withdraw(earlier).is_some())
@@ -16,6 +20,10 @@ impl ViewPlan {
 
     /// Returns the last aggregation, if the plans differ only in what they make of its groups.
     pub(crate) fn step_to_withdraw(&self, earlier: &Self) -> Option<usize> {
+        if let Some(continuation) = &self.0.continuation {
+            return continuation.withdrawn_step;
+        }
+
         let old = &earlier.0.layout.steps;
         let new = &self.0.layout.steps;
         let last = last_aggregation(old).filter(|it| last_aggregation(new) == Some(*it))?;
@@ -28,7 +36,7 @@ impl ViewPlan {
     /// Whether both give the same values, under whatever names.
     fn has_rows_of(&self, earlier: &Self) -> bool {
         self.0.key == earlier.0.key
-            && all_pairs(earlier.columns(), self.columns(), query::Column::widens_to)
+            && all_pairs(earlier.columns(), self.columns(), keeps_values)
             && all_pairs(
                 &earlier.0.layout.steps,
                 &self.0.layout.steps,
@@ -52,11 +60,16 @@ fn last_aggregation(steps: &[Step]) -> Option<usize> {
     (is_aggregation && has_all_groups).then_some(last)
 }
 
-fn reads_like(old: &Source, new: &Source) -> bool {
+/// Whether each value of the old column is one of the new column too, with the same bytes.
+pub(super) fn keeps_values(old: &Column, new: &Column) -> bool {
+    old.widens_to(new) || (old.kind, new.kind) == (Type::Varchar, Type::Text)
+}
+
+pub(super) fn reads_like(old: &Source, new: &Source) -> bool {
     let is_alike = |before: &usize, now: &usize| {
         let before = &old.table.columns[*before];
         let now = &new.table.columns[*now];
-        before.name == now.name && before.widens_to(now)
+        before.name == now.name && keeps_values(before, now)
     };
 
     old.is_append_only == new.is_append_only
@@ -114,6 +127,6 @@ fn has_same_place(old: &Step, new: &Step) -> bool {
     }
 }
 
-fn all_pairs<T>(old: &[T], new: &[T], holds: impl Fn(&T, &T) -> bool) -> bool {
+pub(super) fn all_pairs<T>(old: &[T], new: &[T], holds: impl Fn(&T, &T) -> bool) -> bool {
     old.len() == new.len() && old.iter().zip(new).all(|(old, new)| holds(old, new))
 }

@@ -29,7 +29,8 @@ impl Task {
     ) -> Result<KeptRows> {
         let number = refill.step - 1;
         let step = &self.plan.0.layout.steps[number];
-        Replay::page((number, step), cursor, state, &mut self.evaluator)
+        let stored = self.plan.state_number(number);
+        Replay::page((stored, step), cursor, state, &mut self.evaluator)
     }
 
     /// Queues rows for the new tail, and takes back their errors in the tail that it replaces.

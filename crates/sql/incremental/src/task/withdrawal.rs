@@ -32,7 +32,7 @@ impl Task {
         let StepKind::Compute(Operation::Aggregate(aggregation)) = &steps[number].kind else {
             unreachable!("only an aggregation is withdrawn");
         };
-        let page = withdraw(number, aggregation, cursor, state)?;
+        let page = withdraw(plan.state_number(number), aggregation, cursor, state)?;
 
         // The steps after it are the last nodes before the one that takes the errors.
         let failures = self.nodes.len() - 1;
@@ -57,9 +57,9 @@ fn forget_published_rows(
 ) -> Result<Option<Vec<u8>>> {
     const PAGE_ENTRIES: usize = 1024;
 
-    let steps = plan.0.layout.steps.len();
-    let [first] = Table::of(steps - 1);
-    let [end] = Table::of(steps);
+    let number = plan.state_number(plan.0.layout.steps.len() - 1);
+    let [first] = Table::of(number);
+    let [end] = Table::of(number + 1);
     let page = state.scan(cursor.max(first.prefix()), end.prefix(), PAGE_ENTRIES)?;
     for (key, _) in &page {
         state.delete(key)?;

@@ -51,6 +51,20 @@ impl Frontier {
         self
     }
 
+    /// Whether both are always the same distance apart, as those of a window's start and end are.
+    pub fn moves_with(&self, other: &Self) -> bool {
+        let is_fixed_shift =
+            |it: &mut Transform| matches!(it, Transform::Shift { min, max } if min == max);
+        let unshifted = |frontier: &Self| {
+            let mut terms = frontier.0.clone();
+            for term in &mut terms {
+                while term.transforms.pop_if(is_fixed_shift).is_some() {}
+            }
+            terms
+        };
+        unshifted(self) == unshifted(other)
+    }
+
     pub(super) fn least(mut self, other: &Self) -> Option<Self> {
         for term in &other.0 {
             if !self.0.contains(term) {

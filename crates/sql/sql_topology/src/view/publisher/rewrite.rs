@@ -63,8 +63,8 @@ impl Publisher {
         let Destination::View(codec) = &job.destination else {
             unreachable!("no sink is changed in place")
         };
-        let row = incremental::decode_row(old.columns)?;
-        let public_key = codec.key(&job.plan.decode_key(old.columns, &key[1..])?)?;
+        let row = job.plan.carry(incremental::decode_row(old.columns)?)?;
+        let public_key = codec.key(&job.plan.decode_key(&row, &key[1..])?)?;
         let change = ResultChange {
             key,
             value: &LoggedRow::write(job.layout, &public_key, &row),

@@ -1,0 +1,269 @@
+//! A plan as its *anchors*, which read sources or have state, and the *flows* of rows between them.
+//!
+//! Unlike a lineage, a flow says nothing about which rows it has. So it stays the same when a filter
+//! changes.
+use super::Misfit;
+use crate::plan::{Route, Step, StepKind, ViewPlan, succession::all_pairs};
+use query::{
+    Type,
+    algebra::{Aggregation, Expression, JoinType, Operation},
+};
+
+/// A column that no expression computes.
+#[derive(PartialEq)]
+enum Symbol {
+    Scanned {
+        source: usize,
+        name: String,
+        kind: Type,
+    },
+    Expanded {
+        calls: Vec<Expression>,
+        position: usize,
+    },
+    Computed {
+        anchor: usize,
+        position: usize,
+    },
+}
+
+/// Numbers the symbols of all plans that are compared.
+#[derive(Default)]
+pub(super) struct Symbols(Vec<Symbol>);
+
+impl Symbols {
+    fn column(&mut self, symbol: Symbol) -> Expression {
+        let known = self.0.iter().position(|it| *it == symbol);
+        Expression::column(known.unwrap_or_else(|| {
+            self.0.push(symbol);
+            self.0.len() - 1
+        }))
+    }
+
+    /// Returns the type of a flow's column, if that is known.
+    pub(super) fn kind_of(&self, column: &Expression) -> Option<Type> {
+        match column.as_column().map(|it| &self.0[it]) {
+            Some(Symbol::Scanned { kind, .. }) => Some(*kind),
+            Some(_) => None,
+            None => Some(widest(column.kind())).filter(|it| *it != Type::Unknown),
+        }
+    }
+}
+
+/// Returns one type for all those whose values have the same bytes.
+fn widest(kind: Type) -> Type {
+    match kind {
+        Type::Int2 | Type::Int4 => Type::Int8,
+        Type::Varchar => Type::Text,
+        _ => kind,
+    }
+}
+
+/// The rows of an anchor, after some steps without state.
+#[derive(Clone)]
+pub(super) struct Flow<'a> {
+    /// Its index among the anchors.
+    pub anchor: usize,
+    /// Expressions over symbols.
+    pub columns: Vec<Expression>,
+    pub route: Option<Route>,
+    pub is_append_only: bool,
+    operations: Vec<&'a Operation>,
+}
+
+impl Flow<'_> {
+    /// Whether its first `count` columns, or all, have the values that they had.
+    pub(super) fn has_columns_of(&self, old: &Self, count: Option<usize>) -> bool {
+        let [old, new] = [old, self].map(|it| &it.columns[..count.unwrap_or(it.columns.len())]);
+        all_pairs(old, new, Expression::widens_to)
+    }
+
+    /// Whether each retraction through the new flow matches a row that has taken this one.
+    pub(super) fn may_become(&self, new: &Self) -> bool {
+        // A row that has overflowed would be retracted as one that has not.
+        let is_alike = |old: &Expression, new: &Expression| {
+            old == new || (!old.may_fail() && old.widens_to(new))
+        };
+
+        self.is_append_only
+            || new.is_append_only
+            || all_pairs(&self.operations, &new.operations, |old, new| {
+                match (old, new) {
+                    (Operation::Map(old), Operation::Map(new))
+                    | (Operation::Filter(old), Operation::Filter(new)) => {
+                        all_pairs(old, new, is_alike)
+                    }
+                    _ => old == new,
+                }
+            })
+    }
+
+    fn compose(&self, expressions: &[Expression]) -> Result<Vec<Expression>, Misfit> {
+        let compose = |it: &Expression| it.composed_with(&self.columns).ok_or(Misfit::TooComplex);
+        expressions.iter().map(compose).collect()
+    }
+}
+
+pub(super) struct Outline<'a> {
+    pub plan: &'a ViewPlan,
+    /// The numbers of their steps.
+    anchors: Vec<usize>,
+    /// The output of each step.
+    pub flows: Vec<Flow<'a>>,
+}
+
+impl<'a> Outline<'a> {
+    pub(super) fn of(plan: &'a ViewPlan, symbols: &mut Symbols) -> Result<Self, Misfit> {
+        let mut outline = Self {
+            plan,
+            anchors: Vec::new(),
+            flows: Vec::new(),
+        };
+        for (number, step) in plan.0.layout.steps.iter().enumerate() {
+            let flow = if is_anchor(step) {
+                outline.anchors.push(number);
+                outline.begin_flow(step, symbols)
+            } else {
+                outline.extend_flow(step, symbols)?
+            };
+            outline.flows.push(flow);
+        }
+        Ok(outline)
+    }
+
+    pub(super) fn step(&self, number: usize) -> &'a Step {
+        &self.plan.0.layout.steps[number]
+    }
+
+    pub(super) fn last_step(&self) -> &'a Step {
+        self.step(self.flows.len() - 1)
+    }
+
+    pub(super) fn aggregation(&self, number: usize) -> Option<&'a Aggregation> {
+        match &self.step(number).kind {
+            StepKind::Compute(Operation::Aggregate(aggregation)) => Some(aggregation),
+            _ => None,
+        }
+    }
+
+    pub(super) fn inputs(&self, number: usize) -> Vec<Flow<'a>> {
+        let step = self.step(number);
+        step.inputs.iter().map(|it| self.input(step, *it)).collect()
+    }
+
+    /// Returns the rows that are published.
+    pub(super) fn result(&self) -> Flow<'a> {
+        self.flows[self.flows.len() - 1].clone()
+    }
+
+    /// Returns the anchors whose state is kept: those up to the pivot, or all.
+    pub(super) fn body(&self, pivot: Option<usize>) -> &[usize] {
+        let end = self
+            .anchors
+            .partition_point(|it| pivot.is_none_or(|pivot| *it <= pivot));
+        &self.anchors[..end]
+    }
+
+    /// Returns the last aggregation, if withdrawing its groups empties all steps after it.
+    pub(super) fn pivot(&self) -> Option<usize> {
+        let number = (0..self.flows.len()).rfind(|it| self.aggregation(*it).is_some())?;
+        let frontier = |step: &'a Step| Some(&step.expiries.first()?.deadlines.first()?.frontier);
+        let freed_by = frontier(self.step(number));
+
+        let is_emptied = |step: &'a Step| match step.kind {
+            StepKind::Publish | StepKind::Compute(Operation::Map(_) | Operation::Filter(_)) => true,
+            StepKind::Compute(Operation::Top(_)) => {
+                freed_by.is_none() && step.expiries.is_empty() && !step.is_append_only
+            }
+            // It must hold no row whose group is freed.
+            StepKind::Compute(Operation::Close(_)) => freed_by
+                .zip(frontier(step))
+                .is_some_and(|(one, other)| one.moves_with(other)),
+            _ => false,
+        };
+        let tail = &self.plan.0.layout.steps[number + 1..];
+        tail.iter().all(is_emptied).then_some(number)
+    }
+
+    fn input(&self, reader: &Step, input: usize) -> Flow<'a> {
+        let mut flow = self.flows[input].clone();
+        flow.is_append_only |= reader.is_append_only;
+        flow
+    }
+
+    fn begin_flow(&self, step: &Step, symbols: &mut Symbols) -> Flow<'a> {
+        let anchor = self.anchors.len() - 1;
+        let mut flow = Flow {
+            anchor,
+            columns: Vec::new(),
+            route: None,
+            is_append_only: false,
+            operations: Vec::new(),
+        };
+        let input = |port: usize| &self.flows[step.inputs[port]].columns[..];
+
+        let (passed, computed_count) = match &step.kind {
+            StepKind::Compute(Operation::Scan(index)) => {
+                let source = &self.plan.sources()[*index];
+                flow.is_append_only = source.is_append_only;
+                let scanned = source.columns.iter().map(|it| {
+                    let column = &source.table.columns[*it];
+                    symbols.column(Symbol::Scanned {
+                        source: *index,
+                        name: column.name.clone(),
+                        kind: widest(column.kind),
+                    })
+                });
+                (scanned.collect(), 0)
+            }
+            StepKind::Compute(Operation::Top(_) | Operation::Close(_)) => (input(0).to_vec(), 0),
+            StepKind::Compute(Operation::Window(it)) => (input(0).to_vec(), it.functions.len()),
+            StepKind::Compute(Operation::Aggregate(it)) => {
+                (Vec::new(), it.key_count + it.aggregates.len())
+            }
+            StepKind::Compute(Operation::Join(it)) if it.kind != JoinType::Mark => {
+                (Vec::new(), it.widths[0] + it.widths[1])
+            }
+            StepKind::Compute(Operation::Join(_) | Operation::Threshold(_)) => {
+                (input(0).to_vec(), 1)
+            }
+            StepKind::Compute(Operation::Union) => (Vec::new(), input(0).len()),
+            // An expression that reads an unknown column makes the comparison fail.
+            _ => (Vec::new(), 0),
+        };
+
+        let computed = (0..computed_count)
+            .map(|position| symbols.column(Symbol::Computed { anchor, position }));
+        flow.columns = passed.into_iter().chain(computed).collect();
+        flow
+    }
+
+    fn extend_flow(&self, step: &'a Step, symbols: &mut Symbols) -> Result<Flow<'a>, Misfit> {
+        let mut flow = self.input(step, step.inputs[0]);
+        match &step.kind {
+            StepKind::Exchange(route) => flow.route = Some(route.clone()),
+            StepKind::PartialAggregate(key) => flow.route = Some(Route::Hash(key.clone())),
+            StepKind::Compute(Operation::Map(columns)) => flow.columns = flow.compose(columns)?,
+            StepKind::Compute(Operation::Expand(calls)) => {
+                let calls = flow.compose(calls)?;
+                for position in 0..=calls.len() {
+                    let calls = calls.clone();
+                    flow.columns
+                        .push(symbols.column(Symbol::Expanded { calls, position }));
+                }
+            }
+            _ => {}
+        }
+
+        if let StepKind::Compute(operation) = &step.kind {
+            flow.operations.push(operation);
+        }
+        Ok(flow)
+    }
+}
+
+pub(super) fn is_anchor(step: &Step) -> bool {
+    use Operation::{Expand, Filter, Map, Repeat};
+
+    matches!(&step.kind, StepKind::Compute(it) if !matches!(it, Map(_) | Filter(_) | Expand(_) | Repeat(_)))
+}
