@@ -88,6 +88,14 @@ impl TableColumn {
             && (self.modifier == later.modifier || self.kind() != Type::Numeric)
     }
 
+    /// Whether it can also take those of a wider type. It then fails only for too large an integer.
+    pub fn can_follow(&self, later: &Self) -> bool {
+        let is_text = |column: &Self| matches!(column.kind(), Type::Text | Type::Varchar);
+        self.reads_like(later)
+            || (is_text(self) && is_text(later))
+            || self.column().widens_to(&later.column())
+    }
+
     /// Returns its type. One that this release does not know is read as text.
     pub fn kind(&self) -> Type {
         Type::from_name(&self.type_name).unwrap_or(Type::Text)

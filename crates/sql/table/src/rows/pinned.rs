@@ -1,7 +1,7 @@
 //! Pure: reads the rows of later versions with the columns that a reader was planned for.
 
 use super::{Member, RowCodec, RowRecord};
-use crate::{Error, Result, Versions};
+use crate::{Error, Result, TableColumn, Versions};
 use sql_values::Value;
 use std::sync::{PoisonError, RwLock};
 
@@ -9,12 +9,20 @@ impl RowCodec {
     /// Returns a codec for the columns of `known` that also reads the further versions of `all`.
     /// It finds a renamed column by its id, and fails for one that is gone or has another type.
     pub fn pinned(known: &Versions, all: &Versions) -> Self {
+        Self::pinned_where(known, all, TableColumn::reads_like)
+    }
+
+    fn pinned_where(
+        known: &Versions,
+        all: &Versions,
+        fits: fn(&TableColumn, &TableColumn) -> bool,
+    ) -> Self {
         let mut codec = Self::new(known);
         for (index, later) in (0..).zip(all.iter()).skip(known.number() as usize) {
             let mut members = Member::all_of(later);
             let mut names = Vec::new();
             for (position, column) in known.current().columns.iter().enumerate() {
-                let found = later.column(column.id).filter(|it| column.reads_like(it));
+                let found = later.column(column.id).filter(|it| fits(column, it));
                 if found.is_none() {
                     codec.changed.push((index, position));
                 }
@@ -29,7 +37,8 @@ impl RowCodec {
 /// Returns the descriptions of a table, at least up to the one with this number.
 type LookUp = Box<dyn Fn(u32) -> Result<Versions> + Send + Sync>;
 
-/// The codec of a reader that outlives migrations, such as a materialized view.
+/// The codec of a reader that outlives migrations, such as a materialized view. It gives the values
+/// of a column that has become wider in the type that the reader knows.
 #[expect(missing_debug_implementations, reason = "functions cannot be printed")]
 pub struct PinnedCodec {
     codec: RwLock<RowCodec>,
@@ -60,7 +69,9 @@ impl PinnedCodec {
         let codec = self.codec.read().unwrap_or_else(PoisonError::into_inner);
         match (codec.decode(record, columns), &self.look_up) {
             (Err(Error::NewerVersion), Some(look_up)) => {
-                let mut extended = RowCodec::pinned(codec.versions(), &look_up(record.version)?);
+                let all = look_up(record.version)?;
+                let mut extended =
+                    RowCodec::pinned_where(codec.versions(), &all, TableColumn::can_follow);
                 drop(codec);
                 if self.ignores_dropped_columns {
                     extended.changed.clear();
