@@ -191,11 +191,8 @@ impl Publisher {
             };
 
             if new.is_none_or(|new| new.public_key != public_key) {
-                let deletion = ResultChange {
-                    key,
-                    public_key,
-                    ..ResultChange::default()
-                };
+                let gone = new.is_none().then_some(&key[..]);
+                let deletion = ResultChange::deletion(gone, public_key);
                 self.write(job, deletion, context);
             }
             self.cursor = successor(key);

@@ -62,6 +62,16 @@ pub(super) struct ResultChange<'a> {
 }
 
 impl<'a> ResultChange<'a> {
+    /// Without `key`, the row stays in the log and only gets another key in the topic. An alert
+    /// would take it for a new row if it were deleted in between.
+    pub(super) fn deletion(key: Option<&'a [u8]>, public_key: &'a [u8]) -> Self {
+        Self {
+            key: key.unwrap_or_default(),
+            public_key,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn read(mut bytes: &'a [u8]) -> Option<Self> {
         Some(Self {
             key: split_field(&mut bytes)?,

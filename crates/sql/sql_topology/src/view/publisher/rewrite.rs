@@ -93,11 +93,8 @@ impl Publisher {
             context.delete(&staged_key)?;
         }
         if new.value.is_empty() || new.public_key != old.public_key {
-            let deletion = ResultChange {
-                key,
-                public_key: old.public_key,
-                ..ResultChange::default()
-            };
+            let gone = new.value.is_empty().then_some(key);
+            let deletion = ResultChange::deletion(gone, old.public_key);
             self.write(job, deletion, context);
         }
         Ok(())
