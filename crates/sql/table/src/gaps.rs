@@ -1,9 +1,10 @@
 //! Tells the gaps of compaction from those of transactions, which look the same to a consumer.
 //! The headers of batches also show which records no transaction has written.
-use crate::Result;
+use crate::{Result, TopicIdentity, log::Log};
 use bytes::Bytes;
 use client::{
     Cluster, OnUnknownTopic, Topic, TopicPartition,
+    consumer::ConsumedRecord,
     protocol::{
         FetchRequest,
         fetch::request::{FetchPartition, FetchTopic},
@@ -61,6 +62,27 @@ pub async fn last_plain_record_ms(
         }
     }
     last_ms
+}
+
+/// Counts the committed records with a value that are left among some offsets of a partition.
+pub async fn count_values(
+    cluster: &Cluster,
+    topic: &TopicIdentity,
+    partition: i32,
+    mut offsets: Range<i64>,
+) -> Result<i64> {
+    let log = Log {
+        partition,
+        ..Log::new(cluster, topic)
+    };
+
+    let mut count = 0;
+    let add = |records: &[ConsumedRecord]| {
+        count += records.iter().filter(|it| it.value.is_some()).count() as i64;
+        Ok(())
+    };
+    Box::pin(log.read(&mut offsets.start, offsets.end, add)).await?;
+    Ok(count)
 }
 
 /// Returns how far some batches have every offset from `next` on.

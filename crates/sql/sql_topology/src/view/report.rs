@@ -35,6 +35,9 @@ pub struct Report {
     pub failing_rows: i64,
     /// The records that it could not read, or only in part.
     pub skipped_records: i64,
+    /// For each source, the records with a value that it has read, if that is a stream.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub stream_records: Vec<i64>,
     /// The records and rows that it has kept as rejected.
     #[serde(skip_serializing_if = "is_zero")]
     pub rejected_rows: i64,

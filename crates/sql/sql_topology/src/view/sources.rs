@@ -55,6 +55,9 @@ pub(super) struct SourceState {
     /// For a stream: how many errors have named their record.
     #[serde(default)]
     named_errors: u32,
+    /// For a stream: the records with a value. If its topic has fewer, compaction has removed some.
+    #[serde(default)]
+    records: i64,
 }
 
 pub(super) struct Sources {
@@ -113,6 +116,12 @@ impl Sources {
             states[journal.first_source].follower = Some(journal.follower.clone());
         }
         states
+    }
+
+    pub(super) fn stream_records(&self) -> Vec<i64> {
+        let mut counts = Vec::from_iter(self.states.iter().map(|state| state.records));
+        while counts.pop_if(|count| *count == 0).is_some() {}
+        counts
     }
 
     pub(super) fn skipped_records(&self) -> i64 {
@@ -390,6 +399,11 @@ impl Sources {
             }
             SourceFormat::Trunk => unreachable!("a branch reads its records one by one"),
             SourceFormat::Records(make) => {
+                if job.plan.sources()[source].is_append_only {
+                    let with_values = records.iter().filter(|it| it.value.is_some());
+                    self.states[source].records += with_values.count() as i64;
+                }
+
                 let takes_origins = job.plan.takes_origins(source);
                 let decoders = self.decoders[source]
                     .as_mut()

@@ -203,6 +203,7 @@ impl Epochs {
         report.published = control.publisher.published;
         report.failing_rows = control.publisher.failing_rows;
         report.skipped_records = self.sources.skipped_records();
+        report.stream_records = self.sources.stream_records();
         for stage in &mut self.stages {
             report.unfit_values += std::mem::take(&mut stage.unfit_values);
             report.result_bytes += std::mem::take(&mut stage.result_bytes);

@@ -228,8 +228,9 @@ impl<'a> Outline<'a> {
                 (input(0).to_vec(), 1)
             }
             StepKind::Compute(Operation::Union) => (Vec::new(), input(0).len()),
-            // An expression that reads an unknown column makes the comparison fail.
-            _ => (Vec::new(), 0),
+            StepKind::Compute(Operation::OneRow) => (Vec::new(), 0),
+            // The clock has one value.
+            _ => (Vec::new(), 1),
         };
 
         let computed = (0..computed_count)
