@@ -22,7 +22,8 @@
 //!    `ViewPlan::can_succeed`. Its workers agree on that at a barrier, withdraw the rows of the
 //!    last aggregation, and go on with the new plan (`view/worker/revision.rs`). Other edits of the
 //!    select list give a *graft* (`plan/graft.rs`): the running operators with a new tail, which is
-//!    filled from their state or from the result.
+//!    filled from their state or from the result. With `keep_history`, the rest give a
+//!    *continuation* (`plan/continuation.rs`).
 pub(crate) mod file;
 mod inheritance;
 pub(crate) mod planner;
@@ -54,6 +55,8 @@ pub(crate) struct Request {
     pub prune: bool,
     #[serde(default)]
     pub accept_loss: bool,
+    #[serde(default)]
+    pub keep_history: bool,
     /// The role that gets the deployment. Its objects keep their owners.
     pub owner: Option<String>,
     /// Whether statements write its sources, and nothing outside is reached.
@@ -106,8 +109,8 @@ impl Report {
 
         let message = format!("the file would lose data:\n{}", losses.join("\n"));
         Err(Error::new(SqlState::DATA_EXCEPTION, message).with_hint(
-            "Undo that edit, or accept the loss: with --accept-loss, or with \
-             WITH (accept_loss = true) on a materialized view.",
+            "Undo that edit, apply it to a view from now on with --keep-history, or accept the \
+             loss: with --accept-loss, or with WITH (accept_loss = true) on a materialized view.",
         ))
     }
 

@@ -84,7 +84,7 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
             Note,
             "row",
             "from the future, which can close no windows",
-            "correct their producer's clock, or raise the source's `max_ahead`",
+            "correct their producer's clock, or raise the source's `max_ahead` with `keep_history`",
         ),
         (
             "unfitValues",
@@ -149,7 +149,10 @@ fn obstacle(view: &Value) -> Option<Diagnosis> {
             format!("is at least {delay_s} seconds behind its sources"),
             match kind_of(view) {
                 SINK => "if this lasts, give it more workers, and the service more servers",
-                _ => "if this lasts, give it more partitions, and the service more servers",
+                _ => {
+                    "if this lasts, give the service more servers, and rebuild it with more partitions \
+                     while its sources still have its history"
+                }
             },
         ),
         _ => return None,
@@ -181,7 +184,8 @@ fn full_disk(view: &Value, name: &str) -> Option<Diagnosis> {
         severity,
         format!("grows by {megabytes} MB a day, and the SQL server's disk will be full in {left}"),
         format!(
-            "`EXPLAIN {kind} {name}` shows what it stores; bound that with a watermark, or add disk space"
+            "`EXPLAIN {kind} {name}` shows what it stores; bound that with a watermark and \
+             `keep_history`, or add disk space"
         ),
     ))
 }

@@ -1,7 +1,8 @@
 //! Pure: the tables of a database source in the catalog, and what their migrations mean for views.
 //!
 //! The source's journal has the truth, and the catalog follows it. A view keeps the names with which
-//! it was written. A materialized one goes on as long as the columns that it reads keep their types.
+//! it was written. A materialized one goes on as long as the columns that it reads keep their types,
+//! or get wider ones.
 
 use super::{
     connectors::ManagedConnector,
@@ -10,11 +11,11 @@ use super::{
     relation::{Input, Relation, RelationId, RelationKind},
     stored_table::StoredTable,
 };
-use query::{Collation, Error, Result, SqlState};
+use query::{Collation, Error, Result, SqlState, Type};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, sync::Arc};
-use table::Description;
+use table::{Description, TableColumn};
 
 /// So many tables fit into one command.
 const MAX_TABLES_PER_COMMAND: usize = 20;
@@ -207,7 +208,7 @@ impl Objects {
                 .iter()
                 .filter_map(|it| input.versions.current().columns.get(*it))
             {
-                if later().any(|it| it.column(column.id).is_none_or(|it| !column.reads_like(it))) {
+                if later().any(|it| it.column(column.id).is_none_or(|it| !column.can_follow(it))) {
                     obstacle = Some(Obstacle::ChangedColumn(relation, &column.name));
                 }
             }
@@ -219,6 +220,43 @@ impl Objects {
     pub(crate) fn is_outdated(&self, view: &Definition) -> bool {
         self.captured_obstacle(view)
             .is_some_and(|it| !matches!(it, Obstacle::Stopped(_)))
+            || self.changed_input(view).is_some()
+    }
+
+    /// Returns the columns that a generation reads in a narrower type than their tables have now.
+    pub(crate) fn narrow_columns<'a>(&self, view: &'a Definition) -> Vec<&'a TableColumn> {
+        let mut narrow = Vec::new();
+        for (source, planned) in view.sources.iter().zip(view.plan.sources()) {
+            if let ViewSource::Table(input) = source
+                && let Some(table) = input
+                    .captured
+                    .and_then(|id| self.relations.get(&id)?.stored())
+                && !view.is_frozen
+            {
+                let known = &input.versions.current().columns;
+                let read = planned.columns.iter().filter_map(|it| known.get(*it));
+                narrow.extend(read.filter(|column| {
+                    let present = table.versions.current().column(column.id);
+                    present.is_some_and(|it| column.can_follow(it) && !column.reads_like(it))
+                }));
+            }
+        }
+        narrow
+    }
+
+    /// Warns of the integers among them, before a value comes that is too large.
+    pub(crate) fn overflow_risks(&self, view: &Definition) -> Vec<String> {
+        let narrow = self.narrow_columns(view).into_iter();
+        let integers = narrow.filter(|it| matches!(it.kind(), Type::Int2 | Type::Int4));
+        let warning = |column: &TableColumn| {
+            format!(
+                "it still reads the column \"{}\" as {}, so a larger value will be a failing row; if \
+                 this lasts, replace it with keep_history = true",
+                column.name,
+                column.kind().format(column.modifier)
+            )
+        };
+        integers.map(warning).collect()
     }
 
     /// Returns some relations, and all that they read through any number of views.

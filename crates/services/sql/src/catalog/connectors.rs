@@ -3,7 +3,7 @@ use super::{
     objects::{Objects, Privileges},
     relation::{Relation, RelationId},
 };
-use connect_api::table_sink::EVENT_TARGET;
+use connect_api::table_sink::{EVENT_TARGET, RECORDS};
 use postgres_wire::{PUBLIC, codes};
 use query::{Error, Result, definition::Name, quote_identifier};
 use serde::{Deserialize, Serialize};
@@ -84,6 +84,11 @@ impl ManagedConnector {
 
     pub(crate) fn delivers_tables(&self) -> bool {
         !self.is_source() && !self.delivers_events()
+    }
+
+    /// Whether it posts each row of a table once, when that enters. Its position belongs to its id.
+    pub(crate) fn sends_alerts(&self) -> bool {
+        self.delivers_tables() && self.settings.get(RECORDS).is_some_and(|it| it == "alerts")
     }
 
     pub(crate) fn own_view(&self) -> Option<RelationId> {

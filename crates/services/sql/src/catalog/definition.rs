@@ -1,5 +1,6 @@
 //! What a command stores about a materialized view, so that it runs without being planned again.
 use super::{
+    history::History,
     relation::Relation,
     sink::SinkOutput,
     source::{DeclaredSource, TopicSource},
@@ -24,6 +25,11 @@ pub(crate) struct Definition {
     pub generation: u64,
     /// The generation since which equal rows have equal records in the topic.
     pub layout: u64,
+    /// The last layout that did not [extend](Self::extends) the one before. Earlier readers pause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compatible_since: Option<u64>,
+    #[serde(default, skip_serializing_if = "History::is_empty")]
+    pub history: History,
     #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
     pub plan: ViewPlan,
     /// One for each source of the plan.
@@ -344,6 +350,8 @@ pub(crate) struct WantedView {
     pub kind: query::definition::Kind,
     /// Whether it must stop emitting, because its replacement goes on from there.
     pub is_draining: bool,
+    /// Whether it must stop reading, because a view below it has got other columns.
+    pub is_paused: bool,
     /// In its stored form.
     pub owner: Option<String>,
     /// It runs only while its owner has these rights.

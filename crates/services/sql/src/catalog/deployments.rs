@@ -1,7 +1,11 @@
 //! What a command stores about a deployment: the objects that its file has declared.
-use super::{objects::Privileges, relation::Relation};
+use super::{
+    connectors::ManagedConnector,
+    objects::Privileges,
+    relation::{Relation, RelationId},
+};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The objects that `--prune` may drop when they have left a file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -23,11 +27,26 @@ pub(crate) struct Displaced {
     /// They have no definition, and their topic among their options.
     pub views: BTreeMap<String, Relation>,
     pub sinks: BTreeMap<String, Privileges>,
+    /// The alerts among those sinks, which go on at their positions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub alerts: BTreeMap<String, ManagedConnector>,
+    /// The readers that have stayed above a view with other columns. The file rebuilds them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub readers: BTreeSet<RelationId>,
 }
 
 impl Displaced {
     fn is_empty(&self) -> bool {
-        self.views.is_empty() && self.sinks.is_empty()
+        *self == Self::default()
+    }
+
+    pub(crate) fn add_sink(&mut self, label: String, sink: &ManagedConnector) {
+        if sink.sends_alerts() {
+            self.alerts.insert(label.clone(), sink.clone());
+        }
+        self.sinks
+            .entry(label)
+            .or_insert_with(|| sink.privileges.clone());
     }
 }
 

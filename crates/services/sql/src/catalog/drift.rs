@@ -54,7 +54,7 @@ impl Objects {
 
     /// Returns a warning for each way in which a view differs from its statement.
     pub(crate) fn drift_of(&self, view: &Relation) -> Vec<String> {
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(view.loss_warning());
         if self.has_old_enum_order(&view.query) {
             warnings.push(format!(
                 "{} orders the new labels of an enum last, until it is rebuilt; if this lasts, \

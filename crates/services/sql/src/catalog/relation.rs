@@ -410,6 +410,16 @@ pub(crate) struct ViewQuery {
 }
 
 impl ViewQuery {
+    /// Whether its first columns have the names of all those of another query.
+    pub(crate) fn has_names_of(&self, earlier: &Self) -> bool {
+        let names = self
+            .columns
+            .iter()
+            .map(|it| &it.name)
+            .take(earlier.columns.len());
+        names.eq(earlier.columns.iter().map(|it| &it.name))
+    }
+
     pub(crate) fn option(&self, name: &str) -> Option<&str> {
         let (_, value) = self
             .options

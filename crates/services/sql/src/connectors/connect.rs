@@ -179,7 +179,9 @@ impl ConnectorClient<'_> {
 
     pub(crate) async fn status(&self) -> Result<ManagedStatus> {
         let mut status = self.task_status().await?;
-        if self.connector.delivers_tables() || !self.has_other_settings().await? {
+        // A copy of tables gets a new connector for other settings.
+        let is_copy = self.connector.delivers_tables() && !self.connector.sends_alerts();
+        if is_copy || !self.has_other_settings().await? {
             return Ok(status);
         }
 

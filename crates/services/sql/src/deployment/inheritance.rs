@@ -1,7 +1,10 @@
 //! Pure: gives a view that a deployment has created again what a replacement would have kept.
 use super::planner::label_of;
-use crate::catalog::{deployments::Displaced, objects::Objects, relation::Relation};
+use crate::catalog::{
+    connectors::ManagedConnector, deployments::Displaced, objects::Objects, relation::Relation,
+};
 use query::definition::Name;
+use std::sync::Arc;
 
 pub(super) const TOPIC: &str = "kafka_topic";
 
@@ -26,9 +29,7 @@ pub(super) fn note_displaced(displaced: &mut Displaced, before: &Objects, after:
             schema: Some(sink.schema.clone()),
             name: sink.name.clone(),
         };
-        displaced
-            .sinks
-            .insert(format!("sink {name}"), sink.privileges.clone());
+        displaced.add_sink(format!("sink {name}"), sink);
     }
 }
 
@@ -57,4 +58,20 @@ pub(super) fn inherit(objects: &mut Objects, old: &Relation) {
         ..Relation::clone(new)
     };
     objects.put(heir);
+}
+
+/// Gives the sink of the same name the id under which the worker has stored its position.
+pub(super) fn inherit_position(objects: &mut Objects, old: &ManagedConnector) {
+    let new = objects
+        .sinks()
+        .find(|it| it.schema == old.schema && it.name == old.name)
+        .cloned();
+    if let Some(new) = new {
+        objects.connectors.remove(&new.id);
+        let heir = ManagedConnector {
+            id: old.id,
+            ..ManagedConnector::clone(&new)
+        };
+        objects.connectors.insert(heir.id, Arc::new(heir));
+    }
 }

@@ -24,8 +24,10 @@ use crate::{
         editor::Editor,
         routing::{PostgresStatement, Route, Router, ViewRequest},
         scope::{Client, Scope},
+        upward_rebuilds::after_swaps,
     },
     text,
+    views::creation::KEEP_HISTORY,
 };
 use postgres_wire::{DATABASE, SessionState, codes};
 use query::{
@@ -93,6 +95,7 @@ pub(super) fn plan(client: &Client, request: &Request, round: usize) -> Result<P
         return Ok(planner.plan);
     }
     planner.prune()?;
+    planner.check_readers_follow()?;
     Ok(planner.finish())
 }
 
@@ -169,14 +172,17 @@ impl<'a> Planner<'a> {
         let topics = client
             .control
             .wait(client.adhoc.environment.cluster.topics())?;
+        let keeps_history = request
+            .keep_history
+            .then(|| (KEEP_HISTORY.to_owned(), true.to_string()));
         let settings = Session {
             variables: request.variables.clone(),
-            ..Session::default()
+            properties: keeps_history.into_iter().collect(),
         };
         Ok(Self {
             request,
             committed: Arc::clone(scope.engine()),
-            engine: edits::after_swaps(Arc::clone(scope.engine()))?,
+            engine: after_swaps(Arc::clone(scope.engine()))?,
             topics: topics.map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?,
             displaced: stored.displaced.clone(),
             stored,

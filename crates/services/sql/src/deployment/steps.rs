@@ -1,5 +1,10 @@
 //! Carries a plan out. Consecutive changes in PostgreSQL's dialect become one command.
-use super::{Report, file::located, inheritance::inherit, planner::label_of};
+use super::{
+    Report,
+    file::located,
+    inheritance::{inherit, inherit_position},
+    planner::label_of,
+};
 use crate::{
     catalog::{
         connectors::ManagedConnector,
@@ -15,6 +20,7 @@ use crate::{
         scope::Client,
         session::ViewSession,
     },
+    views::options::is_history_choice,
 };
 use postgres_wire::codes;
 use query::{Error, Result, definition::Change};
@@ -41,6 +47,8 @@ pub(super) enum Action {
     Displace(String, Displaced),
     /// Gives a new view the owner, the grants and the notes of this dropped one.
     Inherit(Arc<Relation>),
+    /// Lets a new sink go on where this dropped one has ended.
+    InheritPosition(Box<ManagedConnector>),
     /// Commits the edits so far, because the next step needs their effects.
     Commit,
     Ksql(String),
@@ -64,7 +72,11 @@ pub(super) fn run(session: &ViewSession<'_>, steps: &[Step], report: &mut Report
     for step in steps {
         if !matches!(
             step.action,
-            Action::Edit { .. } | Action::Record(..) | Action::Displace(..) | Action::Inherit(_)
+            Action::Edit { .. }
+                | Action::Record(..)
+                | Action::Displace(..)
+                | Action::Inherit(_)
+                | Action::InheritPosition(_)
         ) {
             commit(&mut session, report)?;
         }
@@ -98,6 +110,7 @@ fn take(session: &mut ViewSession<'_>, action: &Action) -> Result<()> {
             }
         }),
         Action::Inherit(old) => edit(session, |objects| inherit(objects, old)),
+        Action::InheritPosition(old) => edit(session, |objects| inherit_position(objects, old)),
         Action::Commit => Ok(()),
         Action::Ksql(statement) => session.run_in_ksql(statement),
         Action::AwaitSwap(view) => await_rows(client, view),
@@ -146,10 +159,9 @@ fn commit(session: &mut ViewSession<'_>, report: &mut Report) -> Result<()> {
             .values_mut()
             .filter(|it| it.is_inlined() && may_lose(it))
         {
-            Arc::make_mut(view)
-                .query
-                .options
-                .push(("accept_loss".to_owned(), "true".to_owned()));
+            let options = &mut Arc::make_mut(view).query.options;
+            options.retain(|(name, _)| !is_history_choice(name));
+            options.push(("accept_loss".to_owned(), "true".to_owned()));
         }
     })?;
 

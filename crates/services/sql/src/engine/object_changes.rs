@@ -426,15 +426,15 @@ impl Engine {
         Ok(())
     }
 
-    /// Checks that the readers of a view can go on with its replacement.
+    /// Checks that the readers of a view can go on with its replacement, or can pause for it.
     fn check_readers(&self, view: &Relation) -> Result<()> {
         let (Some(old), Some(new)) = (view.definition(), view.replacement()) else {
             return Ok(());
         };
-        let keeps_columns = new.query.columns.starts_with(&view.query.columns);
         let readers = self.objects.dependents(view.target(), Relation::is_plain);
         let is_broken = |reader: &&Arc<Relation>| {
-            !(keeps_columns && (reader.is_plain() || new.definition.extends(old)))
+            (reader.is_plain() && !new.query.has_names_of(&view.query))
+                || (reader.emits() && !new.definition.extends(old))
         };
         let Some(reader) = readers.iter().find(is_broken) else {
             return Ok(());
@@ -517,6 +517,19 @@ impl Engine {
                 ..wanted(view, it, ViewRole::Suspended)
             }));
         }
+
+        let dropped = self.objects.dropped.values().map(|(view, _)| view);
+        for view in self.objects.relations.values().chain(dropped) {
+            let kept = view.definition().and_then(|it| it.history.kept());
+            all.extend(kept.map(|it| WantedView {
+                dropped_at_ms: Some(it.suspended_at_ms),
+                ..wanted(view, &it.definition, ViewRole::Suspended)
+            }));
+        }
+
+        for view in &mut all {
+            view.is_paused = self.objects.changed_input(&view.definition).is_some();
+        }
         all
     }
 }
@@ -536,6 +549,7 @@ fn wanted(view: &Relation, definition: &Definition, role: ViewRole) -> WantedVie
             Kind::MaterializedView
         },
         is_draining: view.emits() && view.replacement().is_some(),
+        is_paused: false,
         owner: view.privileges.owner.clone(),
         needed: reads
             .chain(

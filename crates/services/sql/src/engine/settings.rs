@@ -229,6 +229,8 @@ settings! {
         "Maximum number of concurrent push queries of one user.";
     File "mainstem.sql.user.max.stream.threads": Type::Integer(1, i32::MAX as u64), "",
         "The `num.stream.threads` that a user's new query gets if its session asks for more. If empty, 16 or two for each processor, whichever is more.";
+    Session "mainstem.sql.views.keep.history": Type::Boolean, "false",
+        "The default of `keep_history`: whether the edit of a materialized view applies from now on, if its past cannot be computed again.";
     Session "mainstem.sql.views.prefer.ksql": Type::Boolean, "false",
         "Whether a CREATE VIEW on the PostgreSQL port that ksqlDB's dialect accepts has only that dialect, as at the prompt.";
     Session "mainstem.sql.views.protect.history": Type::Boolean, "",

@@ -3,15 +3,16 @@
 //! Topics are named only now, because tools create a view under a temporary name and rename it.
 use super::{
     connectors,
+    naming::topic_names,
     scope::{Client, Scope},
-    sink_topics, source_flush,
+    sink_topics, source_flush, upward_rebuilds,
 };
 use crate::{
     adhoc::execution::planning::CompiledView,
     catalog::{
         definition::Definition,
         objects::Objects,
-        relation::{Generations, Relation, Replacement, ViewQuery},
+        relation::{Generations, Relation, RelationId, Replacement, ViewQuery},
     },
     commands::{
         objects,
@@ -20,22 +21,32 @@ use crate::{
     engine::{Session, object_changes::Edit},
     rights::read_only::check_topic,
     views::{
-        creation::{NewView, PROTECT_HISTORY},
+        creation::{KEEP_HISTORY, NewView, PROTECT_HISTORY},
         family_choice::Relatives,
-        options::parse_retention_ms,
+        omissions,
+        options::{is_history_choice, parse_retention_ms},
         releases::JOIN_SECONDS,
         retention,
         service::Goal,
     },
 };
-use postgres_wire::{codes, table_oid};
+use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use std::sync::Arc;
 use web::Operation;
 
 const QUERY_LIMIT: &str = "ksql.query.persistent.active.limit";
 
-pub(crate) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
+pub(crate) fn commit(client: &Client, edits: Vec<Edit>) -> Result<()> {
+    let readers = commit_below_readers(client, edits)?;
+    upward_rebuilds::await_readers(client, &readers)
+}
+
+/// Returns the views above the changed ones that the servers will now rebuild.
+pub(super) fn commit_below_readers(
+    client: &Client,
+    mut edits: Vec<Edit>,
+) -> Result<Vec<RelationId>> {
     let committed = client.adhoc.engine.current();
     let mut scope = client.scope(&edits)?;
     provide_source_topics(&scope, committed.objects(), &edits)?;
@@ -64,6 +75,18 @@ pub(crate) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
         edits.push(Edit::new("", scope.objects(), &changed));
         scope = scope.with(&changed)?;
         defined.push(view);
+    }
+
+    // A file has its own statements for the readers.
+    let mut readers = Vec::new();
+    if !client.access.applies_file {
+        let foresee = |scope: &Scope<'_>, reader: &Relation| {
+            let make = |new| upward_rebuilds::forecast(client, committed.objects(), reader, new);
+            define(scope, committed.objects(), reader.clone(), make)
+        };
+        let plan = upward_rebuilds::plan(&scope, committed.objects(), &defined, foresee)?;
+        edits.extend(plan.plain_views);
+        readers = plan.rebuilt;
     }
 
     let changed = Edit::connector_changes(&edits);
@@ -96,7 +119,7 @@ pub(crate) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
             ));
         })?;
     }
-    Ok(())
+    Ok(readers)
 }
 
 /// A crash after this leaves at most an empty topic, which the repeated statement takes.
@@ -164,7 +187,7 @@ pub(crate) fn define(
     mut view: Relation,
     make: impl FnOnce(NewView) -> Result<(Definition, Vec<String>)>,
 ) -> Result<Relation> {
-    let (mut compiled, options) = scope.compile(&view)?;
+    let (mut compiled, mut options) = scope.compile(&view)?;
     suit_all_servers(scope.client, &mut compiled)?;
     let replaced = committed.relations.get(&view.id);
     let topic = match (replaced.and_then(|it| it.read_topic()), &options.topic) {
@@ -203,9 +226,19 @@ pub(crate) fn define(
             _ => error,
         })?
     };
-    let protection = scope
-        .engine()
-        .setting(&scope.client.session, PROTECT_HISTORY);
+    let setting = |name| {
+        let text = scope.engine().setting(&scope.client.session, name)?;
+        text.to_ascii_lowercase().parse::<bool>().ok()
+    };
+    if view.is_materialized_view() && options.keeps_history.is_none() {
+        options.keeps_history = setting(KEEP_HISTORY);
+    }
+
+    // In a plan, `previous` can be a mere forecast.
+    let stored = replaced
+        .or(committed.by_topic(&topic))
+        .or(committed.dropped.get(&topic).map(|(view, _)| view));
+    let running = stored.and_then(|it| it.definition());
     let new = NewView {
         inherits_parts: view.is_kafka_sink()
             && sink_topics::may_inherit_parts(scope, &compiled, previous)?,
@@ -214,7 +247,8 @@ pub(crate) fn define(
                 && it.query.text == view.query.text
                 && it.query.options == view.query.options
         }),
-        protects_history: protection.and_then(|it| it.to_ascii_lowercase().parse().ok()),
+        protects_history: setting(PROTECT_HISTORY),
+        was_paused: running.is_some_and(|it| scope.objects().changed_input(it).is_some()),
         plan: compiled.plan,
         earlier_plans: compiled.earlier_plans,
         sources: compiled.sources,
@@ -228,22 +262,22 @@ pub(crate) fn define(
         topic,
     };
     let client = scope.client;
-    let (definition, warnings) = make(new)?;
+    let (mut definition, mut warnings) = make(new)?;
+    if let Some(old) = stored {
+        warnings.extend(omissions::warnings(old.latest_query(), &view));
+    }
+    if let Some(running) = running {
+        suit_history_to_servers(client, running, &mut definition)?;
+        upward_rebuilds::note_layout(scope, &view, running, &mut definition)?;
+    }
     for warning in warnings {
         client.warn(warning);
     }
 
-    if let Some(old) = replaced.and_then(|it| it.definition())
-        && old.generation == definition.generation
-        && !definition.extends(old)
-    {
-        require_no_reader(committed, scope.objects(), &view)?;
-    }
-
-    // A later rebuild must not accept a new loss.
+    // A later edit must not lose or keep a history unasked.
     view.query
         .options
-        .retain(|(name, _)| !name.eq_ignore_ascii_case("accept_loss"));
+        .retain(|(name, _)| !is_history_choice(name));
     if view.is_frozen_table() {
         // A table keeps its rows, whatever becomes of the relations that they came from.
         view.query.inputs.clear();
@@ -304,24 +338,23 @@ fn reason_for_earlier_plan(client: &Client) -> Result<Option<String>> {
     Ok(client.wait(check).err().map(|error| error.to_string()))
 }
 
-/// Refuses to give a view other columns or another key in place, while a plan relies on them.
-fn require_no_reader(committed: &Objects, objects: &Objects, view: &Relation) -> Result<()> {
-    let readers = objects.dependents(view.target(), Relation::is_plain);
-    // A reader that this transaction creates is planned afterwards.
-    let Some(reader) = readers
-        .iter()
-        .find(|it| !it.is_plain() && committed.relations.contains_key(&it.id))
-    else {
-        return Ok(());
-    };
-
-    let message = format!(
-        "the new query of {} has other columns or another key than {} relies on",
-        view.full_name(),
-        reader.full_name()
-    );
-    Err(Error::new(codes::INVALID_TABLE_DEFINITION, message)
-        .with_hint("Drop the reader, and create it again afterwards."))
+/// A server of 0.3.0 cannot apply an edit from now on, and would delete a kept generation.
+fn suit_history_to_servers(
+    client: &Client,
+    running: &Definition,
+    next: &mut Definition,
+) -> Result<()> {
+    if next.history.cutovers.len() > running.history.cutovers.len() {
+        client.require_release("keep_history")?;
+    }
+    if next.history.loss != running.history.loss
+        && let Some(loss) = &mut next.history.loss
+        && client.require_release("a kept generation").is_err()
+    {
+        client.control.check()?;
+        loss.kept = None;
+    }
+    Ok(())
 }
 
 /// Returns the query that a view keeps until its swap. This transaction may have taken a view that
@@ -368,22 +401,6 @@ fn unused_topic(scope: &Scope<'_>, view: &Relation) -> Result<String> {
         ));
     }
     Ok(topic)
-}
-
-/// Returns the usual name for the topic of a relation, and then that name with each number.
-pub(crate) fn topic_names(
-    objects: &Objects,
-    schema: &str,
-    relation: &str,
-) -> impl Iterator<Item = String> + use<> {
-    let mut name = relation.replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_");
-    if name != relation {
-        // A hash keeps names apart that differ only in characters which no topic can have.
-        name += &format!("-{:x}", table_oid(relation, 0));
-    }
-    let first = objects.prefix_of(schema) + &name;
-
-    std::iter::once(first.clone()).chain((2..).map(move |number: u32| format!("{first}-{number}")))
 }
 
 /// Checks that the caller may publish to a topic, and returns the view that did so before.
@@ -454,6 +471,9 @@ fn check_limit(scope: &Scope<'_>, view: &Relation) -> Result<()> {
 pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
     let Client { adhoc, control, .. } = client;
     let next = view.replacement().map(|it| &it.definition);
+    if upward_rebuilds::waits_for_lower_view(client, view) {
+        return Ok(());
+    }
 
     if let Some(next) = next {
         let built = control.wait(adhoc.materialized.until_ready(next))?;

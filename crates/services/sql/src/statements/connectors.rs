@@ -83,12 +83,12 @@ pub(super) fn release_changed(client: &Client, changes: &[ConnectorChange]) -> R
     Ok(())
 }
 
-/// Passes on the settings of altered sources, and of replaced sinks of events. Their command must
-/// be written, because a failed statement could not take back a deleted topic or a sent event.
+/// Passes on the settings of altered sources, and of replaced sinks of events or alerts. Their command
+/// must be written, because a failed statement could not take back a deleted topic or a sent event.
 pub(super) fn update_replaced(client: &Client, changes: &[ConnectorChange]) -> Result<()> {
     for change in changes {
         if let (Some(old), Some(new)) = (&change.before, &change.after)
-            && !new.delivers_tables()
+            && (!new.delivers_tables() || new.sends_alerts())
             && new.settings != old.settings
         {
             update(client, new).inspect_err(|_| {

@@ -1,11 +1,12 @@
-//! Follows the tables of database sources, and rebuilds the views that a migration has outdated.
+//! Follows the tables of database sources, and rebuilds the views that a migration, or the edit of a
+//! view below them, has outdated.
 
 use super::{
-    commit::commit,
+    commit::commit_below_readers,
     editor::Editor,
     scope::Client,
     script::in_session,
-    source_flush::{is_being_replaced, is_outdated, table_versions},
+    source_flush::{is_being_replaced, is_outdated, needs_rebuild, table_versions},
 };
 use crate::{
     adhoc::queries::AdHocQueries,
@@ -25,17 +26,21 @@ use tokio::time::sleep;
 const INTERVAL: Duration = Duration::from_millis(250);
 /// A rebuild that has failed is tried again after this time, or after the next migration.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// The same for a view that goes on with narrower columns meanwhile, usually to keep its history.
+const WIDENING_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Runs on every server until that ends. Of their commands, the first one counts.
 pub(crate) async fn follow_sources(adhoc: Weak<AdHocQueries>) {
     let mut failures = BTreeSet::new();
+    // The offset of the last catalog in which no view needed a rebuild.
+    let mut settled_at = None;
     loop {
         sleep(INTERVAL).await;
         let Some(adhoc) = adhoc.upgrade() else {
             return;
         };
         let sources = Vec::from_iter(adhoc.engine.current().objects().database_sources().cloned());
-        if sources.is_empty() || !adhoc.connectors.is_active() {
+        if !adhoc.connectors.is_active() {
             continue;
         }
 
@@ -49,7 +54,12 @@ pub(crate) async fn follow_sources(adhoc: Weak<AdHocQueries>) {
                 Ok(_) => drop(failures.remove(&source.id)),
             }
         }
-        start_rebuilds(&adhoc);
+
+        let offset = Some(adhoc.engine.current().next_offset());
+        if offset != settled_at {
+            start_rebuilds(&adhoc);
+            settled_at = offset.filter(|_| adhoc.connectors.sources.rebuilds.lock().is_empty());
+        }
     }
 }
 
@@ -61,8 +71,13 @@ fn start_rebuilds(adhoc: &Arc<AdHocQueries>) {
         |id, rebuild| match (&rebuild.outcome, objects.relations.get(id)) {
             (None, _) => true,
             (Some((ended, Err(_))), Some(view)) => {
-                ended.elapsed() < RETRY_INTERVAL
-                    && is_outdated(objects, view)
+                let interval = if is_outdated(objects, view) {
+                    RETRY_INTERVAL
+                } else {
+                    WIDENING_INTERVAL
+                };
+                ended.elapsed() < interval
+                    && needs_rebuild(objects, view)
                     && rebuild.tables == table_versions(objects, view)
             }
             _ => false,
@@ -73,7 +88,7 @@ fn start_rebuilds(adhoc: &Arc<AdHocQueries>) {
     let is_member = |view: &Relation| view.families().next().is_some();
     let mut waiting: Vec<_> = objects
         .running_views()
-        .filter(|it| is_outdated(objects, it) && !is_being_replaced(objects, it))
+        .filter(|it| needs_rebuild(objects, it) && !is_being_replaced(objects, it))
         .collect();
     waiting.sort_by_key(|it| is_member(it));
     let mut is_defining = waiting
@@ -120,11 +135,17 @@ async fn rebuild(adhoc: Arc<AdHocQueries>, view: Arc<Relation>) {
 
 fn replace(client: &Client, id: RelationId) -> Result<()> {
     let scope = client.scope(&[])?;
-    let Some(view) = scope.objects().relations.get(&id) else {
+    let objects = scope.objects();
+    // Another server, or the owner, may have been faster.
+    let Some(view) = objects
+        .relations
+        .get(&id)
+        .filter(|it| needs_rebuild(objects, it) && !is_being_replaced(objects, it))
+    else {
         return Ok(());
     };
 
     let mut editor = Editor::new(&scope)?;
     editor.bind_again(Relation::clone(view))?;
-    commit(client, vec![editor.finish("")?])
+    commit_below_readers(client, vec![editor.finish("")?]).map(drop)
 }

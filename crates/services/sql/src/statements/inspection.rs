@@ -251,6 +251,11 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
                 ("query", view.query.text.clone()),
                 ("time zone", view.query.zone.clone()),
             ]);
+            let cutovers = view
+                .definition()
+                .into_iter()
+                .flat_map(|it| &it.history.cutovers);
+            properties.extend(cutovers.map(|it| ("history", it.describe())));
         }
     }
     properties.extend(

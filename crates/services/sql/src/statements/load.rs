@@ -112,7 +112,7 @@ impl ViewSession<'_> {
             .expect("the table was found or created");
         if view.topic().is_none() {
             let usual =
-                super::commit::topic_names(scope.objects(), &view.schema, &view.name).take(1);
+                super::naming::topic_names(scope.objects(), &view.schema, &view.name).take(1);
             scope
                 .execution
                 .require(usual.map(|it| Operation::Create.on_topic(it)).collect())?;

@@ -33,6 +33,11 @@ impl Client {
         outcome.map_err(|failure| error_of(&self.access, &failure))
     }
 
+    /// Refuses a feature of this release while another server runs an earlier one.
+    pub(crate) fn require_release(&self, feature: &str) -> Result<()> {
+        self.wait(self.adhoc.features.require_events(&self.access, feature))
+    }
+
     /// Returns the Connect worker, with the caller's login.
     pub(crate) fn worker(&self) -> Result<Worker> {
         let Self { adhoc, access, .. } = self;

@@ -132,19 +132,29 @@ pub(super) fn flush(client: &Client, only: Option<&Relation>) -> Result<()> {
         }
     }
 
-    while views.keys().any(|id| awaits_rebuild(client, *id)) {
-        client.control.wait(sleep(CHECK_INTERVAL))?;
-    }
+    await_rebuilds(client, &Vec::from_iter(views.into_keys()))?;
     outcome
 }
 
-fn awaits_rebuild(client: &Client, id: RelationId) -> bool {
-    let engine = client.adhoc.engine.current();
-    let objects = engine.objects();
+/// Waits until the servers have rebuilt those of some views that are outdated, or have given up.
+pub(super) fn await_rebuilds(client: &Client, views: &[RelationId]) -> Result<()> {
+    loop {
+        let engine = client.adhoc.engine.current();
+        if !views
+            .iter()
+            .any(|id| awaits_rebuild(client, engine.objects(), *id))
+        {
+            return Ok(());
+        }
+        client.control.wait(sleep(CHECK_INTERVAL))?;
+    }
+}
+
+fn awaits_rebuild(client: &Client, objects: &Objects, id: RelationId) -> bool {
     let Some(view) = objects
         .relations
         .get(&id)
-        .filter(|it| is_outdated(objects, it))
+        .filter(|it| needs_rebuild(objects, it))
     else {
         return false;
     };
@@ -154,16 +164,31 @@ fn awaits_rebuild(client: &Client, id: RelationId) -> bool {
             tables,
             outcome: Some((_, Err(error))),
         }) if *tables == table_versions(objects, view) && !is_being_replaced(objects, view) => {
-            client.warn(error.message());
+            if is_outdated(objects, view) {
+                client.warn(error.message());
+            }
             false
         }
         _ => true,
     }
 }
 
+/// Whether a view cannot equal its query without a rebuild.
 pub(super) fn is_outdated(objects: &Objects, view: &Relation) -> bool {
-    view.definition()
-        .is_some_and(|it| objects.is_outdated(it) || objects.has_old_enum_order(&view.query))
+    objects.is_paused(view)
+        || view
+            .definition()
+            .is_some_and(|it| objects.is_outdated(it) || objects.has_old_enum_order(&view.query))
+}
+
+/// Whether it is a view's turn to be rebuilt. One with narrow columns goes on if that fails.
+pub(super) fn needs_rebuild(objects: &Objects, view: &Relation) -> bool {
+    let is_narrow = view
+        .definition()
+        .is_some_and(|it| !objects.narrow_columns(it).is_empty());
+    (is_narrow || is_outdated(objects, view))
+        && !objects.has_outdated_input(view)
+        && !objects.awaits_deployment(view)
 }
 
 pub(super) fn is_being_replaced(objects: &Objects, view: &Relation) -> bool {

@@ -3,7 +3,8 @@
 //! A new table gets its topic and its rows first, and the command then shows them at once. A
 //! dropped one loses its topic last. So a crash in between leaves at most a topic without a table.
 use super::{
-    commit::{commit as commit_catalog, topic_names},
+    commit::commit as commit_catalog,
+    naming::topic_names,
     scope::{Client, Scope},
 };
 use crate::{

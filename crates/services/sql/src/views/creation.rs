@@ -1,7 +1,10 @@
 //! Turns a plan into the definition that a command stores, and creates the topics that it needs.
+mod compaction;
 pub(crate) mod dry_run;
 mod events;
 mod graft_check;
+mod history;
+mod kept_generation;
 mod new_branch;
 pub(crate) mod revision;
 
@@ -21,6 +24,7 @@ use super::{
 use crate::{
     catalog::{
         definition::{Definition, Extent, Membership, ViewSource},
+        history::History,
         sink::{Handover, SinkOutput},
     },
     cluster::{
@@ -41,6 +45,7 @@ use std::{collections::BTreeSet, sync::Arc};
 pub(crate) const COMPACTION_LAG_MS: i64 = 600_000;
 
 pub(crate) const PROTECT_HISTORY: &str = "mainstem.sql.views.protect.history";
+pub(crate) const KEEP_HISTORY: &str = "mainstem.sql.views.keep.history";
 
 /// What a statement asks for.
 pub(crate) struct NewView {
@@ -63,13 +68,22 @@ pub(crate) struct NewView {
     pub repeats_statement: bool,
     /// The value of [`PROTECT_HISTORY`].
     pub protects_history: Option<bool>,
+    /// Whether the previous one no longer fits a view that it reads.
+    pub was_paused: bool,
 }
 
 impl NewView {
     /// Whether somebody has asked for a result of only the records that are left.
     fn wants_rebuild(&self) -> bool {
         self.options.accepts_loss
-            || (self.dropped_at_ms.is_some() && self.protects_history == Some(false))
+            || (self.dropped_at_ms.is_some()
+                && self.protects_history == Some(false)
+                && !self.keeps_history())
+    }
+
+    /// Whether an edit whose past cannot be computed again applies from now on.
+    fn keeps_history(&self) -> bool {
+        self.options.keeps_history == Some(true) && !self.options.accepts_loss
     }
 
     fn resumption_warning(&self) -> Option<String> {
@@ -135,9 +149,30 @@ impl MaterializedViews {
             return Ok((view, warnings));
         }
 
-        let loss = lost_history(&new, &extents);
+        if let Some(view) = Box::pin(self.resume_kept(&new)).await? {
+            warnings.push("the view has its earlier history back".to_owned());
+            return Ok((view, warnings));
+        }
+
+        let mut view = Box::pin(self.define_result(&new, extents, &mut warnings)).await?;
+        if new.wants_rebuild() {
+            view.history.loss = None;
+        } else if let Some(previous) = new.previous.filter(|_| view.history.loss.is_none()) {
+            view.history.loss.clone_from(&previous.history.loss);
+        }
+        Ok((view, warnings))
+    }
+
+    /// Resumes, revises or rebuilds a view that has a result log.
+    async fn define_result(
+        &self,
+        new: &NewView,
+        extents: Vec<Extent>,
+        warnings: &mut Vec<String>,
+    ) -> Result<Definition> {
+        let loss = Box::pin(self.loss_of(new, &extents)).await?;
         if let Some(previous) = &new.previous
-            && self.should_resume(previous, &new, loss.is_some())
+            && self.should_resume(previous, new, loss.is_some())
             && Box::pin(self.is_intact(previous)).await?
         {
             let resumed = Definition {
@@ -152,38 +187,39 @@ impl MaterializedViews {
                 );
             }
             warnings.extend(new.relatives.warnings_for_staying(&resumed));
-            return Ok((resumed, warnings));
+            return Ok(resumed);
         }
 
-        if let Some(revised) = Box::pin(self.revise(&new, loss.is_some())).await? {
-            self.register_schemas(&new).await?;
+        if let Some(revised) = Box::pin(self.revise(new, loss.is_some())).await? {
+            self.register_schemas(new).await?;
             warnings.extend(new.resumption_warning().filter(|_| loss.is_some()));
-            warnings.extend(revision::graft_warnings(&revised));
-            return Ok((revised, warnings));
+            warnings.extend(revision::revision_warnings(&revised));
+            return Ok(revised);
         }
 
         if loss.is_some()
             && new.options.sink.is_none()
             && new.options.dead_letter_topic.is_none()
-            && let Some(branch) = Box::pin(self.new_branch(&new)).await?
+            && let Some(branch) = Box::pin(self.new_branch(new)).await?
         {
             let view =
-                Box::pin(self.next_generation(&new, branch.extents, Some(branch.family))).await?;
+                Box::pin(self.next_generation(new, branch.extents, Some(branch.family))).await?;
             warnings.extend(new.resumption_warning());
             warnings.extend(new.relatives.warnings_for_staying(&view));
-            return Ok((view, warnings));
+            return Ok(view);
         }
 
-        if let Some(loss) = loss {
-            Box::pin(self.check_loss_is_wanted(&new, &loss)).await?;
-            warnings.push(loss);
-        } else {
-            warnings.extend(Box::pin(self.check_abandoned_history(&new)).await?);
-        }
-        Ok((
-            Box::pin(self.next_generation(&new, extents, None)).await?,
-            warnings,
-        ))
+        let Some(loss) = loss else {
+            warnings.extend(Box::pin(self.check_abandoned_history(new)).await?);
+            warnings.extend(Box::pin(self.compaction_warning(new)).await?);
+            return Box::pin(self.next_generation(new, extents, None)).await;
+        };
+        Box::pin(self.check_loss_is_wanted(new, &loss)).await?;
+
+        let mut view = Box::pin(self.next_generation(new, extents, None)).await?;
+        Box::pin(self.note_loss(new, &mut view, &loss)).await?;
+        warnings.push(loss);
+        Ok(view)
     }
 
     async fn check_cluster(&self) -> Result<()> {
@@ -233,68 +269,6 @@ impl MaterializedViews {
         let now = self.context.environment.now();
         new.dropped_at_ms
             .is_none_or(|time| now - time < self.context.resumption_ms())
-    }
-
-    /// Returns a warning if the view no longer reads a source whose history only it has.
-    async fn check_abandoned_history(&self, new: &NewView) -> Result<Option<String>> {
-        let is_read = |old: &ViewSource| new.sources.iter().any(|it| it.topic() == old.topic());
-        let previous = new.previous.as_deref();
-        let Some(previous) = previous.filter(|it| !it.is_frozen && !it.sources.iter().all(is_read))
-        else {
-            return Ok(None);
-        };
-        let Some(history) = self.sole_history(previous).await? else {
-            return Ok(None);
-        };
-
-        let loss = format!("the earlier result is discarded, although {history}");
-        if new.protects_history == Some(true) {
-            self.check_loss_is_wanted(new, &loss).await?;
-        }
-        Ok(Some(loss))
-    }
-
-    /// Refuses to discard a history unless somebody has asked for that.
-    async fn check_loss_is_wanted(&self, new: &NewView, loss: &str) -> Result<()> {
-        const ACCEPT: &str =
-            "To build it from the records that are left, add WITH (accept_loss = true)";
-
-        let Some(previous) = new.previous.as_ref().filter(|_| !new.options.accepts_loss) else {
-            return Ok(());
-        };
-        if new.dropped_at_ms.is_none() {
-            let in_place = if previous.family.is_some() {
-                "what it computes from the joins and the columns of its family"
-            } else {
-                "its options other than partitions, or what it computes from the columns of its \
-                 result or of its last aggregation, inner join or LIMIT"
-            };
-            return Err(Error::new(NOT_READY, loss).with_hint(format!(
-                "{ACCEPT}. To keep its history, change only {in_place}; or create a second view \
-                 over it."
-            )));
-        }
-
-        // Whoever drops a view and writes another statement wants other rows. A tool that repeats
-        // the statement expects the same ones.
-        let can_resume = self.has_state(new) && self.is_intact(previous).await?;
-        if !new
-            .protects_history
-            .unwrap_or(new.repeats_statement && can_resume)
-        {
-            return Ok(());
-        }
-
-        let mut hint = format!("{ACCEPT}, or SET {PROTECT_HISTORY} = false.");
-        if can_resume {
-            hint += &format!(
-                " To keep its history, undo the change of the view or of what it reads, and \
-                 create it within {} hours of the DROP.",
-                self.context.resumption_ms() / 3_600_000
-            );
-        }
-        let message = format!("the dropped view cannot resume, and {loss}");
-        Err(Error::new(NOT_READY, message).with_hint(hint))
     }
 
     pub(super) async fn is_intact(&self, previous: &Definition) -> Result<bool> {
@@ -360,6 +334,11 @@ impl MaterializedViews {
             id,
             generation,
             layout: generation,
+            compatible_since: None,
+            history: History {
+                counts_records: true,
+                ..History::default()
+            },
             plan: new.plan.clone(),
             output: new.output(public.partitions)?,
             dead_letter_topic: new.options.dead_letter_topic.clone(),
@@ -508,61 +487,6 @@ fn has_same_layout(previous: &Definition, new: &Definition) -> bool {
         && previous.extends(new)
         && previous.output == new.output
         && (&previous.formats, &previous.topic_id) == (&new.formats, &new.topic_id)
-}
-
-/// Says why a new generation cannot read all that the previous one has counted.
-fn lost_history(new: &NewView, extents: &[Extent]) -> Option<String> {
-    let earlier = new
-        .previous
-        .iter()
-        .filter(|it| !it.is_frozen)
-        .flat_map(|it| &it.extents);
-    // A database source fills each new topic with all rows, and can use a name again.
-    let is_captured = |topic: &str| {
-        new.sources.iter().any(|source| {
-            source.topic() == topic
-                && matches!(source, ViewSource::Table(table) if table.captured.is_some())
-        })
-    };
-
-    for before in earlier.filter(|it| !is_captured(&it.topic)) {
-        let Some(now) = extents.iter().find(|it| it.topic == before.topic) else {
-            continue;
-        };
-        let first = |partition: usize| before.starts.get(partition).copied().unwrap_or(0);
-        let starts = now.starts.iter().enumerate();
-        let lost = match starts
-            .map(|(partition, start)| (start - first(partition)).max(0))
-            .sum::<i64>()
-        {
-            _ if now.topic_id != before.topic_id => "it was created again or restored".to_owned(),
-            0 => continue,
-            count => format!("{count} of its offsets are deleted"),
-        };
-        return Some(format!(
-            "the topic {} no longer has all records that the view has covered so far: {lost}",
-            now.topic
-        ));
-    }
-    lost_lookups(new.previous.as_deref().filter(|it| !it.is_frozen)?, extents)
-}
-
-/// A lookup has paired each row with a table's row of that time, which no topic keeps.
-fn lost_lookups(view: &Definition, present: &[Extent]) -> Option<String> {
-    let has_changed = |before: &Extent| {
-        present
-            .iter()
-            .any(|now| now.topic == before.topic && now.ends != before.ends)
-    };
-    let source = view
-        .plan
-        .looked_up_sources()
-        .into_iter()
-        .find(|it| has_changed(&view.extents[*it]))?;
-    Some(format!(
-        "the view has looked up rows of {} that have changed since",
-        view.sources[source].topic()
-    ))
 }
 
 fn rounding_warning(new: &NewView) -> Option<String> {

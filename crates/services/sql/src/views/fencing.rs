@@ -6,6 +6,7 @@ use super::{
     context::ViewContext,
     copy::Content,
     event_time::{all_kept_topics, is_kept_topic},
+    family::trunks_and_views,
     progress::Progress,
 };
 use crate::{
@@ -33,9 +34,14 @@ pub(super) async fn take_over(context: &ViewContext, view: &Definition) -> Resul
             .and_then(|rest| rest.split_once('-'));
         generations.extend(name.and_then(|(number, _)| number.parse::<u64>().ok()));
     }
+    if let Some(kept) = view.history.kept() {
+        until_stopped(context, &kept.definition).await?;
+        generations.remove(&kept.definition.generation);
+    }
     for earlier in generations.range(..view.generation) {
         retire(context, &format!("{prefix}{earlier}")).await?;
     }
+    until_readers_pause(context, view).await?;
 
     until_stable(context.cluster(), &[&context.result_log(&view.id)]).await?;
     let content = context.copy(view).latest().await?;
@@ -61,6 +67,52 @@ pub(super) async fn take_over(context: &ViewContext, view: &Definition) -> Resul
         NOT_READY,
         "its committed offsets were deleted or have expired",
     ))
+}
+
+/// Waits until no worker reads a view with a plan for its earlier columns.
+pub(super) async fn until_readers_pause(context: &ViewContext, view: &Definition) -> Result<()> {
+    let began = Instant::now();
+    while view.compatible_since.is_some() && has_outdated_workers(context, view).await? {
+        pause(began).await;
+    }
+    Ok(())
+}
+
+async fn has_outdated_workers(context: &ViewContext, view: &Definition) -> Result<bool> {
+    let all = trunks_and_views(&context.engine.current());
+    for reader in &all {
+        if reader.is_paused
+            && reader
+                .definition
+                .source_topics()
+                .contains(&view.topic.as_str())
+            && !has_no_members(context, &reader.definition).await?
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Waits until no server runs a generation that is dropped.
+pub(super) async fn until_stopped(context: &ViewContext, view: &Definition) -> Result<()> {
+    let began = Instant::now();
+    while !has_no_members(context, view).await? {
+        pause(began).await;
+    }
+    Ok(())
+}
+
+pub(super) async fn has_no_members(context: &ViewContext, view: &Definition) -> Result<bool> {
+    match context
+        .admin()
+        .describe_group(&context.application_id(view))
+        .await
+    {
+        Ok(group) => Ok(group.members.is_empty()),
+        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => Ok(true),
+        Err(error) => Err(system_error(error)),
+    }
 }
 
 /// Waits until no server runs a generation, and deletes its group and its internal topics, except

@@ -112,6 +112,7 @@ impl Generation {
         let obstacle = engine.objects().captured_obstacle(&self.view);
         obstacle
             .map(|it| it.to_string())
+            .or_else(|| engine.objects().pause_reason(&self.view))
             .or_else(|| self.error.lock().clone())
             .or_else(|| self.trunk.as_ref()?.failure())
     }
@@ -248,7 +249,7 @@ impl Generation {
         }
     }
 
-    /// Never returns for a view that is dropped, or frozen after its backfill.
+    /// Never returns for a view that is dropped, paused, or frozen after its backfill.
     async fn until_runnable(&self, wanted: &WantedView) -> Result<()> {
         if wanted.role == ViewRole::Suspended {
             let age = wanted
@@ -259,7 +260,12 @@ impl Generation {
             ))
             .await;
             self.delete_state().await;
-            Box::pin(delete_kept_topics(&self.context, &self.view)).await;
+            if !self.has_successor() {
+                Box::pin(delete_kept_topics(&self.context, &self.view)).await;
+            }
+            return pending().await;
+        }
+        if wanted.is_paused {
             return pending().await;
         }
         if wanted.is_draining {
@@ -279,6 +285,12 @@ impl Generation {
             sleep(web::Owners::INTERVAL).await;
         }
         losses::check(&self.context, &self.view).await
+    }
+
+    fn has_successor(&self) -> bool {
+        let all = self.context.engine.current().materialized_views();
+        let mut views = all.iter().map(|it| &it.definition);
+        views.any(|it| it.id == self.view.id && it.generation > self.view.generation)
     }
 
     /// Whether it is frozen, and has written its rows. Its group is deleted then.
@@ -394,6 +406,7 @@ impl Target {
         };
         (wanted.role == ViewRole::Suspended) == (other.role == ViewRole::Suspended)
             && wanted.dropped_at_ms == other.dropped_at_ms
+            && wanted.is_paused == other.is_paused
             && wanted.is_draining == other.is_draining
             && wanted.definition.marker_generation() == other.definition.marker_generation()
             && (&wanted.owner, &wanted.needed) == (&other.owner, &other.needed)

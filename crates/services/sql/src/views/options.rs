@@ -28,6 +28,8 @@ pub(crate) struct ViewOptions {
     pub(super) skips_errors: bool,
     pub(super) skipped_records: Vec<String>,
     pub(super) accepts_loss: bool,
+    /// `None` leaves it to the session.
+    pub keeps_history: Option<bool>,
     /// Whether it must share a trunk, or must not. `None` leaves that to the server.
     pub(super) family: Option<bool>,
     pub(super) max_state_bytes: Option<i64>,
@@ -51,6 +53,7 @@ impl Default for ViewOptions {
             skips_errors: false,
             skipped_records: Vec::new(),
             accepts_loss: false,
+            keeps_history: None,
             family: None,
             max_state_bytes: None,
             retention_ms: None,
@@ -119,6 +122,9 @@ impl ViewOptions {
             "on_error" => self.skips_errors = given.one_of(&[("fail", false), ("skip", true)])?,
             "dead_letter_topic" => self.dead_letter_topic = Some(given.value.to_owned()),
             "skip_records" => self.skipped_records = given.records()?,
+            "keep_history" => {
+                self.keeps_history = Some(given.one_of(&[("false", false), ("true", true)])?);
+            }
             "accept_loss" => {
                 self.accepts_loss = given.one_of(&[("false", false), ("true", true)])?;
             }
@@ -225,4 +231,9 @@ pub(crate) fn parse_retention_ms(value: &str) -> Result<i64> {
         }
         retention_ms => Ok(retention_ms),
     }
+}
+
+/// Whether an option decides about the history in one edit. No view stores such an option.
+pub(crate) fn is_history_choice(name: &str) -> bool {
+    name.eq_ignore_ascii_case("accept_loss") || name.eq_ignore_ascii_case("keep_history")
 }

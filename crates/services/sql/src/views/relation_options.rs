@@ -6,7 +6,7 @@ use super::{
     sink_options::parse_kafka_sink,
 };
 use crate::catalog::relation::Relation;
-use query::Result;
+use query::{Error, Result, SqlState};
 
 impl ViewOptions {
     pub(crate) fn of(view: &Relation) -> Result<Self> {
@@ -23,6 +23,12 @@ impl ViewOptions {
         for (name, value) in with {
             options.set(Given { name, value })?;
         }
+        if options.accepts_loss && options.keeps_history == Some(true) {
+            let message = "keep_history and accept_loss exclude each other";
+            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
+                .with_hint("Remove one of them."));
+        }
+
         match options.retention_ms {
             Some(retention_ms) => retention::with_sink(options, view, retention_ms),
             None => Ok(options),

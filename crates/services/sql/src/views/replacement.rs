@@ -1,15 +1,14 @@
 //! Waits until a replacement is built, or until its predecessor can [hand over](super::handover).
 use super::{
-    context::ViewContext,
+    fencing::has_no_members,
     handover::handover,
     progress::Progress,
     service::{Goal, MaterializedViews},
 };
 use crate::{
     catalog::definition::Definition,
-    cluster::brokers::{NOT_READY, pause, system_error},
+    cluster::brokers::{NOT_READY, pause},
 };
-use client::ErrorCode;
 use query::{Error, Result};
 use tokio::time::Instant;
 
@@ -52,17 +51,5 @@ impl MaterializedViews {
             }
             pause(began).await;
         }
-    }
-}
-
-async fn has_no_members(context: &ViewContext, view: &Definition) -> Result<bool> {
-    match context
-        .admin()
-        .describe_group(&context.application_id(view))
-        .await
-    {
-        Ok(group) => Ok(group.members.is_empty()),
-        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => Ok(true),
-        Err(error) => Err(system_error(error)),
     }
 }

@@ -1,5 +1,8 @@
 //! Gives the workers of a view that is changed in place the rows which they have published before.
-use super::{context::ViewContext, copy::Content, progress::Progress};
+use super::{
+    context::ViewContext, copy::Content, fencing::until_readers_pause, progress::Progress,
+    saved_result,
+};
 use crate::{
     catalog::definition::Definition,
     cluster::brokers::{pause, until_stable},
@@ -38,6 +41,7 @@ async fn look(
 ) -> Result<bool> {
     let progress = Progress::of(context, view).await?;
     if progress.shows_revision(view) {
+        saved_result::delete(context, view).await?;
         return Ok(true);
     }
 
@@ -46,6 +50,7 @@ async fn look(
         .iter()
         .any(|it| it.published > 0 && it.revision == view.marker_generation());
     if has_switched && content.is_none() {
+        until_readers_pause(context, view).await?;
         until_stable(context.cluster(), &[&context.result_log(&view.id)]).await?;
         *content = Some(context.copy(view).latest().await?);
     }

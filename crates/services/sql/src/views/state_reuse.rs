@@ -1,8 +1,9 @@
 //! Pure: decides whether the state of an earlier generation fits a new statement.
 use super::options::ViewOptions;
 use crate::{
-    catalog::definition::{
-        Definition, RecordSource, StoredField, StoredPart, TableInput, ViewSource,
+    catalog::{
+        definition::{Definition, RecordSource, StoredField, StoredPart, TableInput, ViewSource},
+        source::TopicSource,
     },
     catalogue::Format,
     text::{ColumnRole, Field},
@@ -118,11 +119,7 @@ pub(super) fn continues_source(previous: &Definition, new: &Meaning<'_>, index: 
                 && ids(before, read_before) == ids(now, read_now)
         }
         (ViewSource::Topic(before), ViewSource::Topic(now)) => {
-            let mut with_old_columns = now.clone();
-            with_old_columns.description.clone_from(&before.description);
-            with_old_columns.warns_of_new_fields = before.warns_of_new_fields;
-            with_old_columns.generated.clone_from(&before.generated);
-            *before == with_old_columns && now.generates_like(before)
+            before.watermark == now.watermark && read_alike(before, now)
         }
         (ViewSource::Records(before), ViewSource::Records(now))
             if have_same_records(before, now) =>
@@ -136,6 +133,29 @@ pub(super) fn continues_source(previous: &Definition, new: &Meaning<'_>, index: 
         }
         _ => source_difference(previous, new, index) != Difference::Meaning,
     }
+}
+
+/// Whether both are streams of the same records. From now on, those may be read for other columns,
+/// and with another watermark.
+pub(super) fn continues_stream(before: &ViewSource, now: &ViewSource) -> bool {
+    before.is_append_only()
+        && match (before, now) {
+            (ViewSource::Topic(before), ViewSource::Topic(now)) => read_alike(before, now),
+            (ViewSource::Records(before), ViewSource::Records(now)) => {
+                have_same_records(before, now)
+            }
+            _ => false,
+        }
+}
+
+/// Whether two sources differ only in their columns and their watermarks.
+fn read_alike(before: &TopicSource, now: &TopicSource) -> bool {
+    let mut with_old_columns = now.clone();
+    with_old_columns.description.clone_from(&before.description);
+    with_old_columns.warns_of_new_fields = before.warns_of_new_fields;
+    with_old_columns.generated.clone_from(&before.generated);
+    with_old_columns.watermark.clone_from(&before.watermark);
+    *before == with_old_columns && now.generates_like(before)
 }
 
 /// Whether both take the same records with the same keys and times, whatever their values have.

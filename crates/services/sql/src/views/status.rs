@@ -289,7 +289,8 @@ impl MaterializedViews {
                     .is_some_and(|it| it.is_same_generation(view))
             });
             let behind = objects.with_inputs(own.map(|it| &**it).collect());
-            let drift = Vec::from_iter(behind.values().flat_map(|it| objects.drift_of(it)));
+            let mut drift = Vec::from_iter(behind.values().flat_map(|it| objects.drift_of(it)));
+            drift.extend(objects.overflow_risks(view));
 
             let mut entry = json!(status);
             if !drift.is_empty() && !access.caller.has(&rights).await?.contains(&false) {

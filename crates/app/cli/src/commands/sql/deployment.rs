@@ -63,6 +63,9 @@ struct FileArguments {
     /// Drop the objects and columns that have left the file.
     #[arg(long)]
     prune: bool,
+    /// Apply the edit of a view from now on, if its past cannot be computed again.
+    #[arg(long)]
+    keep_history: bool,
     /// Variable for the statements, which write it as `${NAME}`. Repeatable.
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = crate::text::key_value)]
     define: Vec<(String, String)>,
@@ -123,6 +126,9 @@ impl FileArguments {
         // Earlier servers refuse a field that they do not know.
         if let Some(owner) = &self.owner {
             request["owner"] = owner.as_str().into();
+        }
+        if self.keep_history {
+            request["keepHistory"] = true.into();
         }
         Ok(request)
     }

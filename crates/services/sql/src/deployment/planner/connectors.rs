@@ -85,7 +85,7 @@ impl Planner<'_> {
             require_owner(&self.scope()?, &old)?;
             if self.is_same_sink(&old, create)? {
                 self.provide(&label, &old)?;
-                return self.restore_sink_owner(&name, &label);
+                return self.restore_sink(&name, &label);
             }
             self.displace_sink(&old, &name, &label)?;
         }
@@ -93,7 +93,7 @@ impl Planner<'_> {
         let running = self.committed.objects().find_sink(&name, &[]).cloned();
         let verb = running.as_ref().map_or(Verb::Create, |_| Verb::Rebuild);
         self.edit_as(verb, &label, text, Change::CreateSink(create.clone()))?;
-        self.restore_sink_owner(&name, &label)
+        self.restore_sink(&name, &label)
     }
 
     /// Plans a sink with a view of its own. A changed one is replaced, and so repeats no event.
@@ -112,7 +112,7 @@ impl Planner<'_> {
                 Some(view) if has_same_target && self.is_unchanged(view, &new.view.query)? => {
                     self.finish_swap(view, &label);
                     self.provide(&label, &old)?;
-                    return self.restore_sink_owner(&name, &label);
+                    return self.restore_sink(&name, &label);
                 }
                 Some(_) => {}
                 None => self.displace_sink(&old, &name, &label)?,
@@ -134,25 +134,62 @@ impl Planner<'_> {
         if accepts_loss {
             self.accept_loss_of(&label);
         }
-        self.restore_sink_owner(&name, &label)
+        self.restore_sink(&name, &label)
     }
 
     fn displace_sink(&mut self, old: &ManagedConnector, name: &Name, label: &str) -> Result<()> {
         self.edit_by(&format!("DROP SINK {name}"))?;
-        self.displaced
-            .sinks
-            .entry(label.to_owned())
-            .or_insert_with(|| old.privileges.clone());
+        self.displaced.add_sink(label.to_owned(), old);
         self.record_displaced();
         Ok(())
     }
 
-    /// Gives a sink that was created again the owner that it had before.
-    fn restore_sink_owner(&mut self, name: &Name, label: &str) -> Result<()> {
+    /// Lets an alert that was created again go on at its position, if it reads the same log.
+    fn restore_position(&mut self, name: &Name, label: &str) -> Result<()> {
+        let old = self.displaced.alerts.remove(label);
+        let new = self.engine.objects().find_sink(name, &[]).cloned();
+        let Some((old, new)) = old.zip(new).filter(|(_, new)| new.sends_alerts()) else {
+            return Ok(());
+        };
+
+        // Only its owner may change the settings of a connector that stays.
+        if self.has_same_input(&old, &new) && require_creator(&self.scope()?, &old).is_ok() {
+            self.push(Action::InheritPosition(Box::new(old)));
+            self.note(Verb::Change, label, None);
+        } else {
+            self.plan.report.warn(format!(
+                "the {label} starts anew, and posts all present rows"
+            ));
+        }
+        Ok(())
+    }
+
+    fn has_same_input(&self, old: &ManagedConnector, new: &ManagedConnector) -> bool {
+        let (Role::RelationSink { input: before, .. }, Role::RelationSink { input: now, .. }) =
+            (&old.role, &new.role)
+        else {
+            return old.role == new.role;
+        };
+
+        // A view that was dropped for a change has another id now, but still its topic.
+        let committed = self.committed.objects();
+        let dropped = committed.dropped.values().map(|(view, _)| view);
+        let earlier = committed
+            .relations
+            .values()
+            .chain(dropped)
+            .find(|it| it.id == *before);
+        let topic = self.engine.objects().relations[now].topic();
+        old.target() == new.target() && earlier.is_none_or(|it| it.topic() == topic)
+    }
+
+    /// Gives a sink that was created again the position and the owner that it had before.
+    fn restore_sink(&mut self, name: &Name, label: &str) -> Result<()> {
         let Some(privileges) = self.displaced.sinks.remove(label) else {
             return Ok(());
         };
 
+        self.restore_position(name, label)?;
         if let Some(owner) = privileges.owner() {
             let role = quote_identifier(owner.principal());
             self.edit_by(&format!("ALTER SINK {name} OWNER TO {role}"))?;

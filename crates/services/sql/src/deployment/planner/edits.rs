@@ -7,9 +7,10 @@ use crate::{
     statements::{
         commit::{define, next_to_define},
         editor::Editor,
+        upward_rebuilds::{after_swaps, follow_types, outdates_readers, with_view},
     },
     views::{
-        creation::{NewView, dry_run::Forecast, revision::graft_warnings},
+        creation::{NewView, dry_run::Forecast, revision::revision_warnings},
         indirect_sources::running_warnings,
     },
 };
@@ -59,6 +60,7 @@ impl Planner<'_> {
             change: Box::new(change),
         });
         for (view, forecast) in forecasts {
+            self.hold_readers(&view);
             self.unswapped.extend(view.replacement().map(|_| view.id));
             match forecast {
                 Forecast::New => self.note(Verb::Create, &label_of(&view), None),
@@ -67,6 +69,37 @@ impl Planner<'_> {
             }
         }
         Ok(true)
+    }
+
+    /// Keeps the servers from rebuilding the readers of a view with the queries that they have had.
+    fn hold_readers(&mut self, view: &Relation) {
+        if outdates_readers(self.committed.objects(), view) {
+            let readers = self
+                .engine
+                .objects()
+                .dependents(view.target(), Relation::is_plain);
+            self.displaced
+                .readers
+                .extend(readers.iter().map(|it| it.id));
+            self.record_displaced();
+        }
+    }
+
+    /// Checks that the file leaves no reader behind that does not fit the views below it.
+    pub(super) fn check_readers_follow(&self) -> Result<()> {
+        let objects = self.engine.objects();
+        for reader in self
+            .displaced
+            .readers
+            .iter()
+            .filter_map(|id| objects.relations.get(id))
+        {
+            if objects.is_paused(reader) {
+                return Err(undeclared_reader(&label_of(reader)));
+            }
+            follow_types(&self.client, &self.engine, reader.id)?;
+        }
+        Ok(())
     }
 
     /// The same for a statement that the planner has written.
@@ -80,8 +113,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Changes a relation. If its readers do not fit that, they are dropped. Their own statements
-    /// then create them again, with their state if that still fits.
+    /// Changes a relation. If its readers can neither follow nor pause, they are dropped. Their own
+    /// statements then create them again, with their state if that still fits.
     pub(super) fn edit_below_readers(
         &mut self,
         old: &Relation,
@@ -166,12 +199,14 @@ impl Planner<'_> {
             let running = new.previous.as_ref().map(|it| it.marker_generation());
             let mut warnings = new.plan.warnings().to_vec();
             warnings.extend(running_warnings(engine, &new.plan, &new.sources));
-            let (definition, forecast) = self
-                .client
-                .control
-                .wait(Box::pin(self.client.adhoc.materialized.forecast(new)))??;
+
+            let control = &self.client.control;
+            let views = &self.client.adhoc.materialized;
+            let compaction = control.wait(Box::pin(views.compaction_warning(&new)))??;
+            let (definition, forecast) = control.wait(Box::pin(views.forecast(new)))??;
+            warnings.extend(compaction.filter(|_| forecast == Forecast::Rebuild { loss: None }));
             if running != Some(definition.marker_generation()) {
-                warnings.extend(graft_warnings(&definition));
+                warnings.extend(revision_warnings(&definition));
             }
             found = forecast;
             Ok((definition, warnings))
@@ -187,21 +222,11 @@ impl Planner<'_> {
     }
 }
 
-/// Returns the engine in which each replacement has taken the place of its view.
-pub(super) fn after_swaps(mut engine: Arc<Engine>) -> Result<Arc<Engine>> {
-    for view in Arc::clone(&engine).objects().relations.values() {
-        if view.replacement().is_some() {
-            let mut swapped = Relation::clone(view);
-            swapped.swap();
-            engine = with_view(engine, swapped)?;
-        }
-    }
-    Ok(engine)
-}
-
-fn with_view(engine: Arc<Engine>, view: Relation) -> Result<Arc<Engine>> {
-    let mut objects = engine.objects().clone();
-    objects.put(view);
-    let edit = Edit::new("", engine.objects(), &objects);
-    engine.with_edits(&[edit])
+pub(super) fn undeclared_reader(label: &str) -> Error {
+    let message = format!(
+        "the {label} does not fit the new columns of what it reads, and the file does not declare \
+         it afterwards"
+    );
+    Error::new(codes::DEPENDENT_OBJECTS_STILL_EXIST, message)
+        .with_hint("Add it to the file, prune or drop it, or add columns only at the end.")
 }

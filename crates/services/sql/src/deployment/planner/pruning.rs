@@ -1,5 +1,5 @@
 //! Plans what becomes of the objects that have left the file.
-use super::{Action, Planner, Verb, label_of};
+use super::{Action, Planner, Verb, edits::undeclared_reader, label_of};
 use crate::{
     catalog::{
         deployments::{Member, Removal},
@@ -10,9 +10,8 @@ use crate::{
     statements::export::ksql::inserts,
     text::quoted,
 };
-use postgres_wire::codes;
 use query::{
-    Error, Result, SqlState,
+    Result, SqlState,
     definition::{Kind, Name},
 };
 use std::sync::Arc;
@@ -179,14 +178,7 @@ impl Planner<'_> {
 
         for (label, loss) in vanished {
             if prunable.iter().all(|it| it.label != label) {
-                let message = format!(
-                    "the {label} does not fit the new columns of what it reads, and the file does not declare it afterwards"
-                );
-                return Err(
-                    Error::new(codes::DEPENDENT_OBJECTS_STILL_EXIST, message).with_hint(
-                        "Add it to the file, prune or drop it, or add columns only at the end.",
-                    ),
-                );
+                return Err(undeclared_reader(&label));
             }
             self.note(Verb::Drop, &label, loss);
         }

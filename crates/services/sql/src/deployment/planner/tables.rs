@@ -5,8 +5,8 @@ use crate::{
     deployment::{TEST_INPUT, file::is_same_sql},
     engine::TopicInfo,
     statements::{
-        commit::topic_names,
         editor::{Editor, source::with_columns},
+        naming::topic_names,
     },
 };
 use query::{

@@ -4,6 +4,7 @@ use crate::{
     catalog::relation::{Relation, ViewQuery},
     deployment::{file::is_same_sql, inheritance::TOPIC},
     statements::{editor::Editor, export::names::present_text},
+    views::options::is_history_choice,
 };
 use query::{
     Result,
@@ -137,6 +138,7 @@ impl Planner<'_> {
             let chosen = query
                 .options
                 .iter()
+                .filter(|(name, _)| !is_history_choice(name))
                 .filter(|(name, value)| name != TOPIC || old.topic() != Some(value));
             BTreeMap::from_iter(chosen.cloned())
         };
@@ -152,7 +154,11 @@ impl Planner<'_> {
             .inputs
             .iter()
             .all(|input| old.query.inputs.iter().any(|it| it.target == input.target));
-        if !has_same_statement || !has_same_inputs || old.query.columns != new.columns {
+        if !has_same_statement
+            || !has_same_inputs
+            || old.query.columns != new.columns
+            || self.engine.objects().is_paused(old)
+        {
             return Ok(false);
         }
         let Some(running) = old.definition() else {

@@ -217,7 +217,7 @@ impl Editor<'_> {
                 format!("the view {} would read itself", view.full_name()),
             ));
         }
-        if view.is_plain() || !readers.is_empty() {
+        if !self.may_change_columns(&view, &query) {
             require_same_columns(&view, &query)?;
         }
 
@@ -237,10 +237,32 @@ impl Editor<'_> {
                 .iter()
                 .all(|name| query.columns.iter().any(|it| it.name == *name))
         });
-        Ok(Relation {
+        let has_other_types = view.is_plain() && !query.columns.starts_with(&view.query.columns);
+        let view = Relation {
             query,
             ..view.unplanned()
-        })
+        };
+        if has_other_types {
+            self.objects.put(view.clone());
+            for reader in self.objects.dependents(view.target(), Relation::is_plain) {
+                self.bind_again(Relation::clone(&reader))?;
+            }
+        }
+        Ok(view)
+    }
+
+    /// Readers follow other types. Other names need new queries, which only a file brings along, and
+    /// for which only a materialized view can wait. A plain view has PostgreSQL's rule at the prompt.
+    fn may_change_columns(&self, view: &Relation, query: &ViewQuery) -> bool {
+        let applies_file = self.scope.client.access.applies_file;
+        let keeps_names = query.has_names_of(&view.query);
+        if view.is_plain() {
+            return applies_file && keeps_names;
+        }
+
+        let readers = self.objects.dependents(view.target(), |_| false);
+        let can_wait = applies_file && readers.iter().all(|it| !it.is_plain());
+        readers.is_empty() || (!view.has_retention() && (keeps_names || can_wait))
     }
 
     pub(super) fn create_index(&mut self, create: &CreateIndex) -> Result<String> {

@@ -166,7 +166,7 @@ impl Editor<'_> {
     }
 }
 
-/// Events go on at their offsets. A table is copied again if its target may be another one.
+/// Events and alerts go on at their offsets. A table is copied again if its target may be another one.
 fn succeed(old: &ManagedConnector, new: &mut ManagedConnector) -> Result<()> {
     if old.delivers_events() != new.delivers_events() {
         return Err(unsupported(
@@ -175,7 +175,10 @@ fn succeed(old: &ManagedConnector, new: &mut ManagedConnector) -> Result<()> {
         .with_hint("Drop the sink first, and choose another target."));
     }
     new.privileges = old.privileges.clone();
-    if old.delivers_events() || (&old.settings, &old.role) == (&new.settings, &new.role) {
+    if old.delivers_events()
+        || (old.sends_alerts() && new.sends_alerts())
+        || (&old.settings, &old.role) == (&new.settings, &new.role)
+    {
         new.id = old.id;
     }
     Ok(())

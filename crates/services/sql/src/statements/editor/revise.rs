@@ -1,11 +1,13 @@
 //! Changes the options of a materialized view, and the declaration of a source. COMMIT then decides
 //! whether each view goes on in place, or is rebuilt.
 use super::{Editor, require_kind};
-use crate::{catalog::relation::Relation, context::erasure::Deadline};
+use crate::{
+    catalog::relation::Relation, context::erasure::Deadline, views::options::is_history_choice,
+};
 use postgres_wire::codes;
 use query::{
-    Error, Result,
-    definition::{CreateSource, Existing, Kind},
+    Error, Result, SqlState,
+    definition::{CreateSource, Existing, Kind, OptionValue},
 };
 
 const SKIP_RECORDS: &str = "skip_records";
@@ -66,6 +68,7 @@ impl Editor<'_> {
     }
 
     pub(super) fn create_or_replace_source(&mut self, create: &CreateSource) -> Result<String> {
+        let (create, choices) = &without_history_choices(create)?;
         let name = &create.table.name;
         let found = self.objects.relation(&self.schema_for(name), &name.name);
         let Some(old) = found
@@ -126,8 +129,38 @@ impl Editor<'_> {
             .iter()
             .filter(|_| has_changed)
         {
-            self.bind_again(Relation::clone(reader))?;
+            let mut reader = Relation::clone(reader);
+            reader.plan_again();
+            if reader.is_materialized_view() && !choices.is_empty() {
+                reader
+                    .query
+                    .options
+                    .retain(|(name, _)| !is_history_choice(name));
+                reader.query.options.extend_from_slice(choices);
+            }
+            self.bind_again(reader)?;
         }
         Ok(format!("Replaced the source {}.{details}", old.full_name()))
     }
+}
+
+/// Takes the options out of a source's statement that are meant for its views.
+fn without_history_choices(create: &CreateSource) -> Result<(CreateSource, Vec<(String, String)>)> {
+    let mut create = create.clone();
+    let mut choices = Vec::new();
+    for (name, value) in create
+        .options
+        .extract_if(.., |(name, _)| is_history_choice(name))
+    {
+        match value {
+            OptionValue::Plain(text) if text.to_lowercase().parse::<bool>().is_ok() => {
+                choices.push((name, text))
+            }
+            _ => {
+                let message = format!("the option {name} must be true or false");
+                return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+            }
+        }
+    }
+    Ok((create, choices))
 }

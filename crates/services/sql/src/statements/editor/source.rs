@@ -10,7 +10,7 @@ use crate::{
     relations::sources::{options::declare, secrets},
     rights::read_only::check_topic,
     runtime::source_findings::Findings,
-    statements::commit::topic_names,
+    statements::naming::topic_names,
     topology::random_seed,
 };
 use postgres_wire::codes;

@@ -1,7 +1,10 @@
 //! Says what defining a view would do, and creates nothing.
-use super::{NewView, lost_history, lost_lookups};
+use super::{NewView, history::lost_lookups, revision::continued};
 use crate::{
-    catalog::definition::{Definition, Extent},
+    catalog::{
+        definition::{Definition, Extent},
+        history::History,
+    },
     cluster::brokers::{extent, topic_id},
     views::{retention::source_over, service::MaterializedViews},
 };
@@ -31,7 +34,7 @@ impl MaterializedViews {
         }
 
         let extents = self.present_extents(previous).await?;
-        let loss = lost_history(&new, &extents);
+        let loss = Box::pin(self.loss_of(&new, &extents)).await?;
         if self.should_resume(previous, &new, loss.is_some()) && self.is_intact(previous).await? {
             return Ok((previous.clone(), Forecast::KeepsState));
         }
@@ -39,13 +42,30 @@ impl MaterializedViews {
             return Ok((revised, Forecast::KeepsState));
         }
 
-        if loss.is_some() && self.new_branch(&new).await?.is_some() {
-            return Ok((sketch(new), Forecast::Rebuild { loss: None }));
-        }
+        let loss = match loss {
+            Some(_) if self.new_branch(&new).await?.is_some() => None,
+            Some(loss)
+                if new.keeps_history()
+                    && let Err(reason) = continued(previous, &new.meaning()) =>
+            {
+                Some(format!(
+                    "{loss}; keep_history cannot apply, because {reason}"
+                ))
+            }
+            Some(loss) => Some(loss),
+            // A topic that is gone has no extent.
+            None => self.sole_history(previous).await?,
+        };
 
-        // A topic that is gone has no extent.
-        let loss = loss.or(self.sole_history(previous).await?);
-        Ok((sketch(new), Forecast::Rebuild { loss }))
+        // Its readers tell from the layout whether they must follow.
+        let layout = previous.marker_generation() + 1;
+        Ok((
+            Definition {
+                layout,
+                ..sketch(new)
+            },
+            Forecast::Rebuild { loss },
+        ))
     }
 
     /// Says so if a view counts records that its sources no longer have, or a sink has events that
@@ -74,7 +94,10 @@ impl MaterializedViews {
                 it.topic
             )
         });
-        Ok(trimmed.or_else(|| lost_lookups(view, &present)))
+        match trimmed.or_else(|| lost_lookups(view, &present)) {
+            None => Box::pin(self.compacted_records(view, &present)).await,
+            found => Ok(found),
+        }
     }
 
     async fn present_extents(&self, view: &Definition) -> Result<Vec<Extent>> {
@@ -96,6 +119,8 @@ pub(super) fn sketch(new: NewView) -> Definition {
         id: previous.map_or_else(|| new.topic.clone(), |it| it.id.clone()),
         generation: 0,
         layout: 0,
+        compatible_since: None,
+        history: History::default(),
         retained: new
             .options
             .retention_ms

@@ -1,15 +1,30 @@
 //! Decides whether a statement changes a view in place, which keeps the history in its state.
 use super::{NewView, has_same_layout};
 use crate::{
-    catalog::definition::{Definition, Revision, ViewSource},
+    catalog::{
+        definition::{Definition, Revision, ViewSource},
+        history::{Cutover, History},
+    },
     cluster::brokers::NOT_READY,
     views::{
         progress::Progress,
         service::MaterializedViews,
-        state_reuse::{Meaning, continues_source},
+        state_reuse::{Meaning, continues_source, continues_stream},
     },
 };
+use incremental::{Misfit, ViewPlan};
 use query::{Error, Result};
+
+/// Why an edit cannot apply from now on.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Refusal {
+    #[error("only a materialized view outside a family changes in place")]
+    Kind,
+    #[error("it reads other topics, or reads their records in another way")]
+    Records,
+    #[error(transparent)]
+    Plan(#[from] Misfit),
+}
 
 impl MaterializedViews {
     /// Returns the previous generation with the new plan and options, if that is possible and better.
@@ -34,8 +49,10 @@ impl MaterializedViews {
         }
 
         let now = self.context.environment.now().unsigned_abs();
-        let is_worthwhile = |it: &Definition| would_lose || it.plan.refill().is_none();
-        let Some(revised) = revised(previous, &new.meaning(), now).filter(is_worthwhile) else {
+        let is_worthwhile = |it: &Definition| {
+            would_lose || (it.plan.refill().is_none() && it.plan.new_columns().is_none())
+        };
+        let Some(revised) = revised(previous, new, now).filter(is_worthwhile) else {
             return Ok(None);
         };
         let progress = Progress::of(&self.context, previous).await?;
@@ -57,7 +74,19 @@ impl MaterializedViews {
 }
 
 /// Returns what the latest change in place has cost.
-pub(crate) fn graft_warnings(view: &Definition) -> Vec<String> {
+pub(crate) fn revision_warnings(view: &Definition) -> Vec<String> {
+    if let Some(new_columns) = view.plan.new_columns() {
+        let mut warning = format!(
+            "the view of {} keeps the history of the columns that stay, and the edit applies from \
+             now on",
+            view.topic
+        );
+        if !new_columns.is_empty() {
+            warning += &format!("; these begin empty: {}", new_columns.join(", "));
+        }
+        return vec![warning];
+    }
+
     let Some(revision) = view
         .revision
         .as_ref()
@@ -89,8 +118,16 @@ pub(crate) fn graft_warnings(view: &Definition) -> Vec<String> {
     warnings
 }
 
-/// Returns `None` unless the state of a generation fits the new view.
-fn revised(previous: &Definition, new: &Meaning<'_>, now_ms: u64) -> Option<Definition> {
+fn can_change_in_place(previous: &Definition, new: &Meaning<'_>) -> bool {
+    !previous.is_frozen
+        && previous.family.is_none()
+        && !new.is_frozen
+        && previous.output.is_none()
+        && new.options.sink.is_none()
+}
+
+/// Returns a plan that computes the past of the new query from what the view stores.
+fn recomputed(previous: &Definition, new: &Meaning<'_>) -> Option<ViewPlan> {
     let mut plans = [new.plan].into_iter().chain(new.earlier_plans);
     let plan = match plans.clone().find(|it| it.can_succeed(&previous.plan)) {
         Some(plan) => plan.clone(),
@@ -103,35 +140,86 @@ fn revised(previous: &Definition, new: &Meaning<'_>, now_ms: u64) -> Option<Defi
     };
     let has_same_sources =
         (0..new.sources.len()).all(|it| continues_source(previous, &running, it));
-    if previous.is_frozen
-        || previous.family.is_some()
-        || new.is_frozen
-        || previous.output.is_some()
-        || new.options.sink.is_some()
-        || !has_same_sources
-    {
-        return None;
+    (can_change_in_place(previous, new) && has_same_sources).then_some(plan)
+}
+
+/// Returns a plan that applies the new query from now on.
+pub(super) fn continued(
+    previous: &Definition,
+    new: &Meaning<'_>,
+) -> std::result::Result<ViewPlan, Refusal> {
+    if !can_change_in_place(previous, new) {
+        return Err(Refusal::Kind);
     }
 
-    // The log of a view can have unread rows with the layout that was known so far.
-    let sources = previous
-        .sources
-        .iter()
-        .zip(new.sources)
-        .map(|(before, now)| match before {
-            ViewSource::View { .. } => before.clone(),
-            _ => now.clone(),
-        });
-    let earlier = Definition {
+    // A view of an earlier release has the operators of that release's plans.
+    let plan = new.plan.continuing(&previous.plan).or_else(|misfit| {
+        let mut others = new.earlier_plans.iter();
+        others
+            .find_map(|it| it.continuing(&previous.plan).ok())
+            .ok_or(misfit)
+    })?;
+
+    let running = Meaning {
+        plan: &plan,
+        ..*new
+    };
+    let goes_on = |index: usize| {
+        continues_stream(&previous.sources[index], &new.sources[index])
+            || continues_source(previous, &running, index)
+    };
+    if !(0..new.sources.len()).all(goes_on) {
+        return Err(Refusal::Records);
+    }
+    Ok(plan)
+}
+
+fn next_plan(previous: &Definition, new: &NewView) -> Option<ViewPlan> {
+    let meaning = new.meaning();
+    let from_now_on = || {
+        continued(previous, &meaning)
+            .ok()
+            .filter(|_| new.keeps_history())
+    };
+
+    match recomputed(previous, &meaning) {
+        // A further stage would rule out later edits from now on. If the operators have all rows,
+        // both plans give the same ones.
+        Some(graft) if graft.stages() != previous.plan.stages() => {
+            let is_exact =
+                |it: &ViewPlan| !it.carries_rows() && it.new_columns().is_some_and(<[_]>::is_empty);
+            from_now_on().filter(is_exact).or(Some(graft))
+        }
+        Some(plan) => Some(plan),
+        None => from_now_on(),
+    }
+}
+
+/// Returns `None` unless the state of a generation fits the new view.
+pub(super) fn revised(previous: &Definition, new: &NewView, now_ms: u64) -> Option<Definition> {
+    let plan = next_plan(previous, new)?;
+    let mut earlier = Definition {
         generation: previous.marker_generation(),
         revision: None,
+        history: History::default(),
         ..previous.clone()
     };
+
+    let mut sources = new.sources.clone();
+    for (before, now) in earlier.sources.iter_mut().zip(&mut sources) {
+        match before {
+            // Its unread rows can have any columns, and are all written again with the new layout.
+            ViewSource::View { .. } if new.was_paused => before.clone_from(now),
+            // The log of a view can have unread rows with the layout that was known so far.
+            ViewSource::View { .. } => now.clone_from(before),
+            _ => {}
+        }
+    }
     let number = now_ms.max(earlier.generation + 1);
 
     let mut view = Definition {
         plan,
-        sources: sources.collect(),
+        sources,
         formats: new.options.formats(),
         skips_errors: new.options.skips_errors,
         dead_letter_topic: new.options.dead_letter_topic.clone(),
@@ -142,6 +230,12 @@ fn revised(previous: &Definition, new: &Meaning<'_>, now_ms: u64) -> Option<Defi
     };
     if !has_same_layout(previous, &view) {
         view.layout = number;
+    }
+    if let Some(columns) = view.plan.new_columns() {
+        view.history.cutovers.push(Cutover {
+            time_ms: now_ms.cast_signed(),
+            new_columns: columns.to_vec(),
+        });
     }
     Some(view)
 }
