@@ -37,6 +37,8 @@ pub(super) fn run_event_time(session: &mut Session<'_>) -> Result<()> {
 
 pub(super) fn run_history(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_changes_in_place.py");
+    check(session, "test_edits.py");
+    check(session, "test_random_edits.py");
     Ok(())
 }
 

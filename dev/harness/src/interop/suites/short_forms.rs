@@ -163,6 +163,9 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
         checks: &[
             "test_the_last_projection_changes",
             "test_what_needs_the_records_is_refused",
+            "test_an_aggregate_begins_empty_and_a_filter_spares_the_past",
+            "test_the_old_statement_undoes_a_loss_after_a_drop",
+            "test_all_layers_follow_another_type",
             "test_an_error_names_its_record_which_can_be_skipped",
         ],
     },

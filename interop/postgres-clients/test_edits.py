@@ -1,0 +1,411 @@
+"""An edit recomputes the past, or its author chooses. The views and alerts above it follow."""
+
+import json
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import suppress
+from decimal import Decimal
+from itertools import count
+from pathlib import Path
+
+import psycopg
+import pytest
+from history_fixtures import expire, latest_records
+from subscriber import with_warnings
+from test_deployments import SHORT_SESSIONS, Deployment
+
+from suitekit.processes import CommandError, kill
+from suitekit.servers import Dev, Server, SqlServer, start_postgres, until
+from suitekit.web import fetch
+
+NUMBERS = count()
+KEEP = "WITH (keep_history = true)"
+TOTALS = "SELECT shop, sum(amount) FROM sales GROUP BY 1"
+COUNTED = "SELECT shop, sum(amount), count(*) FROM sales GROUP BY 1"
+COLUMNS = "shop int, amount int, t timestamp"
+TIMED = f"{COLUMNS}, WATERMARK FOR t AS t"
+
+
+class Shop:
+    """A schema with the source `sales`, and a session in it."""
+
+    def __init__(self, dev: Dev, columns: str = COLUMNS, *topic_options: str) -> None:
+        self.dev = dev
+        self.schema = f"shop{next(NUMBERS)}"
+        self.topic = f"{self.schema}-sales"
+        self.warnings = ""
+        self.session = dev.connect(prepare_threshold=None)
+        self.session.add_notice_handler(self.note)
+
+        dev.command("topic", "create", self.topic, "--partitions", 1, *topic_options)
+        self.sql(f"CREATE SCHEMA {self.schema}; SET search_path = {self.schema}")
+        self.sql(f"CREATE SOURCE sales ({columns}) FROM KAFKA")
+
+    def note(self, notice: psycopg.errors.Diagnostic) -> None:
+        self.warnings += f"{notice.message_primary}\n"
+
+    def sql(self, statement: str) -> list[tuple]:
+        self.warnings = ""
+        cursor = self.session.execute(statement)
+        return sorted(cursor.fetchall(), key=str) if cursor.description else []
+
+    def define(self, query: str, options: str = "", name: str = "revenue") -> None:
+        self.sql(f"CREATE OR REPLACE MATERIALIZED VIEW {name} {options} AS {query}")
+
+    def sell(self, shop: int, amount: float, day: int = 1) -> None:
+        sale = {"shop": shop, "amount": amount, "t": f"2020-01-{day:02} 12:00"}
+        self.dev.produce(self.topic, [json.dumps(sale)])
+
+    def read(self, name: str = "revenue", columns: str = "*") -> list[tuple]:
+        self.sql(f"FLUSH {name}")
+        return self.sql(f"SELECT {columns} FROM {name}")
+
+    def age(self, query: str, options: str = "") -> None:
+        """Defines a view that has counted two sales which the topic no longer has."""
+        self.sell(1, 1000)
+        self.sell(2, 50, day=2)
+        self.define(query, options)
+        expire(self.dev, self.topic)
+
+    def status(self) -> str:
+        return fetch(self.dev.addresses["sql"] + "/views")
+
+
+@pytest.fixture
+def shop(dev: Dev) -> Shop:
+    return Shop(dev)
+
+
+class TestFromNowOn:
+    def test_an_aggregate_begins_empty_and_a_filter_spares_the_past(self, shop: Shop) -> None:
+        shop.age(TOTALS)
+        query = "SELECT count(*), shop, sum(amount) FROM sales WHERE amount < 9 GROUP BY 2"
+        with pytest.raises(psycopg.Error, match="add WITH .keep_history"):
+            shop.define(query)
+
+        shop.define(query, KEEP)
+        assert "begin empty: count" in shop.warnings
+        shop.sell(1, 1)
+        shop.sell(1, 10)
+        shop.define(query)
+        shop.sql("ALTER MATERIALIZED VIEW revenue SET (format = 'avro')")
+        assert shop.read() == [(0, 2, 50), (1, 1, 1001)]
+        assert "count since then: count" in str(shop.sql("DESCRIBE revenue EXTENDED"))
+
+    def test_the_past_is_computed_while_its_records_are_there(self, shop: Shop) -> None:
+        shop.sell(1, 5)
+        shop.define(TOTALS)
+        shop.define(COUNTED, KEEP)
+        assert shop.read() == [(1, 5, 1)]
+
+    @pytest.mark.parametrize(
+        ("before", "after", "rows"),
+        [
+            ("shop FROM sales", "amount, shop FROM sales", [(7, 2), (None, 1), (None, 2)]),
+            ("shop FROM sales", "shop FROM sales WHERE amount < 9", [(1,), (2,), (2,)]),
+            (
+                "shop, sum(amount) FROM sales GROUP BY 1 ORDER BY 2 LIMIT 1",
+                "shop, sum(amount), max(amount) FROM sales GROUP BY 1 ORDER BY 2 LIMIT 2",
+                [(1, 1000, None), (2, 57, 7)],
+            ),
+            (
+                "sum(amount) FROM sales JOIN shops ON id = shop",
+                "sum(amount) FROM sales JOIN shops ON id = shop WHERE amount > 100",
+                [(50,)],
+            ),
+        ],
+        ids=["column", "copies", "ranking", "join"],
+    )
+    def test_other_shapes(self, shop: Shop, before: str, after: str, rows: list) -> None:
+        shop.sql("CREATE TABLE shops (id int PRIMARY KEY)")
+        shop.sql("INSERT INTO shops VALUES (1), (2)")
+        shop.age(f"SELECT {before}")
+        shop.define(f"SELECT {after}", KEEP)
+        shop.sql("ALTER MATERIALIZED VIEW revenue SET (format = 'avro')")
+
+        shop.sell(2, 7)
+        shop.sql("DELETE FROM shops WHERE id = 1")
+        assert shop.read() == rows
+        assert len(latest_records(shop.dev, f"{shop.schema}-revenue")) == len(rows)
+
+    @pytest.mark.parametrize("window", ["TUMBLE(sales, t, #)", "HOP(sales, t, #, #)"])
+    def test_a_new_aggregate_is_null_in_closed_windows(self, dev: Dev, window: str) -> None:
+        shop = Shop(dev, TIMED)
+        rest = f"FROM {window} GROUP BY 1, 2 EMIT ON WINDOW CLOSE".replace("#", "INTERVAL '1 day'")
+        shop.age(f"SELECT window_start, window_end, count(*) {rest}")
+        shop.define(f"SELECT window_start, window_end, sum(amount), count(*) {rest}", KEEP)
+        shop.sell(1, 7, day=2)
+        shop.sell(1, 1, day=3)
+        assert shop.read(columns="count, sum") == [(1, None), (2, 7)]
+
+    def test_a_source_gets_decimals_and_a_watermark(self, shop: Shop) -> None:
+        shop.age("SELECT date_trunc('day', t), sum(amount) FROM sales GROUP BY 1")
+        replace = "CREATE OR REPLACE SOURCE sales ({}) FROM KAFKA (keep_history = true)"
+        shop.sql(replace.format(TIMED))
+        shop.sell(1, 1)
+        shop.sell(1, 2, day=2)
+        assert shop.read(columns="sum") == [(1001,), (52,)]
+
+        # The first day stays closed, although the new lateness would cover it.
+        decimals = TIMED.replace("amount int", "amount numeric")
+        shop.sql(replace.format(f"{decimals} - INTERVAL '9 days'"))
+        shop.sell(1, 3)
+        shop.sell(1, 0.5, day=2)
+        assert shop.read(columns="sum") == [(1001,), (Decimal("52.5"),)]
+        with pytest.raises(psycopg.Error, match="gives up a watermark"):
+            shop.sql(replace.format(COLUMNS))
+
+    def test_what_the_state_cannot_follow_is_refused(self, shop: Shop) -> None:
+        shop.age(TOTALS)
+        for query, options, reason in [
+            (TOTALS.replace("shop", "shop % 2"), KEEP, "other joins, groups"),
+            (TOTALS.replace("sum(amount)", "max(amount) AS sum"), KEEP, "another name"),
+            (COUNTED, KEEP.replace(")", ", partitions = 2)"), "number of partitions"),
+            (COUNTED, KEEP.replace(")", ", accept_loss = true)"), "exclude each other"),
+        ]:
+            with pytest.raises(psycopg.Error, match=reason):
+                shop.define(query, options)
+        assert shop.read() == [(1, 1000), (2, 50)]
+
+    def test_the_filter_of_a_table_stays(self, shop: Shop) -> None:
+        shop.sql("CREATE TABLE shops (id int PRIMARY KEY, size int)")
+        query = "SELECT sum(amount) FROM sales JOIN shops ON id = shop WHERE size > "
+        shop.age(query + "1")
+        with pytest.raises(psycopg.Error, match="that can still change"):
+            shop.define(query + "2", KEEP)
+
+    def test_a_session_chooses_for_the_views_that_it_drops(self, shop: Shop) -> None:
+        shop.age(TOTALS)
+        shop.sql("SET mainstem.sql.views.keep.history = true; DROP MATERIALIZED VIEW revenue")
+        with pytest.raises(psycopg.Error, match="keep_history cannot apply"):
+            shop.define("SELECT count(*) FROM sales")
+        shop.define(COUNTED)
+        assert shop.read() == [(1, 1000, 0), (2, 50, 0)]
+
+    def test_a_file_has_a_flag_and_an_option(self, shop: Shop, tmp_path: Path) -> None:
+        query = TOTALS.replace("sales", f"{shop.schema}.sales")
+        shop.age(query)
+        text = f"CREATE MATERIALIZED VIEW {shop.schema}.revenue AS {query};"
+        file = Deployment(shop.dev.addresses["sql"], tmp_path / "kept.sql", text)
+
+        file.edit(" FROM", ", count(*) FROM")
+        with pytest.raises(CommandError, match="--keep-history"):
+            file.run("apply")
+        assert file.apply("--keep-history") == [f"change materialized view {shop.schema}.revenue"]
+
+        file.edit(" FROM", ", max(amount) FROM")
+        file.edit(" AS ", f" {KEEP} AS ")
+        file.apply()
+        assert shop.read() == [(1, 1000, 0, None), (2, 50, 0, None)]
+
+
+class TestLosses:
+    @pytest.mark.parametrize("partitions", [1, 3])
+    def test_the_old_statement_undoes_a_loss_after_a_drop(self, dev: Dev, partitions: int) -> None:
+        shop = Shop(dev, TIMED)
+        options = f"WITH (partitions = {partitions})"
+        daily = "SELECT date_trunc('day', t), sum(amount) FROM sales GROUP BY 1"
+        shop.age(daily, options)
+        for number, query in enumerate([TOTALS, COUNTED], 1):
+            shop.sql("DROP MATERIALIZED VIEW revenue")
+            shop.sell(1, 1, day=2)
+            shop.define(query)
+            assert shop.read(columns="sum") == [(number,)]
+            assert "run its earlier statement" in shop.warnings
+        assert f"{shop.schema}.revenue lost its history" in shop.status()
+
+        shop.sql("DROP MATERIALIZED VIEW revenue")
+        shop.define(daily, options)
+        assert (shop.read(columns="sum"), shop.warnings) == ([(1000,), (52,)], "")
+        values = latest_records(dev, f"{shop.schema}-revenue").values()
+        assert sorted(json.loads(it)["sum"] for it in values) == [52, 1000]
+
+        shop.define("SELECT sum(sum) FROM revenue", name="overall")
+        assert shop.read("overall") == [(1052,)]
+
+    def test_an_accepted_loss_ends_the_warning(self, shop: Shop) -> None:
+        shop.age(TOTALS)
+        for _ in range(2):
+            shop.sql("DROP MATERIALIZED VIEW revenue")
+            shop.define(COUNTED)
+        shop.sell(1, 1)
+        assert shop.read() == [(1, 1, 1)]
+        assert "lost its history" in shop.warnings
+
+        expire(shop.dev, shop.topic)
+        shop.sql("ALTER MATERIALIZED VIEW revenue SET (accept_loss = true)")
+        assert (shop.read(), shop.warnings) == ([(1, 1, 1)], "")
+
+    def test_compaction_is_a_loss_only_of_what_was_read(
+        self, start_dev: Callable[..., Dev]
+    ) -> None:
+        dev = start_dev("log.cleaner.backoff.ms=200")
+        settings = ["cleanup.policy=compact", "segment.ms=200", "min.cleanable.dirty.ratio=0.01"]
+        shop = Shop(dev, COLUMNS, *(f"--config={it}" for it in settings))
+        least = "SELECT min(amount) FROM sales"
+        both = "SELECT min(amount), max(amount) FROM sales"
+
+        def offer(key: object, amount: int) -> None:
+            dev.produce(shop.topic, [f'{key}|{{"amount": {amount}}}'], "-K", "|")
+
+        offer("tea", 1)
+        shop.define(least)
+        offer("tea", 50)
+        until(lambda: offer(next(NUMBERS), 50) or shop.sql(least) == [(50,)])
+        with pytest.raises(psycopg.Error, match="compaction has removed 1 of them"):
+            shop.define(both)
+        shop.define(both, KEEP)
+        assert shop.read(columns="min") == [(1,)]
+
+        shop.define(least, name="later")
+        shop.define(both, name="later")
+        assert shop.warnings == ""
+        dev.stop()
+
+    def test_what_a_replacement_omits_is_a_warning(self, shop: Shop) -> None:
+        shop.sql("SET TIME ZONE 'Asia/Tokyo'")
+        shop.define(TOTALS, "WITH (format = 'avro', partitions = 1)")
+        shop.sql("SET TIME ZONE 'UTC'")
+        shop.define(COUNTED)
+        assert "from 'avro' to 'json'" in shop.warnings
+        assert "from Asia/Tokyo to UTC" in shop.warnings
+        assert "partitions" not in shop.warnings
+
+
+class TestUpwards:
+    def test_all_layers_follow_another_type(self, shop: Shop) -> None:
+        shop.sell(1, 5)
+        shop.define(TOTALS)
+        shop.sql("CREATE VIEW shown AS TABLE revenue")
+        shop.define("SELECT shop, sum * 3 AS triple FROM shown", name="middle")
+        shop.define("SELECT triple + sum FROM middle JOIN revenue USING (shop)", name="top")
+
+        with pytest.raises(psycopg.Error, match="middle cannot follow"):
+            shop.define(TOTALS.replace("sum(amount)", "sum(amount)::text"))
+        shop.define(TOTALS.replace("amount", "amount * 0.1"))
+        assert (shop.sql("TABLE top"), shop.warnings) == ([(2,)], "")
+        assert ("sum", "numeric", "") in shop.sql("DESCRIBE shown")
+
+    def test_a_reader_keeps_its_history_or_refuses(self, shop: Shop) -> None:
+        shop.sql("CREATE TABLE shops (id int PRIMARY KEY, size int)")
+        shop.sql("INSERT INTO shops VALUES (1, 3)")
+        shop.define("TABLE shops", name="staged")
+        shop.age("SELECT size, sum(amount) FROM sales JOIN staged ON id = shop GROUP BY 1")
+
+        with pytest.raises(psycopg.Error, match="would have to be rebuilt too"):
+            shop.define("SELECT id, size::text FROM shops", name="staged")
+        shop.define("SELECT id, size::bigint FROM shops", name="staged")
+        shop.sql("UPDATE shops SET size = 4")
+        assert (shop.read(), shop.warnings) == ([(4, 1000)], "")
+
+    def test_the_servers_finish_after_a_kill(
+        self, dev: Dev, start_sql_server: Callable[..., SqlServer]
+    ) -> None:
+        server = start_sql_server(dev.addresses["kafka"], SHORT_SESSIONS, service="layers")
+        server.psql("CREATE TABLE layer0 (n int PRIMARY KEY)", "INSERT INTO layer0 VALUES (1)")
+        define = "CREATE OR REPLACE MATERIALIZED VIEW layer{} AS SELECT n + {} AS n FROM layer{}"
+        for number in range(3):
+            server.query(define.format(number + 1, 1, number))
+
+        with ThreadPoolExecutor() as pool, suppress(psycopg.OperationalError):
+            running = pool.submit(server.query, define.format(1, 0.5, 0))
+            until(lambda: running.done() or "numeric" in str(server.query("DESCRIBE layer1")))
+            kill(server.process)
+            running.result()
+        server.start()
+        server.query("FLUSH layer3")
+        assert with_warnings(server, "TABLE layer3") == ([(Decimal("3.5"),)], "")
+        server.stop()
+
+    def test_a_file_takes_no_view_away_and_repeats_no_alert(self, dev: Dev, tmp_path: Path) -> None:
+        url = dev.addresses["sql"].rstrip("/")
+        file = Deployment(
+            url,
+            tmp_path / "alerts.sql",
+            f"""CREATE SOURCE paid (shop int, amount int) FROM KAFKA;
+            CREATE SOURCE inbox (shop int) FROM WEBHOOK;
+            CREATE VIEW public.staged AS SELECT shop, amount AS cents FROM paid;
+            CREATE MATERIALIZED VIEW sums AS SELECT shop, sum(cents) AS total FROM staged GROUP BY 1;
+            CREATE MATERIALIZED VIEW large AS SELECT shop FROM sums WHERE total > 100;
+            CREATE SINK alert FROM large INTO HTTP (url = '{url}/sources/inbox', send = 'new_rows');""",
+        )
+        shops = []
+
+        def raise_alert() -> None:
+            shops.append((len(shops),))
+            dev.produce("paid", [json.dumps({"shop": shops[-1][0], "amount": 500})])
+            until(lambda: shops[-1] in dev.query("TABLE inbox"))
+            assert dev.query("TABLE inbox ORDER BY 1") == shops
+            dev.query("FLUSH alert")
+
+        file.apply()
+        raise_alert()
+        for old, new in [
+            ("sum(cents)", "sum(cents)::numeric"),
+            ("total", "revenue"),
+            ("amount AS", "amount::float8 AS"),
+            ("sources/inbox", "sources/public.inbox"),
+        ]:
+            file.edit(old, new)
+            with ThreadPoolExecutor() as pool:
+                applied = pool.submit(file.apply)
+                while not wait([applied], timeout=0.05).done:
+                    assert dev.query("TABLE large ORDER BY 1") == shops
+                applied.result()
+            raise_alert()
+        assert "public.inbox" in fetch(dev.addresses["connect"] + "/connectors/alert-sink/config")
+
+        for old, new in [("large AS", "large WITH (format = 'avro') AS"), ("cents", "price")]:
+            file.edit(old, new)
+            file.apply()
+            raise_alert()
+
+        dev.query("CREATE MATERIALIZED VIEW outside AS SELECT revenue FROM sums")
+        file.edit("revenue", "total")
+        with pytest.raises(CommandError, match="outside does not fit"):
+            file.run("apply")
+
+
+class TestWiderColumns:
+    @pytest.fixture
+    def database(self, shop: Shop) -> Iterator[Server]:
+        database = start_postgres("-c", "wal_level=logical")
+        database.query("CREATE TABLE shops (id int PRIMARY KEY, city varchar(4), size int)")
+        database.query("INSERT INTO shops VALUES (1, 'Bern', 3)")
+        shop.sql(f"CREATE SOURCE {shop.schema}db FROM POSTGRES (url = '{database.url}')")
+        shop.sql(f"SET search_path = {shop.schema}, {shop.schema}db")
+        yield database
+        shop.sql(f"DROP SOURCE {shop.schema}db CASCADE")
+        database.stop()
+
+    def test_two_layers_are_rebuilt(self, shop: Shop, database: Server) -> None:
+        shop.define("SELECT id, size FROM shops", name="staged")
+        shop.define("SELECT max(id), sum(size) FROM staged")
+        database.query("ALTER TABLE shops ALTER id TYPE bigint")
+        database.query(f"INSERT INTO shops VALUES ({2**40}, 'Lyon', 4)")
+        assert (shop.read(), shop.warnings) == ([(2**40, 7)], "")
+
+    def test_a_view_with_history_takes_text_and_wider_keys(
+        self, shop: Shop, database: Server
+    ) -> None:
+        query = "SELECT city, sum(amount) FROM sales JOIN shops ON id = shop GROUP BY 1"
+        shop.age(query)
+        database.query("ALTER TABLE shops ALTER city TYPE text, ALTER id TYPE bigint")
+        database.query("INSERT INTO shops VALUES (2, 'Lausanne')")
+        rows = [("Bern", 1000), ("Lausanne", 50)]
+        assert (shop.read(), shop.warnings) == (rows, "")
+
+        shop.define(query, KEEP)
+        database.query(f"INSERT INTO shops VALUES ({2**40}, 'Lyon')")
+        assert (shop.read(), shop.warnings) == (rows, "")
+
+    def test_too_large_a_number_is_a_failing_row(self, shop: Shop, database: Server) -> None:
+        shop.age("SELECT size + 1, sum(amount) FROM sales JOIN shops ON id = shop GROUP BY 1")
+        database.query("ALTER TABLE shops ALTER size TYPE bigint")
+        database.query(f"UPDATE shops SET size = {2**40}")
+        with pytest.raises(psycopg.DataError):
+            shop.read()
+
+        database.query("UPDATE shops SET size = 8")
+        assert (shop.read(), shop.warnings) == ([(9, 1000)], "")
+        assert "a larger value will be a failing row" in shop.status()
