@@ -336,7 +336,7 @@ class TestUpwards:
             dev.produce("paid", [json.dumps({"shop": shops[-1][0], "amount": 500})])
             until(lambda: shops[-1] in dev.query("TABLE inbox"))
             assert dev.query("TABLE inbox ORDER BY 1") == shops
-            dev.query("FLUSH alert")
+            until(lambda: dev.query("SHOW SINK alert")[0][3] == "0")
 
         file.apply()
         raise_alert()
