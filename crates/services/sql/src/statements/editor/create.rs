@@ -2,11 +2,14 @@
 use super::{Editor, require_column, require_kind, unsupported};
 use crate::{
     catalog::{
+        definition::ViewSource,
         indexes::Index,
         objects::ksql_name,
         relation::{Generations, Relation, RelationKind, ViewQuery},
     },
+    cluster::topic_settings::topic_settings,
     engine::object_changes::duplicate,
+    relations::sources::service::expires,
     topology::random_seed,
 };
 use postgres_wire::{PUBLIC, codes, is_built_in_schema};
@@ -110,6 +113,7 @@ impl Editor<'_> {
         // The plan is made at COMMIT, but a mistake belongs to this statement.
         let changed = self.scope.with(&self.objects)?;
         let mut copies_events = false;
+        let mut input_expires = false;
         if view.is_plain() {
             let read = changed
                 .context
@@ -118,12 +122,17 @@ impl Editor<'_> {
         } else {
             let (compiled, _) = changed.compile(&view)?;
             copies_events = compiled.plan.copies_events();
+            input_expires = !is_taken
+                && !compiled.plan.emits()
+                && self.has_expiring_stream(&compiled.sources)?;
         }
         // Without a schema, the same statement makes a table of ksqlDB's, which does follow.
         let note = if view.is_frozen_table() {
             " It keeps its rows, and does not follow its input."
         } else if copies_events {
             " It keeps every event. To only pass them on, use CREATE SINK."
+        } else if input_expires {
+            " Its input expires, so later edits may need keep_history; retention.ms=-1 avoids that."
         } else {
             ""
         };
@@ -132,6 +141,28 @@ impl Editor<'_> {
             view.noun(),
             view.full_name()
         ))
+    }
+
+    /// Whether retention will delete records of a source without a key.
+    fn has_expiring_stream(&self, sources: &[ViewSource]) -> Result<bool> {
+        let client = self.scope.client;
+        let Some(cluster) = client.adhoc.environment.cluster.client() else {
+            return Ok(false);
+        };
+
+        for source in sources
+            .iter()
+            .filter(|it| matches!(it, ViewSource::Topic(_)) && it.is_append_only())
+        {
+            // The topic of a source in the same transaction may not exist yet.
+            let settings = client
+                .control
+                .wait(Box::pin(topic_settings(cluster, source.topic())))?;
+            if settings.is_ok_and(|it| expires(&it)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns a view that is not in the catalog yet.
