@@ -12,6 +12,7 @@ import psycopg
 import pytest
 from history_fixtures import expire, latest_records
 from subscriber import with_warnings
+from team_platform import Platform
 from test_deployments import SHORT_SESSIONS, Deployment
 
 from suitekit.processes import CommandError, kill
@@ -409,3 +410,19 @@ class TestWiderColumns:
         database.query("UPDATE shops SET size = 8")
         assert (shop.read(), shop.warnings) == ([(9, 1000)], "")
         assert "a larger value will be a failing row" in shop.status()
+
+
+def test_the_reader_of_another_owner_follows_and_stays_hidden() -> None:
+    site = Platform()
+    define = "CREATE OR REPLACE MATERIALIZED VIEW ada.prices AS SELECT 2::{} AS price"
+    site.query("ada", "CREATE SCHEMA ada")
+    site.query("ada", define.format("int"))
+    site.query("admin", "CREATE TABLE secret (n int PRIMARY KEY)")
+    site.query("admin", "INSERT INTO secret VALUES (3)")
+    site.query("admin", "CREATE MATERIALIZED VIEW costs AS SELECT price * n FROM ada.prices, secret")
+
+    with pytest.raises(psycopg.Error, match="^a view of another owner cannot follow"):
+        site.query("ada", define.format("text"))
+    site.query("ada", define.format("numeric / 4"))
+    site.query("admin", "FLUSH costs")
+    assert site.query("admin", "TABLE costs") == [(Decimal("1.5"),)]

@@ -27,6 +27,7 @@ mod kafka_sinks;
 mod late_rows;
 pub(crate) mod load;
 pub(crate) mod naming;
+mod outdated_views;
 mod rejected_rows;
 pub(crate) mod rollback;
 pub(crate) mod routing;

@@ -1,7 +1,7 @@
 //! Lets a view get other types or another key although further views read it.
 //!
 //! Those [pause](crate::catalog::pauses), and the servers replace them one layer after the other
-//! (`database_sources.rs`), also after a crash. So a statement first tries that on a copy of the
+//! (`outdated_views.rs`), also after a crash. So a statement first tries that on a copy of the
 //! catalog, and changes nothing if a reader could not follow, or would lose its history.
 use super::{
     editor::Editor,
@@ -15,6 +15,7 @@ use crate::{
         relation::{Relation, RelationId},
     },
     engine::{Engine, object_changes::Edit},
+    rights::access::Access,
     views::{
         creation::{NewView, dry_run::Forecast},
         service::Goal,
@@ -27,7 +28,7 @@ use std::{collections::BTreeSet, sync::Arc};
 /// What a transaction means for the views above those that it defines.
 #[derive(Default)]
 pub(super) struct UpwardPlan {
-    /// The lower ones come first.
+    /// Those that the caller manages, the lower ones first.
     pub rebuilt: Vec<RelationId>,
     /// Gives the plain views among them their new types.
     pub plain_views: Option<Edit>,
@@ -112,13 +113,21 @@ pub(super) fn plan(
     let client = scope.client;
     let mut engine = after_swaps(Arc::clone(scope.engine()))?;
     while let Some(id) = lowest_paused(engine.objects(), &remaining) {
-        let reader = bind_again(client, &engine, id)?;
-        engine = with_view(engine, reader.clone())?;
-        let rebuilt = foresee(&client.scope_of(Arc::clone(&engine))?, &reader)?;
-        engine = after_swaps(with_view(engine, rebuilt)?)?;
+        let rebuild = |client: &Client| {
+            let reader = bind_again(client, &engine, id)?;
+            let bound = with_view(Arc::clone(&engine), reader.clone())?;
+            let rebuilt = foresee(&client.scope_of(Arc::clone(&bound))?, &reader)?;
+            after_swaps(with_view(bound, rebuilt)?)
+        };
 
+        let reader = &scope.objects().relations[&id];
+        engine = if scope.execution.roles()?.manages(scope.objects(), reader) {
+            plan.rebuilt.push(id);
+            rebuild(client)?
+        } else {
+            for_other_owner(client, rebuild)?
+        };
         remaining.remove(&id);
-        plan.rebuilt.push(id);
     }
 
     let mut objects = scope.objects().clone();
@@ -129,6 +138,27 @@ pub(super) fn plan(
     }
     plan.plain_views = Some(Edit::new("", scope.objects(), &objects));
     Ok(plan)
+}
+
+/// Plans with the rights that the servers rebuild with, and reveals only whether that works.
+fn for_other_owner<T>(client: &Client, plan: impl FnOnce(&Client) -> Result<T>) -> Result<T> {
+    let take_warnings = || Vec::from_iter(std::iter::from_fn(|| client.control.warnings.pop()));
+    let own_warnings = take_warnings();
+    let outcome = plan(&Client {
+        access: Access::unrestricted(&client.adhoc.engine),
+        ..client.clone()
+    });
+    take_warnings();
+    for warning in own_warnings {
+        client.warn(warning);
+    }
+
+    client.control.check()?;
+    outcome.map_err(|_| {
+        let message = "a view of another owner cannot follow the new columns or the new key";
+        Error::new(codes::INVALID_TABLE_DEFINITION, message)
+            .with_hint("Keep the earlier types and key. An administrator who runs this sees why.")
+    })
 }
 
 fn lowest_paused(objects: &Objects, ids: &BTreeSet<RelationId>) -> Option<RelationId> {

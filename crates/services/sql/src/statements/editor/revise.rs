@@ -154,7 +154,7 @@ fn without_history_choices(create: &CreateSource) -> Result<(CreateSource, Vec<(
     {
         match value {
             OptionValue::Plain(text) if text.to_lowercase().parse::<bool>().is_ok() => {
-                choices.push((name, text))
+                choices.push((name, text));
             }
             _ => {
                 let message = format!("the option {name} must be true or false");

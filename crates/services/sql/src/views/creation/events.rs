@@ -1,5 +1,5 @@
 //! Defines a generation that emits events, and provides the topics for those and for dead letters.
-use super::{NewView, dry_run::sketch, lost_history};
+use super::{NewView, dry_run::sketch, history::deleted_records};
 use crate::{
     catalog::definition::{Definition, Extent},
     cluster::{
@@ -270,7 +270,7 @@ fn streams_of(new: &NewView) -> Vec<String> {
 fn state_warning(new: &NewView, extents: &[Extent]) -> Option<String> {
     let remembered = (0..extents.len())
         .filter(|it| new.sources[*it].is_append_only() && new.plan.remembers(*it));
-    let loss = lost_history(
+    let loss = deleted_records(
         new,
         &Vec::from_iter(remembered.map(|it| extents[it].clone())),
     )?;

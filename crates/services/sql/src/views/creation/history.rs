@@ -98,7 +98,7 @@ impl MaterializedViews {
 }
 
 /// Finds the losses that the starts and the ends of the topics show.
-fn deleted_records(new: &NewView, extents: &[Extent]) -> Option<String> {
+pub(super) fn deleted_records(new: &NewView, extents: &[Extent]) -> Option<String> {
     let earlier = new
         .previous
         .iter()

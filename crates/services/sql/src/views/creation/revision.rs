@@ -18,7 +18,9 @@ use query::{Error, Result};
 /// Why an edit cannot apply from now on.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Refusal {
-    #[error("only a materialized view outside a family changes in place")]
+    #[error("its family has its rows, so it must keep the joins and the columns of that family")]
+    Family,
+    #[error("only a materialized view changes in place")]
     Kind,
     #[error("it reads other topics, or reads their records in another way")]
     Records,
@@ -148,6 +150,9 @@ pub(super) fn continued(
     previous: &Definition,
     new: &Meaning<'_>,
 ) -> std::result::Result<ViewPlan, Refusal> {
+    if previous.family.is_some() {
+        return Err(Refusal::Family);
+    }
     if !can_change_in_place(previous, new) {
         return Err(Refusal::Kind);
     }
