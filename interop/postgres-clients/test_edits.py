@@ -414,14 +414,14 @@ class TestWiderColumns:
 
 def test_the_reader_of_another_owner_follows_and_stays_hidden() -> None:
     site = Platform()
-    define = "CREATE OR REPLACE MATERIALIZED VIEW ada.prices AS SELECT 2::{} AS price"
-    site.query("ada", "CREATE SCHEMA ada")
+    define = "CREATE OR REPLACE MATERIALIZED VIEW shop.prices AS SELECT 2::{} AS price"
+    site.query("ada", "CREATE SCHEMA shop")
     site.query("ada", define.format("int"))
     site.query("admin", "CREATE TABLE secret (n int PRIMARY KEY)")
     site.query("admin", "INSERT INTO secret VALUES (3)")
-    site.query("admin", "CREATE MATERIALIZED VIEW costs AS SELECT price * n FROM ada.prices, secret")
+    site.query("admin", "CREATE MATERIALIZED VIEW costs AS SELECT price * n FROM shop.prices, secret")
 
-    with pytest.raises(psycopg.Error, match="^a view of another owner cannot follow"):
+    with pytest.raises(psycopg.Error, match=r"^a view of another owner cannot follow"):
         site.query("ada", define.format("text"))
     site.query("ada", define.format("numeric / 4"))
     site.query("admin", "FLUSH costs")
