@@ -85,13 +85,20 @@ class TestFromNowOn:
             shop.define(query)
 
         shop.define(query, KEEP)
-        assert "begin empty: count" in shop.warnings
+        assert "new aggregate or value: count" in shop.warnings
         shop.sell(1, 1)
         shop.sell(1, 10)
         shop.define(query)
         shop.sql("ALTER MATERIALIZED VIEW revenue SET (format = 'avro')")
         assert shop.read() == [(0, 2, 50), (1, 1, 1001)]
         assert "count since then: count" in str(shop.sql("DESCRIBE revenue EXTENDED"))
+
+    def test_a_ratio_of_an_old_and_a_new_aggregate_is_named(self, shop: Shop) -> None:
+        shop.age(TOTALS)
+        shop.define(
+            TOTALS.replace(" FROM", ", sum(amount) / nullif(count(*), 0) AS mean FROM"), KEEP
+        )
+        assert "new aggregate or value: mean" in shop.warnings
 
     def test_the_past_is_computed_while_its_records_are_there(self, shop: Shop) -> None:
         shop.sell(1, 5)
@@ -419,7 +426,9 @@ def test_the_reader_of_another_owner_follows_and_stays_hidden() -> None:
     site.query("ada", define.format("int"))
     site.query("admin", "CREATE TABLE secret (n int PRIMARY KEY)")
     site.query("admin", "INSERT INTO secret VALUES (3)")
-    site.query("admin", "CREATE MATERIALIZED VIEW costs AS SELECT price * n FROM shop.prices, secret")
+    site.query(
+        "admin", "CREATE MATERIALIZED VIEW costs AS SELECT price * n FROM shop.prices, secret"
+    )
 
     with pytest.raises(psycopg.Error, match=r"^a view of another owner cannot follow"):
         site.query("ada", define.format("text"))

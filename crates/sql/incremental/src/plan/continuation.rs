@@ -35,6 +35,11 @@ pub enum Misfit {
     /// The stored rows or the watermark of a source do not fit.
     #[error("it has other sources, reads other columns of a table, or gives up a watermark")]
     Sources,
+    /// A graft has added a stage.
+    #[error(
+        "an earlier edit of its select list has moved the rows of its partitions to one worker"
+    )]
+    Gathered,
     /// A step with state differs.
     #[error("it has other joins, groups or keys, or they would store other columns")]
     Operators,
@@ -137,6 +142,8 @@ fn check_frame(old: &ViewPlan, new: &ViewPlan) -> Result<(), Misfit> {
         Err(Misfit::Zone)
     } else if !all_pairs(old.sources(), new.sources(), continues_source) {
         Err(Misfit::Sources)
+    } else if old.stages().iter().any(|it| it.counts_failures) {
+        Err(Misfit::Gathered)
     } else if old.stages() != new.stages() {
         Err(Misfit::Operators)
     } else {

@@ -84,7 +84,10 @@ pub(crate) fn revision_warnings(view: &Definition) -> Vec<String> {
             view.topic
         );
         if !new_columns.is_empty() {
-            warning += &format!("; these begin empty: {}", new_columns.join(", "));
+            warning += &format!(
+                "; these lack the past, because they have a new aggregate or value: {}",
+                new_columns.join(", ")
+            );
         }
         return vec![warning];
     }
@@ -188,13 +191,10 @@ fn next_plan(previous: &Definition, new: &NewView) -> Option<ViewPlan> {
     };
 
     match recomputed(previous, &meaning) {
-        // A further stage would rule out later edits from now on. If the operators have all rows,
-        // both plans give the same ones.
-        Some(graft) if graft.stages() != previous.plan.stages() => {
-            let is_exact =
-                |it: &ViewPlan| !it.carries_rows() && it.new_columns().is_some_and(<[_]>::is_empty);
-            from_now_on().filter(is_exact).or(Some(graft))
-        }
+        // A further stage would rule out later edits from now on.
+        Some(graft) if graft.stages() != previous.plan.stages() => from_now_on()
+            .filter(|it| it.has_past_of(&graft))
+            .or(Some(graft)),
         Some(plan) => Some(plan),
         None => from_now_on(),
     }

@@ -3,11 +3,14 @@ use super::{Comparison, Misfit, outline::Outline};
 use crate::{
     host::{Error, Result},
     plan::{
-        ResultKey, ViewPlan,
+        RefillOrigin, ResultKey, StepKind, ViewPlan,
         succession::{all_pairs, keeps_values},
     },
 };
-use query::{Column, Type, Value, algebra::Expression};
+use query::{
+    Column, Type, Value,
+    algebra::{Expression, Operation},
+};
 
 impl Comparison<'_> {
     /// Returns the old column for each new one, unless the operators have all rows of the result.
@@ -81,9 +84,26 @@ fn can_carry(old: &Column, new: &Column) -> bool {
 }
 
 impl ViewPlan {
-    /// Whether it takes rows of the earlier result over without computing them again.
-    pub fn carries_rows(&self) -> bool {
-        self.carried_columns().is_some()
+    /// Whether this continuation gives the past the same rows as a graft of the same edit does.
+    pub fn has_past_of(&self, graft: &Self) -> bool {
+        let Some(origins) = self.carried_columns() else {
+            return self.new_columns().is_some_and(<[_]>::is_empty);
+        };
+        let refill = graft
+            .refill()
+            .filter(|it| it.origin == RefillOrigin::Result);
+
+        // A filter would come before the projection.
+        match refill.map(|it| &graft.0.layout.steps[it.step].kind) {
+            Some(StepKind::Compute(Operation::Map(columns))) => {
+                !origins.contains(&None)
+                    && columns
+                        .iter()
+                        .map(Expression::as_column)
+                        .eq(origins.iter().copied())
+            }
+            _ => false,
+        }
     }
 
     /// Gives a row that the plan before it has published the columns of this one.
