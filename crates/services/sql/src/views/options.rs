@@ -14,7 +14,8 @@ use std::{collections::BTreeMap, ops::RangeInclusive};
 pub(super) const MAX_PARTITIONS: i64 = 64;
 const MIN_RETENTION_MS: i64 = 1000;
 const NAMES: &str = "kafka_topic, partitions, replicas, format, key_format, value_format, \
-    on_error, dead_letter_topic, skip_records, accept_loss, family, retention and max_state_bytes";
+    on_error, dead_letter_topic, skip_records, keep_history, accept_loss, family, retention and \
+    max_state_bytes";
 
 #[derive(Clone, Debug)]
 pub(crate) struct ViewOptions {
