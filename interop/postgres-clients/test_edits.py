@@ -294,6 +294,19 @@ class TestUpwards:
         assert (shop.sql("TABLE top"), shop.warnings) == ([(2,)], "")
         assert ("sum", "numeric", "") in shop.sql("DESCRIBE shown")
 
+    def test_readers_follow_another_key(self, shop: Shop) -> None:
+        shop.sell(1, 5)
+        shop.sell(1, 7, day=2)
+        shop.define(TOTALS)
+        for name in ["min", "max"]:
+            shop.define(f"SELECT {name}(sum) FROM revenue", "WITH (partitions = 2)", name)
+
+        shop.define("SELECT shop, sum(amount), t FROM sales GROUP BY 1, 3")
+        shop.sell(1, 1)
+        assert shop.read("min") + shop.read("max") == [(6,), (7,)]
+        with pytest.raises(psycopg.Error, match='column "t"'):
+            shop.define(TOTALS.replace("amount", "amount * 0.1"))
+
     def test_a_reader_keeps_its_history_or_refuses(self, shop: Shop) -> None:
         shop.sql("CREATE TABLE shops (id int PRIMARY KEY, size int)")
         shop.sql("INSERT INTO shops VALUES (1, 3)")

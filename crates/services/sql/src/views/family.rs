@@ -154,7 +154,7 @@ pub(crate) fn trunks_and_views(engine: &Engine) -> Vec<WantedView> {
                 role: ViewRole::Suspended,
                 kind: member.kind,
                 is_draining: false,
-                is_paused: engine.objects().changed_input(&family.trunk).is_some(),
+                is_paused: false,
                 owner: family.owner.clone(),
                 needed: family
                     .trunk

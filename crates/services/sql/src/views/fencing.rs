@@ -6,7 +6,6 @@ use super::{
     context::ViewContext,
     copy::Content,
     event_time::{all_kept_topics, is_kept_topic},
-    family::trunks_and_views,
     progress::Progress,
 };
 use crate::{
@@ -79,7 +78,7 @@ pub(super) async fn until_readers_pause(context: &ViewContext, view: &Definition
 }
 
 async fn has_outdated_workers(context: &ViewContext, view: &Definition) -> Result<bool> {
-    let all = trunks_and_views(&context.engine.current());
+    let all = context.engine.current().materialized_views();
     for reader in &all {
         if reader.is_paused
             && reader

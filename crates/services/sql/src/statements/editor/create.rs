@@ -5,7 +5,7 @@ use crate::{
         definition::ViewSource,
         indexes::Index,
         objects::ksql_name,
-        relation::{Generations, Relation, RelationKind, ViewQuery},
+        relation::{Generations, Relation, RelationKind, ViewColumn, ViewQuery},
     },
     cluster::topic_settings::topic_settings,
     engine::object_changes::duplicate,
@@ -372,12 +372,18 @@ impl Editor<'_> {
 }
 
 fn require_same_columns(view: &Relation, query: &ViewQuery) -> Result<()> {
+    // The error names the column that is at fault, and not one whose type may change.
+    let compares_types = view.is_plain() || view.has_retention();
+    let is_kept = |old: &ViewColumn, new: &ViewColumn| {
+        old == new || (!compares_types && old.name == new.name)
+    };
+
     let mut new = query.columns.iter();
     let Some(lost) = view
         .query
         .columns
         .iter()
-        .find(|old| new.next() != Some(*old))
+        .find(|old| new.next().is_none_or(|new| !is_kept(old, new)))
     else {
         return Ok(());
     };

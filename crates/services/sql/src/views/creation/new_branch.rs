@@ -17,10 +17,8 @@ pub(super) struct NewBranch {
 impl MaterializedViews {
     /// Returns `None` unless the trunk has the joins and the columns of the new query.
     pub(super) async fn new_branch(&self, new: &NewView) -> Result<Option<NewBranch>> {
-        let may_stay = !new.wants_rebuild()
-            && !new.was_paused
-            && new.options.family != Some(false)
-            && self.has_state(new);
+        let may_stay =
+            !new.wants_rebuild() && new.options.family != Some(false) && self.has_state(new);
         let Some(mut branch) = on_same_trunk(new).filter(|_| may_stay) else {
             return Ok(None);
         };
