@@ -818,10 +818,10 @@ const SUITES: &[Suite] = &[
     },
     Suite {
         name: "views-history",
-        about: "views change in place after retention, and skip a record",
+        about: "views are edited after retention, also at random, and their readers follow",
         set: Set::All,
         needs: &[Need::PostgresClients, Need::Pytest],
-        minutes: 12,
+        minutes: 25,
         placement: Placement::Shared,
         run: views::run_history,
     },
