@@ -53,7 +53,7 @@ pub use host::{Error, Job, Output, Progress, Sink, State};
 pub use ordered_rows::POSITION_BYTES;
 pub use pipeline::Pipeline;
 pub use plan::{
-    BranchColumns, MissingValue, NOT_APPEND_ONLY, PlanOptions, Plans, Refill, RefillOrigin,
+    BranchColumns, Misfit, MissingValue, NOT_APPEND_ONLY, PlanOptions, Plans, Refill, RefillOrigin,
     SharedPart, SinkRequest, Stage, ViewPlan, compile, compile_sink,
 };
 pub use query::algebra::{Source, encode_key, encode_row};

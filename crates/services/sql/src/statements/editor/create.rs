@@ -2,11 +2,14 @@
 use super::{Editor, require_column, require_kind, unsupported};
 use crate::{
     catalog::{
+        definition::ViewSource,
         indexes::Index,
         objects::ksql_name,
-        relation::{Generations, Relation, RelationKind, ViewQuery},
+        relation::{Generations, Relation, RelationKind, ViewColumn, ViewQuery},
     },
+    cluster::topic_settings::topic_settings,
     engine::object_changes::duplicate,
+    relations::sources::service::expires,
     topology::random_seed,
 };
 use postgres_wire::{PUBLIC, codes, is_built_in_schema};
@@ -110,6 +113,7 @@ impl Editor<'_> {
         // The plan is made at COMMIT, but a mistake belongs to this statement.
         let changed = self.scope.with(&self.objects)?;
         let mut copies_events = false;
+        let mut input_expires = false;
         if view.is_plain() {
             let read = changed
                 .context
@@ -118,12 +122,17 @@ impl Editor<'_> {
         } else {
             let (compiled, _) = changed.compile(&view)?;
             copies_events = compiled.plan.copies_events();
+            input_expires = !is_taken
+                && !compiled.plan.emits()
+                && self.has_expiring_stream(&compiled.sources)?;
         }
         // Without a schema, the same statement makes a table of ksqlDB's, which does follow.
         let note = if view.is_frozen_table() {
             " It keeps its rows, and does not follow its input."
         } else if copies_events {
             " It keeps every event. To only pass them on, use CREATE SINK."
+        } else if input_expires {
+            " Its input expires, so later edits may need keep_history; retention.ms=-1 avoids that."
         } else {
             ""
         };
@@ -132,6 +141,28 @@ impl Editor<'_> {
             view.noun(),
             view.full_name()
         ))
+    }
+
+    /// Whether retention will delete records of a source without a key.
+    fn has_expiring_stream(&self, sources: &[ViewSource]) -> Result<bool> {
+        let client = self.scope.client;
+        let Some(cluster) = client.adhoc.environment.cluster.client() else {
+            return Ok(false);
+        };
+
+        for source in sources
+            .iter()
+            .filter(|it| matches!(it, ViewSource::Topic(_)) && it.is_append_only())
+        {
+            // The topic of a source in the same transaction may not exist yet.
+            let settings = client
+                .control
+                .wait(Box::pin(topic_settings(cluster, source.topic())))?;
+            if settings.is_ok_and(|it| expires(&it)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns a view that is not in the catalog yet.
@@ -217,7 +248,7 @@ impl Editor<'_> {
                 format!("the view {} would read itself", view.full_name()),
             ));
         }
-        if view.is_plain() || !readers.is_empty() {
+        if !self.may_change_columns(&view, &query) {
             require_same_columns(&view, &query)?;
         }
 
@@ -237,10 +268,32 @@ impl Editor<'_> {
                 .iter()
                 .all(|name| query.columns.iter().any(|it| it.name == *name))
         });
-        Ok(Relation {
+        let has_other_types = view.is_plain() && !query.columns.starts_with(&view.query.columns);
+        let view = Relation {
             query,
             ..view.unplanned()
-        })
+        };
+        if has_other_types {
+            self.objects.put(view.clone());
+            for reader in self.objects.dependents(view.target(), Relation::is_plain) {
+                self.bind_again(Relation::clone(&reader))?;
+            }
+        }
+        Ok(view)
+    }
+
+    /// Readers follow other types. Other names need new queries, which only a file brings along, and
+    /// for which only a materialized view can wait. A plain view has PostgreSQL's rule at the prompt.
+    fn may_change_columns(&self, view: &Relation, query: &ViewQuery) -> bool {
+        let applies_file = self.scope.client.access.applies_file;
+        let keeps_names = query.has_names_of(&view.query);
+        if view.is_plain() {
+            return applies_file && keeps_names;
+        }
+
+        let readers = self.objects.dependents(view.target(), |_| false);
+        let can_wait = applies_file && readers.iter().all(|it| !it.is_plain());
+        readers.is_empty() || (!view.has_retention() && (keeps_names || can_wait))
     }
 
     pub(super) fn create_index(&mut self, create: &CreateIndex) -> Result<String> {
@@ -319,12 +372,18 @@ impl Editor<'_> {
 }
 
 fn require_same_columns(view: &Relation, query: &ViewQuery) -> Result<()> {
+    // The error names the column that is at fault, and not one whose type may change.
+    let compares_types = view.is_plain() || view.has_retention();
+    let is_kept = |old: &ViewColumn, new: &ViewColumn| {
+        old == new || (!compares_types && old.name == new.name)
+    };
+
     let mut new = query.columns.iter();
     let Some(lost) = view
         .query
         .columns
         .iter()
-        .find(|old| new.next() != Some(*old))
+        .find(|old| new.next().is_none_or(|new| !is_kept(old, new)))
     else {
         return Ok(());
     };

@@ -63,8 +63,8 @@ impl Publisher {
         let Destination::View(codec) = &job.destination else {
             unreachable!("no sink is changed in place")
         };
-        let row = incremental::decode_row(old.columns)?;
-        let public_key = codec.key(&job.plan.decode_key(old.columns, &key[1..])?)?;
+        let row = job.plan.carry(incremental::decode_row(old.columns)?)?;
+        let public_key = codec.key(&job.plan.decode_key(&row, &key[1..])?)?;
         let change = ResultChange {
             key,
             value: &LoggedRow::write(job.layout, &public_key, &row),
@@ -93,11 +93,8 @@ impl Publisher {
             context.delete(&staged_key)?;
         }
         if new.value.is_empty() || new.public_key != old.public_key {
-            let deletion = ResultChange {
-                key,
-                public_key: old.public_key,
-                ..ResultChange::default()
-            };
+            let gone = new.value.is_empty().then_some(key);
+            let deletion = ResultChange::deletion(gone, old.public_key);
             self.write(job, deletion, context);
         }
         Ok(())
