@@ -39,6 +39,10 @@ const EVENT_TIME_VERSION: u32 = 2;
 /// Only the plans of sinks have it, and those that [`Rules::SmallState`] has changed.
 const SINK_VERSION: u32 = 3;
 
+/// The errors with which earlier rules refuse queries that today's can plan.
+const EARLIER_REFUSALS: [SqlState; 2] =
+    [SqlState::WINDOWING_ERROR, SqlState::FEATURE_NOT_SUPPORTED];
+
 /// What a plan depends on, besides its query.
 pub struct PlanOptions<'a> {
     /// The number of tasks of each stage.
@@ -54,6 +58,7 @@ pub struct Plans {
     pub best: ViewPlan,
     /// Those that releases 0.3.0 and 0.2.0 have made, in this order. A view that has one need not be
     /// rebuilt, which would lose the records that its sources no longer have.
+    /// It is empty if they have refused the query.
     pub earlier: Vec<ViewPlan>,
 }
 
@@ -70,7 +75,17 @@ pub fn compile(
         let graph = algebra::translate(sql, catalog, options, plan.is_append_only, rules)?;
         plan_of(graph, options, plan)
     };
-    let original = with_rules(Rules::Original)?;
+    let original = match with_rules(Rules::Original) {
+        Err(error) if EARLIER_REFUSALS.contains(&error.code()) => {
+            let mut best = with_rules(Rules::SmallState)?;
+            Arc::make_mut(&mut best.0).version = SINK_VERSION;
+            return Ok(Plans {
+                best,
+                earlier: Vec::new(),
+            });
+        }
+        planned => planned?,
+    };
 
     // Consumers of the topic rely on its key, so no optimization may change that. Nor may one make a
     // plan too large.

@@ -59,6 +59,7 @@ pub use percentile::Percentile;
 pub use properties::{Node, has_one_form, map_columns};
 
 use crate::{Catalog, Column, Options, Result, Table, bind, syntax};
+use frontier::Calendar;
 use planner::Planner;
 
 /// A query as a list of nodes. Each reads only earlier ones, and the last has the result.
@@ -100,8 +101,8 @@ pub enum Rules {
     Original,
     /// Those of 0.3.0, which drop rows before a window or a join that later steps would drop.
     EarlyReduction,
-    /// Also aggregates streams before joins, runs subqueries without tables for each row, and
-    /// finds the partners of an interval join by their time.
+    /// Also aggregates streams before joins, runs subqueries without tables for each row, finds
+    /// the partners of an interval join by their time, and follows watermarks through the calendar.
     SmallState,
 }
 
@@ -144,13 +145,14 @@ fn translate_for(
 
     let (mut nodes, mut sources) =
         pruning::prune(&planner.nodes[..=relation.node], &planner.sources, &outputs);
+    let calendar = Calendar::new(&options.zone, rules);
     if rules >= Rules::SmallState {
         (nodes, sources) = early_aggregation::rewrite(nodes, sources, &mut planner.evaluator);
-        expiry::find_intervals(&mut nodes, &options.zone);
+        expiry::find_intervals(&mut nodes, calendar);
     }
     Ok(Graph {
         result_time: None,
-        result_expiry: expiry::plan(&mut nodes, &sources, &options.zone),
+        result_expiry: expiry::plan(&mut nodes, &sources, calendar),
         nodes,
         sources,
         columns: description.columns,

@@ -166,6 +166,9 @@ pub(crate) fn define(
 ) -> Result<Relation> {
     let (mut compiled, options) = scope.compile(&view)?;
     suit_all_servers(scope.client, &mut compiled)?;
+    if options.sink.is_none() {
+        require_known_plan(scope.client, &compiled)?;
+    }
     let replaced = committed.relations.get(&view.id);
     let topic = match (replaced.and_then(|it| it.read_topic()), &options.topic) {
         (Some(old), Some(new)) if old != new => {
@@ -284,6 +287,22 @@ fn suit_all_servers(client: &Client, view: &mut CompiledView) -> Result<()> {
         std::mem::swap(&mut view.plan, earlier);
     }
     Ok(())
+}
+
+/// Refuses a query for which release 0.3.0 has no plan, while a server runs that.
+fn require_known_plan(client: &Client, view: &CompiledView) -> Result<()> {
+    const FEATURE: &str = "the time as a value, or a watermark in another time zone";
+
+    // The servers of a headless service have shown that they can read its file.
+    if !view.earlier_plans.is_empty() || client.adhoc.commands.file.get().is_some() {
+        return Ok(());
+    }
+    client.wait(
+        client
+            .adhoc
+            .features
+            .require_events(&client.access, FEATURE),
+    )
 }
 
 fn reason_for_earlier_plan(client: &Client) -> Result<Option<String>> {

@@ -18,8 +18,9 @@ const MAX_DISORDER: i64 = 7 * DAY;
 #[derive(Debug)]
 pub struct ClockBound(Vec<Step>);
 
+/// A function of one time.
 #[derive(Debug)]
-struct Step {
+pub(super) struct Step {
     /// Its only column is the result of the step before, or the time.
     expression: Expression,
     jumps: Jumps,
@@ -79,6 +80,38 @@ impl ClockBound {
 }
 
 impl Step {
+    /// Takes a function whose only operand that is not constant is column 0.
+    pub(super) fn of(Expression(function): &Expression, zone: &Zone) -> Option<Self> {
+        let variable = function
+            .operands
+            .iter()
+            .position(|it| it.slot().is_some())?;
+        Self::new(function.clone(), variable, zone).ok()
+    }
+
+    /// Returns its least result for all operands from `first` on.
+    pub(super) fn least_result(&self, first: i64, evaluator: &mut RowEvaluator) -> Option<Value> {
+        let operands = Value::Timestamp(first)..=Value::Timestamp(first.checked_add(MAX_DISORDER)?);
+        Some(self.range(&operands, evaluator).ok()?.start().clone())
+    }
+
+    /// Returns the first of some operands whose result reaches `bound`. The last one must do so.
+    pub(super) fn least_operand(
+        &self,
+        operands: RangeInclusive<i64>,
+        bound: &Value,
+        evaluator: &mut RowEvaluator,
+    ) -> i64 {
+        let first = *operands.start();
+        first_time(operands, |last| {
+            let results = self.range(
+                &(Value::Timestamp(first)..=Value::Timestamp(last)),
+                evaluator,
+            );
+            !results.is_ok_and(|it| it.end() < bound)
+        })
+    }
+
     fn new(expr: Expr, variable: usize, zone: &Zone) -> Result<Self> {
         Ok(Self {
             jumps: Jumps::of(&expr, variable, zone)?,
@@ -170,6 +203,20 @@ impl Jumps {
             Self::Shift(interval, zone) => until_length_changes(*interval, operand, zone)?,
         })
     }
+}
+
+/// Finds by bisection from when on a test holds. Returns the last time if it never does.
+fn first_time(times: RangeInclusive<i64>, mut holds: impl FnMut(i64) -> bool) -> i64 {
+    let (mut early, mut late) = times.into_inner();
+    while early < late {
+        let middle = early + (late - early) / 2;
+        if holds(middle) {
+            late = middle;
+        } else {
+            early = middle + 1;
+        }
+    }
+    late
 }
 
 /// Follows [`Interval::add_to`], which adds the months and then the days, each in local time.

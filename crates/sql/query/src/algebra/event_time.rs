@@ -2,6 +2,7 @@
 use super::{
     Join, JoinTiming, JoinType, Operation, Purpose,
     expiry::closing_column,
+    frontier::Calendar,
     joins::extract_local,
     planner::{Planner, Relation},
     scalar::{boolean, columns, needs_operation, refusal},
@@ -80,7 +81,8 @@ impl Planner<'_> {
     fn closed_windows(&mut self, plan: &Plan) -> Result<Relation> {
         let mut rows = self.lower(plan, Vec::new(), None)?;
         let nodes = &self.nodes[..=rows.node];
-        let Some(column) = closing_column(nodes, &self.sources, self.evaluator.zone()) else {
+        let calendar = Calendar::new(self.evaluator.zone(), self.rules);
+        let Some(column) = closing_column(nodes, &self.sources, calendar) else {
             let error = error!(
                 WINDOWING_ERROR,
                 "a materialized view cannot EMIT ON WINDOW CLOSE, because no watermark makes the \

@@ -3,8 +3,8 @@
 //! No retraction has to match such a row. So the steps after the last stateful one may call
 //! `now()`, `random()` and WebAssembly, and `DISTINCT ON` may keep whichever row comes first.
 use super::{
-    Expression, Graph, Operation, Purpose, Rules, clock::is_clock, expiry, origin,
-    planner::Planner, translate_for,
+    Expression, Graph, Operation, Purpose, Rules, clock::is_clock, expiry, frontier::Calendar,
+    origin, planner::Planner, translate_for,
 };
 use crate::{
     Catalog, Options, Result, Table,
@@ -38,7 +38,7 @@ pub fn translate_events(
     check_unrepeatable_calls(&graph)?;
 
     if passes_watermark {
-        graph.result_time = expiry::result_time(&graph, &options.zone);
+        graph.result_time = expiry::result_time(&graph, Calendar::new(&options.zone, rules));
     }
     // A row is late only for state that a watermark has freed, here or in a reader.
     if graph.result_time.is_none() && graph.nodes.iter().all(|node| node.expiries.is_empty()) {

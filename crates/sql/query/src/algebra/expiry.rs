@@ -12,12 +12,12 @@ pub(super) use interval::find_intervals;
 
 use super::{
     Expression, Frontier, Graph, Node, Operation, Source, Window,
-    frontier::{Monotone, interval_of},
+    frontier::{Calendar, Monotone, interval_of},
     ranking::distances,
     scalar::column,
 };
 use crate::{
-    Type, Zone,
+    Type,
     functions::{Body, WindowFunction},
     plan::{Expr, Op},
     syntax::tree::{FrameBound, FrameUnit},
@@ -88,8 +88,12 @@ struct Inferred {
 }
 
 /// Sets the expiries of all nodes, and returns when a row of the result is final.
-pub(super) fn plan(nodes: &mut [Node], sources: &[Source], zone: &Zone) -> Option<Expiry> {
-    let all = infer_all(nodes, sources, zone);
+pub(super) fn plan(
+    nodes: &mut [Node],
+    sources: &[Source],
+    calendar: Calendar<'_>,
+) -> Option<Expiry> {
+    let all = infer_all(nodes, sources, calendar);
     let result = &all.last()?.columns;
     let deadline = first_deadline(result, 0..result.len());
 
@@ -98,15 +102,19 @@ pub(super) fn plan(nodes: &mut [Node], sources: &[Source], zone: &Zone) -> Optio
         if let Operation::Join(join) = &mut node.operation
             && !node.expiries.is_empty()
         {
-            joins::compare_times_first(join, zone);
+            joins::compare_times_first(join, calendar);
         }
     }
     deadline.map(row_expiry)
 }
 
 /// Chooses the column of the last node whose frontier tells that a row is final.
-pub(super) fn closing_column(nodes: &[Node], sources: &[Source], zone: &Zone) -> Option<usize> {
-    let columns = infer_all(nodes, sources, zone).pop()?.columns;
+pub(super) fn closing_column(
+    nodes: &[Node],
+    sources: &[Source],
+    calendar: Calendar<'_>,
+) -> Option<usize> {
+    let columns = infer_all(nodes, sources, calendar).pop()?.columns;
     let candidates = columns.iter().enumerate().filter_map(|(index, time)| {
         let time = time.as_ref().filter(|it| !it.is_nullable)?;
         Some((time.frontier.is_exact(), index))
@@ -117,8 +125,10 @@ pub(super) fn closing_column(nodes: &[Node], sources: &[Source], zone: &Zone) ->
 }
 
 /// Returns the first column of a result that can have a watermark.
-pub(super) fn result_time(graph: &Graph, zone: &Zone) -> Option<ResultTime> {
-    let columns = infer_all(&graph.nodes, &graph.sources, zone).pop()?.columns;
+pub(super) fn result_time(graph: &Graph, calendar: Calendar<'_>) -> Option<ResultTime> {
+    let columns = infer_all(&graph.nodes, &graph.sources, calendar)
+        .pop()?
+        .columns;
     columns.into_iter().enumerate().find_map(|(column, time)| {
         let is_timestamp = matches!(
             graph.columns[column].kind,
@@ -129,7 +139,7 @@ pub(super) fn result_time(graph: &Graph, zone: &Zone) -> Option<ResultTime> {
     })
 }
 
-fn infer_all(nodes: &[Node], sources: &[Source], zone: &Zone) -> Vec<Inferred> {
+fn infer_all(nodes: &[Node], sources: &[Source], calendar: Calendar<'_>) -> Vec<Inferred> {
     let mut all = Vec::<Inferred>::new();
     for node in nodes {
         let inputs = Vec::from_iter(node.inputs.iter().map(|it| all[*it].columns.as_slice()));
@@ -140,9 +150,9 @@ fn infer_all(nodes: &[Node], sources: &[Source], zone: &Zone) -> Vec<Inferred> {
                     columns: inputs[side],
                     is_append_only: nodes[node.inputs[side]].is_append_only,
                 });
-                joins::infer(join, sides, zone)
+                joins::infer(join, sides, calendar)
             }
-            operation => infer(operation, &inputs, zone),
+            operation => infer(operation, &inputs, calendar),
         };
 
         inferred.columns.resize(node.width, None);
@@ -161,19 +171,19 @@ fn of_scan(index: usize, source: &Source) -> Inferred {
     stateless((0..source.columns.len()).map(time).collect())
 }
 
-fn infer(operation: &Operation, inputs: &[&Columns], zone: &Zone) -> Inferred {
+fn infer(operation: &Operation, inputs: &[&Columns], calendar: Calendar<'_>) -> Inferred {
     match operation {
         Operation::Filter(_) | Operation::Repeat(_) | Operation::Union => stateless(common(inputs)),
         Operation::Map(expressions) => stateless(
             expressions
                 .iter()
-                .map(|it| time_of(&it.0, inputs[0], zone))
+                .map(|it| time_of(&it.0, inputs[0], calendar))
                 .collect(),
         ),
         Operation::Expand(calls) => {
             let mut columns = inputs[0].to_vec();
             if let [only] = calls.as_slice() {
-                columns.push(series_start(&only.0).and_then(|it| time_of(it, inputs[0], zone)));
+                columns.push(series_start(&only.0).and_then(|it| time_of(it, inputs[0], calendar)));
             }
             stateless(columns)
         }
@@ -271,8 +281,8 @@ fn series_start(call: &Expr) -> Option<&Expr> {
     (ascends && call.function().name == "generate_series").then_some(start)
 }
 
-fn time_of(expr: &Expr, input: &Columns, zone: &Zone) -> Option<TimeColumn> {
-    let monotone = Monotone::of(expr, zone)?;
+fn time_of(expr: &Expr, input: &Columns, calendar: Calendar<'_>) -> Option<TimeColumn> {
+    let monotone = Monotone::of(expr, calendar)?;
     let mut time = input[monotone.column].clone()?;
     time.frontier = time.frontier.then(&monotone.transforms);
     Some(time)

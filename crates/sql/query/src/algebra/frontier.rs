@@ -3,7 +3,7 @@
 //! The *frontier* of a column is a lower bound of its values in all changes that later epochs bring.
 //! For the time of a source, that is its watermark. A function that keeps the order of times turns
 //! the frontier of its argument into that of its result.
-use super::{Expression, RowEvaluator};
+use super::{Expression, RowEvaluator, Rules, clock_bound::Step};
 use crate::{
     Interval, Type, Value, Zone,
     plan::{Expr, Op},
@@ -34,6 +34,37 @@ pub(super) enum Transform {
     Truncate(Expression),
     /// Gives column 0 another type.
     Cast(Expression),
+    /// Adds months or local days to column 0, by the calendar.
+    Add(Addition),
+    /// Goes from a result of that back to its argument.
+    Undo(Addition),
+    /// Converts or rounds column 0 by the rules of a time zone.
+    Zoned(Expression),
+}
+
+/// A function that adds between `min` and `max` microseconds.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Addition {
+    function: Expression,
+    min: i64,
+    max: i64,
+}
+
+/// How a plan deals with months and time zones.
+#[derive(Clone, Copy)]
+pub(super) struct Calendar<'a> {
+    zone: &'a Zone,
+    /// The plans of earlier releases keep a margin of days instead, and know only the view's zone.
+    is_exact: bool,
+}
+
+impl<'a> Calendar<'a> {
+    pub(super) fn new(zone: &'a Zone, rules: Rules) -> Self {
+        Self {
+            zone,
+            is_exact: rules >= Rules::SmallState,
+        }
+    }
 }
 
 impl Frontier {
@@ -60,10 +91,10 @@ impl Frontier {
         (self.0.len() <= MAX_TERMS).then_some(self)
     }
 
-    /// Whether it keeps no margin for the lengths of months and days.
+    /// Whether it does not depend on the lengths of months and days.
     pub(super) fn is_exact(&self) -> bool {
         let mut transforms = self.0.iter().flat_map(|term| &term.transforms);
-        !transforms.any(|it| matches!(it, Transform::Shift { min, max } if min != max))
+        !transforms.any(|it| it.shift().is_some_and(|(min, max)| min != max))
     }
 
     /// Returns its value, as [`Value::as_int`] would, once all its sources have a watermark.
@@ -81,11 +112,32 @@ impl Frontier {
 }
 
 impl Transform {
+    /// Returns the least and the most microseconds that it adds, if it does nothing else.
+    fn shift(&self) -> Option<(i64, i64)> {
+        match self {
+            Self::Shift { min, max } | Self::Add(Addition { min, max, .. }) => Some((*min, *max)),
+            Self::Undo(Addition { min, max, .. }) => max.checked_neg().zip(min.checked_neg()),
+            Self::Truncate(_) | Self::Cast(_) | Self::Zoned(_) => None,
+        }
+    }
+
     /// Returns the least result for all arguments from `bound` on.
     fn lower_bound(&self, bound: Value, evaluator: &mut RowEvaluator) -> Option<Value> {
         let function = match self {
             Self::Shift { min, .. } => {
                 return bound.as_int().checked_add(*min).map(Value::Timestamp);
+            }
+            Self::Add(Addition { function, .. }) | Self::Zoned(function) => {
+                return Step::of(function, evaluator.zone())?
+                    .least_result(bound.as_int(), evaluator);
+            }
+            Self::Undo(Addition { function, min, max }) => {
+                let time = bound.as_int();
+                let candidates = time.checked_sub(*max)?..=time.checked_sub(*min)?;
+                let step = Step::of(function, evaluator.zone())?;
+                return Some(Value::Timestamp(
+                    step.least_operand(candidates, &bound, evaluator),
+                ));
             }
             Self::Truncate(function) | Self::Cast(function) => std::slice::from_ref(function),
         };
@@ -110,7 +162,7 @@ pub(super) struct Monotone {
 
 impl Monotone {
     /// The expression's constants must be folded.
-    pub(super) fn of(expr: &Expr, zone: &Zone) -> Option<Self> {
+    pub(super) fn of(expr: &Expr, calendar: Calendar<'_>) -> Option<Self> {
         if let Some(column) = expr.slot() {
             return Some(Self {
                 column,
@@ -124,8 +176,8 @@ impl Monotone {
             return None;
         };
 
-        let transform = transform_of(expr, variable, zone)?;
-        let mut monotone = Self::of(&expr.operands[variable], zone)?;
+        let transform = transform_of(expr, variable, calendar)?;
+        let mut monotone = Self::of(&expr.operands[variable], calendar)?;
         monotone.transforms.push(transform);
         Some(monotone)
     }
@@ -134,9 +186,7 @@ impl Monotone {
     pub(super) fn total_shift(&self) -> Option<RangeInclusive<i64>> {
         let mut total = 0..=0;
         for transform in &self.transforms {
-            let Transform::Shift { min, max } = transform else {
-                return None;
-            };
+            let (min, max) = transform.shift()?;
             total = min.checked_add(*total.start())?..=max.checked_add(*total.end())?;
         }
         Some(total)
@@ -152,38 +202,59 @@ impl Monotone {
                     max: min.checked_neg()?,
                 }),
                 Transform::Truncate(_) => {}
-                Transform::Cast(_) => return None,
+                Transform::Add(addition) => inverse.push(Transform::Undo(addition.clone())),
+                Transform::Cast(_) | Transform::Undo(_) | Transform::Zoned(_) => return None,
             }
+        }
+
+        // Plain shifts commute, and stored plans have them in this order.
+        if inverse.iter().any(|it| matches!(it, Transform::Undo(_))) {
+            inverse.reverse();
         }
         Some(inverse)
     }
 }
 
 /// Returns what an operation does to its only operand that is not constant.
-fn transform_of(expr: &Expr, variable: usize, zone: &Zone) -> Option<Transform> {
+fn transform_of(expr: &Expr, variable: usize, calendar: Calendar<'_>) -> Option<Transform> {
     let from = expr.operands[variable].kind;
     let is_timestamp = |kind| matches!(kind, Type::Timestamp | Type::TimestampTz);
-    let is_local = expr.kind == Type::TimestampTz && zone.until_transition(i64::MIN).is_some();
+    let is_local =
+        expr.kind == Type::TimestampTz && calendar.zone.until_transition(i64::MIN).is_some();
     let function = || {
         let mut function = expr.clone();
         function.operands[variable].replace(Op::Column(0));
         Expression(function)
     };
+    let zoned = || calendar.is_exact.then(|| Transform::Zoned(function()));
+    let add = |interval| {
+        let (min, max) = lengths(interval, is_local)?;
+        Some(if min != max && calendar.is_exact {
+            Transform::Add(Addition {
+                function: function(),
+                min,
+                max,
+            })
+        } else {
+            Transform::Shift { min, max }
+        })
+    };
 
     match &expr.op {
+        // A local time that summer time skips becomes a later instant than the next valid one.
+        Op::Cast if expr.modifier < 0 && is_local && from == Type::Timestamp => zoned(),
         Op::Cast if expr.modifier < 0 => {
-            // A local time that summer time skips becomes a later instant than the next valid one.
-            let keeps_order = !(is_local && from == Type::Timestamp)
-                && [from, expr.kind]
-                    .into_iter()
-                    .all(|it| it == Type::Date || is_timestamp(it));
+            let keeps_order = [from, expr.kind]
+                .into_iter()
+                .all(|it| it == Type::Date || is_timestamp(it));
             keeps_order.then(|| Transform::Cast(function()))
         }
-        Op::Call(call) if is_timestamp(from) && from == expr.kind => {
+        Op::Call(call) if is_timestamp(from) && is_timestamp(expr.kind) => {
             match (call.name.as_str(), variable, expr.operands.len()) {
                 ("date_bin", 1, 3) | ("date_trunc", 1, 2) => Some(Transform::Truncate(function())),
-                ("+", _, 2) => shift(interval_of(&expr.operands[1 - variable])?, is_local),
-                ("-", 0, 2) => shift(interval_of(&expr.operands[1])?.negated().ok()?, is_local),
+                ("timezone", 1, 2) | ("date_trunc", 1, 3) => zoned(),
+                ("+", _, 2) => add(interval_of(&expr.operands[1 - variable])?),
+                ("-", 0, 2) => add(interval_of(&expr.operands[1])?.negated().ok()?),
                 _ => None,
             }
         }
@@ -198,14 +269,14 @@ pub(super) fn interval_of(expr: &Expr) -> Option<Interval> {
     }
 }
 
-fn shift(interval: Interval, is_local: bool) -> Option<Transform> {
+/// Returns the least and the most microseconds that an interval can have.
+fn lengths(interval: Interval, is_local: bool) -> Option<(i64, i64)> {
     // The span counts 30 days for a month. A zone has skipped a whole day before.
     let follows_zone = is_local && (interval.months, interval.days) != (0, 0);
     let margin_days = 2 * i128::from(interval.months).abs() + 2 * i128::from(follows_zone);
     let margin = margin_days * i128::from(DAY_MICROS);
 
-    Some(Transform::Shift {
-        min: i64::try_from(interval.span() - margin).ok()?,
-        max: i64::try_from(interval.span() + margin).ok()?,
-    })
+    let min = i64::try_from(interval.span() - margin).ok()?;
+    let max = i64::try_from(interval.span() + margin).ok()?;
+    Some((min, max))
 }

@@ -1,8 +1,11 @@
 //! Finds the joins whose partners are near in time, so that a row is compared only with those.
 use super::joins::{LEFT, Precedence, RIGHT, precedence};
 use crate::{
-    Type, Zone,
-    algebra::{Join, Node, Operation, frontier::Monotone},
+    Type,
+    algebra::{
+        Join, Node, Operation,
+        frontier::{Calendar, Monotone},
+    },
 };
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
@@ -35,21 +38,24 @@ impl JoinInterval {
 }
 
 /// Sets the interval of each join that has one. The graph must be pruned already.
-pub(in crate::algebra) fn find_intervals(nodes: &mut [Node], zone: &Zone) {
+pub(in crate::algebra) fn find_intervals(nodes: &mut [Node], calendar: Calendar<'_>) {
     for node in nodes {
         // Where one side has a single row for a key, there is nothing to search.
         if let Operation::Join(join) = &mut node.operation
             && join.timing.is_regular()
             && !join.is_unique.contains(&true)
         {
-            join.interval = narrowest_interval(join, zone);
+            join.interval = narrowest_interval(join, calendar);
         }
     }
 }
 
-fn narrowest_interval(join: &Join, zone: &Zone) -> Option<JoinInterval> {
+fn narrowest_interval(join: &Join, calendar: Calendar<'_>) -> Option<JoinInterval> {
     let bounds = Vec::from_iter(join.conditions.iter().filter_map(|condition| {
-        Bound::of(&precedence(&condition.0, join.widths[LEFT], zone)?, zone)
+        Bound::of(
+            &precedence(&condition.0, join.widths[LEFT], calendar)?,
+            calendar,
+        )
     }));
     let of_side = |side| bounds.iter().filter(move |it| it.side == side);
 
@@ -79,12 +85,12 @@ struct Bound {
 }
 
 impl Bound {
-    fn of(precedence: &Precedence, zone: &Zone) -> Option<Self> {
+    fn of(precedence: &Precedence, calendar: Calendar<'_>) -> Option<Self> {
         if !matches!(precedence.later.kind, Type::Timestamp | Type::TimestampTz) {
             return None;
         }
-        let own = Monotone::of(&precedence.later, zone)?;
-        let partner = Monotone::of(&precedence.earlier, zone)?;
+        let own = Monotone::of(&precedence.later, calendar)?;
+        let partner = Monotone::of(&precedence.earlier, calendar)?;
 
         let side = precedence.later_side;
         let mut columns = [partner.column; 2];

@@ -4,10 +4,9 @@ use super::{
     time_of,
 };
 use crate::{
-    Zone,
     algebra::{
         AsOf, Expression, Join, JoinTiming, JoinType,
-        frontier::Monotone,
+        frontier::{Calendar, Monotone},
         scalar::{column, renumber},
     },
     plan::{Comparison, Expr, Op},
@@ -29,18 +28,18 @@ pub(super) struct Precedence {
     pub later_side: usize,
 }
 
-pub(super) fn infer(join: &Join, sides: [Side<'_>; 2], zone: &Zone) -> Inferred {
+pub(super) fn infer(join: &Join, sides: [Side<'_>; 2], calendar: Calendar<'_>) -> Inferred {
     if join.timing == JoinTiming::Lookup {
         return stateless(sides[LEFT].columns.to_vec());
     }
 
-    let precedences = precedences(join, zone);
+    let precedences = precedences(join, calendar);
     let [left, right] = [LEFT, RIGHT].map(|side| {
         // After such a deadline, no change of the other side matches the row.
         let deadline = |precedence: &Precedence| {
             Some(Deadline {
                 time: Expression(precedence.later.clone()),
-                frontier: time_of(&precedence.earlier, sides[1 - side].columns, zone)?.frontier,
+                frontier: time_of(&precedence.earlier, sides[1 - side].columns, calendar)?.frontier,
             })
         };
         Vec::from_iter(
@@ -51,7 +50,7 @@ pub(super) fn infer(join: &Join, sides: [Side<'_>; 2], zone: &Zone) -> Inferred 
         )
     });
 
-    let mut columns = output(sides[LEFT], &left, join.kind == JoinType::Full, zone);
+    let mut columns = output(sides[LEFT], &left, join.kind == JoinType::Full, calendar);
     if let Some(as_of) = join.as_of() {
         return Inferred {
             columns,
@@ -64,7 +63,7 @@ pub(super) fn infer(join: &Join, sides: [Side<'_>; 2], zone: &Zone) -> Inferred 
             sides[RIGHT],
             &right,
             join.kind != JoinType::Inner,
-            zone,
+            calendar,
         ));
     }
     let expiries = [(LEFT, left), (RIGHT, right)]
@@ -78,13 +77,13 @@ pub(super) fn infer(join: &Join, sides: [Side<'_>; 2], zone: &Zone) -> Inferred 
 
 /// Otherwise a condition could fail for a pair that is far apart, and that error could not be
 /// retracted once one of its rows is forgotten.
-pub(super) fn compare_times_first(join: &mut Join, zone: &Zone) {
+pub(super) fn compare_times_first(join: &mut Join, calendar: Calendar<'_>) {
     let left_width = join.widths[LEFT];
     join.conditions
-        .sort_by_key(|it| precedence(&it.0, left_width, zone).is_none());
+        .sort_by_key(|it| precedence(&it.0, left_width, calendar).is_none());
 }
 
-fn precedences(join: &Join, zone: &Zone) -> Vec<Precedence> {
+fn precedences(join: &Join, calendar: Calendar<'_>) -> Vec<Precedence> {
     let of_keys = join.keys.iter().flat_map(|key| {
         [LEFT, RIGHT].map(|side| Precedence {
             earlier: column(key.columns[1 - side]),
@@ -93,11 +92,15 @@ fn precedences(join: &Join, zone: &Zone) -> Vec<Precedence> {
         })
     });
     let of_conditions =
-        (join.conditions.iter()).filter_map(|it| precedence(&it.0, join.widths[LEFT], zone));
+        (join.conditions.iter()).filter_map(|it| precedence(&it.0, join.widths[LEFT], calendar));
     of_keys.chain(of_conditions).collect()
 }
 
-pub(super) fn precedence(condition: &Expr, left_width: usize, zone: &Zone) -> Option<Precedence> {
+pub(super) fn precedence(
+    condition: &Expr,
+    left_width: usize,
+    calendar: Calendar<'_>,
+) -> Option<Precedence> {
     let (earlier, later) = match (&condition.op, condition.operands.as_slice()) {
         (Op::Compare(Comparison::Less | Comparison::AtMost), [earlier, later])
         | (Op::Compare(Comparison::Greater | Comparison::AtLeast), [later, earlier]) => {
@@ -107,7 +110,7 @@ pub(super) fn precedence(condition: &Expr, left_width: usize, zone: &Zone) -> Op
     };
 
     let on_its_side = |expr: &Expr| {
-        let side = usize::from(Monotone::of(expr, zone)?.column >= left_width);
+        let side = usize::from(Monotone::of(expr, calendar)?.column >= left_width);
         let mut expr = expr.clone();
         renumber(&mut expr, &|position| position - side * left_width);
         Some((side, expr))
@@ -127,12 +130,12 @@ fn output(
     side: Side<'_>,
     deadlines: &[Deadline],
     is_padded: bool,
-    zone: &Zone,
+    calendar: Calendar<'_>,
 ) -> Vec<Option<TimeColumn>> {
     let of_column = |index: usize| {
         let own = side.columns[index].clone()?;
         let frontier = deadlines.iter().find_map(|deadline| {
-            let time = Monotone::of(&deadline.time.0, zone).filter(|it| it.column == index)?;
+            let time = Monotone::of(&deadline.time.0, calendar).filter(|it| it.column == index)?;
             Some(deadline.frontier.clone().then(&time.inverse()?))
         })?;
         own.least(&TimeColumn {
