@@ -4,6 +4,7 @@
 //! and continues after the operators behind it have consumed that output.
 mod aggregate;
 mod as_of;
+mod clock;
 mod close;
 mod emit;
 mod exchange;
@@ -208,6 +209,8 @@ fn open_without_expiry(
     Ok(match operation {
         Operation::Scan(_) | Operation::Union => Box::new(stateless::Filter(Vec::new())),
         Operation::OneRow => Box::new(stateless::OneRow::open(number, partition, state)?),
+        Operation::Clock(_) if partition > 0 => placeholder(),
+        Operation::Clock(time) => Box::new(clock::Clock::open(number, &time, plan.zone(), state)?),
         Operation::Map(expressions) => Box::new(stateless::Map(expressions)),
         Operation::Filter(conditions) => Box::new(stateless::Filter(conditions)),
         Operation::Expand(calls) => Box::new(stateless::Expand::new(calls)),

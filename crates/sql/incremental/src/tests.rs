@@ -280,7 +280,7 @@ fn what_cannot_be_maintained_is_refused_with_the_reason() {
         ("SELECT n::regclass FROM users", "depends on the catalog"),
         ("SELECT $1::int", "parameters"),
         ("SELECT now()", "as time passes"),
-        ("SELECT age(to_timestamp(n)) FROM users", "as time passes"),
+        ("SELECT date_trunc('milliseconds', now())", "as time passes"),
         (
             "SELECT id FROM users WHERE n = extract(hour FROM now())",
             "as time passes",

@@ -34,6 +34,7 @@ mod scalar;
 mod standalone;
 mod steps;
 mod subqueries;
+mod time_value;
 mod widening;
 
 pub use crate::{
@@ -57,6 +58,7 @@ pub use operation::{
 };
 pub use percentile::Percentile;
 pub use properties::{Node, has_one_form, map_columns};
+pub use time_value::TimeValue;
 
 use crate::{Catalog, Column, Options, Result, Table, bind, syntax};
 use frontier::Calendar;
@@ -103,6 +105,7 @@ pub enum Rules {
     EarlyReduction,
     /// Also aggregates streams before joins, runs subqueries without tables for each row, finds
     /// the partners of an interval join by their time, and follows watermarks through the calendar.
+    /// Only these let the time be a value.
     SmallState,
 }
 
@@ -135,7 +138,10 @@ fn translate_for(
     rules: Rules,
 ) -> Result<Graph> {
     let query = syntax::parse_query(sql, catalog)?;
-    let (program, description) = bind::bind(&query, &[], catalog, options)?;
+    let (mut program, description) = bind::bind(&query, &[], catalog, options)?;
+    if catalog.time_value() == TimeValue::Fixed {
+        time_value::fix_time(&mut program, &mut RowEvaluator::new(options))?;
+    }
 
     let mut planner = Planner::new(&program, catalog, options, is_append_only, rules);
     planner.purpose = purpose;

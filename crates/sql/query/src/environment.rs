@@ -2,7 +2,7 @@
 //! session.
 use crate::{
     Collation, Index, IndexReader, Result, Scan, ScanRequest, SpillFile, Table, Type, Value, Zone,
-    definition::SqlFunction, error::fail,
+    algebra::TimeValue, definition::SqlFunction, error::fail,
 };
 use sql_plan::functions::Functions;
 use std::sync::Arc;
@@ -50,6 +50,11 @@ pub trait Catalog {
     /// materialized views asks.
     fn event_time(&self, _table: &Table) -> Option<usize> {
         None
+    }
+
+    /// Returns what `now()` is as a value. Only the planner of materialized views asks.
+    fn time_value(&self) -> TimeValue {
+        TimeValue::Refused
     }
 
     /// Returns for each column how the database that it comes from compares it, or nothing at all.

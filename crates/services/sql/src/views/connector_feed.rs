@@ -13,8 +13,9 @@ use crate::{
 use query::Result;
 
 /// The options of `CREATE SINK` that belong to the view. All others belong to the connector.
-pub(crate) const VIEW_OPTIONS: [&str; 8] = [
+pub(crate) const VIEW_OPTIONS: [&str; 9] = [
     "accept_loss",
+    "clock_interval",
     "dead_letter_topic",
     "envelope",
     "max_state_bytes",

@@ -12,9 +12,10 @@ use std::{collections::BTreeMap, ops::RangeInclusive};
 
 /// Each stage of an epoch costs a message from every worker to every other one.
 pub(super) const MAX_PARTITIONS: i64 = 64;
-const MIN_RETENTION_MS: i64 = 1000;
+const SECOND_MICROS: i64 = 1_000_000;
 const NAMES: &str = "kafka_topic, partitions, replicas, format, key_format, value_format, \
-    on_error, dead_letter_topic, skip_records, accept_loss, family, retention and max_state_bytes";
+    on_error, dead_letter_topic, skip_records, accept_loss, family, retention, clock_interval, \
+    lookup_timeout and max_state_bytes";
 
 #[derive(Clone, Debug)]
 pub(crate) struct ViewOptions {
@@ -32,6 +33,8 @@ pub(crate) struct ViewOptions {
     pub(super) family: Option<bool>,
     pub(super) max_state_bytes: Option<i64>,
     pub retention_ms: Option<i64>,
+    /// How often `now()` changes where it is a value.
+    pub clock_interval_micros: Option<i64>,
     pub dead_letter_topic: Option<String>,
     /// If set, the topic gets the records of a sink.
     pub sink: Option<SinkOptions>,
@@ -54,6 +57,7 @@ impl Default for ViewOptions {
             family: None,
             max_state_bytes: None,
             retention_ms: None,
+            clock_interval_micros: None,
             dead_letter_topic: None,
             sink: None,
             connector: None,
@@ -123,6 +127,7 @@ impl ViewOptions {
                 self.accepts_loss = given.one_of(&[("false", false), ("true", true)])?;
             }
             "retention" => self.retention_ms = Some(parse_retention_ms(given.value)?),
+            "clock_interval" => self.clock_interval_micros = Some(given.long_duration()?),
             "family" => self.family = Some(given.one_of(&[("false", false), ("true", true)])?),
             "max_state_bytes" => self.max_state_bytes = Some(given.number(1..=i64::MAX)?),
             name => {
@@ -156,6 +161,14 @@ impl Given<'_> {
         match self.value.parse::<i64>() {
             Ok(number) if (min..=max).contains(&number) => Ok(number),
             _ => Err(self.invalid(format!("Give a number from {min} to {max}."))),
+        }
+    }
+
+    /// Reads an interval of at least a second, as microseconds.
+    fn long_duration(self) -> Result<i64> {
+        match duration(self.name, self.value)? {
+            ..SECOND_MICROS => Err(self.invalid("Give at least one second.".to_owned())),
+            micros => Ok(micros),
         }
     }
 
@@ -219,10 +232,5 @@ impl Given<'_> {
 
 pub(crate) fn parse_retention_ms(value: &str) -> Result<i64> {
     let name = "retention";
-    match duration(name, value)? / 1000 {
-        ..MIN_RETENTION_MS => {
-            Err(Given { name, value }.invalid("Give at least one second.".to_owned()))
-        }
-        retention_ms => Ok(retention_ms),
-    }
+    Ok(Given { name, value }.long_duration()? / 1000)
 }

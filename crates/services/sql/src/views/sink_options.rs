@@ -14,7 +14,8 @@ use query::{
 };
 
 const NAMES: &str = "topic, partitions, replicas, format, key, key_format, timestamp, headers, \
-    envelope, workers, on_error, dead_letter_topic, max_state_bytes and accept_loss";
+    envelope, workers, on_error, dead_letter_topic, clock_interval, lookup_timeout, \
+    max_state_bytes and accept_loss";
 
 const MAX_TOPIC_PARTITIONS: i64 = 10_000;
 
@@ -48,7 +49,8 @@ pub(super) fn parse_kafka_sink(with: &[(String, String)]) -> Result<ViewOptions>
                     given.one_of(&[("append", Envelope::Append), ("upsert", Envelope::Upsert)])?,
                 );
             }
-            "replicas" | "on_error" | "dead_letter_topic" | "max_state_bytes" | "accept_loss" => {
+            "replicas" | "clock_interval" | "on_error" | "dead_letter_topic"
+            | "max_state_bytes" | "accept_loss" => {
                 view.set(given)?;
             }
             _ => {

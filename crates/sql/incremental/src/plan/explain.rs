@@ -103,6 +103,7 @@ fn title(operation: &Operation) -> String {
     let title = match operation {
         Operation::Scan(_) => "Scan",
         Operation::OneRow => "One row",
+        Operation::Clock(_) => "The time",
         Operation::Map(_) => "Project",
         Operation::Filter(_) => "Filter",
         Operation::Expand(_) => "Expand",
@@ -198,6 +199,9 @@ pub(super) fn warnings(graph: &Graph) -> Vec<String> {
 
 fn warning(node: &Node, graph: &Graph) -> Option<&'static str> {
     Some(match &node.operation {
+        Operation::Clock(_) => {
+            "The time is a value, so each of its changes recomputes all rows that use it."
+        }
         Operation::Join(join)
             if join.keys.is_empty()
                 && join.timing != JoinTiming::AsOf

@@ -101,6 +101,10 @@ impl Symbols {
                 StepKind::Compute(Operation::OneRow) => {
                     Lineage::new(self.symbol("one row"), Vec::new())
                 }
+                StepKind::Compute(clock @ Operation::Clock(_)) => {
+                    let relation = self.symbol(clock);
+                    Lineage::new(relation, vec![self.column(relation, "time")])
+                }
                 StepKind::Compute(Operation::Join(join)) => {
                     self.join(join, [inputs[0], inputs[1]])?
                 }

@@ -155,7 +155,7 @@ impl<'a> Placer<'a> {
         let routes = self.routes(node);
         let (stage, mut partitionings) = match &node.operation {
             Operation::Scan(source) => (*source, Vec::new()),
-            Operation::OneRow => (self.graph.sources.len(), vec![Vec::new()]),
+            Operation::OneRow | Operation::Clock(_) => (self.graph.sources.len(), vec![Vec::new()]),
             operation if routes.is_empty() => {
                 let input = &self.locations[node.inputs[0]];
                 (input.stage, passed_through(operation, &input.partitionings))

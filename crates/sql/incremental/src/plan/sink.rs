@@ -204,6 +204,12 @@ impl ViewPlan {
         self.operations().all(Operation::is_repeatable)
     }
 
+    /// Whether it joins rows with the time.
+    pub fn has_time_value(&self) -> bool {
+        self.operations()
+            .any(|it| matches!(it, Operation::Clock(_)))
+    }
+
     /// Whether it has `EMIT ON WINDOW CLOSE`.
     pub fn closes_windows(&self) -> bool {
         self.operations()

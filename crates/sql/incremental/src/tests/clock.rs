@@ -1,4 +1,4 @@
-//! Bounds that move back for a while.
+//! Bounds that move back for a while, and the time as a value.
 use super::{Cluster, Database, HOUR, Random, entry_count, update};
 use query::{Type, Value, Zone};
 
@@ -94,4 +94,58 @@ fn rows_come_back_when_summer_time_begins_or_ends() {
         "t > localtimestamp AT TIME ZONE 'Europe/Paris'",
         spring,
     );
+}
+
+#[test]
+fn a_rounded_time_is_a_value() {
+    for sql in [
+        "SELECT id, current_date - id::int, current_date + 1 FROM users",
+        "SELECT id, age(to_timestamp(n)), date_trunc('hour', localtimestamp) FROM users",
+        "SELECT (now() AT TIME ZONE 'Asia/Tokyo')::date, count(*) FROM users GROUP BY 1",
+        "SELECT day FROM generate_series(date '2026-10-24', current_date, '1 day') day",
+        "SELECT id, today FROM users, current_date today",
+        "SELECT a.id, b.today, current_date FROM users a \
+         LEFT JOIN (SELECT id, current_date today FROM users) b \
+         ON b.id = a.id + extract(dow FROM current_date)",
+        "SELECT id, (SELECT max(current_date + b.id::int) FROM users b WHERE b.id < a.id) \
+         FROM users a WHERE current_date + id::int > '2026-10-26'",
+    ] {
+        check_value(sql, 1);
+        check_value(sql, 3);
+    }
+}
+
+/// Compares a view with its query while summer time ends. It runs an epoch only when that is due.
+fn check_value(sql: &str, partitions: u32) {
+    let zone = Zone::parse("Europe/Paris").unwrap();
+    let start = Value::parse("2026-10-24 12:00", Type::TimestampTz, &zone).unwrap();
+    let mut database = Database {
+        now_micros: start.as_int(),
+        zone: Some(zone),
+        ..Database::default()
+    };
+    let updates = Vec::from_iter((0..4).map(|id| update("users", [id, id], 0.0, 1)));
+    for (id, (table, row, _)) in (0..).zip(&updates) {
+        database.rows.insert((*table, id), row.clone());
+    }
+
+    let mut cluster = Cluster::new(&database.plan(sql, partitions).unwrap(), Some(Random(1)));
+    cluster.run_epoch(&updates, database.now_micros).unwrap();
+    for _ in 0..80 {
+        database.now_micros += HOUR / 2;
+        let due = cluster
+            .workers
+            .values()
+            .filter_map(|it| it.task.next_due())
+            .min();
+        if due.unwrap() <= database.now_micros {
+            cluster.run_epoch(&[], database.now_micros).unwrap();
+        }
+
+        let mut rows = Vec::from_iter(cluster.rows.values().cloned());
+        let mut expected = database.query(sql).unwrap();
+        rows.sort();
+        expected.sort();
+        assert_eq!(rows, expected, "{sql}");
+    }
 }

@@ -133,7 +133,9 @@ pub(super) fn misused_clock(clock: &Expr) -> Error {
     let name = &clock.function().name;
     refusal(
         &format!("use {name} here, because all its rows would change as time passes"),
-        "Compare the time with a value of the row, as in created > now() - interval '1 hour'.",
+        "Compare the time with a value of the row, as in created > now() - interval '1 hour'. Or \
+         round it, with current_date, date_trunc('hour', now()) or the option \
+         clock_interval = '1 minute'.",
     )
     .at(clock.at)
 }
@@ -195,7 +197,7 @@ fn comparison_with_clock(expr: &Expr) -> Option<Sides> {
 
 /// Whether an expression, whose constants are folded, follows the time and never wraps around.
 /// [`ClockBound`](super::ClockBound) must know where each of these steps can fall for a while.
-fn grows_with_time(expr: &Expr) -> bool {
+pub(super) fn grows_with_time(expr: &Expr) -> bool {
     if !matches!(
         expr.kind,
         Type::Date

@@ -77,6 +77,17 @@ impl ClockBound {
         }
         Ok(range)
     }
+
+    /// Returns the first of some times at which the bound can differ from that at their start.
+    /// If it stays the same, that is their end.
+    pub fn next_change(&self, times: RangeInclusive<i64>, evaluator: &mut RowEvaluator) -> i64 {
+        let start = *times.start();
+        first_time(times, |end| {
+            !self
+                .range(start..=end, evaluator)
+                .is_ok_and(|it| it.start() == it.end())
+        })
+    }
 }
 
 impl Step {

@@ -200,7 +200,7 @@ fn infer(operation: &Operation, inputs: &[&Columns], calendar: Calendar<'_>) -> 
             expiries: Vec::from_iter(first_deadline(inputs[0], [*time]).map(row_expiry)),
         },
         // A moving bound can change any stored row.
-        Operation::Threshold(_) | Operation::OneRow => Inferred::default(),
+        Operation::Threshold(_) | Operation::OneRow | Operation::Clock(_) => Inferred::default(),
         Operation::Scan(_) | Operation::Join(_) => unreachable!("the caller has matched these"),
     }
 }

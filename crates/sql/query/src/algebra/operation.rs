@@ -10,6 +10,8 @@ pub enum Operation {
     Scan(usize),
     /// One row without columns.
     OneRow,
+    /// One row with a rounded time, such as `current_date`. It is replaced when that changes.
+    Clock(Expression),
     /// Replaces each row with the values of the expressions.
     Map(Vec<Expression>),
     /// Keeps the rows for which all conditions are true.

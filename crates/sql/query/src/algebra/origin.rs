@@ -66,7 +66,9 @@ fn carriers(nodes: &[Node]) -> Vec<bool> {
 /// Returns the inputs whose origins a node can pass on.
 fn origin_inputs(node: &Node) -> &[usize] {
     match node.operation {
-        Operation::Scan(_) | Operation::OneRow | Operation::Aggregate(_) => &[],
+        Operation::Scan(_) | Operation::OneRow | Operation::Clock(_) | Operation::Aggregate(_) => {
+            &[]
+        }
         Operation::Union => &node.inputs,
         _ => &node.inputs[..1],
     }

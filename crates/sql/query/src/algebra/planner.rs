@@ -90,7 +90,7 @@ pub(super) struct Planner<'a> {
     pub user_functions: BTreeSet<String>,
     pub evaluator: RowEvaluator,
     is_append_only: &'a dyn Fn(&Table) -> bool,
-    catalog: &'a dyn Catalog,
+    pub catalog: &'a dyn Catalog,
     slot_count: usize,
     size: usize,
 }

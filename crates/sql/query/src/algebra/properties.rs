@@ -81,6 +81,7 @@ fn width(operation: &Operation, inputs: &[&Node], sources: &[Source]) -> usize {
     match operation {
         Operation::Scan(source) => sources[*source].columns.len(),
         Operation::OneRow => 0,
+        Operation::Clock(_) => 1,
         Operation::Map(expressions) => expressions.len(),
         Operation::Filter(_)
         | Operation::Repeat(_)
@@ -120,7 +121,10 @@ fn only_appends(operation: &Operation, sources: &[Source]) -> bool {
         | Operation::Close(_)
         | Operation::Union => true,
         Operation::Top(top) => top.by_arrival,
-        Operation::Aggregate(_) | Operation::Window(_) | Operation::Threshold(_) => false,
+        Operation::Aggregate(_)
+        | Operation::Window(_)
+        | Operation::Threshold(_)
+        | Operation::Clock(_) => false,
     }
 }
 
@@ -150,7 +154,7 @@ fn infer_keys(operation: &Operation, inputs: &[&Node], sources: &[Source]) -> Ve
             });
         }
         Operation::Join(join) => return join_keys(join, inputs[0], inputs[1]),
-        Operation::OneRow => keys.push(Vec::new()),
+        Operation::OneRow | Operation::Clock(_) => keys.push(Vec::new()),
         Operation::Expand(calls) => {
             let ordinality = inputs[0].width + calls.len();
             keys.iter_mut().for_each(|key| key.push(ordinality));

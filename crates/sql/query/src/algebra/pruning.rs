@@ -226,7 +226,7 @@ impl Operation {
     /// Returns the columns and the expressions with which it reads its input.
     fn inputs_mut(&mut self) -> (Vec<&mut usize>, &mut [Expression]) {
         match self {
-            Self::Scan(_) | Self::OneRow | Self::Union => (Vec::new(), &mut []),
+            Self::Scan(_) | Self::OneRow | Self::Clock(_) | Self::Union => (Vec::new(), &mut []),
             Self::Map(expressions) | Self::Filter(expressions) | Self::Expand(expressions) => {
                 (Vec::new(), expressions)
             }

@@ -1,9 +1,9 @@
 //! Translates the steps of a bound query from the top down, and moves conditions toward the scans.
 use super::{
     Expression, Operation,
-    clock::{is_clock, misused_clock},
     planner::{Planner, Relation},
     scalar::{call, check_repeatable, columns, refusal},
+    time_value::wrap_clock,
 };
 use crate::{
     Result, Type,
@@ -152,11 +152,9 @@ impl Planner<'_> {
     ) -> Result<()> {
         let mut expressions = Vec::new();
         for mut call in calls {
+            wrap_clock(&mut call);
             for operand in &mut call.operands {
                 self.hoist(relation, operand, &[])?;
-            }
-            if is_clock(&call) {
-                return Err(misused_clock(&call));
             }
             check_repeatable(&call, self.purpose, &mut self.user_functions)?;
 

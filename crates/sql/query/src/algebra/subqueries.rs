@@ -55,7 +55,7 @@ impl Planner<'_> {
         self.hoist(outer, condition, &[])
     }
 
-    /// Replaces subqueries, and comparisons with the time, by columns that it appends to `outer`.
+    /// Replaces subqueries, the time and comparisons with it by columns that it appends to `outer`.
     pub(super) fn hoist(
         &mut self,
         outer: &mut Relation,
@@ -108,7 +108,8 @@ impl Planner<'_> {
                 self.hoist(outer, &mut body, guards)?;
                 Ok(Some(body))
             }
-            _ => self.moving_comparison(outer, expr, guards),
+            Op::Compare(_) => self.moving_comparison(outer, expr, guards),
+            _ => self.time_value(outer, expr),
         }
     }
 

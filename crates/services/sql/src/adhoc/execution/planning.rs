@@ -14,6 +14,7 @@ use incremental::{PlanOptions, Plans, ViewPlan};
 use postgres_wire::{Context, codes, shifted, system_table, without_offset};
 use query::{
     Catalog, Collation, Column, Error, Options, Result, SqlState, Table, Type, Zone,
+    algebra::TimeValue,
     definition::{CreateView, Kind, Name, SqlFunction},
 };
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
@@ -34,6 +35,7 @@ struct PlanningCatalog<'a> {
     context: &'a Context,
     names: RefCell<Vec<(Name, Arc<Table>)>>,
     event_time: &'a dyn Fn(&Table) -> Option<usize>,
+    time_value: TimeValue,
 }
 
 impl Catalog for PlanningCatalog<'_> {
@@ -87,6 +89,10 @@ impl Catalog for PlanningCatalog<'_> {
         (self.event_time)(table)
     }
 
+    fn time_value(&self) -> TimeValue {
+        self.time_value
+    }
+
     fn check_planning(&self) -> Result<()> {
         self.context.check_planning()
     }
@@ -104,6 +110,7 @@ impl Execution {
             context,
             names: RefCell::default(),
             event_time: &|_| None,
+            time_value: TimeValue::Refused,
         };
         let statement = query::prepare(&create.query, &[], &catalog, &context.options())
             .map_err(|error| shifted(error, create.query_offset))?;
@@ -193,6 +200,11 @@ impl Execution {
             context,
             names: RefCell::default(),
             event_time: &event_time,
+            time_value: match view_options.clock_interval_micros {
+                _ if view.is_frozen_table() => TimeValue::Fixed,
+                Some(micros) => TimeValue::Rounded(micros),
+                None => TimeValue::Refused,
+            },
         };
         let options = Options {
             zone: Zone::parse(&view.query.zone)?,
@@ -231,6 +243,9 @@ impl Execution {
 
         if let Some(sink) = &view_options.sink {
             sink.check_use(&plan)?;
+        }
+        if view_options.clock_interval_micros.is_some() && !plan.has_time_value() {
+            context.warn("clock_interval has no effect, because no stored row follows the time");
         }
 
         let mut sources = Vec::new();
