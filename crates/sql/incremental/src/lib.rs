@@ -62,7 +62,9 @@ pub use screen::Screen;
 pub use source_filter::SourceFilter;
 pub use task::{KeptRows, Task};
 pub use ticks::{TickMessage, Ticks};
-pub use watermarks::{Arrival, Holder, SourceClock, TimeSpread, WatermarkRules, Watermarks};
+pub use watermarks::{
+    Arrival, ClockRule, Holder, SourceClock, TimeSpread, WatermarkRules, Watermarks,
+};
 
 #[cfg(test)]
 mod tests;

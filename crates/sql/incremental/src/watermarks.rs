@@ -11,6 +11,9 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// A source that follows the clock takes at most one step in this time, because each costs an epoch.
+const MIN_FOLLOW_INTERVAL_MS: i64 = 1000;
+
 /// What the operators know at the end of an epoch.
 #[derive(Clone, Debug, Default)]
 pub struct Watermarks {
@@ -31,6 +34,33 @@ pub struct WatermarkRules {
     /// A row that is further ahead of its record's timestamp moves no time. Otherwise one wrong
     /// year would make all later rows late.
     pub max_ahead_micros: Option<i64>,
+    /// `None` leaves it to [`Self::with_default_clock`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock: Option<ClockRule>,
+}
+
+/// What the server's clock means for the time of a source. This is a stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ClockRule {
+    /// Nothing.
+    Ignore,
+    /// A row moves the time no further than the clock and its record's timestamp.
+    Limit,
+    /// The same, and an idle partition follows the clock.
+    Follow,
+}
+
+impl WatermarkRules {
+    /// Returns the rules for one view. The clock is a limit by default only where that can merely
+    /// save rows, because scripts close windows with rows from the future.
+    #[must_use]
+    pub fn with_default_clock(mut self, may_close_windows: bool) -> Self {
+        if !may_close_windows && self.max_ahead_micros.is_some() {
+            self.clock.get_or_insert(ClockRule::Limit);
+        }
+        self
+    }
 }
 
 /// A row of a source.
@@ -40,6 +70,8 @@ pub struct Arrival {
     pub partition: i32,
     /// The timestamp of its record, which is negative if it has none.
     pub written_ms: i64,
+    /// The server's clock.
+    pub read_ms: i64,
     /// Its event time, unless that is NULL.
     pub time_micros: Option<i64>,
 }
@@ -116,6 +148,38 @@ struct PartitionClock {
     /// An outage may have stopped the producers too, so the wait begins anew after a restart.
     #[serde(skip)]
     quiet: Option<Quiet>,
+    /// The clock when a record of this epoch was ahead of it, even in its timestamp.
+    #[serde(skip)]
+    overtaken_clock: Option<i64>,
+    /// Whether this epoch has also had a record that was not.
+    #[serde(skip)]
+    has_past_records: bool,
+}
+
+impl PartitionClock {
+    fn move_within_clock(&mut self, mut time: i64, row: Arrival) {
+        if row.written_ms >= 0 {
+            time = time.min(row.written_ms.saturating_mul(1000));
+        }
+
+        let now = row.read_ms.saturating_mul(1000);
+        if time > now {
+            self.overtaken_clock = Some(now);
+        } else {
+            self.time = self.time.max(Some(time));
+            self.has_past_records = true;
+        }
+    }
+
+    /// In a backlog, even the present would make the rows of other producers late. So a record from
+    /// the future moves the time only at the end of its partition, or if there are no others.
+    fn apply_overtaken_clock(&mut self, is_at_end: bool) {
+        let clock = self.overtaken_clock.take();
+        let has_past_records = std::mem::take(&mut self.has_past_records);
+        if is_at_end || !has_past_records {
+            self.time = self.time.max(clock);
+        }
+    }
 }
 
 /// What happens to a partition that is behind the others, unless it gets a row.
@@ -149,6 +213,8 @@ impl SourceClock {
         let max_ahead = rules.max_ahead_micros.filter(|_| row.written_ms >= 0);
         if time == i64::MAX || max_ahead.is_some_and(|max| ahead > max) {
             self.future_rows += 1;
+        } else if matches!(rules.clock, Some(ClockRule::Limit | ClockRule::Follow)) {
+            partition.move_within_clock(time, row);
         } else {
             partition.time = partition.time.max(Some(time));
         }
@@ -158,6 +224,7 @@ impl SourceClock {
     /// Returns the time of a partition. `is_at_end` says that all that it had at `now_ms` is read.
     pub fn observe(&mut self, partition: i32, is_at_end: bool, now_ms: i64) -> TimeSpread {
         let partition = self.partitions.entry(partition).or_default();
+        partition.apply_overtaken_clock(is_at_end);
         if let Some(quiet) = partition.quiet.take_if(|it| it.idle_at_ms <= now_ms)
             && is_at_end
         {
@@ -225,14 +292,22 @@ impl SourceClock {
             return;
         };
 
+        let mut timeout_ms = timeout / 1000;
+        let mut target = self.fastest;
+        let follows_clock = rules.clock == Some(ClockRule::Follow);
+        if follows_clock {
+            timeout_ms = timeout_ms.max(MIN_FOLLOW_INTERVAL_MS);
+            target = target.max(Some(now_ms.saturating_mul(1000)));
+        }
+
         for partition in self
             .partitions
             .values_mut()
-            .filter(|it| it.time < self.fastest)
+            .filter(|it| follows_clock || it.time < target)
         {
             partition.quiet.get_or_insert(Quiet {
-                idle_at_ms: now_ms.saturating_add(timeout / 1000),
-                then_passes: self.fastest,
+                idle_at_ms: now_ms.saturating_add(timeout_ms),
+                then_passes: target,
             });
         }
     }
@@ -254,6 +329,7 @@ mod tests {
         lateness_micros: 10,
         idle_timeout_micros: Some(3_000_000),
         max_ahead_micros: Some(10_000),
+        clock: None,
     };
 
     fn admits(clock: &mut SourceClock, partition: i32, time: i64) -> bool {
@@ -261,6 +337,7 @@ mod tests {
             Arrival {
                 partition,
                 written_ms: 0,
+                read_ms: 0,
                 time_micros: Some(time),
             },
             &RULES,
@@ -316,6 +393,27 @@ mod tests {
         assert_eq!(end_epoch(&mut clock, true, 8), Some(4990));
         assert_eq!(clock.holder(&RULES), None);
         assert!(!admits(&mut clock, 0, 100));
+    }
+
+    #[test]
+    fn a_fast_producer_does_not_move_a_backlog_to_the_present() {
+        let rules = RULES.with_default_clock(false);
+        let mut clock = SourceClock::default();
+        let mut read_epoch = |times_ms: &[i64], is_at_end| {
+            for &written_ms in times_ms {
+                let row = Arrival {
+                    partition: 0,
+                    written_ms,
+                    read_ms: 50,
+                    time_micros: Some(written_ms * 1000),
+                };
+                assert!(clock.admit(row, &rules));
+            }
+            clock.observe(0, is_at_end, 50).fastest
+        };
+
+        assert_eq!(read_epoch(&[1, 900, 2, 901], false), Some(2000));
+        assert_eq!(read_epoch(&[3, 902], true), Some(50_000));
     }
 
     #[test]

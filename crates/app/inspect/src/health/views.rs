@@ -44,6 +44,7 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
         ));
     }
     found.extend(stalled_watermark(view).or_else(|| missing_watermark(view)));
+    found.extend(future_watermark(view));
     // The readers of a view learn of its bad records, but those of a sink's topic do not.
     if kind == SINK
         && let Some(count @ 1..) = view["rejectedRows"].as_i64()
@@ -101,6 +102,17 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
         .into_iter()
         .map(|diagnosis| Problem::of(Part::Queries, diagnosis.about(&subject)))
         .collect()
+}
+
+/// A local time without a zone can be ahead without harm, so only late rows make it a warning.
+fn future_watermark(view: &Value) -> Option<Diagnosis> {
+    let source = view["futureWatermarks"][0].as_str()?;
+    let has_late_rows = view["lateRows"].as_i64() > Some(0);
+    Some(Diagnosis::new(
+        if has_late_rows { Warning } else { Note },
+        format!("has a watermark in the future for `{source}`, so rows of the present are late"),
+        "correct the producer's clock, and declare the source with `clock = 'limit'`",
+    ))
 }
 
 /// Servers of earlier releases do not say it.

@@ -310,6 +310,12 @@ impl DeclaredSource {
         let proof = self.webhook().and_then(|it| it.proof.as_ref());
         let features = [
             (rows.start.is_some(), "the start of a source"),
+            (
+                rows.watermark
+                    .as_ref()
+                    .is_some_and(|it| it.rules.clock.is_some()),
+                "the option clock",
+            ),
             (!rows.generated.is_empty(), "generated columns"),
             (rows.warns_of_new_fields, "a source that finds its columns"),
             (

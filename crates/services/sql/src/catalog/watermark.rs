@@ -3,7 +3,7 @@ use super::{
     definition::{Definition, ViewSource},
     source::TopicSource,
 };
-use incremental::WatermarkRules;
+use incremental::{ClockRule, WatermarkRules};
 use query::{Interval, Type, quote_identifier};
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +15,13 @@ pub(crate) const DEFAULT_MAX_AHEAD_MICROS: i64 = 86_400_000_000;
 
 /// The value of an option that sets no limit.
 pub(crate) const UNLIMITED: &str = "unlimited";
+
+/// The values of the option `clock`.
+pub(crate) const CLOCK_RULES: [(&str, ClockRule); 3] = [
+    ("limit", ClockRule::Limit),
+    ("follow", ClockRule::Follow),
+    ("ignore", ClockRule::Ignore),
+];
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SourceWatermark {
@@ -50,6 +57,9 @@ impl TopicSource {
         let Some(SourceWatermark { rules, .. }) = &self.watermark else {
             return Vec::new();
         };
+        let clock = CLOCK_RULES
+            .into_iter()
+            .find(|(_, rule)| Some(*rule) == rules.clock);
 
         [
             (
@@ -71,6 +81,7 @@ impl TopicSource {
                 value.map_or_else(|| UNLIMITED.to_owned(), interval_text),
             )
         })
+        .chain(clock.map(|(name, _)| ("clock", name.to_owned())))
         .collect()
     }
 }

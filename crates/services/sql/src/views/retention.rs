@@ -97,6 +97,7 @@ pub(super) fn source_over(topic: &str, plan: &ViewPlan) -> DeclaredSource {
             lateness_micros: 0,
             idle_timeout_micros: None,
             max_ahead_micros: None,
+            clock: None,
         },
     });
 

@@ -7,6 +7,8 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 
 const DAY_MS: f64 = 86_400_000.0;
+/// The clocks of machines can differ by this much without a fault.
+const MAX_SKEW_MS: i64 = 60_000;
 
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -15,6 +17,9 @@ pub(crate) struct Trends {
     watermarks: BTreeMap<String, Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     stalled_watermark: Option<StalledWatermark>,
+    /// The sources whose watermark is ahead of the clock.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    future_watermarks: Vec<String>,
     pub late_rows: i64,
     /// The rows that were too far ahead to move a watermark.
     future_rows: i64,
@@ -52,7 +57,8 @@ impl StalledWatermark {
             ),
             Holder::Silence => (
                 "later rows, while another source goes on".to_owned(),
-                "check its producers; a join keeps the rows of the other source meanwhile",
+                "check its producers, or give it `clock = 'follow'`; a join keeps the rows of the \
+                 other source meanwhile",
             ),
         };
 
@@ -79,12 +85,14 @@ impl Trends {
                 .reports
                 .iter()
                 .filter_map(|it| *it.watermarks.get(position)?);
-            let text = reported
-                .min()
-                .map(|time| time_text(time, source.time_type()));
-            trends
-                .watermarks
-                .insert(view.plan.sources()[index].table.name.clone(), text);
+            let watermark = reported.min();
+            let name = &view.plan.sources()[index].table.name;
+            if watermark.is_some_and(|time| time / 1000 > now_ms + MAX_SKEW_MS) {
+                trends.future_watermarks.push(name.clone());
+            }
+
+            let text = watermark.map(|time| time_text(time, source.time_type()));
+            trends.watermarks.insert(name.clone(), text);
         }
 
         for report in &progress.reports {

@@ -134,6 +134,8 @@ pub(super) struct EventTime {
     lookup_ends: Option<Ends>,
     /// It does not ask the brokers before this time.
     next_listing: Instant,
+    /// The server's clock for the chunk that is being read.
+    read_ms: i64,
     /// The late records of the chunk that is being read.
     late: Vec<(LateRecord, Option<Bytes>)>,
     /// The size of those that were written since the last report.
@@ -159,6 +161,7 @@ impl EventTime {
                 .collect(),
             lookup_ends: None,
             next_listing: Instant::now(),
+            read_ms: 0,
             late: Vec::new(),
             unreported_late_bytes: 0,
         }
@@ -171,7 +174,8 @@ impl EventTime {
     }
 
     /// Must precede the rows of each chunk, because a topic can get a writer at any time.
-    pub(super) fn look_for_writers(&mut self, source: usize) {
+    pub(super) fn begin_chunk(&mut self, source: usize, now_ms: i64) {
+        self.read_ms = now_ms;
         if let Some(timed) = self.job.event_time.sources.get(&source) {
             let clock = self.clocks.entry(source).or_default();
             clock.is_derived = clock.is_derived || timed.writers.exist();
@@ -196,6 +200,7 @@ impl EventTime {
         let arrival = Arrival {
             partition,
             written_ms: record.timestamp,
+            read_ms: self.read_ms,
             time_micros,
         };
         let clock = self.clocks.entry(source).or_default();

@@ -282,7 +282,8 @@ impl Sources {
         records.retain(|it| !self.is_stray(index, it));
 
         for source in self.readers[index].clone() {
-            self.event_time.look_for_writers(source);
+            self.event_time
+                .begin_chunk(source, context.task.wall_time());
             let mut rows = self.read(source, partition, &records, exchange)?;
             let task = &mut stages[source].task;
             match &self.screens[source] {

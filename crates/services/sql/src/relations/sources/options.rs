@@ -6,10 +6,11 @@ use crate::catalog::{
         SourceWriter, TimestampUnit, TopicSource, Webhook,
     },
     watermark::{
-        DEFAULT_IDLE_TIMEOUT_MICROS, DEFAULT_MAX_AHEAD_MICROS, SourceWatermark, UNLIMITED,
+        CLOCK_RULES, DEFAULT_IDLE_TIMEOUT_MICROS, DEFAULT_MAX_AHEAD_MICROS, SourceWatermark,
+        UNLIMITED,
     },
 };
-use incremental::WatermarkRules;
+use incremental::{ClockRule, WatermarkRules};
 use query::{
     Error, Result, SqlState, Type, Value, Zone,
     definition::{CreateSource, OptionValue, SourceSystem, WatermarkDefinition},
@@ -251,6 +252,7 @@ impl<'a> Options<'a> {
                 "new_fields",
                 "idle_timeout",
                 "max_ahead",
+                "clock",
                 "timestamp_unit",
             ],
             SourceSystem::Webhook => &[
@@ -263,6 +265,7 @@ impl<'a> Options<'a> {
                 "max_body_bytes",
                 "idle_timeout",
                 "max_ahead",
+                "clock",
                 "timestamp_unit",
             ],
         };
@@ -297,6 +300,17 @@ impl<'a> Options<'a> {
         let idle_timeout_micros = limit("idle_timeout", DEFAULT_IDLE_TIMEOUT_MICROS)?;
         let max_ahead_micros = limit("max_ahead", DEFAULT_MAX_AHEAD_MICROS)?;
 
+        let clock = self.one_of("clock", &CLOCK_RULES)?;
+        if clock.is_some() && definition.is_none() {
+            return Err(invalid("clock needs a WATERMARK FOR among the columns"));
+        }
+        if clock == Some(ClockRule::Follow) && idle_timeout_micros.is_none() {
+            return Err(
+                invalid("a source that is never idle cannot follow the clock")
+                    .with_hint("Give idle_timeout an interval, or use clock = 'limit'."),
+            );
+        }
+
         let Some(WatermarkDefinition { column, lateness }) = definition else {
             return Ok(None);
         };
@@ -306,6 +320,7 @@ impl<'a> Options<'a> {
                 lateness_micros: duration("the watermark", lateness)?,
                 idle_timeout_micros,
                 max_ahead_micros,
+                clock,
             },
         }))
     }
