@@ -41,6 +41,7 @@ mod exchange;
 mod growth;
 mod job;
 mod limits;
+mod lookup_wait;
 mod marker;
 mod moments;
 mod origin;
@@ -73,6 +74,7 @@ pub use job::{
     ViewJob,
 };
 pub use limits::{OutputLimits, TopicLimits};
+pub use lookup_wait::{CatchUp, CatchUpProgress, RequestCatchUp};
 pub use marker::CoveringMarker;
 pub use public::{PublicCodec, PublicLayout};
 pub use rejections::{ProvideTopic, RejectedRecord, RejectionJob};

@@ -160,7 +160,7 @@ impl Log {
         Loss::Shortened(self.topic.name.clone()).into()
     }
 
-    async fn consumer(&self, start: i64) -> Result<Consumer> {
+    pub(crate) async fn consumer(&self, start: i64) -> Result<Consumer> {
         let config = Config {
             isolation: ReadCommitted,
             // The counts of a moment tell whether the records before the log's start mattered.

@@ -83,6 +83,18 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
             "correct their producer's clock, or raise the source's `max_ahead`",
         ),
         (
+            "waitingLookups",
+            Warning,
+            "events whose lookups wait for a database",
+            "`SHOW SOURCES` tells which source lags or has stopped",
+        ),
+        (
+            "unconfirmedLookups",
+            Warning,
+            "events that were looked up while a database's source did not respond",
+            "check that source and the results of that time; a longer `lookup_timeout` prevents it",
+        ),
+        (
             "unfitValues",
             Warning,
             "values that are NULL in its topic",

@@ -11,7 +11,7 @@ use query::Result;
 use std::{collections::BTreeMap, time::Duration};
 use table::{
     Directory, TopicIdentity,
-    source::{journal_name, topic_prefix},
+    source::{journal_name, lookup_topic, topic_prefix},
 };
 
 impl ManagedConnectors {
@@ -82,6 +82,13 @@ impl ManagedConnectors {
             pause(began).await;
         }
         Ok(None)
+    }
+
+    /// Returns the topic through which lookups ask the writer of a journal, if that exists.
+    pub(crate) async fn find_lookup_topic(&self, journal: &str) -> Result<Option<TopicIdentity>> {
+        let name = lookup_topic(journal);
+        let id = topic_id(self.applications()?.cluster(), &name).await?;
+        Ok(id.map(|id| TopicIdentity { name, id }))
     }
 
     /// Returns what the source of a table has to say about its rows.

@@ -146,6 +146,7 @@ impl Components {
                 command_topic: command_topic.clone(),
                 server_id: crate::topology::random_seed(),
                 open_decoder: view_source::decoder,
+                lookup_sources: Default::default(),
                 max_memory_bytes: limits.max_memory_bytes,
                 chunk_cache: Default::default(),
                 view_sizes: Default::default(),

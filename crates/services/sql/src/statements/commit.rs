@@ -22,7 +22,7 @@ use crate::{
     views::{
         creation::{NewView, PROTECT_HISTORY},
         family_choice::Relatives,
-        options::parse_retention_ms,
+        options::{LOOKUP_TIMEOUT, parse_retention_ms},
         releases::JOIN_SECONDS,
         retention,
         service::Goal,
@@ -167,7 +167,7 @@ pub(crate) fn define(
     let (mut compiled, options) = scope.compile(&view)?;
     suit_all_servers(scope.client, &mut compiled)?;
     if options.sink.is_none() {
-        require_known_plan(scope.client, &compiled)?;
+        require_time_features(scope.client, &view, &compiled)?;
     }
     let replaced = committed.relations.get(&view.id);
     let topic = match (replaced.and_then(|it| it.read_topic()), &options.topic) {
@@ -289,19 +289,25 @@ fn suit_all_servers(client: &Client, view: &mut CompiledView) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a query for which release 0.3.0 has no plan, while a server runs that.
-fn require_known_plan(client: &Client, view: &CompiledView) -> Result<()> {
-    const FEATURE: &str = "the time as a value, or a watermark in another time zone";
+/// Refuses a query or an option that release 0.3.0 lacks, while a server runs that.
+fn require_time_features(client: &Client, view: &Relation, compiled: &CompiledView) -> Result<()> {
+    let feature = if compiled.earlier_plans.is_empty() {
+        "the time as a value, or a watermark in another time zone"
+    } else if view.query.option(LOOKUP_TIMEOUT).is_some() {
+        LOOKUP_TIMEOUT
+    } else {
+        return Ok(());
+    };
 
     // The servers of a headless service have shown that they can read its file.
-    if !view.earlier_plans.is_empty() || client.adhoc.commands.file.get().is_some() {
+    if client.adhoc.commands.file.get().is_some() {
         return Ok(());
     }
     client.wait(
         client
             .adhoc
             .features
-            .require_events(&client.access, FEATURE),
+            .require_events(&client.access, feature),
     )
 }
 

@@ -130,6 +130,10 @@ fn relation_entry(scope: &Scope<'_>, relation: &Relation) -> Result<Entry> {
     match &relation.kind {
         RelationKind::Table(table) => {
             let journal = table.topics.as_ref().map(|it| it.journal.name.clone());
+            let lookups = journal.as_deref().filter(|_| relation.is_captured());
+            entry
+                .internal_topics
+                .extend(lookups.map(table::source::lookup_topic));
             entry.internal_topics.extend(journal);
             entry.is_writable = !relation.is_captured();
             if relation.is_captured() {

@@ -79,12 +79,15 @@ pub(super) fn await_dropped(
                  IF EXISTS {name}; SELECT pg_drop_replication_slot('{name}');"
             ));
         }
+        let lookups =
+            control.wait(Box::pin(adhoc.connectors.find_lookup_topic(&journal.name)))??;
         let tables = before
             .relations
             .values()
             .filter(|it| it.schema == source.schema);
         for topic in tables
             .filter_map(|it| Some(&it.table_topics()?.rows))
+            .chain(&lookups)
             .chain([&journal])
         {
             control.wait(Box::pin(adhoc.stored.delete_topic(topic)))??;

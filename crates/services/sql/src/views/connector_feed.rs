@@ -13,11 +13,12 @@ use crate::{
 use query::Result;
 
 /// The options of `CREATE SINK` that belong to the view. All others belong to the connector.
-pub(crate) const VIEW_OPTIONS: [&str; 9] = [
+pub(crate) const VIEW_OPTIONS: [&str; 10] = [
     "accept_loss",
     "clock_interval",
     "dead_letter_topic",
     "envelope",
+    "lookup_timeout",
     "max_state_bytes",
     "on_error",
     "partitions",

@@ -1,6 +1,7 @@
 //! What all materialized views of a server share, and the names of what they keep.
 use super::{
     copy::{IndexList, ResultCopy},
+    lookups::LookupSources,
     source_writers::WriterDirectory,
     tick_relay::TickRelay,
 };
@@ -70,6 +71,7 @@ pub(crate) struct ViewContext {
     /// Is chosen at random at each start.
     pub server_id: u64,
     pub open_decoder: OpenDecoder,
+    pub lookup_sources: LookupSources,
     /// The maximum size of one group or window partition in memory.
     pub max_memory_bytes: usize,
     /// Is made for the first view, when the state and its memory budget are known.

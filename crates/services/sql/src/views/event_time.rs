@@ -1,6 +1,7 @@
 //! Gives the workers of a view what they need for watermarks and lookups.
 use super::{
     context::{MAX_RECORD_BYTES, ViewContext},
+    lookups::request_catch_up,
     source_writers::TopicWriters,
 };
 use crate::{
@@ -43,6 +44,7 @@ pub(super) fn event_time_job(context: &ViewContext, view: &Definition) -> EventT
     });
     EventTimeJob {
         sources: sources.collect(),
+        request_catch_up: request_catch_up(context, view),
         list_ends: list_ends(context.cluster().clone()),
     }
 }

@@ -3,15 +3,18 @@ use crate::{
     catalog::{
         sink::ValueEncoding,
         source::{Envelope, RecordFormat},
+        watermark::UNLIMITED,
     },
     catalogue::{Format, FormatInfo, Formats},
     relations::sources::options::duration,
 };
 use query::{Error, Result, SqlState};
-use std::{collections::BTreeMap, ops::RangeInclusive};
+use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 
 /// Each stage of an epoch costs a message from every worker to every other one.
 pub(super) const MAX_PARTITIONS: i64 = 64;
+pub(crate) const LOOKUP_TIMEOUT: &str = "lookup_timeout";
+pub(super) const DEFAULT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 const SECOND_MICROS: i64 = 1_000_000;
 const NAMES: &str = "kafka_topic, partitions, replicas, format, key_format, value_format, \
     on_error, dead_letter_topic, skip_records, accept_loss, family, retention, clock_interval, \
@@ -128,6 +131,10 @@ impl ViewOptions {
             }
             "retention" => self.retention_ms = Some(parse_retention_ms(given.value)?),
             "clock_interval" => self.clock_interval_micros = Some(given.long_duration()?),
+            // A running view reads it from the catalog.
+            LOOKUP_TIMEOUT => {
+                parse_lookup_timeout(given.value)?;
+            }
             "family" => self.family = Some(given.one_of(&[("false", false), ("true", true)])?),
             "max_state_bytes" => self.max_state_bytes = Some(given.number(1..=i64::MAX)?),
             name => {
@@ -233,4 +240,14 @@ impl Given<'_> {
 pub(crate) fn parse_retention_ms(value: &str) -> Result<i64> {
     let name = "retention";
     Ok(Given { name, value }.long_duration()? / 1000)
+}
+
+/// Returns `None` for no limit.
+pub(super) fn parse_lookup_timeout(value: &str) -> Result<Option<Duration>> {
+    if value.eq_ignore_ascii_case(UNLIMITED) {
+        return Ok(None);
+    }
+    let name = LOOKUP_TIMEOUT;
+    let micros = Given { name, value }.long_duration()?;
+    Ok(Some(Duration::from_micros(micros.unsigned_abs())))
 }

@@ -49,7 +49,7 @@ pub(super) fn parse_kafka_sink(with: &[(String, String)]) -> Result<ViewOptions>
                     given.one_of(&[("append", Envelope::Append), ("upsert", Envelope::Upsert)])?,
                 );
             }
-            "replicas" | "clock_interval" | "on_error" | "dead_letter_topic"
+            "replicas" | "clock_interval" | "lookup_timeout" | "on_error" | "dead_letter_topic"
             | "max_state_bytes" | "accept_loss" => {
                 view.set(given)?;
             }

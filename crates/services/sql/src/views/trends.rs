@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 const DAY_MS: f64 = 86_400_000.0;
 /// The clocks of machines can differ by this much without a fault.
 const MAX_SKEW_MS: i64 = 60_000;
+/// Each lookup waits a little, which is not worth a report.
+const LONG_LOOKUP_MS: i64 = 5000;
 
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -23,6 +25,10 @@ pub(crate) struct Trends {
     pub late_rows: i64,
     /// The rows that were too far ahead to move a watermark.
     future_rows: i64,
+    /// The events whose lookups have waited for a database for some seconds.
+    waiting_lookups: i64,
+    /// The events that were looked up although the source of a database had not responded.
+    unconfirmed_lookups: i64,
     /// That of its state and its result.
     pub growth_bytes_per_day: i64,
     /// The time over which that was measured.
@@ -76,6 +82,13 @@ impl Trends {
         let mut trends = Self {
             late_rows: progress.sum(|report| report.late_rows),
             future_rows: progress.sum(|report| report.future_rows),
+            waiting_lookups: progress
+                .reports
+                .iter()
+                .filter(|report| now_ms - report.began_ms >= LONG_LOOKUP_MS && report.completed > 0)
+                .map(|report| report.waiting_lookups)
+                .sum(),
+            unconfirmed_lookups: progress.sum(|report| report.unconfirmed_lookups),
             stalled_watermark: StalledWatermark::of(view, progress, now_ms),
             ..Self::default()
         };
@@ -127,6 +140,11 @@ impl Trends {
             (
                 "Rows beyond max_ahead, which move no watermark",
                 self.future_rows,
+            ),
+            ("Lookups that wait for a database", self.waiting_lookups),
+            (
+                "Lookups that could not wait for a database",
+                self.unconfirmed_lookups,
             ),
             ("Growth in bytes a day", self.growth_bytes_per_day),
         ] {

@@ -20,18 +20,29 @@ impl ViewPlan {
 
     /// Returns the sources in which it looks rows up.
     pub fn looked_up_sources(&self) -> BTreeSet<usize> {
+        self.sources_of_lookups(1)
+    }
+
+    /// Returns the sources for whose rows it does so.
+    pub fn sources_that_look_up(&self) -> BTreeSet<usize> {
+        let mut sources = self.sources_of_lookups(0);
+        sources.retain(|it| self.sources()[*it].is_append_only);
+        sources
+    }
+
+    fn sources_of_lookups(&self, port: usize) -> Sources {
         let mut origins = Vec::<Sources>::new();
-        let mut looked_up = Sources::new();
+        let mut found = Sources::new();
         for step in &self.0.layout.steps {
             if timing(step) == JoinTiming::Lookup {
-                looked_up.extend(&origins[step.inputs[1]]);
+                found.extend(&origins[step.inputs[port]]);
             }
             origins.push(match step.kind {
                 StepKind::Compute(Operation::Scan(source)) => Sources::from([source]),
                 _ => union(&origins, &step.inputs),
             });
         }
-        looked_up
+        found
     }
 
     /// Returns a warning for each kind of operator that keeps the events of a stream for ever.

@@ -17,8 +17,9 @@
 //! 4. Each operator completes its output, and `operators/expiring.rs` then deletes the state whose
 //!    timers are due. That retracts nothing, so closed results stay.
 use super::{
-    exchange::Exchange,
+    exchange::{Exchange, PUBLISHER},
     job::{SourceFormat, ViewJob},
+    lookup_wait::{LookupWait, RequestCatchUp, Verdict},
     report::Report,
     results::{Failure, FailureOrigin, failure_change},
     settling::{Settling, SourceWriters},
@@ -37,7 +38,7 @@ const BACKOFF_FACTOR: u32 = 4;
 /// A source counts as silent when the watermark of another one has gone on for so long without it.
 const SILENCE_MS: i64 = 300_000;
 
-type Ends = BTreeMap<TopicPartition, i64>;
+pub(super) type Ends = BTreeMap<TopicPartition, i64>;
 
 /// Blocks until it has the high watermarks of some topics. Returns `None` during an outage.
 pub type ListEnds = Box<dyn Fn(Vec<String>) -> Option<Ends> + Send + Sync>;
@@ -49,6 +50,8 @@ pub struct EventTimeJob {
     pub sources: BTreeMap<usize, TimedSource>,
     /// Asks the brokers.
     pub list_ends: ListEnds,
+    /// Set if it looks rows up that come from a database.
+    pub request_catch_up: Option<RequestCatchUp>,
 }
 
 /// A source with a watermark.
@@ -102,6 +105,10 @@ pub(super) struct Times {
     sources: BTreeMap<usize, TimeSpread>,
     /// Whether the table of a lookup is not read far enough.
     pub holds_lookups: bool,
+    /// Whether the ends of those tables must be listed again. The worker that reads them may have
+    /// done so before another one got the response of their source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_new_ends: bool,
 }
 
 impl Times {
@@ -111,6 +118,7 @@ impl Times {
 
     pub(super) fn merge(&mut self, other: &Self) {
         self.holds_lookups |= other.holds_lookups;
+        self.needs_new_ends |= other.needs_new_ends;
         for (source, spread) in &other.sources {
             self.sources
                 .entry(*source)
@@ -132,6 +140,11 @@ pub(super) struct EventTime {
     lookup_topics: Vec<String>,
     /// Where those ended when the rows of this epoch were read.
     lookup_ends: Option<Ends>,
+    pub lookup_wait: LookupWait,
+    /// The topics whose events wait for a database.
+    waiting_topics: Vec<String>,
+    /// See [`Times::needs_new_ends`].
+    needs_new_ends: bool,
     /// It does not ask the brokers before this time.
     next_listing: Instant,
     /// The server's clock for the chunk that is being read.
@@ -148,6 +161,11 @@ impl EventTime {
             SourceFormat::Table(table) => table.journal.clone(),
             _ => job.sources[source].topic.clone(),
         };
+        let waiting_sources = job
+            .event_time
+            .request_catch_up
+            .iter()
+            .flat_map(|_| job.plan.sources_that_look_up());
 
         Self {
             job: Arc::clone(job),
@@ -160,6 +178,10 @@ impl EventTime {
                 .map(topic_of)
                 .collect(),
             lookup_ends: None,
+            lookup_wait: LookupWait::default(),
+            waiting_topics: waiting_sources.map(topic_of).collect(),
+            // A restart may have come between a response and its barrier.
+            needs_new_ends: job.event_time.request_catch_up.is_some() && job.plan.partitions() > 1,
             next_listing: Instant::now(),
             read_ms: 0,
             late: Vec::new(),
@@ -259,10 +281,44 @@ impl EventTime {
         exchange.add_result(&failure_change(&key, Some(&failure)));
     }
 
+    /// Takes note of the records of any input.
+    pub(super) fn note_records(&mut self, at: &TopicPartition, records: &[InputRecord]) {
+        if self.waiting_topics.iter().any(|it| **it == *at.topic) {
+            self.lookup_wait.note_events(at, records);
+        }
+    }
+
+    /// Returns whether the events of this epoch must still wait for a database.
+    pub(super) fn awaits_database(&mut self, worker: u32, exchange: &mut Exchange) -> bool {
+        let Some(request) = &self.job.event_time.request_catch_up else {
+            return false;
+        };
+
+        match self.lookup_wait.poll(request) {
+            Verdict::Wait => return true,
+            Verdict::Covered => {}
+            Verdict::Confirmed => {
+                self.lookup_ends = None;
+                self.needs_new_ends |= worker != PUBLISHER;
+            }
+            Verdict::Unconfirmed => exchange.add_result(&self.lookup_wait.warning(worker)),
+        }
+        false
+    }
+
+    /// Takes the times of all workers at the first barrier, also that of a partial epoch.
+    pub(super) fn note_barrier(&mut self, all: &Times) {
+        if all.needs_new_ends {
+            self.lookup_ends = None;
+        }
+    }
+
     /// Returns the times of this worker's partitions, or `None` if the brokers do not answer.
     pub(super) fn observe(&mut self, task: &WorkerContext<'_>) -> Option<Times> {
-        let EventTimeJob { sources, list_ends } = &self.job.event_time;
-        let mut topics = self.lookup_topics.clone();
+        let EventTimeJob {
+            sources, list_ends, ..
+        } = &self.job.event_time;
+        let mut topics = [&self.lookup_topics[..], &self.waiting_topics].concat();
         topics.extend(sources.keys().map(|it| self.job.sources[*it].topic.clone()));
 
         let mut times = Times::default();
@@ -311,6 +367,9 @@ impl EventTime {
                 spread.merge(clock.observe(at.partition, position(at) >= *end, task.wall_time()));
             }
         }
+
+        times.needs_new_ends = std::mem::take(&mut self.needs_new_ends);
+        self.lookup_wait.listed_ends.clone_from(&ends);
 
         // They stay until they are reached, because a busy table is always a little further.
         self.lookup_ends.get_or_insert(ends);
@@ -392,6 +451,7 @@ impl EventTime {
         report.late_rows = self.clocks.values().map(|it| it.late_rows).sum();
         report.future_rows = self.clocks.values().map(|it| it.future_rows).sum();
         report.watermarks = self.clocks.values().map(|it| it.watermark).collect();
+        self.lookup_wait.add_to(report);
         report.stall = self.longest_stall();
     }
 

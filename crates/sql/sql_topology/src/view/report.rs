@@ -55,6 +55,12 @@ pub struct Report {
     pub late_bytes: i64,
     /// The rows that were too far ahead to move a watermark.
     pub future_rows: i64,
+    /// The events whose lookups wait for the source of a database.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub waiting_lookups: i64,
+    /// The events that were looked up although such a source had not responded.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub unconfirmed_lookups: i64,
     /// One for each source that declares one, in microseconds since 1970.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub watermarks: Vec<Option<i64>>,

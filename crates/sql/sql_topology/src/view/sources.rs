@@ -179,6 +179,7 @@ impl Sources {
         times.holds_lookups = (0..inputs.len()).any(|index| {
             self.event_time.is_looked_up(&inputs[index]) && !self.may_end(index, inputs)
         });
+        times.holds_lookups |= times.needs_new_ends;
         Some(times)
     }
 
@@ -280,6 +281,10 @@ impl Sources {
         let mut records = self.take_records(index, &mut context.task.sources, is_completing)?;
         let taken = records.len();
         records.retain(|it| !self.is_stray(index, it));
+        if !self.is_replaying {
+            self.event_time
+                .note_records(context.task.sources[index].partition(), &records);
+        }
 
         for source in self.readers[index].clone() {
             self.event_time

@@ -31,6 +31,8 @@ const POSITIONS_INTERVAL_MS: i64 = 1000;
 const TICK_INTERVAL_MS: i64 = 10;
 /// How often it asks where its sources end, while the brokers do not answer.
 const LIST_RETRY_MS: i64 = 1000;
+/// How often it looks whether the source of a database has responded.
+const DATABASE_INTERVAL_MS: i64 = 10;
 
 /// What a piece of work has come to.
 enum Turn {
@@ -111,6 +113,7 @@ impl Epochs {
         sources
             .event_time
             .restore(&control.clocks, context.task.wall_time());
+        sources.event_time.lookup_wait.restore(&control.report);
         let watermarks = sources.event_time.watermarks(&control.barrier.times);
         for stage in &mut stages {
             stage.task.set_watermarks(&watermarks);
@@ -480,6 +483,7 @@ impl Epochs {
             .control
             .has_read_enough(Control::max_records(&self.job), context.task.wall_time())
             && !self.is_frozen()
+            && !self.sources.event_time.lookup_wait.is_waiting()
         {
             let is_completing = self.control.is_completing;
             let count = self.sources.read_chunk(
@@ -507,6 +511,12 @@ impl Epochs {
             }
         }
 
+        let event_time = &mut self.sources.event_time;
+        if event_time.awaits_database(context.task.number(), &mut self.exchange) {
+            return Ok(Turn::Waits(Some(
+                context.task.wall_time() + DATABASE_INTERVAL_MS,
+            )));
+        }
         let Some(times) = self.sources.times(context.task) else {
             return Ok(Turn::Waits(Some(context.task.wall_time() + LIST_RETRY_MS)));
         };
@@ -514,6 +524,7 @@ impl Epochs {
         let control = &mut self.control;
         control.barrier.times = times;
         control.has_partial_sources = self.sources.is_partial(context.task);
+        control.has_partial_sources |= control.barrier.times.needs_new_ends;
         control.barrier.is_partial = control.has_partial_sources;
         if context.store.format == Format::Chunks {
             control.barrier.reading = Some(self.sources.alignment.reading(&context.task.sources));
@@ -582,6 +593,9 @@ impl Epochs {
             {
                 return Ok(());
             }
+            self.sources
+                .event_time
+                .note_barrier(&self.control.barrier.times);
             self.align(context.task);
 
             // For the operators, the epoch goes on. So rows that were never true cancel out in them.

@@ -4,7 +4,7 @@ use super::MAX_BATCH_BYTES;
 use crate::{Loss, Result, TableState, TopicIdentity, log::Log, log_id, reservation};
 use client::{
     Admin, Cluster, ErrorCode, TopicPartition,
-    admin::{IsolationLevel::ReadUncommitted, NewTopic, OffsetSpec},
+    admin::{CreateOptions, IsolationLevel::ReadUncommitted, NewTopic, OffsetSpec},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -48,10 +48,11 @@ pub(crate) async fn find(cluster: &Cluster, name: &str) -> Result<Option<TopicId
 }
 
 /// Creates a compacted topic unless it exists, and waits until the brokers know it.
+/// With a journal, it is reserved for the writer of that.
 pub(super) async fn provide(
     cluster: &Cluster,
     name: &str,
-    journal: &str,
+    journal: Option<&str>,
     settings: &[(&str, &str)],
 ) -> Result<TopicIdentity> {
     let max_bytes = MAX_BATCH_BYTES.to_string();
@@ -69,7 +70,16 @@ pub(super) async fn provide(
             .collect(),
         ..NewTopic::default()
     };
-    if let Err(error) = Box::pin(reservation::create(&Admin::new(cluster), &topic, journal)).await
+
+    let admin = Admin::new(cluster);
+    let created = match journal {
+        Some(journal) => Box::pin(reservation::create(&admin, &topic, journal)).await,
+        None => admin
+            .create_topic(&topic, CreateOptions::default())
+            .await
+            .map(drop),
+    };
+    if let Err(error) = created
         && error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS)
     {
         return Err(error.into());

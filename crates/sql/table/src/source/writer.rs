@@ -4,7 +4,7 @@ mod commit;
 mod rewriting;
 mod rows;
 
-use super::{MAX_BATCH_BYTES, SourceTable, topics};
+use super::{LookupServer, MAX_BATCH_BYTES, SourceTable, lookup_topic, topics};
 use crate::{
     Description, Loss, Moment, Result, TableId, TableState, Versions,
     journal::from_json,
@@ -76,7 +76,7 @@ impl SourceWriter {
         let name = super::journal_name(schema, id);
         let journal = Log::new(
             cluster,
-            &topics::provide(cluster, &name, &name, topics::JOURNAL_SETTINGS).await?,
+            &topics::provide(cluster, &name, Some(&name), topics::JOURNAL_SETTINGS).await?,
         );
         let producer = Producer::new(cluster, producer_config(name))
             .init_transactions()
@@ -136,6 +136,11 @@ impl SourceWriter {
             changed_origins: BTreeSet::new(),
             pending_bytes: 0,
         })
+    }
+
+    /// Begins to take the requests of lookups.
+    pub fn serve_lookups(&self) -> LookupServer {
+        LookupServer::start(self.journal.clone())
     }
 
     /// Returns the moment that readers see.
@@ -203,7 +208,7 @@ impl SourceWriter {
         let topic = topics::provide(
             &self.journal.cluster,
             &topic,
-            &self.journal.topic.name,
+            Some(&self.journal.topic.name),
             topics::ROW_SETTINGS,
         )
         .await?;
@@ -256,6 +261,9 @@ impl SourceWriter {
         }
         for state in self.position.retired.values() {
             topics::delete(cluster, &state.topic).await?;
+        }
+        if let Some(topic) = topics::find(cluster, &lookup_topic(&self.journal.topic.name)).await? {
+            topics::delete(cluster, &topic).await?;
         }
         topics::delete(cluster, &self.journal.topic).await
     }

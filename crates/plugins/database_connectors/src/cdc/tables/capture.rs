@@ -8,6 +8,7 @@
 mod cascades;
 mod changes;
 mod discovery;
+mod lookups;
 mod migrations;
 mod reads;
 mod requests;
@@ -16,6 +17,7 @@ mod table;
 
 use self::{
     changes::LoggedTable,
+    lookups::Lookups,
     requests::OpenRequests,
     table::{EXCEPTIONS_ORIGIN, Followed, unreadable},
 };
@@ -77,6 +79,7 @@ pub(super) struct Capture<'a> {
     sessions: Vec<Session>,
     activity: Activity,
     requests: OpenRequests,
+    lookups: Lookups,
     schedule: Schedule,
 }
 
@@ -146,6 +149,7 @@ impl<'a> Capture<'a> {
             transactions: 0,
             sessions: Vec::new(),
             activity: Activity::Waiting,
+            lookups: Lookups::start(&writer),
             context,
             writer,
             log: LogState::default(),
@@ -324,12 +328,14 @@ impl<'a> Capture<'a> {
             .min(self.schedule.position);
         if self.activity == Activity::Idle
             && began < next_work
+            && self.lookups.is_empty()
             && self.context.requests.lock().await.is_empty()
         {
             return Ok(());
         }
 
         self.take_requests().await?;
+        self.take_lookups().await?;
         if self.schedule.review <= began {
             self.review_catalog().await?;
         }
@@ -414,6 +420,7 @@ impl<'a> Capture<'a> {
             status.failure = None;
             status.behind_since = is_busy.then(|| self.database.commit_time());
         }
+        self.answer_lookups();
         self.answer_requests().await
     }
 

@@ -8,7 +8,7 @@ use crate::{
     },
     functions::Functions,
     text::SourceKind,
-    views::options::ViewOptions,
+    views::options::{LOOKUP_TIMEOUT, ViewOptions},
 };
 use incremental::{PlanOptions, Plans, ViewPlan};
 use postgres_wire::{Context, codes, shifted, system_table, without_offset};
@@ -243,6 +243,9 @@ impl Execution {
 
         if let Some(sink) = &view_options.sink {
             sink.check_use(&plan)?;
+        }
+        if view.query.option(LOOKUP_TIMEOUT).is_some() && plan.looked_up_sources().is_empty() {
+            context.warn("lookup_timeout has no effect, because the query has no lookup");
         }
         if view_options.clock_interval_micros.is_some() && !plan.has_time_value() {
             context.warn("clock_interval has no effect, because no stored row follows the time");

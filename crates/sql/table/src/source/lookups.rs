@@ -1,0 +1,265 @@
+//! Lets a reader wait until a source has published what its database has committed.
+//!
+//! Both write to one compacted topic, which the source creates. This is a stored format.
+//!
+//! | key | value |
+//! |---|---|
+//! | `request` | nothing |
+//! | `response` | JSON: the offset before which all requests are met, and the tables that are held |
+//!
+//! After it has seen a request, the source notes where the database's log ends, and responds when
+//! it has published that much. Responses are not in the journal, where each would cost a
+//! transaction and wake all readers of the schema.
+
+use super::topics;
+use crate::{
+    Error, Moment, Result, TableId, TopicIdentity,
+    journal::{from_json, to_json},
+    log::Log,
+    writer::record,
+};
+use client::{
+    Cluster, Consumer, Producer, admin::IsolationLevel::ReadUncommitted, consumer::ConsumedRecord,
+    producer::Config,
+};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeSet, convert::Infallible, time::Duration};
+use tokio::{sync::watch, task::JoinSet, time::sleep};
+
+const REQUEST_KEY: &[u8] = b"request";
+const RESPONSE_KEY: &[u8] = b"response";
+
+/// After so long without a record, a reader checks that the topic is still the same.
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+const FIRST_BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+
+/// Returns the name of the topic that belongs to a source's journal.
+pub fn lookup_topic(journal: &str) -> String {
+    // The name of a schema has no dot.
+    journal.replacen("-journal.", "-lookups.", 1)
+}
+
+/// Stands for all requests before an offset.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LookupRequests {
+    topic_id: String,
+    end: i64,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Response {
+    requests: LookupRequests,
+    held: BTreeSet<TableId>,
+}
+
+/// The reader's end. After an error, a new one must take its place.
+#[expect(missing_debug_implementations, reason = "it has only clients")]
+pub struct LookupClient {
+    producer: Producer,
+    tail: Tail,
+}
+
+impl LookupClient {
+    /// Returns `None` if the source has not created the topic, as one of release 0.3.0 never does.
+    pub async fn open(cluster: &Cluster, journal: &str) -> Result<Option<Self>> {
+        let Some(topic) = topics::find(cluster, &lookup_topic(journal)).await? else {
+            return Ok(None);
+        };
+        Ok(Some(Self {
+            tail: Tail::open(cluster, &topic).await?,
+            producer: producer(cluster),
+        }))
+    }
+
+    /// Waits until the journal has all that the database has committed by now. Returns the tables
+    /// that stay at an earlier moment, because the source reads them again.
+    pub async fn catch_up(&mut self) -> Result<BTreeSet<TableId>> {
+        let offset = append(&self.producer, &self.tail.log, REQUEST_KEY, b"").await?;
+        if offset < self.tail.position {
+            return Err(self.tail.log.shortened());
+        }
+
+        loop {
+            let record = self.tail.next(RESPONSE_KEY).await?;
+            let Response { requests, held } =
+                from_json(record.value.as_deref().unwrap_or_default())?;
+            if requests.topic_id == self.tail.log.topic.id
+                && (offset + 1..=record.offset).contains(&requests.end)
+            {
+                return Ok(held);
+            }
+        }
+    }
+}
+
+/// The source's end. It works in the background, so no fault of the topic holds the source up.
+#[expect(missing_debug_implementations, reason = "it has only channels")]
+pub struct LookupServer {
+    requests: watch::Receiver<LookupRequests>,
+    responses: watch::Sender<Response>,
+    /// Ends the work when it is dropped.
+    _task: JoinSet<Infallible>,
+}
+
+impl LookupServer {
+    pub(super) fn start(journal: Log) -> Self {
+        let (incoming, requests) = watch::channel(LookupRequests::default());
+        let (responses, outgoing) = watch::channel(Response::default());
+        let mut task = JoinSet::new();
+        task.spawn(
+            Relay {
+                journal,
+                incoming,
+                outgoing,
+            }
+            .keep_running(),
+        );
+        Self {
+            requests,
+            responses,
+            _task: task,
+        }
+    }
+
+    /// Whether [`take_requests`](Self::take_requests) would return any.
+    pub fn has_requests(&self) -> bool {
+        self.requests.has_changed().unwrap_or(false)
+    }
+
+    /// Returns the requests that have come since the last call.
+    pub fn take_requests(&mut self) -> Option<LookupRequests> {
+        self.has_requests()
+            .then(|| self.requests.borrow_and_update().clone())
+    }
+
+    /// Says that a published moment has all that the database had committed at some requests.
+    pub fn respond(&self, requests: LookupRequests, moment: &Moment) {
+        let held = moment.tables.iter().filter(|(_, it)| it.held_at.is_some());
+        let held = held.map(|(id, _)| id.clone()).collect();
+        self.responses.send_replace(Response { requests, held });
+    }
+}
+
+/// Connects the channels of a [`LookupServer`] with the topic.
+struct Relay {
+    journal: Log,
+    incoming: watch::Sender<LookupRequests>,
+    outgoing: watch::Receiver<Response>,
+}
+
+impl Relay {
+    async fn keep_running(mut self) -> Infallible {
+        let name = lookup_topic(&self.journal.topic.name);
+        let mut backoff = FIRST_BACKOFF;
+        loop {
+            let began = std::time::Instant::now();
+            let Err(error) = Box::pin(self.run(&name)).await;
+            if began.elapsed() > MAX_BACKOFF {
+                backoff = FIRST_BACKOFF;
+            }
+
+            tracing::warn!("lookups cannot wait for the database through {name}: {error:?}");
+            sleep(backoff).await;
+            backoff = MAX_BACKOFF.min(backoff * 2);
+        }
+    }
+
+    async fn run(&mut self, name: &str) -> Result<Infallible> {
+        // The topic must not come back after its source was dropped.
+        self.journal.check_identity().await?;
+        let cluster = &self.journal.cluster;
+        let topic = topics::provide(cluster, name, None, topics::JOURNAL_SETTINGS).await?;
+        let tail = Tail::open(cluster, &topic).await?;
+
+        tokio::select! {
+            failed = receive_requests(tail, &self.incoming) => failed,
+            failed = send_responses(Log::new(cluster, &topic), &mut self.outgoing) => failed,
+        }
+    }
+}
+
+async fn receive_requests(
+    mut tail: Tail,
+    incoming: &watch::Sender<LookupRequests>,
+) -> Result<Infallible> {
+    loop {
+        // The first turn is for those who have asked while the source was away.
+        if tail.position > 0 {
+            incoming.send_replace(LookupRequests {
+                topic_id: tail.log.topic.id.clone(),
+                end: tail.position,
+            });
+        }
+        tail.next(REQUEST_KEY).await?;
+    }
+}
+
+async fn send_responses(log: Log, outgoing: &mut watch::Receiver<Response>) -> Result<Infallible> {
+    let producer = producer(&log.cluster);
+    while outgoing.changed().await.is_ok() {
+        let json = to_json(&*outgoing.borrow_and_update());
+        append(&producer, &log, RESPONSE_KEY, &json).await?;
+    }
+    std::future::pending().await
+}
+
+/// Follows the new records of the topic.
+struct Tail {
+    log: Log,
+    consumer: Consumer,
+    position: i64,
+}
+
+impl Tail {
+    async fn open(cluster: &Cluster, topic: &TopicIdentity) -> Result<Self> {
+        let log = Log::new(cluster, topic);
+        let position = log.end(ReadUncommitted).await?;
+        Ok(Self {
+            consumer: log.consumer(position).await?,
+            log,
+            position,
+        })
+    }
+
+    /// Waits for a batch that has a key, and returns its last record with that key.
+    async fn next(&mut self, key: &[u8]) -> Result<ConsumedRecord> {
+        loop {
+            let Some(batch) = self.consumer.poll(CHECK_INTERVAL).await? else {
+                self.log.check_identity().await?;
+                self.log.check_reaches(self.position).await?;
+                continue;
+            };
+
+            self.position = batch.position_behind().offset;
+            let records = batch.into_records().collect::<Result<Vec<_>, _>>()?;
+            if let Some(last) = records
+                .into_iter()
+                .rfind(|it| it.key.as_deref() == Some(key))
+            {
+                return Ok(last);
+            }
+        }
+    }
+}
+
+fn producer(cluster: &Cluster) -> Producer {
+    Producer::new(
+        cluster,
+        Config {
+            linger: Duration::ZERO,
+            ..Config::default()
+        },
+    )
+}
+
+/// Returns the offset of the new record.
+async fn append(producer: &Producer, log: &Log, key: &[u8], value: &[u8]) -> Result<i64> {
+    // A producer would let the broker create a missing topic anew.
+    log.check_identity().await?;
+    let delivery = producer
+        .send(record(&log.topic.name, key, Some(value)))
+        .await?;
+    delivery.wait().await?.offset.ok_or(Error::Conflict)
+}
