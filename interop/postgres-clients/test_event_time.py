@@ -6,7 +6,7 @@ import re
 import subprocess
 import time
 from collections.abc import Callable
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from itertools import product
 from pathlib import Path
 
@@ -240,6 +240,125 @@ def test_a_wrong_year_makes_no_row_late(dev: Dev, declare: Declare) -> None:
     assert flushed(dev, "unmoved") == [(at(60), 1)]
     assert status(dev, "unmoved")["futureRows"] == 2
     assert dev.query("SELECT count(*) FROM HOP(skewed, ts, '1 s', '2 s')") == [(6,)]
+
+
+def send(dev: Dev, topic: str, *times: datetime | str, key: int = 1) -> None:
+    dev.produce(topic, [json.dumps({"k": key, "ts": str(it)}) for it in times])
+
+
+def unpaid(name: str, within: str) -> str:
+    return f"""SELECT o.k FROM {name}_orders o LEFT JOIN {name}_payments p
+        ON p.k = o.k AND p.ts BETWEEN o.ts AND o.ts + interval '{within}'
+        WHERE p.k IS NULL EMIT ON WINDOW CLOSE"""
+
+
+def test_clock_limits_a_fast_producer(dev: Dev, declare: Declare) -> None:
+    for name, options in [("fast", ""), ("limited", ", clock = 'limit'")]:
+        declare(name, 1, options)
+        create(dev, f"{name}_total", f"SELECT count(*) FROM {name}")
+        create(dev, f"{name}_minutes", final_minutes(name))
+        send(dev, name, datetime.now(UTC) + timedelta(hours=2))
+        send(dev, name, datetime.now(UTC))
+        assert flushed(dev, f"{name}_total") == [(2,)]
+        dev.query(f"FLUSH {name}_minutes")
+
+    assert status(dev, "limited_minutes")["lateRows"] == 0
+    assert "clock = 'limit'" in dev.query("SHOW CREATE SOURCE limited")[0][-1]
+
+    # By default, a script can close windows with a row from the future.
+    assert status(dev, "fast_minutes")["lateRows"] == 1
+    assert "watermark in the future for `fast`" in doctor(dev)
+    dev.query("DROP SOURCE fast CASCADE")
+
+
+def test_clock_moves_a_quiet_source(dev: Dev, declare: Declare) -> None:
+    for name in ["quiet_orders", "quiet_payments"]:
+        declare(name, 2, ", clock = 'follow', idle_timeout = '1 second'")
+    send(dev, "quiet_orders", datetime.now(UTC))
+    create(dev, "quiet_alerts", unpaid("quiet", "1 second"))
+    until(lambda: dev.query("TABLE quiet_alerts") == [(1,)])
+    dev.query("DROP MATERIALIZED VIEW quiet_alerts")
+
+    with pytest.raises(psycopg.Error, match="never idle"):
+        declare("restless", 1, NEVER_IDLE + ", clock = 'follow'")
+
+
+@pytest.mark.parametrize(
+    ("name", "placed", "within", "due"),
+    [
+        ("winter", "2020-01-10 12:00Z", "1 day", "2020-01-11 12:00Z"),
+        ("spring", "2020-03-28 12:00Z", "1 day", "2020-03-29 11:00Z"),
+        ("autumn", "2020-10-24 12:00Z", "1 day", "2020-10-25 13:00Z"),
+        ("february", "2021-02-10 12:00Z", "1 month", "2021-03-10 12:00Z"),
+    ],
+)
+def test_calendar_intervals_end_on_time(
+    dev: Dev, declare: Declare, name: str, placed: str, within: str, due: str
+) -> None:
+    declare(f"{name}_orders")
+    declare(f"{name}_payments")
+    dev.query(f"SET TimeZone = 'Europe/Berlin'; CREATE MATERIALIZED VIEW {name} AS {unpaid(name, within)}")
+    send(dev, f"{name}_orders", placed)
+
+    # The lateness is five seconds.
+    for seconds, alerts in [(5, []), (6, [(1,)])]:
+        for side in ["orders", "payments"]:
+            send(dev, f"{name}_{side}", datetime.fromisoformat(due) + timedelta(seconds=seconds), key=2)
+        assert flushed(dev, name) == alerts
+
+
+def test_calendar_days_of_another_zone_close(dev: Dev, declare: Declare) -> None:
+    declare("abroad")
+    days = [
+        "(ts AT TIME ZONE 'Europe/Berlin')::date",
+        "date_trunc('day', ts, 'Europe/Berlin')",
+        "date_trunc('day', ts AT TIME ZONE 'Europe/Berlin') AT TIME ZONE 'Europe/Berlin'",
+    ]
+    for number, day in enumerate(days):
+        create(dev, f"abroad{number}", f"SELECT count(*) FROM abroad GROUP BY {day} EMIT ON WINDOW CLOSE")
+
+    for times, closed in [
+        (["2020-10-24 22:00Z", "2020-10-25 22:59Z", "2020-10-25 23:00:04Z"], []),
+        (["2020-10-25 23:00:05Z"], [(2,)]),
+    ]:
+        send(dev, "abroad", *times)
+        for number, day in enumerate(days):
+            assert flushed(dev, f"abroad{number}") == closed, day
+
+
+def test_calendar_minutes_stay_open_until_their_hour_has_repeated(dev: Dev, declare: Declare) -> None:
+    declare("repeated")
+    minute = "date_trunc('minute', ts AT TIME ZONE 'Europe/Berlin')"
+    create(dev, "twice", f"SELECT count(*) FROM repeated GROUP BY {minute} EMIT ON WINDOW CLOSE")
+
+    send(dev, "repeated", "2020-10-25 00:10Z", "2020-10-25 00:50Z")
+    assert flushed(dev, "twice") == []
+    send(dev, "repeated", "2020-10-25 01:10Z", "2020-10-25 01:12Z")
+    assert flushed(dev, "twice") == [(2,)]
+
+
+def test_clock_values_are_stored(dev: Dev) -> None:
+    dev.query("CREATE TABLE tickets (id int PRIMARY KEY, closed timestamptz)")
+    dev.query(f"INSERT INTO tickets VALUES (1, NULL), (2, '{at(0)}')")
+    query = """SELECT id, coalesce(closed, now()) AS ended, age(closed), localtime, today
+        FROM tickets, current_date today"""
+
+    def ends(relation: str) -> dict[int, datetime]:
+        return {row[0]: row[1] for row in flushed(dev, relation)}
+
+    before = datetime.now(UTC) - timedelta(milliseconds=1)
+    dev.query(f"CREATE TABLE public.ended_once AS {query}")
+    once = ends("ended_once")
+    assert before <= once[1] <= datetime.now(UTC)
+
+    with pytest.raises(psycopg.Error, match="clock_interval"):
+        create(dev, "ended", query)
+    dev.query(f"CREATE MATERIALIZED VIEW ended WITH (clock_interval = '1 second') AS {query}")
+    first = ends("ended")
+    assert (first[1].microsecond, first[2]) == (0, at(0))
+    until(lambda: dev.query("SELECT max(ended) FROM ended")[0][0] > first[1])
+    assert ends("ended_once") == once
+    dev.query("DROP MATERIALIZED VIEW ended")
 
 
 def test_a_local_day_closes_at_its_midnight(dev: Dev, declare: Declare) -> None:

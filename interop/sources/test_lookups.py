@@ -1,0 +1,115 @@
+"""A lookup finds all that its database had committed before the event was written."""
+
+import json
+
+import pytest
+from stage import Session, Source
+from test_traces import paused
+
+from suitekit.waiting import until
+from suitekit.web import fetch
+
+
+def prepare(source: Source, partitions: int = 1) -> None:
+    sql, name = source.platform, source.name
+    source.run("CREATE TABLE orders (id int PRIMARY KEY)")
+    source.create()
+    sql.command("topic", "create", f"{name}_payments", "--partitions", partitions)
+    sql.run(f"CREATE SOURCE {name}_payments (id int) FROM WEBHOOK (topic = '{name}_payments')")
+
+
+def lookup(source: Source, table: str = ".orders") -> str:
+    return f"""SELECT o.id FROM {source.name}_payments p
+        JOIN {source.name}{table} FOR SYSTEM_TIME AS OF PROCTIME() o ON o.id = p.id"""
+
+
+def define(source: Source, options: str = "partitions = 1", table: str = ".orders") -> None:
+    source.platform.run(
+        f"CREATE OR REPLACE MATERIALIZED VIEW {source.name}_paid WITH ({options}) AS {lookup(source, table)}"
+    )
+
+
+def pay(source: Source, *numbers: int) -> None:
+    with Session(source) as session:
+        for number in numbers:
+            session.run(f"INSERT INTO orders VALUES ({number})")
+            fetch(f"{source.platform.addresses['sql']}/sources/{source.name}_payments", {"id": number})
+
+
+def matches(source: Source, relation: str = "{}_paid") -> list[int]:
+    source.flush()
+    rows = source.platform.run(f"SELECT id FROM {relation.format(source.name)}")
+    return sorted(int(number) for (number,) in rows)
+
+
+def status(source: Source) -> dict:
+    views = json.loads(fetch(f"{source.platform.addresses['sql']}/views"))["views"]
+    return next(it for it in views if it["name"] == f"public.{source.name}_paid")
+
+
+def test_each_payment_finds_its_order(source: Source) -> None:
+    prepare(source)
+    define(source)
+    sink = f"{source.name}_sent"
+    source.platform.run(f"CREATE SINK {sink} AS {lookup(source)} INTO KAFKA (topic = '{sink}')")
+
+    pay(source, *range(100))
+    assert matches(source) == list(range(100))
+    assert matches(source, "topics.{}_sent") == list(range(100))
+    assert not source.platform.warnings(f"TABLE {source.name}_paid")
+
+
+@pytest.mark.parametrize(("workers", "table"), [(3, ".orders"), (1, "_copy")])
+def test_it_waits_for_other_workers_and_views(pg: Source, workers: int, table: str) -> None:
+    prepare(pg, workers)
+    pg.platform.run(f"CREATE MATERIALIZED VIEW {pg.name}_copy AS TABLE {pg.name}.orders")
+    define(pg, f"partitions = {workers}", table)
+
+    # Only the last worker has an event, and the first one reads the table.
+    with paused(pg):
+        pg.run("INSERT INTO orders VALUES (0)")
+        pg.platform.produce(f"{pg.name}_payments", ['{"id": 0}'], "-p", str(workers - 1))
+        until("the wait", lambda: status(pg)["waitingLookups"] == 1)
+    assert matches(pg) == [0]
+
+    pay(pg, *range(1, 50))
+    assert matches(pg) == list(range(50))
+
+
+def test_a_wait_outlasts_a_kill_and_the_loss_of_its_topic(pg: Source) -> None:
+    prepare(pg)
+    define(pg, "lookup_timeout = 'unlimited'")
+    with paused(pg):
+        pay(pg, 1)
+        until("the wait", lambda: status(pg)["waitingLookups"] == 1)
+        pg.platform.kill()
+        pg.platform.start()
+    assert matches(pg) == [1]
+
+    [topic] = [it for it in pg.platform.command("topic", "list").split() if f"{pg.name}-lookups" in it]
+    pg.platform.command("topic", "delete", topic, "--yes")
+    pay(pg, 2)
+    assert matches(pg) == [1, 2]
+
+    pg.drop()
+    assert topic not in pg.platform.command("topic", "list")
+
+
+def test_events_that_could_not_wait_are_counted(pg: Source) -> None:
+    prepare(pg)
+    define(pg, "lookup_timeout = '1 second'")
+    with paused(pg):
+        pay(pg, 1)
+        until("the timeout", lambda: status(pg)["unconfirmedLookups"] == 1)
+
+        # Later events do not wait at all.
+        define(pg, "lookup_timeout = '1 hour'")
+        pay(pg, 2, 3)
+        until("the count", lambda: status(pg)["unconfirmedLookups"] == 3)
+
+    pg.platform.kill()
+    pg.platform.start()
+    pay(pg, 4)
+    assert matches(pg) == [4]
+    assert "did not respond" in pg.platform.warnings(f"TABLE {pg.name}_paid")
+    assert status(pg)["unconfirmedLookups"] == 3
