@@ -297,13 +297,20 @@ def test_calendar_intervals_end_on_time(
 ) -> None:
     declare(f"{name}_orders")
     declare(f"{name}_payments")
-    dev.query(f"SET TimeZone = 'Europe/Berlin'; CREATE MATERIALIZED VIEW {name} AS {unpaid(name, within)}")
+    dev.query(
+        f"SET TimeZone = 'Europe/Berlin'; CREATE MATERIALIZED VIEW {name} AS {unpaid(name, within)}"
+    )
     send(dev, f"{name}_orders", placed)
 
     # The lateness is five seconds.
     for seconds, alerts in [(5, []), (6, [(1,)])]:
         for side in ["orders", "payments"]:
-            send(dev, f"{name}_{side}", datetime.fromisoformat(due) + timedelta(seconds=seconds), key=2)
+            send(
+                dev,
+                f"{name}_{side}",
+                datetime.fromisoformat(due) + timedelta(seconds=seconds),
+                key=2,
+            )
         assert flushed(dev, name) == alerts
 
 
@@ -315,7 +322,11 @@ def test_calendar_days_of_another_zone_close(dev: Dev, declare: Declare) -> None
         "date_trunc('day', ts AT TIME ZONE 'Europe/Berlin') AT TIME ZONE 'Europe/Berlin'",
     ]
     for number, day in enumerate(days):
-        create(dev, f"abroad{number}", f"SELECT count(*) FROM abroad GROUP BY {day} EMIT ON WINDOW CLOSE")
+        create(
+            dev,
+            f"abroad{number}",
+            f"SELECT count(*) FROM abroad GROUP BY {day} EMIT ON WINDOW CLOSE",
+        )
 
     for times, closed in [
         (["2020-10-24 22:00Z", "2020-10-25 22:59Z", "2020-10-25 23:00:04Z"], []),
@@ -326,7 +337,9 @@ def test_calendar_days_of_another_zone_close(dev: Dev, declare: Declare) -> None
             assert flushed(dev, f"abroad{number}") == closed, day
 
 
-def test_calendar_minutes_stay_open_until_their_hour_has_repeated(dev: Dev, declare: Declare) -> None:
+def test_calendar_minutes_stay_open_until_their_hour_has_repeated(
+    dev: Dev, declare: Declare
+) -> None:
     declare("repeated")
     minute = "date_trunc('minute', ts AT TIME ZONE 'Europe/Berlin')"
     create(dev, "twice", f"SELECT count(*) FROM repeated GROUP BY {minute} EMIT ON WINDOW CLOSE")

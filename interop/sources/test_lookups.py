@@ -33,7 +33,9 @@ def pay(source: Source, *numbers: int) -> None:
     with Session(source) as session:
         for number in numbers:
             session.run(f"INSERT INTO orders VALUES ({number})")
-            fetch(f"{source.platform.addresses['sql']}/sources/{source.name}_payments", {"id": number})
+            fetch(
+                f"{source.platform.addresses['sql']}/sources/{source.name}_payments", {"id": number}
+            )
 
 
 def matches(source: Source, relation: str = "{}_paid") -> list[int]:
@@ -51,7 +53,7 @@ def test_each_payment_finds_its_order(source: Source) -> None:
     prepare(source)
     define(source)
     sink = f"{source.name}_sent"
-    source.platform.run(f"CREATE SINK {sink} AS {lookup(source)} INTO KAFKA (topic = '{sink}')")
+    source.platform.run(f"CREATE SINK {sink} FROM ({lookup(source)}) INTO KAFKA (topic = '{sink}')")
 
     pay(source, *range(100))
     assert matches(source) == list(range(100))
@@ -86,7 +88,9 @@ def test_a_wait_outlasts_a_kill_and_the_loss_of_its_topic(pg: Source) -> None:
         pg.platform.start()
     assert matches(pg) == [1]
 
-    [topic] = [it for it in pg.platform.command("topic", "list").split() if f"{pg.name}-lookups" in it]
+    [topic] = [
+        it for it in pg.platform.command("topic", "list").split() if f"{pg.name}-lookups" in it
+    ]
     pg.platform.command("topic", "delete", topic, "--yes")
     pay(pg, 2)
     assert matches(pg) == [1, 2]
