@@ -27,6 +27,7 @@ mod handover;
 pub(crate) mod indirect_sources;
 mod late_records;
 mod launch;
+mod lookup_sources;
 mod lookups;
 mod losses;
 mod metrics;

@@ -1,7 +1,7 @@
 //! What all materialized views of a server share, and the names of what they keep.
 use super::{
     copy::{IndexList, ResultCopy},
-    lookups::LookupSources,
+    lookup_sources::LookupSources,
     source_writers::WriterDirectory,
     tick_relay::TickRelay,
 };

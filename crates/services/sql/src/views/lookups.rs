@@ -1,6 +1,7 @@
 //! Asks the sources of databases to catch up, for the lookups of views and sinks.
 use super::{
     context::ViewContext,
+    lookup_sources::SharedSource,
     options::{DEFAULT_LOOKUP_TIMEOUT, LOOKUP_TIMEOUT, parse_lookup_timeout},
     source_writers::WriterDirectory,
 };
@@ -9,99 +10,22 @@ use crate::{
         definition::{Definition, ViewSource},
         objects::Objects,
     },
-    cluster::brokers::{NOT_READY, system_error},
+    cluster::brokers::system_error,
     context::shared_engine::SharedEngine,
 };
-use client::Cluster;
-use query::{Error, Result};
+use query::Result;
 use sql_topology::view::{CatchUp, CatchUpProgress, RequestCatchUp};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Weak},
     time::{Duration, Instant},
 };
-use table::{
-    TableId,
-    source::{LookupClient, lookup_topic},
-};
-use tokio::{
-    runtime::Handle,
-    sync::{Mutex, watch},
-    time::sleep,
-};
+use table::TableId;
+use tokio::{runtime::Handle, sync::watch, time::sleep};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Events wait at most so long for a source that cannot be asked. It may be starting.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The sources that the views of this server ask, by their journals.
-#[derive(Default)]
-pub(crate) struct LookupSources(parking_lot::Mutex<BTreeMap<String, Weak<SharedSource>>>);
-
-impl LookupSources {
-    fn get(&self, cluster: &Cluster, journal: &str) -> Arc<SharedSource> {
-        let mut sources = self.0.lock();
-        sources.retain(|_, it| it.strong_count() > 0);
-        if let Some(known) = sources.get(journal).and_then(Weak::upgrade) {
-            return known;
-        }
-
-        let source = Arc::new(SharedSource {
-            cluster: cluster.clone(),
-            journal: journal.to_owned(),
-            last: Mutex::default(),
-        });
-        sources.insert(journal.to_owned(), Arc::downgrade(&source));
-        source
-    }
-}
-
-/// One request is open at a time. All who have come meanwhile share the next one.
-struct SharedSource {
-    cluster: Cluster,
-    journal: String,
-    last: Mutex<Option<RoundTrip>>,
-}
-
-struct RoundTrip {
-    client: LookupClient,
-    began: Instant,
-    held: BTreeSet<TableId>,
-}
-
-impl SharedSource {
-    /// Waits for the response to a request after `since`, and returns the tables that are held.
-    async fn catch_up(&self, since: Instant) -> Result<BTreeSet<TableId>> {
-        let mut last = self.last.lock().await;
-        if let Some(shared) = last.as_ref().filter(|it| it.began > since) {
-            return Ok(shared.held.clone());
-        }
-
-        let mut client = match last.take() {
-            Some(earlier) => earlier.client,
-            None => self.connect().await?,
-        };
-        let began = Instant::now();
-        let held = client.catch_up().await.map_err(system_error)?;
-        *last = Some(RoundTrip {
-            client,
-            began,
-            held: held.clone(),
-        });
-        Ok(held)
-    }
-
-    async fn connect(&self) -> Result<LookupClient> {
-        let opened = LookupClient::open(&self.cluster, &self.journal).await;
-        opened.map_err(system_error)?.ok_or_else(|| {
-            let topic = lookup_topic(&self.journal);
-            Error::new(
-                NOT_READY,
-                format!("the topic {topic} is missing; upgrade the Connect workers"),
-            )
-        })
-    }
-}
 
 /// Tables of databases, by their journals.
 type Tables = BTreeMap<String, BTreeSet<TableId>>;
