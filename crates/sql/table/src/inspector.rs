@@ -130,7 +130,7 @@ impl Inspector {
             for record in records {
                 match Moment::read(record.key.as_deref(), record.value.as_deref())? {
                     Some(moment) if next_number.is_none() && record.timestamp <= time_ms => {
-                        found = moment
+                        found = moment;
                     }
                     Some(moment) => next_number = next_number.or(Some(moment.number)),
                     None => {}
@@ -141,7 +141,7 @@ impl Inspector {
         Box::pin(self.journal.read(&mut 0, self.tail.position, find)).await?;
 
         if next_number.is_some_and(|it| it != found.number + 1) {
-            return Err(Error::CompactedHistory);
+            return Err(Error::BeforeHistory);
         }
         Ok(found)
     }

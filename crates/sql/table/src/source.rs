@@ -16,6 +16,7 @@ mod backlog;
 mod chunk;
 mod copy;
 mod filter;
+mod key_set;
 mod lookups;
 mod merge;
 mod requests;
