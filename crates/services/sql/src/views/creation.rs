@@ -150,6 +150,11 @@ impl MaterializedViews {
                      with another query or other partitions gets a cheaper plan"
                         .to_owned(),
                 );
+                warnings.extend(previous.plan.closes_windows().then(|| {
+                    "with an interval of months or of local days, that earlier plan emits its \
+                     rows two or more days late"
+                        .to_owned()
+                }));
             }
             warnings.extend(new.relatives.warnings_for_staying(&resumed));
             return Ok((resumed, warnings));
