@@ -350,6 +350,32 @@ def test_calendar_minutes_stay_open_until_their_hour_has_repeated(
     assert flushed(dev, "twice") == [(2,)]
 
 
+def test_clock_values_stand_in_any_clause(dev: Dev) -> None:
+    dev.query("CREATE TABLE tasks (id int PRIMARY KEY, due date)")
+    queries = [
+        "SELECT count(*), current_date, max(current_date - due) FROM tasks",
+        "SELECT a.id, b.due FROM tasks a LEFT JOIN tasks b ON a.due < coalesce(b.due, current_date)",
+        "SELECT a.id, b.due FROM tasks a FULL JOIN tasks b ON a.due = coalesce(b.due, current_date)",
+        "SELECT id, lag(due, 1, current_date) OVER (ORDER BY id) FROM tasks",
+        "SELECT id, generate_series(due, current_date, '1 day') FROM tasks",
+        "SELECT id, CASE current_date WHEN due THEN age(due) END, current_date IN (SELECT due FROM tasks) AS busy FROM tasks",
+    ]
+    for number, query in enumerate(queries):
+        create(dev, f"dated{number}", query, 1 + number % 2)
+
+    for change in [
+        "DELETE FROM tasks",
+        "INSERT INTO tasks VALUES (1, NULL), (2, current_date), (3, current_date - 2)",
+        "DELETE FROM tasks WHERE id = 2",
+    ]:
+        dev.query(change)
+        for number, query in enumerate(queries):
+            today = datetime.now(UTC).date()
+            found, expected = flushed(dev, f"dated{number}"), dev.query(query)
+            if today == datetime.now(UTC).date():
+                assert_same(found, expected, query)
+
+
 def test_clock_values_are_stored(dev: Dev) -> None:
     dev.query("CREATE TABLE tickets (id int PRIMARY KEY, closed timestamptz)")
     dev.query(f"INSERT INTO tickets VALUES (1, NULL), (2, '{at(0)}')")

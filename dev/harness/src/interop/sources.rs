@@ -15,6 +15,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         "test_mysql_locks.py::test_no_lock_is_requested_beside_a_long_query[process]",
         "test_meanings.py::test_a_new_label_reaches_views_and_prepared_queries",
         "test_flushes.py::test_webhooks_and_manifests_survive_a_power_cut",
+        "test_lookups.py::test_each_payment_finds_its_order[pg]",
     ] {
         check(session, tests);
     }
@@ -28,6 +29,7 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
         "test_meanings.py",
         "test_unattended.py",
         "test_indexes.py",
+        "test_lookups.py",
         "test_plain.py",
         "test_traces.py",
         "test_faults.py",
