@@ -156,6 +156,9 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "test_views_and_queries_equal_postgres",
             "test_a_window_is_sent_once_and_late_rows_are_kept",
             "test_a_lookup_keeps_what_it_found",
+            "test_clock_limits_a_fast_producer",
+            "test_calendar_days_of_another_zone_close",
+            "test_clock_values_are_stored",
         ],
     },
     ShortForm {
