@@ -253,7 +253,7 @@ def unpaid(name: str, within: str) -> str:
 
 
 def test_clock_limits_a_fast_producer(dev: Dev, declare: Declare) -> None:
-    for name, options in [("fast", ""), ("limited", ", clock = 'limit'")]:
+    for name, options in [("hasty", ""), ("limited", ", clock = 'limit'")]:
         declare(name, 1, options)
         create(dev, f"{name}_total", f"SELECT count(*) FROM {name}")
         create(dev, f"{name}_minutes", final_minutes(name))
@@ -266,9 +266,9 @@ def test_clock_limits_a_fast_producer(dev: Dev, declare: Declare) -> None:
     assert "clock = 'limit'" in dev.query("SHOW CREATE SOURCE limited")[0][-1]
 
     # By default, a script can close windows with a row from the future.
-    assert status(dev, "fast_minutes")["lateRows"] == 1
-    assert "watermark in the future for `fast`" in doctor(dev)
-    dev.query("DROP SOURCE fast CASCADE")
+    assert status(dev, "hasty_minutes")["lateRows"] == 1
+    assert "watermark in the future for `hasty`" in doctor(dev)
+    dev.query("DROP SOURCE hasty CASCADE")
 
 
 def test_clock_moves_a_quiet_source(dev: Dev, declare: Declare) -> None:

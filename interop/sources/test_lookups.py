@@ -1,6 +1,8 @@
 """A lookup finds all that its database had committed before the event was written."""
 
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 import pytest
 from stage import Session, Source
@@ -16,6 +18,16 @@ def prepare(source: Source, partitions: int = 1) -> None:
     source.create()
     sql.command("topic", "create", f"{name}_payments", "--partitions", partitions)
     sql.run(f"CREATE SOURCE {name}_payments (id int) FROM WEBHOOK (topic = '{name}_payments')")
+
+
+@contextmanager
+def halted(source: Source) -> Iterator[None]:
+    """A task that shows PAUSED can still be in its last poll."""
+    with paused(source):
+        until(
+            "the pause", lambda: "paused" in source.platform.warnings(f"TABLE {source.name}.orders")
+        )
+        yield
 
 
 def lookup(source: Source, table: str = ".orders") -> str:
@@ -68,7 +80,7 @@ def test_it_waits_for_other_workers_and_views(pg: Source, workers: int, table: s
     define(pg, f"partitions = {workers}", table)
 
     # Only the last worker has an event, and the first one reads the table.
-    with paused(pg):
+    with halted(pg):
         pg.run("INSERT INTO orders VALUES (0)")
         pg.platform.produce(f"{pg.name}_payments", ['{"id": 0}'], "-p", str(workers - 1))
         until("the wait", lambda: status(pg)["waitingLookups"] == 1)
@@ -81,7 +93,7 @@ def test_it_waits_for_other_workers_and_views(pg: Source, workers: int, table: s
 def test_a_wait_outlasts_a_kill_and_the_loss_of_its_topic(pg: Source) -> None:
     prepare(pg)
     define(pg, "lookup_timeout = 'unlimited'")
-    with paused(pg):
+    with halted(pg):
         pay(pg, 1)
         until("the wait", lambda: status(pg)["waitingLookups"] == 1)
         pg.platform.kill()
@@ -102,7 +114,7 @@ def test_a_wait_outlasts_a_kill_and_the_loss_of_its_topic(pg: Source) -> None:
 def test_events_that_could_not_wait_are_counted(pg: Source) -> None:
     prepare(pg)
     define(pg, "lookup_timeout = '1 second'")
-    with paused(pg):
+    with halted(pg):
         pay(pg, 1)
         until("the timeout", lambda: status(pg)["unconfirmedLookups"] == 1)
 
