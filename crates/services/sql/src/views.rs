@@ -28,6 +28,8 @@ pub(crate) mod indirect_sources;
 mod journal_feeds;
 mod late_records;
 mod launch;
+mod lookup_sources;
+mod lookups;
 mod losses;
 mod metrics;
 pub(crate) mod omissions;

@@ -34,6 +34,7 @@ mod scalar;
 mod standalone;
 mod steps;
 mod subqueries;
+mod time_value;
 mod widening;
 
 pub use crate::{
@@ -57,8 +58,10 @@ pub use operation::{
 };
 pub use percentile::Percentile;
 pub use properties::{Node, has_one_form, map_columns};
+pub use time_value::TimeValue;
 
 use crate::{Catalog, Column, Options, Result, Table, bind, syntax};
+use frontier::Calendar;
 use planner::Planner;
 
 /// A query as a list of nodes. Each reads only earlier ones, and the last has the result.
@@ -100,8 +103,9 @@ pub enum Rules {
     Original,
     /// Those of 0.3.0, which drop rows before a window or a join that later steps would drop.
     EarlyReduction,
-    /// Also aggregates streams before joins, runs subqueries without tables for each row, and
-    /// finds the partners of an interval join by their time.
+    /// Also aggregates streams before joins, runs subqueries without tables for each row, finds
+    /// the partners of an interval join by their time, and follows watermarks through the calendar.
+    /// Only these let the time be a value.
     SmallState,
 }
 
@@ -134,7 +138,10 @@ fn translate_for(
     rules: Rules,
 ) -> Result<Graph> {
     let query = syntax::parse_query(sql, catalog)?;
-    let (program, description) = bind::bind(&query, &[], catalog, options)?;
+    let (mut program, description) = bind::bind(&query, &[], catalog, options)?;
+    if catalog.time_value() == TimeValue::Fixed {
+        time_value::fix_time(&mut program, &mut RowEvaluator::new(options))?;
+    }
 
     let mut planner = Planner::new(&program, catalog, options, is_append_only, rules);
     planner.purpose = purpose;
@@ -144,13 +151,14 @@ fn translate_for(
 
     let (mut nodes, mut sources) =
         pruning::prune(&planner.nodes[..=relation.node], &planner.sources, &outputs);
+    let calendar = Calendar::new(&options.zone, rules);
     if rules >= Rules::SmallState {
         (nodes, sources) = early_aggregation::rewrite(nodes, sources, &mut planner.evaluator);
-        expiry::find_intervals(&mut nodes, &options.zone);
+        expiry::find_intervals(&mut nodes, calendar);
     }
     Ok(Graph {
         result_time: None,
-        result_expiry: expiry::plan(&mut nodes, &sources, &options.zone),
+        result_expiry: expiry::plan(&mut nodes, &sources, calendar),
         nodes,
         sources,
         columns: description.columns,

@@ -44,6 +44,7 @@ mod growth;
 mod job;
 mod journal_feed;
 mod limits;
+mod lookup_wait;
 mod marker;
 mod moments;
 mod origin;
@@ -79,6 +80,7 @@ pub use job::{
 };
 pub use journal_feed::JournalFeed;
 pub use limits::{OutputLimits, TopicLimits};
+pub use lookup_wait::{CatchUp, CatchUpProgress, RequestCatchUp};
 pub use marker::CoveringMarker;
 pub use moments::table_ends;
 pub use public::{PublicCodec, PublicLayout};

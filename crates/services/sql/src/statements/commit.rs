@@ -24,7 +24,7 @@ use crate::{
         creation::{KEEP_HISTORY, NewView, PROTECT_HISTORY},
         family_choice::Relatives,
         omissions,
-        options::{is_history_choice, parse_retention_ms},
+        options::{LOOKUP_TIMEOUT, is_history_choice, parse_retention_ms},
         releases::JOIN_SECONDS,
         retention,
         service::Goal,
@@ -189,6 +189,9 @@ pub(crate) fn define(
 ) -> Result<Relation> {
     let (mut compiled, mut options) = scope.compile(&view)?;
     suit_all_servers(scope.client, &mut compiled)?;
+    if options.sink.is_none() {
+        require_time_features(scope.client, &view, &compiled)?;
+    }
     let replaced = committed.relations.get(&view.id);
     let topic = match (replaced.and_then(|it| it.read_topic()), &options.topic) {
         (Some(old), Some(new)) if old != new => {
@@ -318,6 +321,28 @@ fn suit_all_servers(client: &Client, view: &mut CompiledView) -> Result<()> {
         std::mem::swap(&mut view.plan, earlier);
     }
     Ok(())
+}
+
+/// Refuses a query or an option that release 0.3.0 lacks, while a server runs that.
+fn require_time_features(client: &Client, view: &Relation, compiled: &CompiledView) -> Result<()> {
+    let feature = if compiled.earlier_plans.is_empty() {
+        "the time as a value, or a watermark in another time zone"
+    } else if view.query.option(LOOKUP_TIMEOUT).is_some() {
+        LOOKUP_TIMEOUT
+    } else {
+        return Ok(());
+    };
+
+    // The servers of a headless service have shown that they can read its file.
+    if client.adhoc.commands.file.get().is_some() {
+        return Ok(());
+    }
+    client.wait(
+        client
+            .adhoc
+            .features
+            .require_events(&client.access, feature),
+    )
 }
 
 fn reason_for_earlier_plan(client: &Client) -> Result<Option<String>> {

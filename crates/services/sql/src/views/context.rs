@@ -2,6 +2,7 @@
 use super::{
     copy::{IndexList, ResultCopy},
     journal_feeds::JournalFeeds,
+    lookup_sources::LookupSources,
     source_writers::WriterDirectory,
     tick_relay::TickRelay,
 };
@@ -71,6 +72,7 @@ pub(crate) struct ViewContext {
     /// Is chosen at random at each start.
     pub server_id: u64,
     pub open_decoder: OpenDecoder,
+    pub lookup_sources: LookupSources,
     /// The maximum size of one group or window partition in memory.
     pub max_memory_bytes: usize,
     pub journal_feeds: JournalFeeds,

@@ -7,6 +7,10 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 
 const DAY_MS: f64 = 86_400_000.0;
+/// The clocks of machines can differ by this much without a fault.
+const MAX_SKEW_MS: i64 = 60_000;
+/// Each lookup waits a little, which is not worth a report.
+const LONG_LOOKUP_MS: i64 = 5000;
 
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -15,9 +19,16 @@ pub(crate) struct Trends {
     watermarks: BTreeMap<String, Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     stalled_watermark: Option<StalledWatermark>,
+    /// The sources whose watermark is ahead of the clock.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    future_watermarks: Vec<String>,
     pub late_rows: i64,
     /// The rows that were too far ahead to move a watermark.
     future_rows: i64,
+    /// The events whose lookups have waited for a database for some seconds.
+    waiting_lookups: i64,
+    /// The events that were looked up although the source of a database had not responded.
+    unconfirmed_lookups: i64,
     /// That of its state and its result.
     pub growth_bytes_per_day: i64,
     /// The time over which that was measured.
@@ -52,7 +63,8 @@ impl StalledWatermark {
             ),
             Holder::Silence => (
                 "later rows, while another source goes on".to_owned(),
-                "check its producers; a join keeps the rows of the other source meanwhile",
+                "check its producers, or give it `clock = 'follow'`; a join keeps the rows of the \
+                 other source meanwhile",
             ),
         };
 
@@ -70,6 +82,13 @@ impl Trends {
         let mut trends = Self {
             late_rows: progress.sum(|report| report.late_rows),
             future_rows: progress.sum(|report| report.future_rows),
+            waiting_lookups: progress
+                .reports
+                .iter()
+                .filter(|report| now_ms - report.began_ms >= LONG_LOOKUP_MS && report.completed > 0)
+                .map(|report| report.waiting_lookups)
+                .sum(),
+            unconfirmed_lookups: progress.sum(|report| report.unconfirmed_lookups),
             stalled_watermark: StalledWatermark::of(view, progress, now_ms),
             ..Self::default()
         };
@@ -79,12 +98,14 @@ impl Trends {
                 .reports
                 .iter()
                 .filter_map(|it| *it.watermarks.get(position)?);
-            let text = reported
-                .min()
-                .map(|time| time_text(time, source.time_type()));
-            trends
-                .watermarks
-                .insert(view.plan.sources()[index].table.name.clone(), text);
+            let watermark = reported.min();
+            let name = &view.plan.sources()[index].table.name;
+            if watermark.is_some_and(|time| time / 1000 > now_ms + MAX_SKEW_MS) {
+                trends.future_watermarks.push(name.clone());
+            }
+
+            let text = watermark.map(|time| time_text(time, source.time_type()));
+            trends.watermarks.insert(name.clone(), text);
         }
 
         for report in &progress.reports {
@@ -119,6 +140,11 @@ impl Trends {
             (
                 "Rows beyond max_ahead, which move no watermark",
                 self.future_rows,
+            ),
+            ("Lookups that wait for a database", self.waiting_lookups),
+            (
+                "Lookups that could not wait for a database",
+                self.unconfirmed_lookups,
             ),
             ("Growth in bytes a day", self.growth_bytes_per_day),
         ] {

@@ -226,6 +226,7 @@ impl Sources {
         times.holds_lookups = (0..inputs.len()).any(|index| {
             self.event_time.is_looked_up(&inputs[index]) && !self.may_end(index, inputs)
         });
+        times.holds_lookups |= times.needs_new_ends;
         Some(times)
     }
 
@@ -326,9 +327,14 @@ impl Sources {
         let mut records = self.take_records(index, &mut context.task.sources, is_completing)?;
         let taken = records.len();
         records.retain(|it| !self.is_stray(index, it));
+        if !self.is_replaying {
+            self.event_time
+                .note_records(context.task.sources[index].partition(), &records);
+        }
 
         for source in self.readers[index].clone() {
-            self.event_time.look_for_writers(source);
+            self.event_time
+                .begin_chunk(source, context.task.wall_time());
             let mut rows = self.read(source, partition, &records, exchange)?;
             let task = &mut stages[source].task;
             match &self.screens[source] {
