@@ -54,6 +54,8 @@ pub(crate) struct Control {
     /// That of the query that has started last, until it ends.
     pub progress: Mutex<Weak<Mutex<QueryProgress>>>,
     stop_reason: OnceLock<&'static str>,
+    /// The thread that has last called [`Self::wait_idly`].
+    idle_thread: Mutex<Option<Thread>>,
     has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
     timers: Mutex<Timers>,
     turns: Arc<Semaphore>,
@@ -115,6 +117,7 @@ impl Control {
             hides_records: AtomicBool::default(),
             progress: Mutex::default(),
             stop_reason: OnceLock::default(),
+            idle_thread: Mutex::default(),
             has_client_left,
             timers,
             turns,
@@ -153,7 +156,21 @@ impl Control {
 
     /// Fails this statement and all later ones. Returns whether it is the first call.
     pub(crate) fn stop(&self, reason: &'static str) -> bool {
-        self.stop_reason.set(reason).is_ok()
+        let is_first = self.stop_reason.set(reason).is_ok();
+        self.wake();
+        is_first
+    }
+
+    /// Fails the statement that runs.
+    pub(crate) fn cancel(&self) {
+        self.is_canceled.store(true, Relaxed);
+        self.wake();
+    }
+
+    fn wake(&self) {
+        if let Some(thread) = &*self.idle_thread.lock() {
+            thread.unpark();
+        }
     }
 
     pub(crate) fn check_not_stopped(&self) -> Result<()> {
@@ -217,6 +234,32 @@ impl Control {
             self.end_turn();
             thread::park_timeout(CHECK_INTERVAL);
             check()?;
+        }
+    }
+
+    /// Waits without waking up in between, so it may notice only after `limit` that the client has
+    /// left. Returns `None` then.
+    pub(crate) fn wait_idly<T>(
+        &self,
+        future: impl Future<Output = T>,
+        limit: Duration,
+    ) -> Result<Option<T>> {
+        *self.idle_thread.lock() = Some(thread::current());
+        let mut future = pin!(future);
+        let waker = WAKER.with(Waker::clone);
+        let began = Instant::now();
+        loop {
+            let run_time = self.check()?;
+            if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+                return Ok(Some(result));
+            }
+            let Some(remaining) = limit.checked_sub(began.elapsed()) else {
+                return Ok(None);
+            };
+
+            let timeout = self.timers.lock().timeout.unwrap_or(Duration::MAX);
+            self.end_turn();
+            thread::park_timeout(remaining.min(timeout.saturating_sub(run_time)));
         }
     }
 

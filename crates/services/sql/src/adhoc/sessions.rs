@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use postgres_wire::{SessionState, Signal};
 use std::{
     net::Shutdown,
-    sync::{Arc, Weak, atomic::Ordering::Relaxed},
+    sync::{Arc, Weak},
     time::Duration,
 };
 use web::{BlockingSocket, Operation};
@@ -76,7 +76,7 @@ impl Sessions {
         }
 
         match signal {
-            Signal::Cancel => session.control.is_canceled.store(true, Relaxed),
+            Signal::Cancel => session.control.cancel(),
             Signal::Terminate => {
                 let is_first = session
                     .control

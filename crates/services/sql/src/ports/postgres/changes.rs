@@ -3,7 +3,10 @@ use crate::adhoc::control::Control;
 use postgres_wire::{Event, Subscription, internal_error};
 use query::{Result, Value};
 use std::{fmt, sync::Arc, time::Duration};
-use tokio::{sync::mpsc, time::timeout};
+use tokio::sync::mpsc;
+
+/// Rows that follow each other so closely go into one response.
+const MIN_WAIT: Duration = Duration::from_millis(1);
 
 pub(super) struct Changes {
     pub rows: mpsc::Receiver<Result<Vec<Value>>>,
@@ -18,10 +21,12 @@ impl fmt::Debug for Changes {
 
 impl Subscription for Changes {
     fn next(&mut self, limit: Duration) -> Result<Event> {
-        self.control.check()?;
-        match self.control.wait(timeout(limit, self.rows.recv()))? {
-            Ok(row) => row.ok_or_else(internal_error)?.map(Event::Row),
-            Err(_) => Ok(Event::Timeout),
+        match self
+            .control
+            .wait_idly(self.rows.recv(), limit.max(MIN_WAIT))?
+        {
+            Some(row) => row.ok_or_else(internal_error)?.map(Event::Row),
+            None => Ok(Event::Timeout),
         }
     }
 }

@@ -182,7 +182,7 @@ impl Clients {
 
     pub(super) fn cancel(&self, key: CancelKey) {
         if let Some(client) = self.all.lock().iter().find(|client| client.key == key) {
-            client.control.is_canceled.store(true, Relaxed);
+            client.control.cancel();
         }
     }
 
