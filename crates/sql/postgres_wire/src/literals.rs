@@ -1,5 +1,5 @@
 //! Gives parameters to statements of ksqlDB's dialect, which has none: each value is written as a
-//! literal.
+//! literal. `SUBSCRIBE` gets them in the same way, but its query has PostgreSQL's literals.
 use crate::{
     Context, PUBLIC,
     command::{Tokens, emit_offset},
@@ -7,6 +7,7 @@ use crate::{
     error::unsupported,
 };
 use query::{Catalog, Error, Result, SqlState, Type, Value, Zone};
+use std::ops::Range;
 
 /// Returns the types of all parameters. One that is neither declared nor can be inferred is text.
 pub(crate) fn infer_types(statement: &str, declared: &[Type], context: &Context) -> Vec<Type> {
@@ -30,7 +31,9 @@ pub(crate) fn infer_types(statement: &str, declared: &[Type], context: &Context)
         tokens.next();
     }
 
-    if types.contains(&Type::Unknown) {
+    if let Some(query) = subscribed_query(statement) {
+        infer_from_subscription(statement, query, &mut types, context);
+    } else if types.contains(&Type::Unknown) {
         match emit_offset(statement).map(|end| context.prepare(&statement[..end], &types)) {
             Some(Ok(query)) => {
                 types
@@ -56,6 +59,43 @@ pub(crate) fn infer_types(statement: &str, declared: &[Type], context: &Context)
             }
         })
         .collect()
+}
+
+/// Returns the place of the query in `SUBSCRIBE (query)`.
+fn subscribed_query(statement: &str) -> Option<Range<usize>> {
+    let mut tokens = Tokens::new(statement);
+    if !tokens.eat("subscribe (") && !tokens.eat("subscribe to (") {
+        return None;
+    }
+
+    let start = tokens.offset;
+    tokens.skip_to(")");
+    Some(start..tokens.offset)
+}
+
+fn infer_from_subscription(
+    statement: &str,
+    query: Range<usize>,
+    types: &mut [Type],
+    context: &Context,
+) {
+    // The query cannot tell the type of an option's value.
+    let mut options = Tokens::new(&statement[query.end..]);
+    while !options.is_at_end() {
+        if let Some(index) = options.parameter().filter(|it| types[*it] == Type::Unknown) {
+            types[index] = Type::Text;
+        }
+        options.next();
+    }
+
+    // Describing the statement reports what is wrong with its query.
+    if types.contains(&Type::Unknown)
+        && let Ok(planned) = context.prepare(&statement[query], types)
+    {
+        for (own, found) in types.iter_mut().zip(planned.parameters()) {
+            *own = *found;
+        }
+    }
 }
 
 /// Gives a parameter that is a whole value of an INSERT the type of its column.
@@ -96,8 +136,15 @@ fn infer_from_insert(mut tokens: Tokens<'_>, types: &mut [Type], context: &Conte
     Some(())
 }
 
-/// Returns some value of a type, with which a statement can be described.
-pub(crate) fn example(kind: Type) -> Value {
+/// Returns values with which a statement can be described.
+pub(crate) fn examples(statement: &str, types: &[Type]) -> Vec<Value> {
+    if subscribed_query(statement).is_some() {
+        return vec![Value::Null; types.len()];
+    }
+    types.iter().copied().map(example).collect()
+}
+
+fn example(kind: Type) -> Value {
     match kind {
         Type::Array(element) => Value::array(vec![example(*element)]),
         Type::Date => Value::Date(0),
@@ -121,9 +168,14 @@ impl Literals {
         let mut bound = String::new();
         let mut copied = 0;
         let may_truncate = tokens.is_any("insert");
+        let query = subscribed_query(statement).unwrap_or_default();
         while !tokens.is_at_end() {
             if let Some(index) = tokens.parameter() {
-                let literal = self.literal(&values[index], types[index], may_truncate)?;
+                let literal = if query.contains(&tokens.offset) {
+                    self.postgres_literal(&values[index], types[index])
+                } else {
+                    self.literal(&values[index], types[index], may_truncate)?
+                };
                 // The spaces keep it from joining a minus or a quote beside it.
                 bound.extend([&statement[copied..tokens.offset], " ", &literal, " "]);
                 copied = tokens.offset + tokens.peek().len();
@@ -145,6 +197,17 @@ impl Literals {
             quoted.replace("${", "$${")
         } else {
             quoted
+        }
+    }
+
+    fn postgres_literal(&self, value: &Value, kind: Type) -> String {
+        let text = match value {
+            Value::Null => "NULL".to_owned(),
+            _ => self.string(&value.to_text(kind, &self.zone)),
+        };
+        match kind.element() {
+            Some(element) => format!("({text}::{}[])", element.name()),
+            None => format!("({text}::{})", kind.name()),
         }
     }
 

@@ -31,6 +31,7 @@ mod pruning;
 mod ranking;
 mod row_queries;
 mod scalar;
+mod selection;
 mod standalone;
 mod steps;
 mod subqueries;
@@ -57,6 +58,7 @@ pub use operation::{
 };
 pub use percentile::Percentile;
 pub use properties::{Node, has_one_form, map_columns};
+pub use selection::{Prefilter, Selection};
 
 use crate::{Catalog, Column, Options, Result, Table, bind, syntax};
 use planner::Planner;

@@ -149,7 +149,7 @@ impl Session {
 
         *parameters = literals::infer_types(text, parameters, &context);
         *text = names::unfold(text, &*context.database);
-        let examples: Vec<_> = parameters.iter().copied().map(literals::example).collect();
+        let examples = literals::examples(text, parameters);
         let bound = self.literals(link).bind(text, parameters, &examples)?;
         let Description {
             columns: described,

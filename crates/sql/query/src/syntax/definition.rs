@@ -6,6 +6,7 @@ mod connector;
 mod function;
 mod grammar;
 mod source;
+mod subscription;
 mod table;
 mod tree;
 mod watermark;
@@ -14,6 +15,7 @@ pub use choice::ChoiceChange;
 pub use connector::{CreateDatabaseSource, CreateSink, DatabaseSystem, SinkInput, Subject};
 pub use function::{CreateFunction, DropFunction, SqlFunction};
 pub use source::{CreateSource, OptionValue, SourceSystem};
+pub(crate) use subscription::needs_view;
 pub use table::{ColumnDefinition, CreateTable, TableAction, TableConstraint};
 pub use tree::{
     Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name,

@@ -2,8 +2,7 @@
 //! only be ksqlDB's.
 use super::TEMPORARY;
 use super::tree::{
-    Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name,
-    Statement, Subscribe, SubscriptionStart,
+    Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name, Statement,
 };
 use crate::{
     Result,
@@ -114,41 +113,6 @@ impl Parser<'_> {
         self.refuse(&["with no data"])?;
         self.eat("with data");
         Ok(Statement::Flush(Some(name)))
-    }
-
-    fn subscribe(&mut self) -> Result<Statement> {
-        self.eat("to");
-        let relation = self.object_name()?;
-
-        let mut snapshot = None;
-        let mut has_progress = false;
-        let mut after = None;
-        for (name, value) in self.with_options()? {
-            match (name.as_str(), value.parse::<bool>()) {
-                ("snapshot", Ok(value)) => snapshot = Some(value),
-                ("progress", Ok(value)) => has_progress = value,
-                ("after", _) => after = Some(value),
-                _ => fail!(
-                    INVALID_PARAMETER_VALUE,
-                    "SUBSCRIBE takes snapshot, progress and after, and not {name} = {value}"
-                ),
-            }
-        }
-
-        let start = match (snapshot, after) {
-            (None | Some(true), None) => SubscriptionStart::Snapshot,
-            (Some(false), None) => SubscriptionStart::Now,
-            (None | Some(false), Some(moment)) if has_progress => SubscriptionStart::After(moment),
-            _ => fail!(
-                INVALID_PARAMETER_VALUE,
-                "the option after needs progress, and no snapshot"
-            ),
-        };
-        Ok(Statement::Subscribe(Subscribe {
-            relation,
-            has_progress,
-            start,
-        }))
     }
 
     fn create_object(&mut self) -> Result<Option<Change>> {
@@ -449,7 +413,7 @@ impl Parser<'_> {
     }
 
     /// Reads `WITH (name [= value], ...)`, if that comes next.
-    fn with_options(&mut self) -> Result<Vec<(String, String)>> {
+    pub(super) fn with_options(&mut self) -> Result<Vec<(String, String)>> {
         if !self.eat("with") {
             return Ok(Vec::new());
         }

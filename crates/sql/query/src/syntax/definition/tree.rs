@@ -31,6 +31,8 @@ pub enum Statement {
 pub struct Subscribe {
     /// A table, a source or a materialized view.
     pub relation: Name,
+    /// The `SELECT` on that relation, if any. Leading spaces give it the statement's offsets.
+    pub query: Option<String>,
     /// Whether it has the option `progress`.
     pub has_progress: bool,
     /// What it sends first.

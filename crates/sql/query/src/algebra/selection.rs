@@ -1,0 +1,175 @@
+//! The query of a subscription: a condition and a select list over single rows of one table.
+use super::{Expression, Purpose, RowEvaluator, clock::is_clock, scalar::check_repeatable};
+use crate::{
+    Catalog, Column, Options, Result, Table, Value, bind,
+    error::{error, fail},
+    plan::{Expr, Op, Plan, Step},
+    syntax::{self, definition::needs_view},
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The maximum number of operations in a [`Prefilter`].
+const MAX_PREFILTER_SIZE: usize = 200;
+
+/// `SELECT columns FROM table WHERE condition`. Equal rows always have equal results.
+#[derive(Debug)]
+pub struct Selection {
+    columns: Vec<Column>,
+    outputs: Vec<Expression>,
+    conditions: Vec<Expression>,
+    options: Options,
+    evaluator: RowEvaluator,
+}
+
+impl Selection {
+    /// Plans a query over the visible columns of a table.
+    pub fn compile(
+        sql: &str,
+        table: &Table,
+        catalog: &dyn Catalog,
+        options: &Options,
+    ) -> Result<Self> {
+        let query = syntax::parse_query(sql, catalog)?;
+        let (program, description) = bind::bind(&query, &[], catalog, options)?;
+        let [statement] = &program.queries[..] else {
+            return Err(needs_view());
+        };
+
+        let mut plan: &Plan = &statement.plan;
+        let mut computed = BTreeMap::new();
+        if plan.step == Step::Project {
+            computed.extend(plan.slots.iter().zip(&plan.exprs));
+            plan = &plan.inputs[0];
+        }
+
+        let mut conditions = Vec::new();
+        if plan.step == Step::Filter {
+            add_conjuncts(&plan.exprs, &mut conditions);
+            plan = &plan.inputs[0];
+        }
+
+        // The slots of the only scan are the positions of its columns.
+        if !matches!(&plan.step, Step::Scan(it) if it.oid == table.oid && it.columns.len() == table.columns.len())
+        {
+            return Err(needs_view());
+        }
+
+        let mut outputs = Vec::new();
+        for slot in &statement.outputs {
+            outputs.push(match computed.get(slot) {
+                Some(expr) => Expression(Expr::clone(expr)),
+                None => Expression::column(*slot),
+            });
+        }
+        for Expression(expr) in outputs.iter().chain(&conditions) {
+            check(expr, table)?;
+        }
+
+        Ok(Self {
+            columns: description.columns,
+            outputs,
+            conditions,
+            options: options.clone(),
+            evaluator: RowEvaluator::new(options),
+        })
+    }
+
+    /// Returns the columns of its result.
+    pub fn columns(&self) -> &[Column] {
+        &self.columns
+    }
+
+    /// Returns where its result has a column of the table, if it does.
+    pub fn position_of(&self, column: usize) -> Option<usize> {
+        self.outputs
+            .iter()
+            .position(|it| it.as_column() == Some(column))
+    }
+
+    /// Returns the result for a row, or `None` if that does not match.
+    pub fn apply(&mut self, mut row: Vec<Value>) -> Result<Option<Vec<Value>>> {
+        if !self.evaluator.satisfies(&self.conditions, &mut row)? {
+            return Ok(None);
+        }
+        self.evaluator.values(&self.outputs, &mut row).map(Some)
+    }
+
+    /// Returns the part of its condition that takes little time for any row.
+    pub fn prefilter(&self) -> Prefilter {
+        let mut conditions = Vec::new();
+        let mut size = 0;
+        for condition @ Expression(expr) in &self.conditions {
+            let is_quick = expr.find(&|it| may_be_slow(&it.op)).is_none();
+            if is_quick && size + expr.size() <= MAX_PREFILTER_SIZE {
+                size += expr.size();
+                conditions.push(condition.clone());
+            }
+        }
+
+        Prefilter {
+            conditions,
+            evaluator: RowEvaluator::new(&self.options),
+        }
+    }
+}
+
+/// Rules rows out with comparisons alone, so that a thread which serves many users can run it.
+#[derive(Debug)]
+pub struct Prefilter {
+    conditions: Vec<Expression>,
+    evaluator: RowEvaluator,
+}
+
+impl Prefilter {
+    /// Whether its selection must look at a row. The row is left unchanged.
+    pub fn may_match(&mut self, row: &mut Vec<Value>) -> bool {
+        self.evaluator
+            .satisfies(&self.conditions, row)
+            .unwrap_or(true)
+    }
+}
+
+fn may_be_slow(op: &Op) -> bool {
+    match op {
+        Op::Call(_) => true,
+        Op::Quantified(_, test) => may_be_slow(test),
+        Op::Constant(Value::Array(items)) => items.len() > MAX_PREFILTER_SIZE,
+        _ => false,
+    }
+}
+
+fn add_conjuncts(exprs: &[Expr], conjuncts: &mut Vec<Expression>) {
+    for expr in exprs {
+        match expr.op {
+            Op::And => add_conjuncts(&expr.operands, conjuncts),
+            _ => conjuncts.push(Expression(expr.clone())),
+        }
+    }
+}
+
+fn check(expr: &Expr, table: &Table) -> Result<()> {
+    if let Op::Parameter(index) = expr.op {
+        fail!(UNDEFINED_PARAMETER @ expr.at, "there is no parameter ${}", index + 1);
+    }
+    if let Some(slot) = expr.slot() {
+        let column = table.columns.get(slot).ok_or_else(needs_view)?;
+        if column.is_hidden {
+            let refusal = error!(
+                FEATURE_NOT_SUPPORTED,
+                "SUBSCRIBE cannot read the hidden column {}", column.name
+            );
+            return Err(refusal.with_hint("Give the source a generated column for it."));
+        }
+    }
+
+    if is_clock(expr) || check_repeatable(expr, Purpose::Table, &mut BTreeSet::new()).is_err() {
+        let refusal = error!(
+            FEATURE_NOT_SUPPORTED,
+            "the query of SUBSCRIBE must not depend on the time, chance, the session or the catalog"
+        );
+        return Err(refusal
+            .with_hint("Pass the value as a parameter. A materialized view can follow the time.")
+            .at(expr.at));
+    }
+    expr.operands.iter().try_for_each(|it| check(it, table))
+}
