@@ -34,8 +34,9 @@ use crate::{
         subscription::{ViewSubscription, granted_pull_query},
     },
     subscriptions::{
-        feed,
         guard::{Reader, guarded},
+        shared_reader::RelationReaders,
+        start::{Request, subscribe},
     },
     text::Statement,
 };
@@ -55,6 +56,7 @@ pub(crate) struct Entrance {
     pub selects: Arc<Selects>,
     pub transient: Arc<TransientQueries>,
     pub adhoc: Arc<AdHocQueries>,
+    pub relation_readers: Arc<RelationReaders>,
     pub query_shapes: QueryShapes,
 }
 
@@ -351,8 +353,13 @@ impl Entrance {
                     .await
             }
             SubscriptionRoute::Moments(view) => {
-                let started =
-                    feed::subscribe(&self.adhoc, access, view, statement.start, warnings).await;
+                let request = Request {
+                    statement,
+                    view,
+                    session: None,
+                    warnings,
+                };
+                let started = subscribe(&self.adhoc, &self.relation_readers, access, request).await;
                 Ok(as_push_query(
                     &self.selects,
                     access,

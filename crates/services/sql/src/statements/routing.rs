@@ -405,7 +405,11 @@ impl<'a> Router<'a> {
             ));
         };
 
-        if statement.has_progress || view.definition().is_none() || view.emits() {
+        if statement.has_progress
+            || statement.query.is_some()
+            || view.definition().is_none()
+            || view.emits()
+        {
             return Ok(SubscriptionRoute::Moments(Arc::clone(view)));
         }
         let has_snapshot = statement.start == SubscriptionStart::Snapshot;

@@ -4,7 +4,7 @@
 //! looks NULL. So rows pass only after a look at the views, which also finds their warnings.
 //!
 //! A query whose rows may still be right, such as a lookup of another key, only gets a warning.
-use super::subscriber::{changed, dropped};
+use super::follower::{changed, dropped};
 use crate::{
     adhoc::queries::AdHocQueries,
     catalog::{definition::Definition, relation::Relation},

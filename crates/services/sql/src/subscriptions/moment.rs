@@ -54,6 +54,11 @@ impl Moment {
         }
     }
 
+    /// Whether another moment names the same rows, perhaps at another time.
+    pub(super) fn has_rows_of(&self, other: &Self) -> bool {
+        self.ends == other.ends && self.check_leads_to(other).is_ok()
+    }
+
     /// Fails unless further records lead from this moment to a later one.
     pub(super) fn check_leads_to(&self, later: &Self) -> Result<()> {
         if restores_between(self.leader_epoch, later.leader_epoch) > 0 {
@@ -61,7 +66,7 @@ impl Moment {
         }
         if self.identity != later.identity {
             return Err(cannot_continue(
-                "the moment is of another topic, or of other columns",
+                "the moment is of another topic, of other columns or of another query",
             ));
         }
         if self.definition.is_some() && self.definition != later.definition {

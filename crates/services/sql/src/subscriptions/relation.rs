@@ -1,15 +1,17 @@
 //! The snapshots of tables, materialized views and sources, in one form.
 use super::{
+    follower::{Follower, visible_columns},
     moment::Moment,
-    subscriber::{Subscriber, visible_columns},
 };
 use crate::{
+    adhoc::control::skipped_warning,
     catalog::{
         definition::Definition,
         relation::Relation,
         stored_table::{StoredTable, TableTopics},
     },
     cluster::brokers::system_error,
+    connectors::upstream::HIDDEN_WARNING,
     context::{environment::Environment, erasure::Deadline},
     relations::sources::{
         copy::row_definition,
@@ -21,7 +23,7 @@ use crate::{
 use base::hex::to_hex;
 use bytes::Bytes;
 use client::{Admin, Cluster, restores::highest_epoch};
-use query::{Result, Value};
+use query::{Result, Value, algebra::row_bytes};
 use ring::digest::{SHA256, digest};
 use sql_topology::view::results::ROW;
 use std::{collections::BTreeMap, sync::Arc};
@@ -43,6 +45,8 @@ pub(super) struct Snapshot {
     pub rows: Rows,
     /// What a query would be told.
     pub warnings: Vec<String>,
+    /// The same without quotes from records.
+    pub grantee_warnings: Vec<String>,
 }
 
 pub(super) enum Rows {
@@ -59,48 +63,87 @@ pub(super) enum Keys {
     Source(Arc<SourceDecoder>),
 }
 
-/// The visible columns of a key's row, or `None` if it has none.
+/// What has happened to a key. The rows have the visible columns.
+#[derive(Clone)]
 pub(super) struct Change {
     pub key: String,
+    pub old: OldRow,
+    /// `None` if the key has no row now.
     pub row: Option<Vec<Value>>,
 }
 
+/// What a key had before a change.
+#[derive(Clone)]
+pub(super) enum OldRow {
+    Unknown,
+    Absent,
+    Present(Vec<Value>),
+}
+
+impl Change {
+    /// Returns the old and the new row, as far as there are any.
+    pub(super) fn rows(&self) -> impl Iterator<Item = &Vec<Value>> {
+        let old = match &self.old {
+            OldRow::Present(row) => Some(row),
+            OldRow::Unknown | OldRow::Absent => None,
+        };
+        old.into_iter().chain(&self.row)
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        let rows: usize = self.rows().map(|it| row_bytes(it)).sum();
+        size_of::<Self>() + self.key.len() + rows
+    }
+}
+
 impl Snapshot {
-    /// Returns the latest one. Only a source has a decoder.
-    pub(super) fn take(
-        subscriber: &Subscriber,
-        decoder: Option<&Arc<SourceDecoder>>,
-    ) -> Result<Self> {
-        let view = subscriber.current_view()?;
-        let time_ms = subscriber.adhoc.environment.now();
+    /// Returns the latest one.
+    pub(super) fn take(follower: &Follower) -> Result<Arc<Self>> {
+        let view = follower.current_view()?;
+        let time_ms = follower.adhoc.environment.now();
 
         let mut snapshot = match (
             view.stored().zip(view.table_topics()),
             view.definition(),
-            decoder,
+            &follower.decoder,
         ) {
-            (Some((table, topics)), ..) => Self::of_table(subscriber, &view, table, topics)?,
-            (_, Some(definition), None) => Self::of_view(subscriber, definition)?,
-            (.., Some(decoder)) => Self::of_source(subscriber, &view, decoder)?,
+            (Some((table, topics)), ..) => Self::of_table(follower, &view, table, topics)?,
+            (_, Some(definition), None) => Self::of_view(follower, definition)?,
+            (.., Some(decoder)) => Self::of_source(follower, &view, decoder)?,
             _ => unreachable!("the router admits only relations with a topic"),
         };
 
-        let cluster = subscriber.adhoc.sources.cluster()?;
-        snapshot.moment.leader_epoch = subscriber.wait(leader_epoch(cluster, &snapshot.topic))?;
+        let cluster = follower.adhoc.sources.cluster()?;
+        snapshot.moment.leader_epoch = follower.wait(leader_epoch(cluster, &snapshot.topic))?;
         snapshot.moment.time_ms = time_ms;
-        Ok(snapshot)
+
+        let engine = follower.adhoc.engine.current();
+        let upstream = follower
+            .adhoc
+            .connectors
+            .upstream_warnings(engine.objects(), &view);
+        if !upstream.is_empty() {
+            snapshot.warnings.extend(upstream);
+            snapshot.grantee_warnings.push(HIDDEN_WARNING.to_owned());
+        }
+        Ok(Arc::new(snapshot))
+    }
+
+    /// Whether anything was written since a moment. For a view only its rows tell that, because it
+    /// also ends epochs that have changed nothing.
+    pub(super) fn has_commits_since(&self, earlier: &Moment) -> bool {
+        earlier.ends != self.moment.ends && !matches!(self.rows, Rows::Keyed(_, Keys::View))
     }
 
     fn of_table(
-        subscriber: &Subscriber,
+        follower: &Follower,
         view: &Relation,
         table: &StoredTable,
         topics: &TableTopics,
     ) -> Result<Self> {
         let codec = Arc::new(RowCodec::new(&table.versions));
         let wanted = BTreeMap::from([(table.id.clone(), codec)]);
-        let mut found =
-            subscriber.wait(subscriber.adhoc.stored.snapshots(&topics.journal, &wanted))?;
+        let mut found = follower.wait(follower.adhoc.stored.snapshots(&topics.journal, &wanted))?;
         let rows = found.remove(&table.id).expect("each table has a snapshot");
 
         // A new column changes all rows, and writes no record.
@@ -123,13 +166,14 @@ impl Snapshot {
             topic: topics.rows.name.clone(),
             starts: Vec::new(),
             warnings: rows.warnings(),
+            grantee_warnings: rows.warnings(),
             rows: Rows::Keyed(rows.rows(Arc::clone(&codec)), Keys::Table(codec)),
         })
     }
 
-    fn of_view(subscriber: &Subscriber, view: &Definition) -> Result<Self> {
-        let views = &subscriber.adhoc.materialized;
-        let found = subscriber.wait(views.snapshot(view, &Vec::new()))?;
+    fn of_view(follower: &Follower, view: &Definition) -> Result<Self> {
+        let views = &follower.adhoc.materialized;
+        let found = follower.wait(views.snapshot(view, &Vec::new()))?;
         Ok(Self {
             moment: moment(
                 &format!("{} {}", view.result_log_id, view.layout),
@@ -138,12 +182,13 @@ impl Snapshot {
             topic: views.result_log(view),
             starts: Vec::new(),
             rows: Rows::Keyed(found.rows, Keys::View),
+            grantee_warnings: found.warnings.clone(),
             warnings: found.warnings,
         })
     }
 
     fn of_source(
-        subscriber: &Subscriber,
+        follower: &Follower,
         view: &Relation,
         decoder: &Arc<SourceDecoder>,
     ) -> Result<Self> {
@@ -152,14 +197,7 @@ impl Snapshot {
             extent,
             keyed_rows,
             bad_records,
-        } = subscriber.wait(
-            subscriber
-                .adhoc
-                .sources
-                .snapshot(view.id, decoder, &indexes),
-        )?;
-        let mut warnings = subscriber.findings_of(decoder);
-        warnings.extend(subscriber.warning_of(&bad_records));
+        } = follower.wait(follower.adhoc.sources.snapshot(view.id, decoder, &indexes))?;
 
         let mut moment = moment(&format!("{} {}", extent.topic_id, view.id), extent.ends);
         moment.definition = Some(short_hash(&row_definition(decoder.source())));
@@ -171,7 +209,8 @@ impl Snapshot {
                 Some(rows) => Rows::Keyed(rows, Keys::Source(Arc::clone(decoder))),
                 None => Rows::Appended(Arc::clone(decoder)),
             },
-            warnings,
+            warnings: source_warnings(decoder, &bad_records, false),
+            grantee_warnings: source_warnings(decoder, &bad_records, true),
         })
     }
 }
@@ -206,8 +245,8 @@ impl Rows {
     /// Returns what this moment has for the key of an earlier record, with its first columns.
     pub(super) fn change_for(
         &self,
-        partition: i32,
-        record: &InputRecord,
+        earlier: Option<&Self>,
+        (partition, record): (i32, &InputRecord),
         width: usize,
         bad: &mut BadRecords,
     ) -> Result<Option<Change>> {
@@ -216,9 +255,19 @@ impl Rows {
                 let Some((key, copy_key)) = keys.of_record(partition, record)? else {
                     return Ok(None);
                 };
-                let stored = rows.get(&copy_key)?;
-                let row = stored.map(|it| rows.decode(&it, width)).transpose()?;
-                Ok(Some(Change { key, row }))
+                let row_in = |rows: &RowSnapshot| -> table::Result<Option<Vec<Value>>> {
+                    let stored = rows.get(&copy_key)?;
+                    stored.map(|it| rows.decode(&it, width)).transpose()
+                };
+
+                let old = match earlier {
+                    Some(Self::Keyed(earlier, _)) => {
+                        row_in(earlier)?.map_or(OldRow::Absent, OldRow::Present)
+                    }
+                    Some(Self::Appended(_)) | None => OldRow::Unknown,
+                };
+                let row = row_in(rows)?;
+                Ok(Some(Change { key, old, row }))
             }
             Self::Appended(decoder) => {
                 let row = decoder
@@ -229,6 +278,7 @@ impl Rows {
                     row.truncate(width);
                     Change {
                         key: format!("{partition}-{}", record.offset),
+                        old: OldRow::Absent,
                         row: Some(row),
                     }
                 }))
@@ -259,6 +309,25 @@ impl Rows {
     }
 }
 
+/// Returns the warnings about the records that a decoder has read so far.
+pub(super) fn source_warnings(
+    decoder: &SourceDecoder,
+    bad: &BadRecords,
+    hides_records: bool,
+) -> Vec<String> {
+    let findings = decoder.findings().get();
+    let mut warnings = findings.warnings(&decoder.source().topic, hides_records);
+    if bad.count > 0 {
+        let first = if hides_records {
+            "[hidden]"
+        } else {
+            &bad.first
+        };
+        warnings.push(skipped_warning(bad.count, first));
+    }
+    warnings
+}
+
 fn text(key: &[u8]) -> String {
     String::from_utf8_lossy(key).into_owned()
 }
@@ -274,7 +343,7 @@ fn moment(identity: &str, ends: Vec<i64>) -> Moment {
     }
 }
 
-fn short_hash(text: &str) -> String {
+pub(super) fn short_hash(text: &str) -> String {
     to_hex(&digest(&SHA256, text.as_bytes()).as_ref()[..IDENTITY_BYTES])
 }
 

@@ -14,7 +14,7 @@ use crate::{
         scope::Client,
         session::{MAX_STATEMENTS, ViewSession},
     },
-    subscriptions::feed,
+    subscriptions::start,
     text::ParsedStatement,
 };
 use postgres_wire::{Description, Rows, SessionState, WriteTarget};
@@ -135,9 +135,11 @@ impl StatementCall<'_> {
         let subscription = match self.subscription(statement)? {
             SubscriptionRoute::Topic(subscription) => subscription,
             SubscriptionRoute::Moments(view) => {
-                self.views().check_subscriber(&view)?;
+                let session = self.views();
+                session.check_subscriber(&view)?;
+                let scope = session.client.scope(session.edits)?;
                 return Ok(Description {
-                    columns: Some(feed::columns(&view)),
+                    columns: Some(start::describe(statement, &view, &scope.context)?),
                     is_write: false,
                 });
             }
@@ -175,14 +177,19 @@ impl StatementCall<'_> {
                 Ok(self.ksql.follow(reply, true, Vec::new()))
             }
             SubscriptionRoute::Moments(view) => {
-                let start = feed::subscribe(
-                    &server.components.adhoc,
-                    &server.access,
+                let request = start::Request {
+                    statement,
                     view,
-                    statement.start,
+                    session: Some(Arc::clone(&self.state)),
                     warnings,
+                };
+                let started = start::subscribe(
+                    &server.components.adhoc,
+                    &server.components.entrance.relation_readers,
+                    &server.access,
+                    request,
                 );
-                let feed::Subscription { columns, rows, .. } = control.wait(start)??;
+                let start::Subscription { columns, rows, .. } = control.wait(started)??;
                 Ok(Rows::Subscription(
                     columns,
                     Box::new(Changes { rows, control }),

@@ -589,4 +589,11 @@ impl BadRecords {
         }
         self.count += 1;
     }
+
+    pub(crate) fn merge(&mut self, later: &Self) {
+        if self.count == 0 {
+            self.first.clone_from(&later.first);
+        }
+        self.count += later.count;
+    }
 }

@@ -8,7 +8,7 @@ use crate::{
         results::{LARGE_ROW_BYTES, memory_of_row},
         selects::{MAX_BUFFERED_ROWS, Selects},
     },
-    subscriptions::feed::Subscription,
+    subscriptions::start::Subscription,
     topology::ResultRow,
 };
 use postgres_wire::internal_error;
