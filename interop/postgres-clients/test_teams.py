@@ -323,6 +323,25 @@ class Rights(TeamCase):
             self.site.query("ada", "REVOKE SELECT ON shop.lent FROM eve")
             self.fails("42501", "shop-lent", eve.execute, "FETCH c")
 
+    def test_subscribers_of_one_reader_keep_their_own_rights(self) -> None:
+        subscribe = "SUBSCRIBE (SELECT n FROM shop.common WHERE n > 0)"
+        self.site.query("ada", "CREATE TABLE shop.common (n int)")
+        for statement in [subscribe, subscribe.replace("n > 0", "unknown > 0")]:
+            self.fails("42501", "shop-common", self.site.query, "eve", statement)
+
+        self.site.query("ada", "GRANT SELECT ON shop.common TO eve")
+        with (
+            contextlib.closing(self.site.connect("eve")) as eve,
+            contextlib.closing(self.site.connect("ada")) as ada,
+        ):
+            for connection in [eve, ada]:
+                connection.execute(f"BEGIN; DECLARE c CURSOR FOR {subscribe}; FETCH c")
+            self.site.query("ada", "REVOKE SELECT ON shop.common FROM eve")
+            self.fails("42501", "shop-common", eve.execute, "FETCH c")
+
+            self.site.query("ada", "INSERT INTO shop.common VALUES (0), (7)")
+            self.assertEqual(ada.execute("FETCH c").fetchone()[3], 7)
+
     def test_a_webhook_needs_a_writer_or_the_secret_of_one(self) -> None:
         site = self.site
         site.query("ada", "CREATE SOURCE shop.hook FROM WEBHOOK")
