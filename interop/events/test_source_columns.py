@@ -161,6 +161,24 @@ def test_a_misspelt_column_is_a_warning(dev):
     assert 'NULL: unit_price; the fields without a column are: "unitPrice"' in warning
 
 
+@pytest.mark.parametrize("partition", [0, 1])
+def test_a_tombstone_in_another_partition_warns_until_it_is_repeated(dev, partition):
+    def produce(line, to):
+        dev.produce(name, [line], "--raw", "-K", "|", "-Z", f"--partition={to}")
+
+    name = f"misplaced{partition}"
+    dev.command("topic", "create", name, "--partitions=2", "--config=cleanup.policy=compact")
+    produce('{"id":7}|{}', partition)
+    produce('{"id":7}|', 1 - partition)
+    dev.query(f"CREATE SOURCE {name} (id int PRIMARY KEY) FROM KAFKA")
+    for _ in range(2):
+        rows, warning = with_warnings(dev, f"TABLE {name}")
+        assert rows == [] and f'{{"id":7}} is in partition {partition}' in warning
+
+    produce('{"id":7}|', partition)
+    assert with_warnings(dev, f"TABLE {name}") == ([], "")
+
+
 def test_a_key_that_contradicts_its_value_warns_and_never_advises_compaction(dev):
     send(dev, "orders", {"id": 1}, {"id": 2}, key="7")
     for statement in [

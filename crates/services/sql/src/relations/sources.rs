@@ -9,6 +9,7 @@ mod decimals;
 pub(crate) mod decoder;
 mod expressions;
 mod field_names;
+mod hidden_rows;
 mod layout;
 pub(crate) mod options;
 mod protobuf;

@@ -20,11 +20,15 @@ pub(crate) struct Findings {
     new_fields: BTreeSet<String>,
     /// A column of the primary key for which a record's key and value have disagreed.
     pub key_conflict: Option<String>,
+    /// The key and the partition of a row whose tombstone is in another partition. It can be
+    /// corrected, so it is neither stored nor merged.
+    #[serde(skip)]
+    hidden_row: Option<(String, i32)>,
 }
 
 impl Findings {
     pub(crate) fn is_empty(&self) -> bool {
-        self.new_fields.is_empty() && self.key_conflict.is_none()
+        self.new_fields.is_empty() && self.key_conflict.is_none() && self.hidden_row.is_none()
     }
 
     pub(crate) fn merge(&mut self, other: &Self) {
@@ -46,6 +50,15 @@ impl Findings {
                 "records of {topic} have another \"{column}\" in their value than in their key; the \
                  key wins, so different rows replace each other. Declare the source without this \
                  PRIMARY KEY, and remove duplicates with DISTINCT ON"
+            ));
+        }
+
+        if let Some((key, partition)) = &self.hidden_row {
+            let key = if hides_records { "[hidden]" } else { key };
+            warnings.push(format!(
+                "the row {key:.200} is in partition {partition} of {topic}, but its tombstone is in \
+                 another, so it can come back after compaction. Write a tombstone to its partition, \
+                 and give all producers the same partitioner"
             ));
         }
 
@@ -87,6 +100,10 @@ impl SharedFindings {
         if is_wanted(&self.0.read().new_fields) {
             self.0.write().new_fields.insert(name.to_owned());
         }
+    }
+
+    pub(crate) fn set_hidden_row(&self, row: Option<(String, i32)>) {
+        self.0.write().hidden_row = row;
     }
 
     pub(crate) fn note_key_conflict(&self, column: &str) {

@@ -2,7 +2,10 @@
 //!
 //! An entry has the partition and the timestamp of its record, and then the row. Partitions have no
 //! order among each other, so the timestamps decide for a key that is in several, as in a view.
-use super::decoder::{BadRecords, SourceDecoder};
+use super::{
+    decoder::{BadRecords, SourceDecoder},
+    hidden_rows::{HiddenRows, KeyVersion},
+};
 use crate::{
     catalog::{definition::Extent, relation::RelationId, source::TopicSource},
     cluster::{brokers::system_error, range::RangeReader, topic_settings::visible_settings},
@@ -39,6 +42,8 @@ pub(super) struct Checkpoint {
     pub bad_records: BadRecords,
     #[serde(default)]
     pub findings: Findings,
+    #[serde(default)]
+    pub hidden_rows: HiddenRows,
 }
 
 #[derive(Debug)]
@@ -66,6 +71,7 @@ impl SourceCopy {
             has_gaps: false,
             bad_records: BadRecords::default(),
             findings: Findings::default(),
+            hidden_rows: HiddenRows::default(),
         };
         let rows = LocalCopy::open(cluster, namespace, origin, Arc::new(SourceRows), start).await?;
 
@@ -184,16 +190,27 @@ impl SourceCopy {
                 .row
                 .inspect_err(|error| checkpoint.bad_records.add(error))
                 .unwrap_or_default();
-            if change.key.is_none() {
+            let Some(json_key) = &change.key else {
                 continue;
-            }
+            };
 
             let key = sort_key(&change.key_values);
             let value = entry(partition, record.timestamp, row.as_deref());
             if self.positions.len() > 1 {
-                if !upserts.contains_key(&key)
-                    && self.has_later_elsewhere(&key, partition, record.timestamp)?
-                {
+                let elsewhere = if upserts.contains_key(&key) {
+                    None
+                } else {
+                    self.version_of(&key)?
+                        .filter(|it| it.partition != partition)
+                };
+                let new = KeyVersion {
+                    partition,
+                    timestamp: record.timestamp,
+                    has_row: row.is_some(),
+                };
+                checkpoint.hidden_rows.note(json_key, new, elsewhere);
+
+                if elsewhere.is_some_and(|it| it.timestamp > new.timestamp) {
                     continue;
                 }
                 if row.is_none() {
@@ -215,18 +232,20 @@ impl SourceCopy {
         Ok(())
     }
 
-    fn has_later_elsewhere(&self, key: &[u8], partition: i32, timestamp: i64) -> Result<bool> {
+    fn version_of(&self, key: &[u8]) -> Result<Option<KeyVersion>> {
         let known = match self.rows.get(key)? {
             None => self.rows.get(&[DELETED, key].concat())?,
             row => row,
         };
         let Some(mut known) = known else {
-            return Ok(false);
+            return Ok(None);
         };
 
-        let known_partition = known.try_get_i32().map_err(system_error)?;
-        let known_timestamp = known.try_get_i64().map_err(system_error)?;
-        Ok(known_partition != partition && known_timestamp > timestamp)
+        Ok(Some(KeyVersion {
+            partition: known.try_get_i32().map_err(system_error)?,
+            timestamp: known.try_get_i64().map_err(system_error)?,
+            has_row: !known.is_empty(),
+        }))
     }
 }
 

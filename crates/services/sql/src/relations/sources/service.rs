@@ -147,6 +147,9 @@ impl Sources {
         }
 
         decoder.findings().merge(&copy.rows.checkpoint().findings);
+        let hidden_row = copy.rows.checkpoint().hidden_rows.first();
+        decoder.findings().set_hidden_row(hidden_row);
+
         copy.rows.update_indexes(indexes).await?;
         Ok(SourceSnapshot {
             extent: present,
