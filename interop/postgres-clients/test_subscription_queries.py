@@ -185,6 +185,13 @@ def test_a_parameter_keeps_its_type_and_its_value(dev, value):
     assert first_rows(dev, statement, [value, "1", ["ada", "bob"]])[0] == [(value,)]
 
 
+@pytest.mark.parametrize("kind", ["char(5)", "varchar(3)"])
+def test_a_parameter_is_not_cut_to_a_length(dev, kind):
+    statement = f"SUBSCRIBE (SELECT id FROM orders WHERE who::{kind} = %s)"
+    assert first_rows(dev, statement, ["ada"])[0] == [(1,)]
+    assert first_rows(dev, statement, ["adam"])[0] == []
+
+
 def test_other_queries_are_refused(dev):
     for query, message in [
         ("SELECT 1", "takes only"),

@@ -53,6 +53,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         "adhoc" => adhoc::run(rest),
         "views" => views::run(rest),
         "large-tables" => views::run_large_tables(rest),
+        "subscribers" => views::run_subscribers(rest),
         "event-delay" => views::run_event_delay(rest),
         "large-views" => views::run_large(rest),
         "sources" => sources::run(rest),

@@ -74,6 +74,7 @@ cargo xtask COMMAND
   bench views            materialized views: cost of a change, delay, large state, TPC-H beside Flink
   bench large-views      the backfill of a large join and reads by index, beside PostgreSQL
   bench large-tables     a scan of a large table and its room on disk, beside PostgreSQL
+  bench subscribers      the cost of 1, 90 and 1,000 subscribers of a view
   bench event-delay      the delay of a filter and a lookup from topic to topic
   bench rust-clients     our client for Rust beside Confluent's
   bench sources          a database as a source: memory, room, delay, and cost beside a plain connector

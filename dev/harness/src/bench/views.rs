@@ -43,6 +43,10 @@ pub(crate) fn run_large_tables(arguments: &[String]) -> Result<()> {
     run_script("large-tables", "bench_large_tables.py", POSTGRES, arguments)
 }
 
+pub(crate) fn run_subscribers(arguments: &[String]) -> Result<()> {
+    run_script("subscribers", "bench_subscribers.py", "", arguments)
+}
+
 pub(crate) fn run_event_delay(arguments: &[String]) -> Result<()> {
     run_script("event-delay", "bench_event_delay.py", "", arguments)
 }

@@ -77,6 +77,7 @@ pub(super) fn run_tables(session: &mut Session<'_>) -> Result<()> {
 
 pub(super) fn run_subscriptions(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_subscriptions.py");
+    check(session, "test_subscription_queries.py");
     check(session, "test_sources.py");
     check(session, "test_copies.py");
     check(session, "test_incomplete_results.py");
