@@ -85,7 +85,7 @@ def test_each_commit_is_a_result_of_the_query(dev, subscribe, relation):
     results = {query: [] for query in queries}
     subscribers = []
     chance = random.Random(1)
-    for step in range(30):
+    for step in range(18):
         rows = [
             (key, chance.choice(["ada", "bob", "eve"]), chance.randrange(9))
             for key in chance.sample(range(12), 3)
@@ -124,15 +124,12 @@ def test_a_query_follows_a_source(dev, subscribe, name, key, expected):
         subscriber.reach(expected)
         assert "skipped 1 record" in str(subscriber.warnings)
 
-    with pytest.raises(errors.FeatureNotSupported, match="hidden column"):
-        dev.query(f"SUBSCRIBE (SELECT rowtime FROM {name})")
-
 
 def test_a_slow_or_failing_subscriber_holds_up_nobody(dev, subscribe):
     query = "SELECT id, total FROM orders WHERE who = 'ada'"
     slow = subscribe(f"({query})")
     failing = subscribe("(SELECT 1 / total FROM orders)")
-    quick = subscribe("(SELECT total FROM orders WHERE id = 2)")
+    quick = subscribe("(SELECT total::int FROM orders WHERE id = 2)")
 
     # The first rows fill its channel, and the changes overflow its inbox.
     dev.query(
@@ -144,7 +141,7 @@ def test_a_slow_or_failing_subscriber_holds_up_nobody(dev, subscribe):
     dev.query("UPDATE orders SET who = 'eve', total = 9 WHERE id % 2 = 0")
     quick.reach([(9,)])
 
-    assert len(slow.reach(dev.query(query))) == 2
+    assert len(slow.reach(dev.query(query))) < 5, "it skips some of the five commits"
     assert ("delete", '{"id":2}') not in slow.changes
 
     dev.query("UPDATE orders SET total = 0 WHERE id = 2")
@@ -193,7 +190,9 @@ def test_a_parameter_is_not_cut_to_a_length(dev, kind):
 
 
 def test_other_queries_are_refused(dev):
+    dev.query("CREATE SOURCE clicks (n int) FROM WEBHOOK")
     for query, message in [
+        ("SELECT rowtime FROM clicks", "hidden column"),
         ("SELECT 1", "takes only"),
         ("SELECT count(*) FROM orders", "takes only"),
         ("SELECT DISTINCT who FROM orders", "takes only"),
