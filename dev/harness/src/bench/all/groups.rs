@@ -39,6 +39,14 @@ pub(super) const GROUPS: &[Group] = &[
         seconds: 600,
     },
     Group {
+        name: "subscribers",
+        title: "Subscribers",
+        command: "subscribers",
+        size: "--seconds 6",
+        smoke_size: "--seconds 1 --counts 2",
+        seconds: 90,
+    },
+    Group {
         name: "large-views",
         title: "Large materialized views",
         command: "large-views",
