@@ -19,7 +19,7 @@ from suitekit.waiting import TIMEOUT_S
 
 CUSTOMERS = 1000
 COUNTS = [1, 90, 1000]
-OWN_ROW = "SUBSCRIBE (SELECT * FROM totals WHERE customer = {customer})"
+OWN_ROW = "SUBSCRIBE (SELECT * FROM totals WHERE customer = {customer}) WITH (snapshot = false)"
 ALL_ROWS = "SUBSCRIBE totals WITH (progress, snapshot = false)"
 WORKLOADS = {
     "own-http": ("their own row over HTTP", OWN_ROW, "http"),
