@@ -60,7 +60,6 @@ def measure(dev: Dev, workload: str, count: int, seconds: int) -> None:
             client = subscribe(dev, statement.format(customer=customer), port, stack)
             clients.append(stack.enter_context(client))
             client.settimeout(TIMEOUT_S)
-        for client in clients:
             read_commit(client)
 
         writer = stack.enter_context(dev.connect())
