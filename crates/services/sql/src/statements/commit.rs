@@ -337,21 +337,11 @@ fn require_time_features(client: &Client, view: &Relation, compiled: &CompiledVi
     if client.adhoc.commands.file.get().is_some() {
         return Ok(());
     }
-    client.wait(
-        client
-            .adhoc
-            .features
-            .require_events(&client.access, feature),
-    )
+    client.require_release(feature)
 }
 
 fn reason_for_earlier_plan(client: &Client) -> Result<Option<String>> {
-    let Client {
-        adhoc,
-        access,
-        control,
-        ..
-    } = client;
+    let Client { adhoc, control, .. } = client;
     if control.wait(Box::pin(adhoc.materialized.may_have_unknown_releases()))?? {
         return Ok(Some(format!(
             "another server may still run that. Views get cheaper plans once any view has run \
@@ -359,8 +349,8 @@ fn reason_for_earlier_plan(client: &Client) -> Result<Option<String>> {
         )));
     }
 
-    let check = adhoc.features.require_events(access, "a cheaper plan");
-    Ok(client.wait(check).err().map(|error| error.to_string()))
+    let check = client.require_release("a cheaper plan");
+    Ok(check.err().map(|error| error.to_string()))
 }
 
 /// A server of 0.3.0 cannot apply an edit from now on, and would delete a kept generation.

@@ -20,12 +20,7 @@ pub(super) fn check_outputs(
     let client = scope.client;
     let sources = Vec::from_iter(view.sources.iter().map(ViewSource::topic));
     let require = |feature| {
-        client.wait(
-            client
-                .adhoc
-                .features
-                .require_events(&client.access, feature),
-        )
+        client.require_release(feature)
     };
 
     if options.sink.is_some() || options.connector.is_some() {

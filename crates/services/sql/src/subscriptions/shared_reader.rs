@@ -154,7 +154,7 @@ impl SharedReader {
         let coverage = reader
             .read_since(&from.moment, Some(&from.rows))
             .inspect_err(|error| {
-                tracing::debug!("cannot read the changes of {}: {error}", to.topic)
+                tracing::debug!("cannot read the changes of {}: {error}", to.topic);
             })
             .ok()?;
 

@@ -131,12 +131,7 @@ impl Editor<'_> {
         if let Some(feature) = source.new_feature()
             && client.adhoc.commands.file.get().is_none()
         {
-            client.wait(
-                client
-                    .adhoc
-                    .features
-                    .require_events(&client.access, feature),
-            )?;
+            client.require_release(feature)?;
         }
 
         let sources = &client.adhoc.sources;
