@@ -16,6 +16,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         "test_meanings.py::test_a_new_label_reaches_views_and_prepared_queries",
         "test_flushes.py::test_webhooks_and_manifests_survive_a_power_cut",
         "test_lookups.py::test_each_payment_finds_its_order[pg]",
+        "test_families.py::test_a_member_skips_an_unreadable_row_as_a_view_does_alone",
     ] {
         check(session, tests);
     }
@@ -30,6 +31,7 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
         "test_unattended.py",
         "test_indexes.py",
         "test_lookups.py",
+        "test_families.py",
         "test_plain.py",
         "test_traces.py",
         "test_faults.py",

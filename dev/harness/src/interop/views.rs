@@ -22,6 +22,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_materialized.py");
     check(session, "test_view_moments.py::TestOneServer");
     check(session, "test_view_families.py::TestMembers");
+    check(session, "test_sleeping_views.py::TestOneServer");
     check(
         session,
         "test_random_views.py::RandomViews::test_written_queries",
@@ -147,16 +148,20 @@ pub(super) fn run_families(session: &mut Session<'_>) -> Result<()> {
     for class in ["TestLimits", "TestKills", "TestPlacement"] {
         check(session, &format!("test_view_families.py::{class}"));
     }
+    check(session, "test_sleeping_views.py::TestKills");
     Ok(())
 }
 
 pub(super) fn run_upgrade(session: &mut Session<'_>) -> Result<()> {
-    let mut python = python(session.tools);
-    python.env(
-        "MAINSTEM_OLD_BINARY",
-        released::last_release_binary(session.tools)?,
-    );
-    pytest::check(session, &mut python, "test_view_upgrade.py");
+    let old_binary = released::last_release_binary(session.tools)?;
+    for tests in [
+        "test_view_upgrade.py",
+        "test_sleeping_views.py::TestUpgrade",
+    ] {
+        let mut python = python(session.tools);
+        python.env("MAINSTEM_OLD_BINARY", &old_binary);
+        pytest::check(session, &mut python, tests);
+    }
     Ok(())
 }
 

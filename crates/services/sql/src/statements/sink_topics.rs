@@ -19,9 +19,7 @@ pub(super) fn check_outputs(
 ) -> Result<()> {
     let client = scope.client;
     let sources = Vec::from_iter(view.sources.iter().map(ViewSource::topic));
-    let require = |feature| {
-        client.require_release(feature)
-    };
+    let require = |feature| client.require_release(feature);
 
     if options.sink.is_some() || options.connector.is_some() {
         require(
