@@ -5,6 +5,7 @@
 use super::service::MaterializedViews;
 use crate::cluster::{brokers::system_error, topic_settings::visible_settings};
 use query::Result;
+use streams::Status;
 
 /// Marks a command topic that a release after 0.3.0 has created. The setting has no effect without
 /// compaction, and even hosted clusters allow it.
@@ -45,7 +46,8 @@ impl MaterializedViews {
         let running = self.context.applications().views().lock();
         settled.iter().any(|(wanted, _)| {
             let handle = running.get(&self.context.application_id(&wanted.definition));
-            handle.is_some_and(|it| !it.hosts().is_empty())
+            // A server on a free port has no address, so its groups may list no host at all.
+            handle.is_some_and(|it| !it.hosts().is_empty() || it.status() == Status::Running)
         })
     }
 }
