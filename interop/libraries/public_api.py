@@ -11,7 +11,7 @@ from packages import ROOT
 
 from suitekit import processes
 from suitekit.checks import run_check
-from suitekit.releases import LAST_RELEASE, unpack_last_release
+from suitekit.releases import LAST_RELEASE, unpack_release
 
 CHECKER = "cargo-semver-checks@0.51.0"
 LIBRARIES = ("client", "streams", "connect_api", "schema", "test_broker")
@@ -50,7 +50,7 @@ def main(folder: Path, cache: Path) -> None:
         ],
         check=True,
     )
-    describe(unpack_last_release(folder), cache / "target", folder / "before")
+    describe(unpack_release(LAST_RELEASE, folder), cache / "target", folder / "before")
     describe(ROOT, cache / "target", folder / "after")
 
     for name in LIBRARIES:

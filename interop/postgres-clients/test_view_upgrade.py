@@ -1,4 +1,4 @@
-"""Views of the last release go on in this one. MAINSTEM_OLD_BINARY names that release."""
+"""Views of release 0.2.0 go on in this one. MAINSTEM_OLD_BINARY names that release."""
 
 import os
 import shutil

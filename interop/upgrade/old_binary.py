@@ -1,7 +1,7 @@
-"""old_binary.py CACHE
+"""old_binary.py CACHE [RELEASE]
 
-Compiles the last release once, into CACHE, unless `$MAINSTEM_OLD_BINARY` names its binary.
-Prints the path of that binary.
+Compiles a release once, into CACHE, and prints the path of its binary. The default is the last
+release, whose binary `$MAINSTEM_OLD_BINARY` can name instead.
 """
 
 import os
@@ -11,27 +11,28 @@ import sys
 import tempfile
 from pathlib import Path
 
-from suitekit.releases import LAST_RELEASE, unpack_last_release
+from suitekit.releases import LAST_RELEASE, unpack_release
 
 
-def compile_last_release(cache: Path) -> Path:
-    binary = cache / LAST_RELEASE / "mainstem"
+def compile_release(release: str, cache: Path) -> Path:
+    binary = cache / release / "mainstem"
     if binary.exists():
         return binary
 
     binary.parent.mkdir(parents=True, exist_ok=True)
     # Outside the checkout, where cargo finds no settings of this version.
     with tempfile.TemporaryDirectory() as scratch:
-        sources = unpack_last_release(Path(scratch))
+        sources = unpack_release(release, Path(scratch))
         build = ["cargo", "build", "--locked", "--no-default-features", "--target-dir=target"]
         subprocess.run(build, cwd=sources, check=True)
         shutil.move(sources / "target/debug/mainstem", binary)
     return binary
 
 
-def old_binary(cache: Path) -> Path:
-    return Path(os.environ.get("MAINSTEM_OLD_BINARY") or compile_last_release(cache)).resolve()
+def old_binary(cache: Path, release: str = LAST_RELEASE) -> Path:
+    given = os.environ.get("MAINSTEM_OLD_BINARY") if release == LAST_RELEASE else None
+    return Path(given or compile_release(release, cache)).resolve()
 
 
 if __name__ == "__main__":
-    print(old_binary(Path(sys.argv[1])))
+    print(old_binary(Path(sys.argv[1]), *sys.argv[2:]))

@@ -10,9 +10,9 @@ LAST_RELEASE = "aa90cf05"
 ROOT = Path(__file__).resolve().parents[3]
 
 
-def unpack_last_release(folder: Path) -> Path:
-    """Writes its sources below an existing folder, and returns their root."""
+def unpack_release(release: str, folder: Path) -> Path:
+    """Writes the sources of a release below an existing folder, and returns their root."""
     archive = folder / "release.tar"
-    processes.run("git", "archive", "--output", archive, LAST_RELEASE, cwd=ROOT)
+    processes.run("git", "archive", "--output", archive, release, cwd=ROOT)
     shutil.unpack_archive(archive, folder / "release")
     return folder / "release"

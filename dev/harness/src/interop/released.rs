@@ -145,8 +145,17 @@ pub(super) fn compile_last_release(tools: &Tools) -> Result<()> {
 
 /// Compiles it if necessary.
 pub(super) fn last_release_binary(tools: &Tools) -> Result<PathBuf> {
-    let printed =
-        steps::quiet(process::python("upgrade/old_binary.py").arg(last_release_cache(tools)))?;
+    release_binary(tools, None)
+}
+
+/// The same for release 0.2.0, whose views keep their state without chunks.
+pub(super) fn binary_before_chunks(tools: &Tools) -> Result<PathBuf> {
+    release_binary(tools, Some("6fbd5372"))
+}
+
+fn release_binary(tools: &Tools, commit: Option<&str>) -> Result<PathBuf> {
+    let mut script = process::python("upgrade/old_binary.py");
+    let printed = steps::quiet(script.arg(last_release_cache(tools)).args(commit))?;
     Ok(printed.trim().into())
 }
 

@@ -791,9 +791,14 @@ const SUITES: &[Suite] = &[
     },
     Suite {
         name: "views-upgrade",
-        about: "materialized views of the last release convert their state after a rolling upgrade",
+        about: "materialized views of releases 0.2.0 and 0.3.0 go on after a rolling upgrade",
         set: Set::All,
-        needs: &[Need::PostgresClients, Need::Pytest, Need::LastRelease],
+        needs: &[
+            Need::PostgresClients,
+            Need::Pytest,
+            Need::LastRelease,
+            Need::ReleaseBeforeChunks,
+        ],
         minutes: 8,
         placement: Placement::Shared,
         run: views::run_upgrade,

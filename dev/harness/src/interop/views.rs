@@ -153,10 +153,15 @@ pub(super) fn run_families(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn run_upgrade(session: &mut Session<'_>) -> Result<()> {
-    let old_binary = released::last_release_binary(session.tools)?;
-    for tests in [
-        "test_view_upgrade.py",
-        "test_sleeping_views.py::TestUpgrade",
+    for (tests, old_binary) in [
+        (
+            "test_view_upgrade.py",
+            released::binary_before_chunks(session.tools)?,
+        ),
+        (
+            "test_sleeping_views.py::TestUpgrade",
+            released::last_release_binary(session.tools)?,
+        ),
     ] {
         let mut python = python(session.tools);
         python.env("MAINSTEM_OLD_BINARY", &old_binary);

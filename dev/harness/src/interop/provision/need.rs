@@ -90,6 +90,8 @@ pub(crate) enum Need {
     TestPrograms,
     /// The binary of the last release.
     LastRelease,
+    /// The binary of release 0.2.0.
+    ReleaseBeforeChunks,
     Pytest,
     /// The tables and rows of Zabbix.
     SampleDatabase,
@@ -184,7 +186,8 @@ impl Need {
             | Self::NewPostgres
             | Self::TestPrograms
             | Self::UpdatedPostgres
-            | Self::LastRelease => &[],
+            | Self::LastRelease
+            | Self::ReleaseBeforeChunks => &[],
             Self::Loopback => &[("/usr/sbin/ip", "iproute2")],
             Self::WasmCompilers | Self::PublicFiles => &[("/usr/bin/npm", "npm")],
             Self::LoginServers => interop::security::logins::PACKAGES,
@@ -278,6 +281,7 @@ impl Need {
             Self::Shells => conda(tools, "powershell", &[POWERSHELL]),
             Self::Deployment => interop::deployment::install(tools),
             Self::LastRelease => interop::released::compile_last_release(tools),
+            Self::ReleaseBeforeChunks => interop::released::binary_before_chunks(tools).map(drop),
             Self::Pytest => interop::pytest::install(tools),
             Self::SampleDatabase => unpack_debian(tools, "samples", &["zabbix-server-pgsql"]),
             Self::Mongodb => interop::mongodb::install(tools),
