@@ -16,6 +16,9 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 use streams::{Headers, OutputRecord, Partitioning, WorkerContext};
 
 const PAGE_ENTRIES: usize = 256;
+/// A branch decodes a record at once, and keeps room for its rows in each operator until it commits.
+/// All branches do so at the same time.
+const MAX_RECORD_CHANGES: usize = 1024;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -46,11 +49,12 @@ impl TrunkWriter {
     pub(super) fn accept(
         &mut self,
         job: &ViewJob,
-        pack: Bytes,
+        pack: &[u8],
         context: &mut Context<'_, '_>,
     ) -> Result<()> {
+        let rows = unpack(pack)?;
         let mut changes = Vec::new();
-        for (bytes, weight) in unpack(&pack)? {
+        for &(bytes, weight) in &rows {
             changes.push((ResultChange::read(bytes).ok_or(Error::Damaged)?, weight));
         }
 
@@ -68,7 +72,13 @@ impl TrunkWriter {
 
         // No branch would take the changes before the first snapshot.
         if self.snapshot_offset.is_some() {
-            self.write(job, Kind::Changes, pack, context);
+            for chunk in rows.chunks(MAX_RECORD_CHANGES) {
+                let mut part = Vec::new();
+                for &(bytes, weight) in chunk {
+                    append_to_pack(&mut part, 0, bytes, weight);
+                }
+                self.write(job, Kind::Changes, part.into(), context);
+            }
         }
         Ok(())
     }

@@ -316,7 +316,7 @@ impl Epochs {
 
         if let Some(pack) = self.exchange.take(self.stages.len()) {
             if let Some(trunk) = &mut self.control.publisher.trunk {
-                trunk.accept(&self.job, pack, context)?;
+                trunk.accept(&self.job, &pack, context)?;
                 return Ok(true);
             }
 
