@@ -3,6 +3,7 @@
 import json
 import random
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -222,6 +223,12 @@ def test_http_has_the_columns_and_the_order_of_the_query(dev):
     assert header["columnNames"][3:] == ["sum", "id"]
     assert [it["column"] for it in header["orderBy"]] == [4]
     assert row[1:] == ["upsert", '{"id":2}', "20", "2"]
+
+
+def test_subscribers_that_start_at_once_all_get_their_rows(dev):
+    with ThreadPoolExecutor(40) as pool:
+        starts = [pool.submit(first_rows, dev, f"SUBSCRIBE {OF_ADA}", None) for _ in range(40)]
+    assert [it.result()[0] for it in starts] == [[(1, 10)]] * len(starts)
 
 
 def test_one_reader_serves_all_and_ends_with_the_last(dev, subscribe):

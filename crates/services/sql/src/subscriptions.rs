@@ -12,7 +12,8 @@
 //!
 //! 1. Its thread checks the rights and plans the query (`start`, `filter`). It takes the snapshot
 //!    that `SELECT` would read, and sends its rows and a commit with its moment. To resume, it reads
-//!    the changes since the client's moment instead (`changes`).
+//!    the changes since the client's moment instead (`changes`). Only a few take their first
+//!    snapshot at a time (`start_queue`).
 //! 2. It gives an `inbox` to the relation's `shared_reader`, and sleeps. That reader takes the next
 //!    snapshots, reads the topic once for all, and wakes those whom a change may concern.
 //! 3. If the inbox lacks changes, as for a slow client, the subscription reads them itself.
@@ -28,4 +29,5 @@ mod moment;
 mod relation;
 pub(crate) mod shared_reader;
 pub(crate) mod start;
+mod start_queue;
 mod subscriber;

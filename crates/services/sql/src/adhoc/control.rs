@@ -263,6 +263,16 @@ impl Control {
         }
     }
 
+    /// Like [`Self::wait`], but wakes up only to look for its client, so that many threads can wait.
+    pub(crate) fn wait_long<T>(&self, future: impl Future<Output = T>) -> Result<T> {
+        let mut future = pin!(future);
+        loop {
+            if let Some(result) = self.wait_idly(future.as_mut(), PROBE_INTERVAL)? {
+                return Ok(result);
+            }
+        }
+    }
+
     /// Blocks until the statement may go on computing.
     pub(crate) fn take_turn(&self, check: &dyn Fn() -> Result<Duration>) -> Result<()> {
         if check()? < TIME_SLICE

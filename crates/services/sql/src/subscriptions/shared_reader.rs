@@ -7,6 +7,7 @@ use super::{
     follower::{Audience, Follower, has_same_rows},
     inbox::{Changes, End, Inbox, Offer, Update},
     relation::{Change, Snapshot},
+    start_queue::StartQueue,
 };
 use crate::{
     catalog::relation::Relation, cluster::brokers::system_error,
@@ -24,7 +25,11 @@ const MAX_ROUND_BYTES: usize = 32 << 20;
 
 /// The readers that run on a server.
 #[derive(Default)]
-pub(crate) struct RelationReaders(Mutex<Vec<Arc<Members>>>);
+pub(crate) struct RelationReaders {
+    running: Mutex<Vec<Arc<Members>>>,
+    /// The subscriptions that have yet to take their first snapshot.
+    pub(super) starts: StartQueue,
+}
 
 impl RelationReaders {
     /// Has an inbox filled until it is dropped. A new reader begins at the subscriber's snapshot.
@@ -34,7 +39,7 @@ impl RelationReaders {
         inbox: &Arc<Inbox>,
         snapshot: Arc<Snapshot>,
     ) -> Result<()> {
-        let mut running = self.0.lock();
+        let mut running = self.running.lock();
         if let Some(members) = running
             .iter()
             .find(|it| has_same_rows(&it.view, &subscriber.view))
@@ -167,7 +172,7 @@ impl SharedReader {
 impl Drop for SharedReader {
     fn drop(&mut self) {
         self.all
-            .0
+            .running
             .lock()
             .retain(|it| !Arc::ptr_eq(it, &self.members));
         for inbox in self.members.present().iter().filter_map(Weak::upgrade) {

@@ -68,6 +68,7 @@ pub(crate) async fn subscribe(
 ) -> Result<Subscription> {
     let admitted = adhoc.user_limits.admit(access, Activity::PushQuery).await;
     let permit = admitted.map_err(|failure| error_of(access, &failure))?;
+    let start_permit = readers.starts.acquire(request.view.id).await;
 
     let (sender, rows) = mpsc::channel(MAX_BUFFERED_ROWS);
     let outlet = Arc::new(Outlet {
@@ -95,6 +96,9 @@ pub(crate) async fn subscribe(
     control.spawn(Box::new(work)).map_err(system_error)?;
 
     let (columns, order) = header.await.map_err(|_| internal_error())??;
+
+    // From here on, the client sets the pace.
+    drop(start_permit);
     Ok(Subscription {
         columns,
         order,
@@ -120,6 +124,8 @@ fn run(
     let columns = columns(&request.view, filter.as_ref());
     let _ = started.send(Ok((columns, row_order(subscriber, filter.as_ref()))));
 
+    // The wait for the snapshot does not count, so a few first rows need no turn.
+    subscriber.follower.control.start_statement(None);
     let Err(error) = Feed::new(subscriber, filter).follow(readers, position, snapshot);
 
     // A drop or a replacement is the better explanation for a topic that cannot be read.

@@ -189,7 +189,7 @@ impl StatementCall<'_> {
                     &server.access,
                     request,
                 );
-                let start::Subscription { columns, rows, .. } = control.wait(started)??;
+                let start::Subscription { columns, rows, .. } = control.wait_long(started)??;
                 Ok(Rows::Subscription(
                     columns,
                     Box::new(Changes { rows, control }),
