@@ -39,6 +39,14 @@ pub(super) const GROUPS: &[Group] = &[
         seconds: 600,
     },
     Group {
+        name: "many-views",
+        title: "Many materialized views",
+        command: "many-views",
+        size: "unrelated related sums panels",
+        smoke_size: "panels",
+        seconds: 300,
+    },
+    Group {
         name: "subscribers",
         title: "Subscribers",
         command: "subscribers",
