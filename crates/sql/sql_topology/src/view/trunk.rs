@@ -17,8 +17,8 @@ use streams::{Headers, OutputRecord, Partitioning, WorkerContext};
 
 const PAGE_ENTRIES: usize = 256;
 /// A branch decodes a record at once, and keeps room for its rows in each operator until it commits.
-/// All branches do so at the same time.
-const MAX_RECORD_CHANGES: usize = 1024;
+/// All branches do so at the same time. Fewer rows could not be divided between two threads.
+const MAX_RECORD_CHANGES: usize = 2048;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
