@@ -144,6 +144,7 @@ class TestOneServer:
         booking = "BEGIN; INSERT INTO debits VALUES ({0}); INSERT INTO credits VALUES ({0}); COMMIT"
         with server.connect() as writer, repeating(lambda n: writer.execute(booking.format(n))):
             see_equal_columns(server, "SELECT * FROM debited, credited")
+            see_equal_columns(server, "SELECT sum(n), (TABLE credited) FROM debits")
         server.query("FLUSH unbalanced")
         assert records("unbalanced") == []
 

@@ -16,7 +16,7 @@ use table::{Draft, Moment, TopicIdentity};
 pub(super) type MeetingTables = BTreeMap<TopicIdentity, Vec<StoredTable>>;
 
 impl Execution {
-    /// Finds the journals of which a query reads a table both directly and through a view.
+    /// Finds the journals of which a query reads one table directly, and any through a view.
     pub(super) fn find_meeting_tables(&self, tables: &[&Table]) {
         let named = self.views_behind(tables);
         let views: Vec<&Relation> = named
@@ -29,8 +29,10 @@ impl Execution {
         }
 
         let below_views = self.engine.objects().with_inputs(views);
+        let topics_below = below_views.values().filter_map(|it| it.table_topics());
+        let shared = Vec::from_iter(topics_below.map(|it| &it.journal));
+
         let mut meeting = MeetingTables::new();
-        let mut shared = Vec::new();
         for relation in named {
             if let Some(table) = relation.stored()
                 && let Some(topics) = &table.topics
@@ -39,11 +41,6 @@ impl Execution {
                     .entry(topics.journal.clone())
                     .or_default()
                     .push(table.clone());
-                shared.extend(
-                    below_views
-                        .contains_key(&relation.id)
-                        .then_some(&topics.journal),
-                );
             }
         }
 
