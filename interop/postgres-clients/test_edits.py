@@ -431,6 +431,22 @@ class TestWiderColumns:
         assert (shop.read(), shop.warnings) == ([(9, 1000)], "")
         assert "a larger value will be a failing row" in shop.status()
 
+    @pytest.mark.parametrize("wider", ["text", "varchar(9)"])
+    def test_a_cast_to_the_old_type_cuts_or_warns(
+        self, shop: Shop, database: Server, wider: str
+    ) -> None:
+        query = "SELECT city::varchar(4), sum(amount) FROM sales JOIN shops ON id = shop GROUP BY 1"
+        shop.define("SELECT city::varchar(4) FROM shops", name="cities")
+        shop.age(query)
+        database.query(f"ALTER TABLE shops ALTER city TYPE {wider}")
+        database.query("UPDATE shops SET city = 'Lausanne'")
+        assert (shop.read("cities"), shop.warnings) == ([("Laus",)], "")
+        shop.read()
+        assert "may ignore its cast to character varying(4)" in shop.warnings
+
+        shop.define(query.replace("::varchar(4)", ""), KEEP)
+        assert (shop.read(), shop.warnings) == ([("Lausanne", 1000)], "")
+
 
 def test_the_reader_of_another_owner_follows_and_stays_hidden() -> None:
     site = Platform()

@@ -224,9 +224,12 @@ impl Objects {
             || self.changed_input(view).is_some()
     }
 
-    /// Returns the columns that a generation reads in a narrower type than their tables have now.
-    pub(crate) fn narrow_columns<'a>(&self, view: &'a Definition) -> Vec<&'a TableColumn> {
-        let mut narrow = Vec::new();
+    /// Returns the captured columns that a generation can still read, as planned and as they are now.
+    pub(super) fn followed_columns<'a>(
+        &'a self,
+        view: &'a Definition,
+    ) -> Vec<(&'a TableColumn, &'a TableColumn)> {
+        let mut followed = Vec::new();
         for (source, planned) in view.sources.iter().zip(view.plan.sources()) {
             if let ViewSource::Table(input) = source
                 && let Some(table) = input
@@ -236,13 +239,22 @@ impl Objects {
             {
                 let known = &input.versions.current().columns;
                 let read = planned.columns.iter().filter_map(|it| known.get(*it));
-                narrow.extend(read.filter(|column| {
-                    let present = table.versions.current().column(column.id);
-                    present.is_some_and(|it| column.can_follow(it) && !column.reads_like(it))
+                followed.extend(read.filter_map(|column| {
+                    let present = table.versions.current().column(column.id)?;
+                    column.can_follow(present).then_some((column, present))
                 }));
             }
         }
-        narrow
+        followed
+    }
+
+    /// Returns the columns that a generation reads in a narrower type than their tables have now.
+    pub(crate) fn narrow_columns<'a>(&'a self, view: &'a Definition) -> Vec<&'a TableColumn> {
+        self.followed_columns(view)
+            .into_iter()
+            .filter(|(planned, present)| !planned.reads_like(present))
+            .map(|(planned, _)| planned)
+            .collect()
     }
 
     /// Warns of the integers among them, before a value comes that is too large.

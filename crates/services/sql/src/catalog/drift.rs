@@ -1,6 +1,7 @@
 //! Pure: finds the views that still run after a migration, but no longer equal their queries.
 
 use super::{
+    definition::Definition,
     objects::Objects,
     relation::{Relation, RelationId, ViewQuery},
 };
@@ -52,9 +53,39 @@ impl Objects {
             .any(|it| present(it) != Some(&it.labels))
     }
 
+    /// Returns a type that a column has had when `reader` was planned, and to which a view casts.
+    /// A plan leaves out the cast of a column to its own type, so it no longer cuts or rounds.
+    ///
+    /// `reader` is the generation of that view, or of one below it.
+    pub(crate) fn omitted_cast(&self, view: &Relation, reader: &Definition) -> Option<String> {
+        self.followed_columns(reader)
+            .into_iter()
+            .filter(|(planned, present)| planned.modifier != present.modifier)
+            .map(|(planned, _)| planned.kind().format(planned.modifier))
+            .find(|type_name| {
+                self.with_inputs(vec![view])
+                    .into_values()
+                    .filter(|it| it.id == view.id || it.is_plain())
+                    .any(|it| may_cast(&it.query, type_name))
+            })
+    }
+
+    fn cast_warning(&self, view: &Relation) -> Option<String> {
+        let type_name = self
+            .with_inputs(vec![view])
+            .into_values()
+            .find_map(|it| self.omitted_cast(view, it.definition()?))?;
+        Some(format!(
+            "{} may ignore its cast to {type_name}, because a column has outgrown that type; if this \
+             lasts, remove the cast, or replace the materialized view that reads the column",
+            view.full_name()
+        ))
+    }
+
     /// Returns a warning for each way in which a view differs from its statement.
     pub(crate) fn drift_of(&self, view: &Relation) -> Vec<String> {
         let mut warnings = Vec::from_iter(view.loss_warning());
+        warnings.extend(self.cast_warning(view));
         if self.has_old_enum_order(&view.query) {
             warnings.push(format!(
                 "{} orders the new labels of an enum last, until it is rebuilt; if this lasts, \
@@ -82,6 +113,28 @@ impl Objects {
         }
         warnings
     }
+}
+
+/// Whether a query names a type with the length or the precision of this one.
+fn may_cast(query: &ViewQuery, type_name: &str) -> bool {
+    const NAME_ENDINGS: [&str; 8] = [
+        "char",
+        "character",
+        "varying",
+        "numeric",
+        "decimal",
+        "time",
+        "timestamp",
+        "tz",
+    ];
+
+    let Some(size) = type_name.split(['(', ')']).nth(1) else {
+        return false;
+    };
+    let text = query.text.to_lowercase().replace(char::is_whitespace, "");
+    NAME_ENDINGS
+        .iter()
+        .any(|name| text.contains(&format!("{name}({size})")))
 }
 
 /// Whether a query has a column's name, or one of the ways to read columns without naming them.

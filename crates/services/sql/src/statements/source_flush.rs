@@ -186,9 +186,9 @@ pub(super) fn is_outdated(objects: &Objects, view: &Relation) -> bool {
 
 /// Whether it is a view's turn to be rebuilt. One with narrow columns goes on if that fails.
 pub(super) fn needs_rebuild(objects: &Objects, view: &Relation) -> bool {
-    let is_narrow = view
-        .definition()
-        .is_some_and(|it| !objects.narrow_columns(it).is_empty());
+    let is_narrow = view.definition().is_some_and(|it| {
+        !objects.narrow_columns(it).is_empty() || objects.omitted_cast(view, it).is_some()
+    });
     (is_narrow || is_outdated(objects, view))
         && !objects.has_outdated_input(view)
         && !objects.awaits_deployment(view)
