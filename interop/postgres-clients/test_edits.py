@@ -175,6 +175,13 @@ class TestFromNowOn:
                 shop.define(query, options)
         assert shop.read() == [(1, 1000), (2, 50)]
 
+    def test_a_refused_edit_does_not_say_that_it_applies(self, shop: Shop) -> None:
+        shop.age(TOTALS)
+        shop.define("SELECT sum & 1 FROM revenue", name="parity")
+        with pytest.raises(psycopg.Error, match="parity cannot follow"):
+            shop.define(TOTALS.replace("amount", "amount * 0.5"), KEEP)
+        assert "from now on" not in shop.warnings
+
     def test_the_filter_of_a_table_stays(self, shop: Shop) -> None:
         shop.sql("CREATE TABLE shops (id int PRIMARY KEY, size int)")
         query = "SELECT sum(amount) FROM sales JOIN shops ON id = shop WHERE size > "

@@ -52,6 +52,8 @@ pub(super) fn commit_below_readers(
     provide_source_topics(&scope, committed.objects(), &edits)?;
 
     let mut defined = Vec::new();
+    // They say what has become of a view, which is untrue if a later one is refused.
+    let mut held_warnings = Vec::new();
 
     while let Some(view) = next_to_define(scope.objects()) {
         let name = view.full_name();
@@ -60,7 +62,13 @@ pub(super) fn commit_below_readers(
             .relations
             .get(&view.id)
             .is_some_and(|old| old.query == view.query);
-        let make = |new| client.control.wait(client.adhoc.materialized.define(new))?;
+        let make = |new| -> Result<(Definition, Vec<String>)> {
+            let (definition, warnings) = client
+                .control
+                .wait(client.adhoc.materialized.define(new))??;
+            held_warnings.extend(warnings);
+            Ok((definition, Vec::new()))
+        };
         let view = define(&scope, committed.objects(), view, make).inspect_err(|_| {
             if has_same_query {
                 client.warn(format!(
@@ -87,6 +95,10 @@ pub(super) fn commit_below_readers(
         let plan = upward_rebuilds::plan(&scope, committed.objects(), &defined, foresee)?;
         edits.extend(plan.plain_views);
         readers = plan.rebuilt;
+    }
+
+    for warning in held_warnings {
+        client.warn(warning);
     }
 
     let changed = Edit::connector_changes(&edits);
