@@ -437,6 +437,7 @@ class TestWiderColumns:
         database.query("UPDATE shops SET size = 8")
         assert (shop.read(), shop.warnings) == ([(9, 1000)], "")
         assert "a larger value will be a failing row" in shop.status()
+        assert "keep_history" not in shop.status()
 
     @pytest.mark.parametrize("wider", ["text", "varchar(9)"])
     def test_a_cast_to_the_old_type_cuts_or_warns(

@@ -42,7 +42,8 @@ pub(crate) enum Obstacle<'a> {
 
 impl fmt::Display for Obstacle<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const SEQUEL: &str = "the view is rebuilt by itself if its query and its readers still fit";
+        const SEQUEL: &str = "the view is rebuilt by itself if its query and its readers still fit, \
+                              and no history is lost";
         match self {
             // The table's error can quote a key, to which the view's readers may have no right.
             Self::Stopped(table) => write!(
@@ -264,7 +265,7 @@ impl Objects {
         let warning = |column: &TableColumn| {
             format!(
                 "it still reads the column \"{}\" as {}, so a larger value will be a failing row; if \
-                 this lasts, replace it with keep_history = true",
+                 this lasts, repeat its statement with OR REPLACE, which widens it or names the choices",
                 column.name,
                 column.kind().format(column.modifier)
             )
