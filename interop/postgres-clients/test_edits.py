@@ -455,6 +455,21 @@ class TestWiderColumns:
         shop.define(query.replace("::varchar(4)", ""), KEEP)
         assert (shop.read(), shop.warnings) == ([("Lausanne", 1000)], "")
 
+    def test_a_late_widening_says_how_rows_come_back(self, shop: Shop, database: Server) -> None:
+        query = "SELECT size, sum(amount) FROM sales JOIN shops ON id = shop GROUP BY 1"
+        shop.age(query)
+        database.query("ALTER TABLE shops ALTER size TYPE bigint")
+        database.query(f"UPDATE shops SET size = {2**40}")
+        with pytest.raises(psycopg.DataError):
+            shop.read()
+
+        with suppress(psycopg.DataError):
+            shop.define(query, KEEP)
+        advice = shop.warnings
+        database.query("UPDATE shops SET size = size")
+        assert (shop.read(), shop.warnings) == ([(2**40, 1000)], "")
+        assert "until you update them" in advice
+
 
 def test_the_reader_of_another_owner_follows_and_stays_hidden() -> None:
     site = Platform()

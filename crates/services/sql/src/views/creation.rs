@@ -199,6 +199,7 @@ impl MaterializedViews {
             self.register_schemas(new).await?;
             warnings.extend(new.resumption_warning().filter(|_| loss.is_some()));
             warnings.extend(revision::revision_warnings(&revised));
+            warnings.extend(Box::pin(self.overflow_warning(new)).await?);
             return Ok(revised);
         }
 

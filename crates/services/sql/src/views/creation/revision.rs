@@ -73,6 +73,28 @@ impl MaterializedViews {
         Box::pin(self.check_graft(previous, &revised)).await?;
         Ok(Some(revised))
     }
+
+    /// Warns that a change in place does not read the rows again whose integers were too large.
+    ///
+    /// A refusal would leave no way to keep the history once the keys of a table have grown.
+    pub(super) async fn overflow_warning(&self, new: &NewView) -> Result<Option<String>> {
+        let is_at_risk = |view: &&Definition| {
+            let engine = self.context.engine.current();
+            !engine.objects().overflow_risks(view).is_empty()
+        };
+        let Some(previous) = new.previous.as_deref().filter(is_at_risk) else {
+            return Ok(None);
+        };
+
+        let progress = Progress::of(&self.context, previous).await?;
+        Ok((progress.sum(|it| it.failing_rows) > 0).then(|| {
+            format!(
+                "in the view of {}, rows that were too large for the earlier type keep failing until \
+                 you update them in their database",
+                previous.topic
+            )
+        }))
+    }
 }
 
 /// Returns what the latest change in place has cost.
