@@ -144,9 +144,19 @@ class TestOneServer:
         booking = "BEGIN; INSERT INTO debits VALUES ({0}); INSERT INTO credits VALUES ({0}); COMMIT"
         with server.connect() as writer, repeating(lambda n: writer.execute(booking.format(n))):
             see_equal_columns(server, "SELECT * FROM debited, credited")
-            see_equal_columns(server, "SELECT sum(n), (TABLE credited) FROM debits")
         server.query("FLUSH unbalanced")
         assert records("unbalanced") == []
+
+    def test_a_table_meets_the_view_of_another_table(self, server: SqlServer) -> None:
+        server.query("CREATE TABLE sent (n int); CREATE TABLE received (n int)")
+        create(server, receipts="SELECT count(*) FROM received")
+
+        transfer = "BEGIN; INSERT INTO sent VALUES (1); INSERT INTO received VALUES (1); COMMIT"
+        with server.connect() as writer, server.connect() as reader:
+            for number in range(1, 21):
+                writer.execute(transfer)
+                counts = reader.execute("SELECT count(*), (TABLE receipts) FROM sent").fetchone()
+                assert counts == (number, number)
 
     def test_a_table_and_its_view_show_one_moment(self, server: SqlServer) -> None:
         server.query("CREATE TABLE stock (id int PRIMARY KEY, n int); CREATE INDEX ON stock (n)")
