@@ -148,6 +148,10 @@ class TestFromNowOn:
 
     def test_a_source_gets_decimals_and_a_watermark(self, shop: Shop) -> None:
         shop.age("SELECT date_trunc('day', t), sum(amount) FROM sales GROUP BY 1")
+        with pytest.raises(psycopg.Error, match="keep_history"):
+            shop.sql(f"CREATE OR REPLACE SOURCE sales ({TIMED}) FROM KAFKA")
+        assert "revenue cannot be rebuilt; the error says why" in shop.warnings
+
         replace = "CREATE OR REPLACE SOURCE sales ({}) FROM KAFKA (keep_history = true)"
         shop.sql(replace.format(TIMED))
         shop.sell(1, 1)

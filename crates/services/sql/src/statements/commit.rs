@@ -71,9 +71,7 @@ pub(super) fn commit_below_readers(
         };
         let view = define(&scope, committed.objects(), view, make).inspect_err(|_| {
             if has_same_query {
-                client.warn(format!(
-                    "{name} cannot be rebuilt; to change what it reads, drop it first"
-                ));
+                client.warn(format!("{name} cannot be rebuilt; the error says why"));
             }
         })?;
         check_topic_stays(&view, &edits)?;
