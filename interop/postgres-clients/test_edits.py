@@ -148,6 +148,10 @@ class TestFromNowOn:
 
     def test_a_source_gets_decimals_and_a_watermark(self, shop: Shop) -> None:
         shop.age("SELECT date_trunc('day', t), sum(amount) FROM sales GROUP BY 1")
+        with pytest.raises(psycopg.Error, match="keep_history"):
+            shop.sql(f"CREATE OR REPLACE SOURCE sales ({TIMED}) FROM KAFKA")
+        assert "revenue cannot be rebuilt; the error says why" in shop.warnings
+
         replace = "CREATE OR REPLACE SOURCE sales ({}) FROM KAFKA (keep_history = true)"
         shop.sql(replace.format(TIMED))
         shop.sell(1, 1)
@@ -174,6 +178,13 @@ class TestFromNowOn:
             with pytest.raises(psycopg.Error, match=reason):
                 shop.define(query, options)
         assert shop.read() == [(1, 1000), (2, 50)]
+
+    def test_a_refused_edit_does_not_say_that_it_applies(self, shop: Shop) -> None:
+        shop.age(TOTALS)
+        shop.define("SELECT sum & 1 FROM revenue", name="parity")
+        with pytest.raises(psycopg.Error, match="parity cannot follow"):
+            shop.define(TOTALS.replace("amount", "amount * 0.5"), KEEP)
+        assert "from now on" not in shop.warnings
 
     def test_the_filter_of_a_table_stays(self, shop: Shop) -> None:
         shop.sql("CREATE TABLE shops (id int PRIMARY KEY, size int)")
@@ -430,6 +441,38 @@ class TestWiderColumns:
         database.query("UPDATE shops SET size = 8")
         assert (shop.read(), shop.warnings) == ([(9, 1000)], "")
         assert "a larger value will be a failing row" in shop.status()
+        assert "keep_history" not in shop.status()
+
+    @pytest.mark.parametrize("wider", ["text", "varchar(9)"])
+    def test_a_cast_to_the_old_type_cuts_or_warns(
+        self, shop: Shop, database: Server, wider: str
+    ) -> None:
+        query = "SELECT city::varchar(4), sum(amount) FROM sales JOIN shops ON id = shop GROUP BY 1"
+        shop.define("SELECT city::varchar(4) FROM shops", name="cities")
+        shop.age(query)
+        database.query(f"ALTER TABLE shops ALTER city TYPE {wider}")
+        database.query("UPDATE shops SET city = 'Lausanne'")
+        assert (shop.read("cities"), shop.warnings) == ([("Laus",)], "")
+        shop.read()
+        assert "may ignore its cast to character varying(4)" in shop.warnings
+
+        shop.define(query.replace("::varchar(4)", ""), KEEP)
+        assert (shop.read(), shop.warnings) == ([("Lausanne", 1000)], "")
+
+    def test_a_late_widening_says_how_rows_come_back(self, shop: Shop, database: Server) -> None:
+        query = "SELECT size, sum(amount) FROM sales JOIN shops ON id = shop GROUP BY 1"
+        shop.age(query)
+        database.query("ALTER TABLE shops ALTER size TYPE bigint")
+        database.query(f"UPDATE shops SET size = {2**40}")
+        with pytest.raises(psycopg.DataError):
+            shop.read()
+
+        with suppress(psycopg.DataError):
+            shop.define(query, KEEP)
+        advice = shop.warnings
+        database.query("UPDATE shops SET size = size")
+        assert (shop.read(), shop.warnings) == ([(2**40, 1000)], "")
+        assert "until you update them" in advice
 
 
 def test_the_reader_of_another_owner_follows_and_stays_hidden() -> None:
