@@ -516,12 +516,16 @@ class TestPlacement:
                 lambda: [it["client"] for it in members(groups[name]) if it["assignment"]]
             )[0]
 
-        # Two of three views are on the same server, once both servers have joined their groups.
-        until(lambda: all(len(members(group)) == 2 for group in groups.values()))
-        places = {name: work(name) for name in tables}
-        ((crowded, _),) = Counter(places.values()).most_common(1)
-        pair = [name for name, place in places.items() if place == crowded][:2]
+        def balancer_parts_a_pair() -> bool:
+            # Two of three views are on the same server.
+            places = {name: work(name) for name in tables}
+            ((crowded, _),) = Counter(places.values()).most_common(1)
+            pair = [name for name, place in places.items() if place == crowded][:2]
 
-        assert any(work(pair[0]) != work(pair[1]) for _ in waiting.attempts(180))
-        assert any("from a busier server" in (it.home / "log").read_text() for it in servers)
+            assert any(work(pair[0]) != work(pair[1]) for _ in waiting.attempts(180))
+            return any("from a busier server" in (it.home / "log").read_text() for it in servers)
+
+        # Each view may still move once by itself, after the second server has joined its group.
+        until(lambda: all(len(members(group)) == 2 for group in groups.values()))
+        assert any(balancer_parts_a_pair() for _ in range(len(tables) + 1))
         check(first, queries)
