@@ -201,10 +201,11 @@ def test_an_upgraded_service_gets_new_plans_once_its_servers_have_met(kafka, sta
 
 def test_an_upgraded_server_on_a_free_port_gets_new_plans_too(start_dev):
     dev = start_dev()
-    topic = "_confluent-ksql-default__command_topic"
+    clicks = Clicks(dev.addresses["kafka"], dev)
+    admin = AdminClient({"bootstrap.servers": clicks.kafka})
+    [topic] = [it for it in admin.list_topics().topics if it.endswith("_command_topic")]
     dev.command("topic", "alter", topic, "--config", "delete.retention.ms=86400000")
 
-    clicks = Clicks(dev.addresses["kafka"], dev)
     view = """CREATE OR REPLACE MATERIALIZED VIEW {0}_cities
         AS SELECT city, sum(ms) FROM {0} JOIN {0}_users USING (who) GROUP BY city"""
     assert "plan of release 0.3.0" in clicks.notices(view)
