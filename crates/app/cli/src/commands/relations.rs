@@ -41,7 +41,9 @@ pub(super) async fn find(
 }
 
 fn may_belong_to_sql(name: &str) -> bool {
-    name.starts_with("_confluent-ksql-")
+    // The internal topics and the groups of relations have a dot after their prefix.
+    let has_known_form = name.contains('.') || name.ends_with("_command_topic");
+    (name.starts_with("_confluent-ksql-") && has_known_form)
         || name.contains("-journal.")
         || (name.starts_with("connect-") && name.ends_with("-sink"))
 }
