@@ -170,6 +170,12 @@ def test_compaction_undo_and_restores_work_in_turmoil(tmp_path):
     }
     with region(tmp_path, settings) as site:
         cluster = site.cluster.start()
+
+        # The first upload to a new store can outlast all the writes of the next step.
+        cluster.create("warm-up", 3, BUCKET)
+        with Load(cluster, "warm-up", 50, LARGE_BATCHES):
+            cluster.wait_for_more(DOWNLOADED, 100 * RECORD_BYTES)
+
         cluster.create("prices", 1, {"cleanup.policy": "compact", "max.compaction.lag.ms": 1000})
         with turmoil(site, "prices"):
             for version in range(15):
