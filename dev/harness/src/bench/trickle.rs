@@ -1,4 +1,4 @@
-//! What the tutorial's join costs in `mainstem dev` at 100 orders a second: a join and a total,
+//! What ksqlDB's tutorial costs in `mainstem dev` at 100 orders a second: a join and a total,
 //! both exactly once.
 //!
 //! The delay of an order ends when a `read_committed` consumer has a total that counts it. Syncs
@@ -185,8 +185,9 @@ fn measure(
         limit: "",
     });
     let mut add = |what: &str, unit: &str, value: f64| {
-        let name =
-            format!("tutorial's join, {ORDERS_PER_SECOND} orders/s in batches of {batch}, {what}");
+        let name = format!(
+            "ksqlDB's tutorial, {ORDERS_PER_SECOND} orders/s in batches of {batch}, {what}"
+        );
         results.add(&Row::cost(name, unit), Side::Mainstem, value);
     };
     add(
