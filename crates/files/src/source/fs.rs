@@ -266,7 +266,7 @@ fn reader_keys() -> Vec<Key> {
         flag(
             &delimited("ignore_trailing_whitespaces"),
             true,
-            "Whether blanks behind it are removed.",
+            "Whether blanks after it are removed.",
         ),
         text(
             "file_reader.text.field_name.value",

@@ -123,8 +123,8 @@ fn common() -> Vec<Key> {
         text(
             "source.cluster.alias",
             "source",
-            "Name of the source cluster. Its address and login are client settings behind \
-             `source.cluster.`, such as `source.cluster.bootstrap.servers`.",
+            "Name of the source cluster. Its address and login are client settings with the \
+             prefix `source.cluster.`, such as `source.cluster.bootstrap.servers`.",
         )
         .importance(High),
         text(
@@ -155,7 +155,7 @@ fn common() -> Vec<Key> {
         text(
             "replication.policy.separator",
             ".",
-            "The text behind that alias.",
+            "The text after that alias.",
         )
         .importance(Low),
         flag(

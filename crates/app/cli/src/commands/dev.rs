@@ -94,7 +94,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "PORT")]
     console_port: Option<u16>,
     /// Setting of the broker, of SQL if it begins with `ksql.`, `mainstem.sql.` or
-    /// `mainstem.postgres.`, or of the Connect worker behind `connect.`. Repeatable.
+    /// `mainstem.postgres.`, or of the Connect worker with the prefix `connect.`. Repeatable.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = crate::text::key_value)]
     overrides: Vec<(String, String)>,
     /// Print log lines on the terminal instead of writing them to a file in the data directory.

@@ -67,7 +67,7 @@ pub(crate) struct Arguments {
     /// of the target.
     #[arg(long)]
     strict: bool,
-    /// Go on behind the gap that has stopped the mirror before.
+    /// Go on after the gap that has stopped the mirror before.
     #[arg(long)]
     accept_loss: bool,
 }

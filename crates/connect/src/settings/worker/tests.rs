@@ -237,7 +237,7 @@ This table is for source connectors. Sink connectors have the same settings, exc
 
 {}
 A connector overrides the settings of its clients with the prefixes `producer.override.`, `consumer.override.` and `admin.override.`. A source creates its topics
-with `topic.creation.default.partitions`, `topic.creation.default.replication.factor` and any topic setting behind this prefix.
+with `topic.creation.default.partitions`, `topic.creation.default.replication.factor` and any topic setting with this prefix.
 
 ### Sink connectors
 

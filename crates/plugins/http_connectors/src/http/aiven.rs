@@ -65,7 +65,7 @@ pub(super) fn definition() -> ConfigDef {
         optional("batch.prefix", "The text before its records."),
         optional(
             "batch.suffix",
-            "The text behind them. Default: a line break.",
+            "The text after them. Default: a line break.",
         ),
         optional(
             "batch.separator",

@@ -61,7 +61,7 @@ pub(super) fn definition() -> ConfigDef {
              single one.",
         ),
         optional("batch.prefix", "The text before the records of a request."),
-        optional("batch.suffix", "The text behind them."),
+        optional("batch.suffix", "The text after them."),
         text("batch.separator", ",", "The text between them.").importance(Low),
         optional(
             "regex.patterns",

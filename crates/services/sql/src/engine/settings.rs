@@ -193,7 +193,7 @@ settings! {
     File "mainstem.sql.protect.dead.letters": Type::Boolean, "false",
         "Whether a query is refused or stops if its dead letter queue has a reader who may not read its sources.";
     File "mainstem.sql.protect.grants": Type::Boolean, "false",
-        "Whether a grant needs its owner's Alter on the topics behind the view, yields to each denial of these topics, and ends with its user.";
+        "Whether a grant needs its owner's Alter on the topics that the view reads, yields to each denial of these topics, and ends with its user.";
     File "mainstem.sql.protect.names": Type::Boolean, "false",
         "Whether a stream, table or view that has the name of another topic needs Write on that topic. Otherwise it gets a warning.";
     File "mainstem.sql.protect.queries": Type::Boolean, "false",

@@ -330,8 +330,8 @@ fn snapshots() -> Vec<Key> {
         list(
             "snapshot.select.statement.overrides",
             "",
-            "Tables that the snapshot reads with a query of yours. It stands in this setting's \
-             name with `.` and the table behind it.",
+            "Tables that the snapshot reads with a query of yours. Give each query in \
+             `snapshot.select.statement.overrides.TABLE`, with the table as in this list.",
         ),
         text(
             "signal.data.collection",
