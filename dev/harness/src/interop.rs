@@ -53,6 +53,7 @@ pub(crate) mod process;
 mod programs;
 pub(crate) mod provision;
 mod pytest;
+mod recipes;
 pub(crate) mod registry;
 mod released;
 mod runner;

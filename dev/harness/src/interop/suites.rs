@@ -8,8 +8,9 @@ use super::{
     configs, confluent_rust, connect, converters, coordinators, databases, deployment, disks, dist,
     events, files, folder, functions, iceberg, java, java_worker, kcat, libraries, librdkafka,
     machines, million, mirror, mixed, mongodb, moving, page, pipeline, plugins, postgres_clients,
-    programs, provision::Need, registry, released, schemas, search, security, session::Session,
-    shells, sinks, sources, sql, streams, systems, tools, tutorials, undo, views, zones,
+    programs, provision::Need, recipes, registry, released, schemas, search, security,
+    session::Session, shells, sinks, sources, sql, streams, systems, tools, tutorials, undo, views,
+    zones,
 };
 use anyhow::{Context, Result};
 use short_forms::{SHORT_FORMS, ShortForm};
@@ -883,6 +884,15 @@ const SUITES: &[Suite] = &[
         minutes: 15,
         placement: Placement::Shared,
         run: postgres_clients::run_superset,
+    },
+    Suite {
+        name: "recipes",
+        about: "the manual's recipes: ClickHouse, an MCP server, Quix Streams, a Compose service",
+        set: Set::All,
+        needs: &[Need::Pytest, Need::Recipes],
+        minutes: 5,
+        placement: Placement::Shared,
+        run: recipes::run,
     },
     Suite {
         name: "sql-chains",

@@ -110,6 +110,8 @@ pub(crate) enum Need {
     /// CSV files that others have published.
     PublicFiles,
     Superset,
+    /// The programs of `docs/recipes.md`, and a client for MCP.
+    Recipes,
     /// The queries of TPC-H, and the generator of its data.
     Tpch,
     /// Apache Kafka's integration tests of brokers, with our adapter.
@@ -166,6 +168,11 @@ impl Need {
             Self::SecurityClients | Self::CloudEmulators => {
                 &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")]
             }
+            Self::Recipes => &[
+                ("/usr/bin/curl", "curl"),
+                ("/usr/bin/pip3", "python3-pip"),
+                ("/usr/bin/npm", "npm"),
+            ],
             Self::PostgresClients | Self::Iceberg => &[
                 debian::POSTGRES,
                 ("/usr/bin/javac", "default-jdk-headless"),
@@ -294,6 +301,7 @@ impl Need {
             Self::WebhookLibraries => interop::events::install_webhook_libraries(tools),
             Self::Dbt => interop::views::install_dbt(tools),
             Self::Superset => interop::postgres_clients::install_superset(tools),
+            Self::Recipes => interop::recipes::install(tools),
             Self::Tpch => interop::views::install_tpch(tools),
             Self::KafkaTests => interop::tutorials::compile_adapter(tools, "broker"),
             Self::KafkaStreamsTests => interop::tutorials::compile_adapter(tools, "streams"),

@@ -492,6 +492,15 @@ const AREAS: &[Area] = &[
         ],
     },
     Area {
+        suites: &["recipes"],
+        covers: &[
+            "crates/plugins/iceberg_sink",
+            "crates/sql/postgres_wire",
+            "packaging/image",
+        ],
+        reads: &["docs/recipes.md", "interop/recipes"],
+    },
+    Area {
         suites: &["libraries", "public-api", "systems"],
         covers: &[],
         reads: &["README.md", "docs", "interop/libraries", "interop/systems"],
