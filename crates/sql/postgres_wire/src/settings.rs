@@ -58,6 +58,7 @@ const DEFINITIONS: &[(&str, &str, Rule)] = &[
     ("lc_monetary", "C", Rule::Fixed),
     ("lc_numeric", "C", Rule::Fixed),
     ("lc_time", "C", Rule::Fixed),
+    ("max_connections", "100", Rule::ReadOnly),
     ("max_identifier_length", "63", Rule::ReadOnly),
     ("max_index_keys", "32", Rule::ReadOnly),
     ("role", "none", Rule::Fixed),
@@ -176,6 +177,12 @@ impl Settings {
         values.insert(name, value);
         self.refresh();
         Ok(())
+    }
+
+    /// Replaces the default of `max_connections`, which no client can set.
+    pub(crate) fn set_max_connections(&mut self, count: usize) {
+        let layers = Arc::make_mut(&mut self.0);
+        layers.initial.insert("max_connections", count.to_string());
     }
 
     /// Makes the present values those to which RESET returns.

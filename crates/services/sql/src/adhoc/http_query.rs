@@ -144,6 +144,7 @@ impl HttpQuery {
             process_id,
             now_micros,
         ));
+        state.set_max_connections(self.adhoc.limits.max_connections);
         state.start_query(text, now_micros);
         execution.http_session = Some(self.adhoc.sessions.add(SessionEntry {
             state: Arc::clone(&state),

@@ -10,6 +10,8 @@ pub(crate) const MAX_READ: &str = "mainstem.sql.adhoc.max.read.bytes";
 
 pub(crate) const TIMEOUT: &str = "mainstem.sql.adhoc.timeout.ms";
 
+pub(crate) const MAX_CONNECTIONS: &str = "mainstem.postgres.max.connections";
+
 /// Maximum number of ad-hoc queries over HTTP at a time.
 pub(crate) const MAX_THREADS: usize = 100;
 
@@ -20,6 +22,8 @@ pub(crate) struct AdHocLimits {
     pub max_read_bytes: u64,
     pub(super) spill: Arc<SpillFolder>,
     pub timeout: Duration,
+    /// Maximum number of sessions on the PostgreSQL port, without the reserve for administrators.
+    pub max_connections: usize,
     /// A long query computes only while it has one of these permits.
     pub turns: Arc<Semaphore>,
     /// A thread that decodes records for a scan holds one of these permits.
@@ -45,6 +49,9 @@ impl AdHocLimits {
             timeout: engine
                 .number(&session, TIMEOUT)
                 .map_or(Duration::MAX, Duration::from_millis),
+            max_connections: engine
+                .number(&session, MAX_CONNECTIONS)
+                .unwrap_or(usize::MAX),
             spill: Arc::new(SpillFolder::new(engine, settings)),
             turns: Arc::new(Semaphore::new(threads.unwrap_or(cores.div_ceil(2)))),
             scan_workers: Arc::new(Semaphore::new(max_scan_workers)),

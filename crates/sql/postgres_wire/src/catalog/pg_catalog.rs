@@ -74,6 +74,10 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
                 .iter()
                 .for_each(|it| it.add_activity(session, rows));
         }
+        // The counters are NULL, because nothing here counts what they mean in PostgreSQL.
+        "pg_stat_database" => rows
+            .columns("datid=16384 datname")
+            .add(&[&session.database]),
         "pg_stat_progress_query" => {
             for (process_id, progress) in context.database.progress()? {
                 progress.add_row(process_id, rows);

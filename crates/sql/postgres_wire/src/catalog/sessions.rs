@@ -75,6 +75,11 @@ impl SessionState {
         self.settings.lock().set("timezone", Some(name), false)
     }
 
+    /// Gives the setting `max_connections` the server's limit. It enforces nothing.
+    pub fn set_max_connections(&self, count: usize) {
+        self.settings.lock().set_max_connections(count);
+    }
+
     pub(crate) fn set_state(&self, state: &'static str) {
         self.activity.lock().state = state;
     }

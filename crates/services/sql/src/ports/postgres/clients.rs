@@ -1,6 +1,8 @@
 //! The connections of the port: their limits, their cancel keys, and their end.
 use crate::{
-    adhoc::control::Control, engine::Session, runtime::applications::ApplicationHost,
+    adhoc::{control::Control, limits::MAX_CONNECTIONS},
+    engine::Session,
+    runtime::applications::ApplicationHost,
     server::Server,
 };
 use parking_lot::Mutex;
@@ -16,7 +18,6 @@ use std::{
 use tokio::{sync::Notify, time::timeout};
 use web::{BlockingSocket, Judgement, Owner, Owners};
 
-const MAX_CONNECTIONS: &str = "mainstem.postgres.max.connections";
 const MAX_OF_USER: &str = "mainstem.postgres.user.max.connections";
 const RESERVED: &str = "mainstem.postgres.reserved.connections";
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);

@@ -230,7 +230,9 @@ impl Backend for ServerBackend {
     }
 
     fn register(&mut self, session: &Arc<SessionState>) {
-        self.entry = Some(self.server.components.adhoc.sessions.add(SessionEntry {
+        let adhoc = &self.server.components.adhoc;
+        session.set_max_connections(adhoc.limits.max_connections);
+        self.entry = Some(adhoc.sessions.add(SessionEntry {
             state: Arc::clone(session),
             principal: self.principal.clone(),
             control: Arc::clone(&self.control),
