@@ -105,8 +105,8 @@ def test_the_optional_health_check_reports_the_connections(platform: Server) -> 
     with platform.connect():
         health = data("health_check", recipe)
     assert health["connections"]["idle"] >= 1
-    assert health["connections"]["maxConnections"] == MAX_CONNECTIONS
-    assert health["bufferCache"]["hitRatioPct"] is None
+    assert health["connections"]["max_connections"] == MAX_CONNECTIONS
+    assert health["buffer_cache"]["hit_ratio_pct"] is None
 
 
 def test_max_connections_outlasts_a_reset_and_is_the_same_over_http(platform: Server) -> None:
