@@ -661,14 +661,14 @@ impl Cluster {
             .metadata
             .write()
             .expect("nothing panics while it holds this lock");
-        let (next, responses) = metadata.after(&response);
+        // This copies all known topics only if somebody holds the present metadata.
+        let update = Arc::make_mut(&mut metadata).update(&response);
         let max_age = self.config().metadata_max_age.min(FOREVER);
         self.staleness()
-            .on_response(Instant::now(), next != **metadata, max_age);
-        *metadata = Arc::new(next);
+            .on_response(Instant::now(), update.has_news, max_age);
         drop(metadata);
         used.iter().for_each(Connection::identify_peer);
-        Ok(responses)
+        Ok(update.answers)
     }
 
     /// Whether to start over with the bootstrap addresses after this error.

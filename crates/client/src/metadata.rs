@@ -1,8 +1,8 @@
 //! What a client knows about a cluster: its brokers, and the partitions and leaders of topics.
 //!
-//! [`Metadata`] never changes; each response makes a new one. A partition never goes back to a
-//! leader with an older epoch while the topic stays the same, because a broker with old metadata
-//! may have answered (KIP-320). Responses without epochs are always taken over.
+//! [`Metadata`] never changes while somebody holds it; a response then makes a new one. A partition
+//! never goes back to a leader with an older epoch while the topic stays the same, because a broker
+//! with old metadata may have answered (KIP-320). Responses without epochs are always taken over.
 use crate::Address;
 use base::{ColdSort, CollectOrdered, NodeId, TopicId};
 use protocol::{ErrorCode, MetadataResponse, metadata::response::MetadataResponseTopic};
@@ -102,6 +102,13 @@ pub(crate) struct LeaderHint {
 /// The response about one topic.
 pub(crate) type TopicAnswer = (Arc<str>, Result<Arc<Topic>, ErrorCode>);
 
+/// What a response has brought.
+pub(crate) struct Update {
+    /// Whether the metadata differs from that before.
+    pub(crate) has_news: bool,
+    pub(crate) answers: Vec<TopicAnswer>,
+}
+
 impl Metadata {
     /// Returns the leader of a partition, if it is known.
     pub fn leader(&self, topic: &str, partition: i32) -> Option<NodeId> {
@@ -149,10 +156,18 @@ impl Metadata {
             .collect_set()
     }
 
-    /// Returns the metadata after a response, and the response about each topic.
-    pub(crate) fn after(&self, response: &MetadataResponse) -> (Self, Vec<TopicAnswer>) {
-        let mut topics = self.topics.clone();
-        let mut responses = Vec::with_capacity(response.topics.len());
+    /// Returns what one response says.
+    pub(crate) fn of(response: &MetadataResponse) -> Self {
+        let mut metadata = Self::default();
+        metadata.update(response);
+        metadata
+    }
+
+    /// Takes a response over. It visits only the topics of the response, however many are known.
+    pub(crate) fn update(&mut self, response: &MetadataResponse) -> Update {
+        let mut has_news = self.update_brokers(response);
+
+        let mut answers = Vec::with_capacity(response.topics.len());
         for responded in &response.topics {
             let Some(name) = responded.name.as_ref() else {
                 continue;
@@ -160,17 +175,24 @@ impl Metadata {
             let name: Arc<str> = name.as_str().into();
             let code = ErrorCode(responded.error_code);
             if code == ErrorCode::NONE {
-                let topic = Arc::new(read_topic(name.clone(), responded, topics.get(&name)));
-                topics.insert(name.clone(), topic.clone());
-                responses.push((name, Ok(topic)));
+                let topic = Arc::new(read_topic(name.clone(), responded, self.topics.get(&name)));
+                let earlier = self.topics.insert(name.clone(), topic.clone());
+                has_news |= earlier.as_ref() != Some(&topic);
+                answers.push((name, Ok(topic)));
             } else {
                 if code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
-                    topics.remove(&name);
+                    has_news |= self.topics.remove(&name).is_some();
                 }
-                responses.push((name, Err(code)));
+                answers.push((name, Err(code)));
             }
         }
+        Update { has_news, answers }
+    }
 
+    /// Takes over all but the topics. Returns whether anything has changed.
+    fn update_brokers(&mut self, response: &MetadataResponse) -> bool {
+        let cluster_id = response.cluster_id.as_ref().map(String::from);
+        let controller = known(response.controller_id);
         let mut brokers: BTreeMap<NodeId, Broker> = response
             .brokers
             .iter()
@@ -183,13 +205,13 @@ impl Metadata {
             brokers.clone_from(&self.brokers);
         }
 
-        let next = Self {
-            cluster_id: response.cluster_id.as_ref().map(String::from),
-            controller: known(response.controller_id),
-            brokers,
-            topics,
-        };
-        (next, responses)
+        let has_changed = cluster_id != self.cluster_id
+            || controller != self.controller
+            || brokers != self.brokers;
+        self.cluster_id = cluster_id;
+        self.controller = controller;
+        self.brokers = brokers;
+        has_changed
     }
 }
 
@@ -326,13 +348,17 @@ mod tests {
         }
     }
 
+    fn after(responses: &[MetadataResponse]) -> Metadata {
+        let mut image = Metadata::default();
+        for response in responses {
+            image.update(response);
+        }
+        image
+    }
+
     /// Leaders of topic `t` by partition after the responses; `None` when the topic is not known.
     fn leaders(responses: &[MetadataResponse]) -> Option<Vec<Option<i32>>> {
-        let image = responses
-            .iter()
-            .fold(Metadata::default(), |image, response| {
-                image.after(response).0
-            });
+        let image = after(responses);
         let topic = image.topics.get("t")?;
         Some(
             topic
@@ -397,19 +423,44 @@ mod tests {
     #[test]
     fn brokers_are_known_until_others_are_named() {
         let none = ErrorCode::NONE;
-        let image = Metadata::default().after(&about(none, 1, vec![])).0;
+        let image = Metadata::of(&about(none, 1, vec![]));
         let nobody = MetadataResponse {
             brokers: Vec::new(),
             ..about(none, 1, vec![])
         };
-        assert_eq!(image.after(&nobody).0.brokers, image.brokers);
+        let mut next = image.clone();
+        next.update(&nobody);
+        assert_eq!(next.brokers, image.brokers);
+    }
+
+    #[test]
+    fn a_response_has_news_only_if_it_changes_the_metadata() {
+        let led = |leader, epoch| about(ErrorCode::NONE, 1, vec![partition(0, leader, epoch)]);
+        let unknown = || about(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, 0, vec![]);
+        let other_controller = MetadataResponse {
+            controller_id: 2,
+            ..unknown()
+        };
+
+        let mut image = Metadata::default();
+        for (response, expected) in [
+            (led(1, 5), true),
+            (led(1, 5), false),
+            (led(2, 4), false),
+            (led(2, 6), true),
+            (unknown(), true),
+            (unknown(), false),
+            (other_controller, true),
+        ] {
+            let before = image.clone();
+            assert_eq!(image.update(&response).has_news, expected);
+            assert_eq!(image != before, expected);
+        }
     }
 
     #[test]
     fn a_hint_moves_a_partition_if_it_is_newer_and_its_leader_has_an_address() {
-        let image = Metadata::default()
-            .after(&about(ErrorCode::NONE, 1, vec![partition(0, 1, 5)]))
-            .0;
+        let image = Metadata::of(&about(ErrorCode::NONE, 1, vec![partition(0, 1, 5)]));
         let address = Address {
             host: "h".to_owned(),
             port: 9093,
@@ -449,11 +500,7 @@ mod tests {
             (None, 1, false),
         ] {
             let responses = known.map(|leader| about(none, 1, vec![partition(0, leader, 5)]));
-            let image = responses
-                .iter()
-                .fold(Metadata::default(), |image, response| {
-                    image.after(response).0
-                });
+            let image = after(responses.as_slice());
             let at = TopicPartition::new("t", 0);
             let hint = LeaderHint {
                 at: at.clone(),

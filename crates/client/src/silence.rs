@@ -230,7 +230,7 @@ impl SilenceDetector {
         };
         let response = connection.request(&request).await?;
         self.state().connections.insert(witness.id, connection);
-        Ok(Metadata::default().after(&response).0)
+        Ok(Metadata::of(&response))
     }
 }
 

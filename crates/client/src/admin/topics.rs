@@ -26,6 +26,9 @@ use std::{
     sync::Arc,
 };
 
+/// The last page of a prefix is filled with other topics, so pages are short.
+const PREFIX_PAGE_PARTITIONS: i32 = 32;
+
 /// A topic, by its name or by its id (KIP-516).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TopicRef {
@@ -178,6 +181,63 @@ impl Admin {
                 }
             }
         })
+    }
+
+    /// Returns the sorted names of the topics that begin with a prefix. Newer brokers send little
+    /// more than these (KIP-966), and older ones all topics. It can be dropped at any time.
+    pub fn list_topic_names<'a>(
+        &'a self,
+        prefix: &'a str,
+    ) -> impl Future<Output = Result<Vec<String>, Error>> + Send + 'a {
+        boxed(async move {
+            let mut names = BTreeSet::new();
+            if let Ok(true) = self.cluster.has(ApiKey::DescribeTopicPartitions).await {
+                names = self.page_through_prefix(prefix).await?;
+            }
+
+            // A broker that has just started may know no topic yet. Only Metadata reveals that.
+            if names.is_empty() {
+                let all = self.list_topics().await?;
+                names.extend(all.iter().map(|topic| topic.name.to_string()));
+            }
+            names.retain(|name| name.starts_with(prefix));
+            Ok(Vec::from_iter(names))
+        })
+    }
+
+    /// Returns the names with a prefix, and the later ones that the last page has.
+    async fn page_through_prefix(&self, prefix: &str) -> Result<BTreeSet<String>, Error> {
+        let mut names = BTreeSet::new();
+        let mut cursor = Cursor {
+            topic_name: prefix.into(),
+            partition_index: 0,
+        };
+        loop {
+            let request = |_| DescribeTopicPartitionsRequest {
+                topics: Vec::new(),
+                response_partition_limit: PREFIX_PAGE_PARTITIONS,
+                cursor: Some(cursor.clone()),
+            };
+            let page = self.one(Target::Any, "topic names", request, Ok).await?;
+            let found = page.topics.iter().filter_map(|topic| topic.name.as_ref());
+            names.extend(found.map(String::from));
+
+            let Some(next) = page.next_cursor else {
+                return Ok(names);
+            };
+            if !next.topic_name.starts_with(prefix) {
+                return Ok(names);
+            }
+            if (&next.topic_name, next.partition_index)
+                <= (&cursor.topic_name, cursor.partition_index)
+            {
+                return Err(missing_result("the next page of topic names".to_owned()));
+            }
+            cursor = Cursor {
+                topic_name: next.topic_name,
+                partition_index: next.partition_index,
+            };
+        }
     }
 
     /// Returns the present metadata of a topic. It can be dropped at any time.

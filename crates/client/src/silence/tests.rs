@@ -276,13 +276,11 @@ fn metadata(brokers: &[i32], in_sync: &[Vec<i32>]) -> Metadata {
         partitions: partitions.collect(),
         ..Default::default()
     };
-    Metadata::default()
-        .after(&MetadataResponse {
-            brokers,
-            topics: vec![topic],
-            ..Default::default()
-        })
-        .0
+    Metadata::of(&MetadataResponse {
+        brokers,
+        topics: vec![topic],
+        ..Default::default()
+    })
 }
 
 #[test]

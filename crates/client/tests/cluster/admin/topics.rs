@@ -92,6 +92,35 @@ async fn a_trial_creates_nothing() {
 
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
+async fn topic_names_are_listed_by_prefix() {
+    let (_, admin) = admin().await;
+    let stem = environment::unique("prefix");
+
+    // The second topic does not fit into one page.
+    let names = ["a", "b1", "b2", "b3", "c"].map(|end| format!("{stem}-{end}"));
+    for (name, partitions) in names.iter().zip([1, 40, 1, 1, 1]) {
+        admin
+            .create_topic(&new_topic(name, partitions), CreateOptions::default())
+            .await
+            .unwrap();
+    }
+
+    for (prefix, expected) in [
+        (format!("{stem}-"), &names[..]),
+        (format!("{stem}-b"), &names[1..4]),
+        (format!("{stem}-c"), &names[4..]),
+        (format!("{stem}-a1"), &[]),
+        ("~".to_owned(), &[]),
+    ] {
+        eventually_async("the names", async || {
+            (admin.list_topic_names(&prefix).await.unwrap() == expected).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn topics_are_described_by_name_and_id_in_pages() {
     let (_, admin) = admin().await;
     let names = ["b", "a"].map(environment::unique);
