@@ -33,7 +33,10 @@ use index::StoredIndex;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sql_values::{IndexColumn, Value, decode_columns};
 use std::{collections::BTreeMap, fmt, sync::Arc};
-use streams::{BoxError, State, backend::WriteBatch};
+use streams::{
+    BoxError, State,
+    backend::{Order, WriteBatch},
+};
 
 /// Begins the key of a row. The copy of a view has the keys of its result log.
 const ROW: u8 = crate::results::ROW;
@@ -43,7 +46,7 @@ const HEADER: Bytes = Bytes::from_static(b"\xffh2");
 
 /// Upserts of this size become a sorted file at once. Smaller writes also go to the backend's
 /// journal, and so take twice the space.
-const INGEST_BYTES: usize = 4 << 20;
+const INGEST_BYTES: usize = if cfg!(test) { 128 << 10 } else { 4 << 20 };
 
 /// New values by key. `None` deletes.
 pub type Upserts = BTreeMap<Bytes, Option<Bytes>>;
@@ -206,7 +209,8 @@ impl<C: Clone + Default + Serialize + DeserializeOwned> LocalCopy<C> {
         let mut header = self.header.clone();
         let mut entries = pending.clone();
         let format = &*self.format;
-        let needs_old_rows = !header.indexes.is_empty() || format.counts_exactly();
+        let needs_old_rows = (!header.indexes.is_empty() || format.counts_exactly())
+            && self.may_replace_rows(pending)?;
         for (key, new) in pending.iter().filter(|(key, _)| key.starts_with(&[ROW])) {
             if needs_old_rows
                 && let Some(old) = self.space.state.backend().get(key).map_err(Error::Disk)?
@@ -298,6 +302,25 @@ impl<C: Clone + Default + Serialize + DeserializeOwned> LocalCopy<C> {
         let stored = space.state.backend().get(&HEADER).map_err(Error::Disk)?;
         let header = stored.and_then(|json| serde_json::from_slice(&json).ok());
         header.map(|it| Self::new(space, it, format)).transpose()
+    }
+
+    /// Returns `false` if no stored row lies among the keys of some upserts. A view publishes its
+    /// first result in the order of the keys, so one scan then saves a lookup for each row.
+    fn may_replace_rows(&self, upserts: &Upserts) -> Result<bool> {
+        // The scan may pass many tombstones, which only a large batch makes up for.
+        if self.pending_bytes < INGEST_BYTES {
+            return Ok(true);
+        }
+
+        let mut keys = upserts.keys().filter(|key| key.starts_with(&[ROW]));
+        let Some(first) = keys.next() else {
+            return Ok(false);
+        };
+        let end = [&keys.next_back().unwrap_or(first)[..], &[0]].concat();
+
+        let backend = self.space.state.backend();
+        let mut stored = backend.scan(first.clone(), end.into(), Order::Ascending);
+        Ok(stored.next().transpose().map_err(Error::Disk)?.is_some())
     }
 
     fn delete_indexes(&mut self, is_unwanted: impl Fn(&StoredIndex) -> bool) -> Result<()> {

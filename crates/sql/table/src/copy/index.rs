@@ -8,8 +8,9 @@ use sql_values::{Index, IndexColumn, Value};
 /// Takes the place of indexed columns that SQL cannot read. Such a row fails the readers of the
 /// index, as it would fail a scan of these columns, and nobody else.
 pub(super) const UNREADABLE: u8 = u8::MAX;
-/// One step of a build writes about this much.
-const BUILD_STEP_BYTES: usize = if cfg!(test) { 4 << 10 } else { 1 << 20 };
+/// One step of a build writes about this much, while other readers wait. Each step becomes a file
+/// that spans the whole index, so with smaller ones the backend would rewrite that more often.
+const BUILD_STEP_BYTES: usize = if cfg!(test) { 4 << 10 } else { 4 << 20 };
 
 /// It has no name, so indexes with the same columns share one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -67,11 +68,12 @@ impl StoredIndex {
 
     /// Returns the entries for the first of the rows that it lacks, and counts them as built.
     pub(super) fn build_step(&mut self, rows: &RowSnapshot) -> Result<Upserts> {
-        let mut entries = Upserts::new();
         let Some(from) = self.unbuilt_from.take() else {
-            return Ok(entries);
+            return Ok(Upserts::new());
         };
 
+        // Sorting them once is cheaper than inserting each into a map.
+        let mut entries = Vec::new();
         let mut bytes = 0;
         for found in rows.rows_from(from.into()) {
             let (row_key, row) = found?;
@@ -82,9 +84,9 @@ impl StoredIndex {
 
             let key = self.key(&row_key, &row, &*rows.format);
             bytes += key.len() + row.len();
-            entries.insert(key, Some(row));
+            entries.push((key, Some(row)));
         }
-        Ok(entries)
+        Ok(Upserts::from_iter(entries))
     }
 }
 

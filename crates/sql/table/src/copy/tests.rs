@@ -10,7 +10,6 @@ use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
-use streams::backend::Order;
 
 const ROWS: i64 = 1000;
 
@@ -310,6 +309,30 @@ fn a_build_goes_on_through_writes_and_restarts() {
 
     assert!(step > 3);
     let count = rows.header.row_count as usize;
+    check(
+        &rows.snapshot().unwrap(),
+        &[("TABLE sales ORDER BY amount, id", count)],
+    );
+}
+
+#[test]
+fn large_batches_replace_stored_rows_at_either_end_of_their_keys() {
+    let mut rows = indexed_sales();
+    let batches = [
+        (4000..6000, 3),
+        (5999..8000, 7),
+        (2001..4001, 11),
+        (8000..10_000, 13),
+    ];
+    for (ids, factor) in batches {
+        let upserts = sales(ids, factor);
+        rows.apply(upserts, RecordMark::default(), factor).unwrap();
+        assert!(rows.pending_bytes >= INGEST_BYTES);
+        rows.flush().unwrap();
+    }
+
+    let count = ROWS as usize + 7999;
+    assert_eq!(rows.header.row_count as usize, count);
     check(
         &rows.snapshot().unwrap(),
         &[("TABLE sales ORDER BY amount, id", count)],
