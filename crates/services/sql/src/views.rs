@@ -7,7 +7,7 @@
 mod admission;
 mod awaited_moment;
 mod balancing;
-mod budget;
+pub(crate) mod budget;
 pub(crate) mod common_moment;
 pub(crate) mod connector_feed;
 pub(crate) mod context;

@@ -23,6 +23,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_view_moments.py::TestOneServer");
     check(session, "test_view_families.py::TestMembers");
     check(session, "test_sleeping_views.py::TestOneServer");
+    check(session, "test_view_scale.py");
     check(
         session,
         "test_random_views.py::RandomViews::test_written_queries",

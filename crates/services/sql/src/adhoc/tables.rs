@@ -286,12 +286,26 @@ impl TableCache {
                     .map(|attempt| table_oid(name, attempt))
                     .find(|oid| oids.insert(*oid))
                     .expect("some OID is free");
-                let table = match engine.catalogue().source(name) {
+                let source = engine.catalogue().source(name);
+                let schema = engine.objects().schema_of(name);
+
+                // Each statement of a transaction has its own engine, and changes few of them.
+                let earlier = cached.1.get(&shown).filter(|it| {
+                    source.is_some_and(|source| Arc::ptr_eq(source, &it.source))
+                        && it.table.oid == oid
+                        && it.table.schema == schema.unwrap_or(PUBLIC)
+                });
+                if let Some(earlier) = earlier {
+                    tables.insert(shown, Arc::clone(earlier));
+                    continue;
+                }
+
+                let table = match source {
                     Some(source) => Some(SourceTable::new(&shown, oid, source)),
                     None => SourceTable::of_view(&shown, oid, name, engine),
                 };
                 let Some(mut table) = table else { continue };
-                if let Some(schema) = engine.objects().schema_of(name) {
+                if let Some(schema) = schema {
                     let own = Arc::make_mut(&mut table.table);
                     schema.clone_into(&mut own.schema);
                     own.name = folded_names(&[&name[schema.len() + 1..]]).concat();

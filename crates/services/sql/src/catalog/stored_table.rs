@@ -1,5 +1,8 @@
 //! What a command stores about a table of `CREATE TABLE name (columns)`.
-use super::{objects::Objects, relation::Relation};
+use super::{
+    objects::Objects,
+    relation::{Relation, Target},
+};
 use postgres_wire::codes;
 use query::{Error, Result};
 use serde::{Deserialize, Serialize};
@@ -87,8 +90,13 @@ impl Objects {
     /// Checks that the stored tables of a view still have the columns that it knows by name.
     pub(crate) fn check_table_columns(&self, reader: &Relation) -> Result<()> {
         for input in reader.inputs() {
+            // No other target is a stored table, and a declared name would take a search.
+            let Target::View(id) = &input.target else {
+                continue;
+            };
             let Some(table) = self
-                .by_target(&input.target)
+                .relations
+                .get(id)
                 .filter(|it| it.is_stored_table() && !it.is_captured())
             else {
                 continue;

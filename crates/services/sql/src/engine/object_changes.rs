@@ -196,8 +196,11 @@ impl Engine {
                 return Err(Error::new(codes::SERIALIZATION_FAILURE, message)
                     .with_hint("Run the transaction again."));
             }
-            engine.change_objects(after)?;
+            engine.change_unchecked(after)?;
         }
+
+        // Each edit was checked when it was made, and only their outcome is ever committed.
+        engine.check_objects()?;
         Ok(Arc::new(engine))
     }
 
@@ -278,6 +281,12 @@ impl Engine {
 
     /// After an error, the engine is changed in part.
     fn change_objects(&mut self, changes: &Changes) -> Result<()> {
+        self.change_unchecked(changes)?;
+        self.check_objects()
+    }
+
+    /// Leaves out the checks that visit all objects.
+    fn change_unchecked(&mut self, changes: &Changes) -> Result<()> {
         let old_views: Vec<_> = changes
             .views
             .keys()
@@ -303,8 +312,6 @@ impl Engine {
         update(&mut self.objects.connectors, &changes.connectors);
         self.publish_to_ksql(&old_views, changes)
             .map_err(|error| Error::new(codes::DEPENDENT_OBJECTS_STILL_EXIST, error))?;
-        self.check_objects()?;
-        self.objects.check_connectors()?;
 
         // The topic of a stored table goes with it, and so does one that only a connector reads.
         let keeps_topic = |view: &Relation| {
@@ -423,7 +430,7 @@ impl Engine {
                 ));
             }
         }
-        Ok(())
+        self.objects.check_connectors()
     }
 
     /// Checks that the readers of a view can go on with its replacement, or can pause for it.
@@ -498,6 +505,19 @@ impl Engine {
 
     /// Returns each generation of a materialized view that must run or keep its state.
     pub(crate) fn materialized_views(&self) -> Vec<WantedView> {
+        self.materialized_views_reusing(|_, _| None)
+    }
+
+    /// The same, but it copies only the definitions of which `known` returns no copy.
+    pub(crate) fn materialized_views_reusing(
+        &self,
+        known: impl Fn(&Arc<Relation>, &Definition) -> Option<Arc<Definition>>,
+    ) -> Vec<WantedView> {
+        let wanted = |view: &Arc<Relation>, definition: &Definition, role| {
+            let shared = known(view, definition).unwrap_or_else(|| Arc::new(definition.clone()));
+            wanted_view(view, shared, role)
+        };
+
         let mut all = Vec::new();
         for view in self.objects.relations.values() {
             all.extend(
@@ -527,21 +547,31 @@ impl Engine {
             }));
         }
 
-        for view in &mut all {
-            view.is_paused = self.objects.changed_input(&view.definition).is_some();
+        // Each input is searched among all relations, and mostly no view has got other columns.
+        if all
+            .iter()
+            .any(|it| it.definition.compatible_since.is_some())
+        {
+            for view in &mut all {
+                view.is_paused = self.objects.changed_input(&view.definition).is_some();
+            }
         }
         all
     }
 }
 
-fn wanted(view: &Relation, definition: &Definition, role: ViewRole) -> WantedView {
+fn wanted_view(view: &Relation, definition: Arc<Definition>, role: ViewRole) -> WantedView {
     let reads = definition
         .source_topics()
         .into_iter()
         .map(|topic| Operation::Read.on_topic(topic));
+    let writes = definition
+        .written_topics()
+        .map(|topic| Operation::Write.on_topic(topic));
+    let needed = reads.chain(writes).collect();
+
     WantedView {
         name: view.full_name().to_string(),
-        definition: Arc::new(definition.clone()),
         role,
         kind: if view.is_unlisted() {
             Kind::Sink
@@ -551,14 +581,9 @@ fn wanted(view: &Relation, definition: &Definition, role: ViewRole) -> WantedVie
         is_draining: view.emits() && view.replacement().is_some(),
         is_paused: false,
         owner: view.privileges.owner.clone(),
-        needed: reads
-            .chain(
-                definition
-                    .written_topics()
-                    .map(|it| Operation::Write.on_topic(it)),
-            )
-            .collect(),
+        needed,
         dropped_at_ms: None,
+        definition,
     }
 }
 

@@ -154,7 +154,7 @@ impl Components {
                     std::thread::available_parallelism().map_or(1, usize::from),
                 )),
                 chunk_cache: Default::default(),
-                view_sizes: Default::default(),
+                usages: Default::default(),
                 relay: Default::default(),
                 copies: Mutex::default(),
             })

@@ -204,7 +204,11 @@ impl<'a> Editor<'a> {
             ));
         }
 
+        // Finding the hidden topic takes a list of all, and only decides about a right.
         let client = self.scope.client;
+        if client.access.caller.is_unrestricted() {
+            return Ok(());
+        }
         let topics = client
             .control
             .wait(client.adhoc.environment.cluster.topics())?;

@@ -12,7 +12,11 @@ use client::{
     admin::{IsolationLevel::ReadCommitted, OffsetSpec},
 };
 use query::Result;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use table::{TopicIdentity, gaps::last_plain_record_ms, log_id, reservation};
 
 const INTERVAL_MS: i64 = 15_000;
@@ -22,6 +26,35 @@ const MAX_OFFSETS: i64 = 5000;
 #[derive(Default)]
 pub(super) struct ViewTopics {
     checks: BTreeMap<TopicIdentity, TopicCheck>,
+    /// When a round has last looked at all topics.
+    listed_at: Option<Instant>,
+}
+
+impl ViewTopics {
+    /// Returns the topics of a round. Between the regular ones, these are only the `changed` ones,
+    /// so that a new view costs nothing for each of the others.
+    async fn due_topics(
+        &mut self,
+        admin: &Admin,
+        changed: &BTreeSet<String>,
+    ) -> Result<Vec<Arc<Topic>>> {
+        let interval = Duration::from_millis(INTERVAL_MS.unsigned_abs());
+        if changed.is_empty() || self.listed_at.is_none_or(|it| it.elapsed() >= interval) {
+            let all = admin.list_topics().await.map_err(system_error)?;
+            self.listed_at = Some(Instant::now());
+            return Ok(all);
+        }
+
+        let mut topics = Vec::new();
+        for name in changed {
+            match admin.describe_topic(name).await {
+                Ok(topic) => topics.push(topic),
+                Err(client::Error::UnknownTopic(_)) => {}
+                Err(error) => return Err(system_error(error)),
+            }
+        }
+        Ok(topics)
+    }
 }
 
 impl Job for ViewTopics {
@@ -40,6 +73,10 @@ impl Job for ViewTopics {
     async fn round(&mut self, adhoc: &AdHocQueries) -> Result<Vec<Problem>> {
         let engine = adhoc.engine.current();
         let views = views_by_topic(engine.objects());
+        let created = views.keys().filter(|it| !self.checks.contains_key(it));
+        let dropped = self.checks.keys().filter(|it| !views.contains_key(it));
+        let changed = BTreeSet::from_iter(created.chain(dropped).map(|it| it.name.clone()));
+
         for topic in views.keys() {
             self.checks.entry(topic.clone()).or_default();
         }
@@ -49,7 +86,7 @@ impl Job for ViewTopics {
 
         let admin = Admin::new(adhoc.sources.cluster()?);
         let mut present = Vec::new();
-        for topic in admin.list_topics().await.map_err(system_error)? {
+        for topic in Box::pin(self.due_topics(&admin, &changed)).await? {
             let identity = identity_of(&topic);
             if views.contains_key(&identity) {
                 present.push(topic);
@@ -62,15 +99,17 @@ impl Job for ViewTopics {
 
         let starts = offsets(&admin, &present, OffsetSpec::Earliest).await;
         let ends = offsets(&admin, &present, OffsetSpec::Latest).await;
-        let mut problems = Vec::new();
         for topic in &present {
             let identity = identity_of(topic);
             let check = self.checks.entry(identity.clone()).or_default();
             check.mark(admin.cluster(), &identity).await;
             check.read(admin.cluster(), topic, &starts, &ends).await;
+        }
 
+        let mut problems = Vec::new();
+        for (identity, check) in &self.checks {
             if check.last_stray_ms > Some(adhoc.environment.now() - STRAY_WARNING_MS) {
-                problems.push(stray_warning(views[&identity], &identity.name));
+                problems.push(stray_warning(views[identity], &identity.name));
             }
         }
         Ok(problems)

@@ -42,14 +42,13 @@ pub(super) async fn keep_balancing(context: Arc<ViewContext>) {
 
 /// A server that is alone asks for nothing.
 async fn reports(context: &ViewContext) -> Result<Reports> {
-    let mut ids = Vec::new();
-    if context.member.has_other_servers() {
-        ids.extend(context.applications().views().lock().keys().cloned());
+    if !context.member.has_other_servers() {
+        return Ok(Reports::new());
     }
+    let ids = Vec::from_iter(context.applications().views().lock().keys().cloned());
 
     let mut all = Reports::new();
-    for id in ids {
-        let progress = Progress::of_group(context, &id).await?;
+    for (id, progress) in Progress::of_groups(context, &ids).await? {
         if progress.published() > 0 {
             all.insert(id, progress.reports);
         }

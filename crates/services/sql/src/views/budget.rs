@@ -4,7 +4,7 @@
 //! A dropped view counts for as long as it keeps its state. That may be the only copy of a
 //! history, so only its owner deletes it earlier.
 use super::{
-    context::{BytesByWorker, ViewContext, ViewSize},
+    context::ViewContext,
     event_time::{earlier_late_topics, late_topic},
     family::trunks_and_views,
     progress::Progress,
@@ -17,13 +17,14 @@ use crate::{
     },
     cluster::brokers::{extent, system_error, topic_id},
     context::blocking::blocking,
-    engine::Session,
+    engine::{Engine, Session},
 };
 use client::TopicPartition;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use query::Result;
 use sql_topology::view::{Allowance, Remedy, Report, Shortage};
 use std::{
+    collections::BTreeMap,
     ops::Range,
     sync::{
         Arc, Weak,
@@ -42,6 +43,33 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
 const COPIES_ON_DISK: i64 = 4;
 /// Owns the views of a server without logins.
 const NO_OWNER: &str = "User:ANONYMOUS";
+
+type BytesByWorker = BTreeMap<u32, i64>;
+
+/// What one generation takes of its owner's budget.
+struct ViewSize {
+    /// As the workers count, with all late rows that they have ever kept.
+    reported: BytesByWorker,
+    /// Its state, its results, and the late rows that are still kept.
+    bytes: i64,
+    /// The late rows among that sum.
+    late_bytes: i64,
+}
+
+/// The latest usage of each owner. All its views share one, or each would ask for all others.
+#[derive(Default)]
+pub(crate) struct OwnerUsages(tokio::sync::Mutex<BTreeMap<String, Arc<Usage>>>);
+
+/// What the generations of one owner take of its budget.
+struct Usage {
+    read_at: Instant,
+    /// The offset of the catalog that has listed them.
+    catalog_offset: i64,
+    total_bytes: i64,
+    /// By application id.
+    sizes: BTreeMap<String, ViewSize>,
+    remedy: Remedy,
+}
 
 struct ViewAllowance {
     context: Arc<ViewContext>,
@@ -82,12 +110,11 @@ impl Share {
 /// Returns an allowance that stays current for as long as somebody holds it.
 pub(super) async fn allowance(
     context: &Arc<ViewContext>,
-    view: &Definition,
+    wanted: &WantedView,
 ) -> Result<Arc<dyn Allowance>> {
     let engine = context.engine.current();
-    let views = trunks_and_views(&engine);
-    let wanted = views.iter().find(|it| it.definition.id == view.id);
-    let owner = wanted.map_or_else(|| NO_OWNER.to_owned(), owner_of);
+    let view = &*wanted.definition;
+    let owner = owner_of(wanted);
     let budgets = context.engine.setting(budgets::SETTING).unwrap_or_default();
 
     let allowance = Arc::new(ViewAllowance {
@@ -138,33 +165,14 @@ impl ViewAllowance {
     }
 
     async fn update_share(&self, budget: i64) -> Result<()> {
-        let context = &self.context;
-        let engine = context.engine.current();
-        let mut views = trunks_and_views(&engine);
-        let now_ms = context.environment.now();
-        let has_state = |view: &WantedView| {
-            view.dropped_at_ms
-                .is_none_or(|it| now_ms - it < context.suspension_ms())
-        };
-        views.retain(|it| has_state(it) && owner_of(it) == self.owner);
-
-        let mut sizes = Vec::new();
-        for view in views {
-            let size = view_size(context, &view).await?;
-            sizes.push((view, size));
-        }
-
-        let total_bytes = sizes.iter().map(|(_, size)| size.bytes).sum();
-        let own = sizes
-            .iter()
-            .find(|(view, _)| context.application_id(&view.definition) == self.application_id)
-            .map(|(_, size)| size);
+        let usage = usage_of(&self.context, &self.owner, budget).await?;
+        let own = usage.sizes.get(&self.application_id);
         let own_bytes = own.map_or(0, |it| it.bytes);
 
         let mut share = self.share.lock();
         share.committed = own.map(|it| it.reported.clone()).unwrap_or_default();
-        share.room_bytes = budgets::room(budget, total_bytes, own_bytes) / self.workers;
-        share.remedy = remedy(engine.objects(), &sizes, budget);
+        share.room_bytes = budgets::room(budget, usage.total_bytes, own_bytes) / self.workers;
+        share.remedy = usage.remedy.clone();
         Ok(())
     }
 
@@ -232,30 +240,73 @@ impl Allowance for ViewAllowance {
     }
 }
 
-/// All views of an owner ask for each other, and share one request.
-async fn view_size(context: &ViewContext, wanted: &WantedView) -> Result<ViewSize> {
-    let view = &*wanted.definition;
-    let application_id = context.application_id(view);
-    let mut known = context.view_sizes.lock().await;
-    known.retain(|_, (read_at, _)| read_at.elapsed() < REFRESH_INTERVAL);
-    if let Some((_, size)) = known.get(&application_id) {
-        return Ok(size.clone());
+/// Returns a usage that is recent, and has all generations of the present catalog.
+async fn usage_of(context: &ViewContext, owner: &str, budget: i64) -> Result<Arc<Usage>> {
+    let mut known = context.usages.0.lock().await;
+    let engine = context.engine.current();
+    known.retain(|_, it| {
+        it.read_at.elapsed() < REFRESH_INTERVAL && it.catalog_offset == engine.next_offset()
+    });
+    if let Some(usage) = known.get(owner) {
+        return Ok(Arc::clone(usage));
     }
 
-    let progress = Box::pin(Progress::of(context, view)).await?;
+    let usage = Arc::new(Box::pin(read_usage(context, &engine, owner, budget)).await?);
+    known.insert(owner.to_owned(), Arc::clone(&usage));
+    Ok(usage)
+}
+
+async fn read_usage(
+    context: &ViewContext,
+    engine: &Engine,
+    owner: &str,
+    budget: i64,
+) -> Result<Usage> {
+    let mut views = trunks_and_views(engine);
+    let now_ms = context.environment.now();
+    let has_state = |view: &WantedView| {
+        view.dropped_at_ms
+            .is_none_or(|it| now_ms - it < context.suspension_ms())
+    };
+    views.retain(|it| has_state(it) && owner_of(it) == owner);
+
+    let id_of = |view: &WantedView| context.application_id(&view.definition);
+    let groups = Vec::from_iter(views.iter().map(id_of));
+    let progresses = Progress::of_groups(context, &groups).await?;
+
+    let mut sizes = Vec::new();
+    for view in views {
+        let size = view_size(context, &view, &progresses[&id_of(&view)]).await?;
+        sizes.push((view, size));
+    }
+
+    let remedy = remedy(engine.objects(), &sizes, budget);
+    Ok(Usage {
+        read_at: Instant::now(),
+        catalog_offset: engine.next_offset(),
+        total_bytes: sizes.iter().map(|(_, size)| size.bytes).sum(),
+        sizes: BTreeMap::from_iter(sizes.into_iter().map(|(view, size)| (id_of(&view), size))),
+        remedy,
+    })
+}
+
+async fn view_size(
+    context: &ViewContext,
+    wanted: &WantedView,
+    progress: &Progress,
+) -> Result<ViewSize> {
+    let view = &*wanted.definition;
     let written_bytes = progress.sum(|report| report.late_bytes);
     let mut late_bytes = Box::pin(kept_late_bytes(context, view, written_bytes)).await?;
     if wanted.role != ViewRole::Building && view.timed_sources().next().is_some() {
         late_bytes += Box::pin(inherited_late_bytes(context, view)).await?;
     }
 
-    let size = ViewSize {
+    Ok(ViewSize {
         bytes: progress.sum(Report::charged_bytes) + late_bytes,
         late_bytes,
-        reported: progress.charged_bytes,
-    };
-    known.insert(application_id, (Instant::now(), size.clone()));
-    Ok(size)
+        reported: progress.charged_bytes.clone(),
+    })
 }
 
 /// Estimates what is left of the late rows, from the part of their offsets that is not deleted.
@@ -321,7 +372,11 @@ pub(super) async fn has_room_to_keep(context: &ViewContext, dropped: &Definition
     let Some(budget) = Budgets::parse(&budgets).and_then(|it| it.of(&owner_of(view))) else {
         return Ok(true);
     };
-    Ok(view_size(context, view).await?.bytes <= budget / budgets::SMALL_VIEWS_PER_BUDGET)
+    let progress = Box::pin(Progress::of(context, &view.definition)).await?;
+    Ok(
+        view_size(context, view, &progress).await?.bytes
+            <= budget / budgets::SMALL_VIEWS_PER_BUDGET,
+    )
 }
 
 /// Names the largest use of a budget that no list of views shows.

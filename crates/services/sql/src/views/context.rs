@@ -1,5 +1,6 @@
 //! What all materialized views of a server share, and the names of what they keep.
 use super::{
+    budget::OwnerUsages,
     copy::{IndexList, ResultCopy},
     journal_feeds::JournalFeeds,
     lookup_sources::LookupSources,
@@ -8,6 +9,7 @@ use super::{
 };
 use crate::{
     catalog::definition::{Definition, RecordSource, ViewRole, WantedView},
+    cluster::brokers::system_error,
     context::{environment::Environment, erasure::Deadline, shared_engine::SharedEngine},
     engine::Engine,
     runtime::{
@@ -33,19 +35,6 @@ pub(super) const MAX_RECORD_BYTES: i64 = 8 << 20;
 
 /// Ad-hoc queries provide this, so that a view reads each record as they do.
 pub(crate) type OpenDecoder = fn(&DecoderRequest) -> Result<Box<dyn RowDecoder>, BoxError>;
-
-pub(crate) type BytesByWorker = BTreeMap<u32, i64>;
-
-/// What one generation takes of its owner's budget.
-#[derive(Clone)]
-pub(crate) struct ViewSize {
-    /// As the workers count, with all late rows that they have ever kept.
-    pub reported: BytesByWorker,
-    /// Its state, its results, and the late rows that are still kept.
-    pub bytes: i64,
-    /// The late rows among that sum.
-    pub late_bytes: i64,
-}
 
 pub(crate) struct DecoderRequest {
     pub source: RecordSource,
@@ -81,8 +70,7 @@ pub(crate) struct ViewContext {
     /// Is made for the first view, when the state and its memory budget are known.
     pub chunk_cache: OnceLock<Arc<ChunkCache>>,
     pub relay: TickRelay,
-    /// The sizes of generations that were just read, by their application ids.
-    pub view_sizes: tokio::sync::Mutex<BTreeMap<String, (std::time::Instant, ViewSize)>>,
+    pub usages: OwnerUsages,
     /// The result logs that this server has read, by the id of their view.
     pub copies: Mutex<BTreeMap<String, Arc<ResultCopy>>>,
 }
@@ -111,6 +99,12 @@ impl ViewContext {
 
     pub(super) fn admin(&self) -> Admin {
         Admin::new(self.cluster())
+    }
+
+    /// Returns their sorted names, at a cost that does not grow with the other topics.
+    pub(super) async fn topics_with_prefix(&self, prefix: &str) -> query::Result<Vec<String>> {
+        let admin = self.admin();
+        admin.list_topic_names(prefix).await.map_err(system_error)
     }
 
     /// Begins the names of a view's groups and internal topics. The ACLs for persistent queries

@@ -81,10 +81,8 @@ pub(super) async fn all_kept_topics(
     view: &Definition,
 ) -> Result<Vec<String>> {
     let prefix = context.prefix(&view.id);
-    let listed = context.admin().list_topics().await.map_err(system_error)?;
-    let mut names = Vec::from_iter(listed.into_iter().map(|it| it.name.to_string()));
-    names.retain(|it| it.starts_with(&prefix) && is_kept_topic(it));
-    names.sort_unstable();
+    let mut names = context.topics_with_prefix(&prefix).await?;
+    names.retain(|it| is_kept_topic(it));
     Ok(names)
 }
 

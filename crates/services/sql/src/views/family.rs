@@ -90,9 +90,31 @@ impl<'a> Candidate<'a> {
 
     /// Whether one trunk could serve both, if it had the columns of both.
     pub(super) fn is_related(&self, other: &Self) -> bool {
-        self.ordered(&self.view.sources) == other.ordered(&other.view.sources)
+        self.sources().eq(other.sources())
             && self.view.skips_errors == other.view.skips_errors
             && self.part.joins_like(&other.part)
+    }
+
+    /// Returns another view, if it is related.
+    pub(super) fn related(&self, view: &'a Definition) -> Option<Self> {
+        // Most views fail here, before their plan is analyzed.
+        let has_same_sources = view.sources.len() == self.view.sources.len()
+            && view.sources.iter().all(|it| self.view.sources.contains(it));
+        if !has_same_sources {
+            return None;
+        }
+        Self::of(view).ok().filter(|it| self.is_related(it))
+    }
+
+    /// Whether both join the same topics in the same way, as all members of a family do.
+    pub(super) fn joins_like(&self, other: &Self) -> bool {
+        let topics = self.sources().map(ViewSource::topic);
+        topics.eq(other.sources().map(ViewSource::topic)) && self.part.joins_like(&other.part)
+    }
+
+    /// Returns its sources in the order of the trunk.
+    fn sources(&self) -> impl Iterator<Item = &ViewSource> {
+        self.order.iter().map(|it| &self.view.sources[*it])
     }
 
     /// Whether the trunk of a related view has the rows that this one would find in the topics.
@@ -207,8 +229,11 @@ pub(super) fn branch_columns(view: &Definition) -> query::Result<BranchColumns> 
 
 /// Returns the trunks of all families, and then the generations of all views.
 pub(crate) fn trunks_and_views(engine: &Engine) -> Vec<WantedView> {
-    let views = engine.materialized_views();
+    with_trunks(engine.materialized_views())
+}
 
+/// Puts the trunks of some views before them.
+pub(super) fn with_trunks(views: Vec<WantedView>) -> Vec<WantedView> {
     let mut trunks = BTreeMap::new();
     for member in &views {
         let Some(family) = &member.definition.family else {

@@ -21,6 +21,7 @@ use crate::{
     topology::random_seed,
 };
 use query::{Error, Result, SqlState};
+use std::{collections::BTreeSet, sync::Arc};
 
 /// Views that are created within this time load the same snapshot, and the changes since.
 const SNAPSHOT_REUSE_MS: i64 = 60_000;
@@ -33,7 +34,7 @@ const MAX_PLAN_BYTES: usize = 64 << 10;
 pub(crate) struct Relatives {
     owner: Option<String>,
     /// The views of that owner, also those that the same transaction defines.
-    views: Vec<Definition>,
+    views: Vec<Arc<Relation>>,
     /// Servers ask each other for their release with the caller's credentials.
     access: Access,
 }
@@ -45,16 +46,16 @@ impl Relatives {
             .relations
             .values()
             .filter(|it| it.id != view.id && it.privileges.owner == *owner);
-        let latest = others.filter_map(|it| {
-            it.replacement()
-                .map(|next| &next.definition)
-                .or(it.definition())
-        });
         Self {
             owner: owner.clone(),
-            views: latest.cloned().collect(),
+            views: others.cloned().collect(),
             access: access.clone(),
         }
+    }
+
+    /// Returns the latest generation of each view.
+    fn definitions(&self) -> impl Iterator<Item = &Definition> {
+        self.views.iter().filter_map(|it| it.definitions().last())
     }
 
     /// Whether a generation is in the family of another owner.
@@ -115,16 +116,16 @@ impl MaterializedViews {
         };
 
         // A predecessor that runs alone is about to go, and so is no reason for a trunk.
-        let others = relatives
-            .views
-            .iter()
-            .chain(previous.filter(|it| it.family.is_some()));
-        let mut related: Vec<_> = others
-            .filter_map(|it| Candidate::of(it).ok())
-            .filter(|it| candidate.is_related(it))
-            .collect();
+        let predecessor = previous.filter(|it| it.family.is_some());
+        let others = Vec::from_iter(relatives.definitions().chain(predecessor));
+        let sibling = self.latest_sibling(&candidate, &others, relatives).await?;
 
-        let sibling = self.latest_sibling(&candidate, &related, relatives).await?;
+        // Only a new trunk needs them, and finding them takes an analysis of each plan.
+        let mut related = Vec::new();
+        if sibling.is_none() {
+            related.extend(others.iter().filter_map(|it| candidate.related(it)));
+        }
+
         let mut spare = SpareColumns::new();
         if sibling.is_none() && (wanted.is_some() || related.len() >= MIN_RELATED_VIEWS) {
             spare = Box::pin(self.spare_columns(&candidate, &relatives.access)).await?;
@@ -174,20 +175,51 @@ impl MaterializedViews {
     async fn latest_sibling<'a>(
         &self,
         candidate: &Candidate<'a>,
-        related: &[Candidate<'a>],
+        others: &[&'a Definition],
         relatives: &Relatives,
     ) -> Result<Option<&'a Membership>> {
-        let latest = related
-            .iter()
-            .filter(|it| self.known(it.view).is_none_or(|it| it.check().is_ok()))
-            .filter_map(|it| it.view.family.as_deref())
-            .filter(|it| it.owner == relatives.owner && candidate.fits(&it.trunk))
-            .filter(|it| self.is_joinable(&it.trunk))
-            .max_by_key(|it| it.start.listed_ms);
+        let latest = self.latest_fitting_member(candidate, others, relatives);
         Ok(match latest {
             Some(sibling) if Box::pin(self.is_intact(&sibling.trunk)).await? => latest,
             _ => None,
         })
+    }
+
+    /// Goes from the latest members to the earlier ones, and mostly examines one of each family.
+    fn latest_fitting_member<'a>(
+        &self,
+        candidate: &Candidate<'a>,
+        others: &[&'a Definition],
+        relatives: &Relatives,
+    ) -> Option<&'a Membership> {
+        let members = others
+            .iter()
+            .filter_map(|view| Some((*view, view.family.as_deref()?)));
+        let mut members = Vec::from_iter(members.filter(|(_, it)| it.owner == relatives.owner));
+        members.sort_by_key(|(_, family)| family.start.listed_ms);
+
+        let mut unfit_trunks = BTreeSet::new();
+        for (view, family) in members.into_iter().rev() {
+            let trunk = &family.trunk;
+            if unfit_trunks.contains(&trunk.id) {
+                continue;
+            }
+            let Ok(member) = Candidate::of(view) else {
+                continue;
+            };
+
+            if !candidate.joins_like(&member) {
+                unfit_trunks.insert(&trunk.id);
+            } else if candidate.is_related(&member)
+                && self.known(view).is_none_or(|it| it.check().is_ok())
+            {
+                if candidate.fits(trunk) && self.is_joinable(trunk) {
+                    return Some(family);
+                }
+                unfit_trunks.insert(&trunk.id);
+            }
+        }
+        None
     }
 
     /// Such records may be readable by now, or gone. A new view that runs alone finds that out.

@@ -26,9 +26,8 @@ pub(super) async fn take_over(context: &ViewContext, view: &Definition) -> Resul
 
     let prefix = context.prefix(&view.id);
     let mut generations = BTreeSet::new();
-    for topic in context.admin().list_topics().await.map_err(system_error)? {
+    for topic in context.topics_with_prefix(&prefix).await? {
         let name = topic
-            .name
             .strip_prefix(&prefix)
             .and_then(|rest| rest.split_once('-'));
         generations.extend(name.and_then(|(number, _)| number.parse::<u64>().ok()));
@@ -128,9 +127,9 @@ pub(super) async fn retire(context: &ViewContext, application_id: &str) -> Resul
     }
 
     let prefix = format!("{application_id}-");
-    for topic in admin.list_topics().await.map_err(system_error)? {
-        if topic.name.starts_with(&prefix) && !has_kept_records(context, &topic.name).await {
-            delete_topic(context, &topic.name).await;
+    for topic in context.topics_with_prefix(&prefix).await? {
+        if !has_kept_records(context, &topic).await {
+            delete_topic(context, &topic).await;
         }
     }
     Ok(())
@@ -157,10 +156,8 @@ pub(super) async fn delete_kept_topics(context: &ViewContext, view: &Definition)
 }
 
 pub(super) async fn delete_topics(context: &ViewContext, prefix: &str) -> Result<()> {
-    for topic in context.admin().list_topics().await.map_err(system_error)? {
-        if topic.name.starts_with(prefix) {
-            delete_topic(context, &topic.name).await;
-        }
+    for topic in context.topics_with_prefix(prefix).await? {
+        delete_topic(context, &topic).await;
     }
     Ok(())
 }

@@ -73,7 +73,7 @@ pub(super) async fn launch(
         gate,
         horizon,
         wait,
-        Box::pin(super::budget::allowance(context, view)).await?,
+        Box::pin(super::budget::allowance(context, wanted)).await?,
     )?;
     job.latest_branch_start = Arc::clone(latest_branch_start);
     job.limits = limits;

@@ -4,6 +4,7 @@ use crate::{
     catalog::definition::Definition,
     cluster::brokers::{Offsets, system_error},
 };
+use client::admin::GroupOffsets;
 use query::Result;
 use sql_topology::view::Report;
 use std::collections::BTreeMap;
@@ -32,13 +33,30 @@ impl Progress {
         Self::fetch(context, &context.application_id(view), true).await
     }
 
+    /// Returns that of each group, with one request to each coordinator.
+    pub(super) async fn of_groups(
+        context: &ViewContext,
+        groups: &[String],
+    ) -> Result<BTreeMap<String, Self>> {
+        let requested = Vec::from_iter(groups.iter().map(|it| it.as_str().into()));
+        let mut all = BTreeMap::new();
+        for (group, found) in context.admin().list_group_offsets(&requested, false).await {
+            let progress = Self::from_offsets(&group, found.map_err(system_error)?)?;
+            all.insert(group, progress);
+        }
+        Ok(all)
+    }
+
     async fn fetch(context: &ViewContext, group: &str, requires_stable: bool) -> Result<Self> {
         let requested = [group.into()];
         let listed = context
             .admin()
             .list_group_offsets(&requested, requires_stable)
             .await;
-        let found = listed.only().map_err(system_error)?;
+        Self::from_offsets(group, listed.only().map_err(system_error)?)
+    }
+
+    fn from_offsets(group: &str, found: GroupOffsets) -> Result<Self> {
         if let Some((_, error)) = found.failed.into_iter().next() {
             return Err(system_error(error));
         }

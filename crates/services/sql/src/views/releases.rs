@@ -24,9 +24,7 @@ impl MaterializedViews {
         };
 
         // With such a plan, the service has left release 0.3.0 behind already.
-        let has_later_plans = !self
-            .active(|it| it.definition.plan.needs_events_release())
-            .is_empty();
+        let has_later_plans = self.has_active(|it| it.definition.plan.needs_events_release());
         if has_later_plans || self.has_met_all_servers() {
             return Ok(false);
         }

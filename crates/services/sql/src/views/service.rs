@@ -3,13 +3,17 @@ use super::{
     balancing::keep_balancing,
     context::{ViewContext, copy_namespace},
     copy::{IndexList, ViewSnapshot},
-    family::trunks_and_views,
+    family::with_trunks,
     generation::{Generation, Target},
     ticks::keep_relaying,
 };
 use crate::{
-    catalog::definition::{Definition, ViewRole, ViewSource, WantedView},
+    catalog::{
+        definition::{Definition, ViewRole, ViewSource, WantedView},
+        relation::{Relation, RelationId},
+    },
     cluster::brokers::{NOT_READY, pause},
+    engine::Engine,
 };
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -42,6 +46,8 @@ pub(crate) struct MaterializedViews {
     pub(super) context: Arc<ViewContext>,
     /// By id and generation. `None` once the server has stopped them, and without a real cluster.
     entries: Mutex<Option<Entries>>,
+    /// The relations of the catalog that the entries are made from.
+    reconciled: Mutex<BTreeMap<RelationId, Arc<Relation>>>,
 }
 
 type Entries = BTreeMap<(String, u64), Entry>;
@@ -50,12 +56,41 @@ struct Entry {
     generation: Arc<Generation>,
     target: watch::Sender<Target>,
     task: JoinHandle<()>,
+    /// For a trunk: how many of its members are not dropped.
+    members: usize,
+}
+
+impl Entry {
+    /// Returns what `read` makes of it, unless it is dropped.
+    fn if_active<T>(&self, read: impl FnOnce(&WantedView) -> Option<T>) -> Option<T> {
+        match &*self.target.borrow() {
+            Target::Keep(wanted) if wanted.role != ViewRole::Suspended => read(wanted),
+            Target::Keep(_) | Target::Forget { .. } => None,
+        }
+    }
+
+    /// Wakes its task only if that has something to do, because each command comes here.
+    fn keep(&self, wanted: &WantedView) {
+        let mut needs_restart = false;
+        self.target.send_if_modified(|target| {
+            needs_restart = !target.runs_like(wanted);
+            let has_same_role = matches!(target, Target::Keep(it) if it.role == wanted.role);
+            *target = Target::Keep(wanted.clone());
+            needs_restart || !has_same_role
+        });
+
+        if needs_restart && wanted.role != ViewRole::Suspended {
+            // The statement that waits for the new attempt must not get the last one's error.
+            *self.generation.error.lock() = None;
+        }
+    }
 }
 
 impl MaterializedViews {
     pub(crate) fn new(context: ViewContext) -> Self {
         Self {
             entries: Mutex::new(context.member.applications().map(|_| Entries::new())),
+            reconciled: Mutex::default(),
             context: Arc::new(context),
         }
     }
@@ -69,7 +104,7 @@ impl MaterializedViews {
 
         // Under the lock, so that no earlier catalog is applied after a later one.
         let engine = self.context.engine.current();
-        let mut all = trunks_and_views(&engine);
+        let mut all = self.wanted(&engine, entries);
         if engine.is_terminated() {
             all.clear();
         }
@@ -88,15 +123,20 @@ impl MaterializedViews {
         let mut unwanted = std::mem::take(entries);
         for wanted in &all {
             let key = key_of(&wanted.definition);
-            let entry = unwanted
+            let mut entry = unwanted
                 .remove(&key)
                 .unwrap_or_else(|| self.start(wanted, entries));
-            let earlier = entry.target.send_replace(Target::Keep(wanted.clone()));
-            if wanted.role != ViewRole::Suspended && !earlier.runs_like(wanted) {
-                // The statement that waits for the new attempt must not get the last one's error.
-                *entry.generation.error.lock() = None;
-            }
+            entry.keep(wanted);
+            entry.members = 0;
             entries.insert(key, entry);
+
+            // Trunks come before their members.
+            if wanted.role != ViewRole::Suspended
+                && let Some(trunk) = wanted.definition.trunk()
+                && let Some(entry) = entries.get_mut(&key_of(trunk))
+            {
+                entry.members += 1;
+            }
         }
 
         for ((id, _), entry) in unwanted {
@@ -112,6 +152,19 @@ impl MaterializedViews {
         }
     }
 
+    /// Returns the trunks and views of a catalog. Unchanged relations keep their definitions.
+    fn wanted(&self, engine: &Engine, entries: &Entries) -> Vec<WantedView> {
+        let relations = engine.objects().relations.clone();
+        let earlier = std::mem::replace(&mut *self.reconciled.lock(), relations);
+
+        let known = |view: &Arc<Relation>, definition: &Definition| {
+            earlier.get(&view.id).filter(|it| Arc::ptr_eq(it, view))?;
+            let entry = entries.get(&key_of(definition))?;
+            entry.if_active(|it| Some(Arc::clone(&it.definition)))
+        };
+        with_trunks(engine.materialized_views_reusing(known))
+    }
+
     fn start(&self, wanted: &WantedView, started: &Entries) -> Entry {
         let trunk = wanted
             .definition
@@ -124,6 +177,7 @@ impl MaterializedViews {
             generation,
             target,
             task,
+            members: 0,
         }
     }
 
@@ -149,22 +203,36 @@ impl MaterializedViews {
         &self,
         is_wanted: impl Fn(&WantedView) -> bool,
     ) -> Vec<(WantedView, Arc<Generation>)> {
-        let mut found = Vec::new();
-        for entry in self.entries.lock().iter().flat_map(Entries::values) {
-            if let Target::Keep(wanted) = &*entry.target.borrow()
-                && wanted.role != ViewRole::Suspended
-                && is_wanted(wanted)
-            {
-                found.push((wanted.clone(), Arc::clone(&entry.generation)));
-            }
-        }
-        found
+        let entries = self.entries.lock();
+        active_among(entries.iter().flat_map(Entries::values), is_wanted)
+    }
+
+    /// The same for one view, without a visit to the others.
+    fn active_of(
+        &self,
+        id: &str,
+        is_wanted: impl Fn(&WantedView) -> bool,
+    ) -> Vec<(WantedView, Arc<Generation>)> {
+        let entries = self.entries.lock();
+        let Some(entries) = entries.as_ref() else {
+            return Vec::new();
+        };
+        let own = entries.range((id.to_owned(), 0)..=(id.to_owned(), u64::MAX));
+        active_among(own.map(|(_, entry)| entry), is_wanted)
+    }
+
+    /// Whether such a generation exists, and is not dropped.
+    pub(super) fn has_active(&self, is_wanted: impl Fn(&WantedView) -> bool) -> bool {
+        let entries = self.entries.lock();
+        let mut all = entries.iter().flat_map(Entries::values);
+        all.any(|entry| entry.if_active(|it| Some(is_wanted(it))) == Some(true))
     }
 
     /// Returns how many generations that are not dropped share a trunk.
     pub(super) fn family_size(&self, trunk: &Definition) -> usize {
-        self.active(|it| it.definition.trunk().is_some_and(|own| own.id == trunk.id))
-            .len()
+        let entries = self.entries.lock();
+        let entry = entries.as_ref().and_then(|it| it.get(&key_of(trunk)));
+        entry.map_or(0, |it| it.members)
     }
 
     /// Returns this generation, or the one that has replaced it since a statement was planned.
@@ -174,11 +242,10 @@ impl MaterializedViews {
             self.reconcile();
         }
 
-        let found = self.active(|it| {
+        let found = self.active_of(&view.id, |it| {
             let is_successor =
                 it.role == ViewRole::Publishing && it.definition.generation > view.generation;
-            it.definition.id == view.id
-                && (it.definition.generation == view.generation || is_successor)
+            it.definition.generation == view.generation || is_successor
         });
         let gone = || {
             Error::new(
@@ -208,7 +275,7 @@ impl MaterializedViews {
                 let ViewSource::View { id, .. } = source else {
                     continue;
                 };
-                for (wanted, generation) in self.active(|it| it.definition.id == *id) {
+                for (wanted, generation) in self.active_of(id, |_| true) {
                     if wanted.role == ViewRole::Publishing && seen.insert(id.clone()) {
                         // The reason can quote a source that the reader has no right to.
                         let message = format!("it reads {}, which does not run", wanted.name);
@@ -300,6 +367,16 @@ impl MaterializedViews {
 async fn coordinate(context: Arc<ViewContext>) {
     let relaying = Box::pin(keep_relaying(Arc::clone(&context)));
     tokio::join!(relaying, Box::pin(keep_balancing(context)));
+}
+
+fn active_among<'a>(
+    entries: impl Iterator<Item = &'a Entry>,
+    is_wanted: impl Fn(&WantedView) -> bool,
+) -> Vec<(WantedView, Arc<Generation>)> {
+    let found = entries.filter_map(|entry| {
+        entry.if_active(|it| is_wanted(it).then(|| (it.clone(), Arc::clone(&entry.generation))))
+    });
+    found.collect()
 }
 
 fn key_of(view: &Definition) -> (String, u64) {

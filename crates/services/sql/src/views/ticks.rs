@@ -24,7 +24,10 @@ const RETENTION_MS: i64 = 3_600_000;
 /// Deletes the topic if the service has ended, or has no view left.
 pub(super) async fn delete_if_unused(context: &ViewContext) {
     let engine = context.engine.current();
-    let is_unused = engine.is_terminated() || engine.materialized_views().is_empty();
+    let objects = engine.objects();
+    let dropped = objects.dropped.values().map(|(view, _)| view);
+    let mut relations = objects.relations.values().chain(dropped);
+    let is_unused = engine.is_terminated() || relations.all(|it| it.definitions().next().is_none());
 
     let topic = topic_name(context);
     if is_unused && let Err(error) = delete_topics(context, &topic).await {
