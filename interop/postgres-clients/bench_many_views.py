@@ -1,4 +1,4 @@
-"""Measures many views of one database: `cargo xtask bench many-views [PART...]`.
+"""Measures many views of one database: `cargo xtask bench many-views [PART...] [--views N]`.
 
 Each part has a new `mainstem dev` with default settings, so the figures include its broker and the source.
 """
@@ -11,9 +11,8 @@ from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from itertools import count, islice
-from pathlib import Path
 
-from suitekit.measurements import CpuTimer, own_memory_mib, report
+from suitekit.measurements import CpuTimer, own_memory_mib, report, written_bytes
 from suitekit.processes import kill, peak_memory_mib, stop
 from suitekit.servers import Dev, start_postgres
 from suitekit.web import fetch
@@ -46,6 +45,9 @@ QUIET_SECONDS = 20
 BUSY_SECONDS = 15
 WARM_UP_SECONDS = 6
 VIEWS_PER_TRANSACTION = 10
+# The last views of a dashboard are created one by one, and show what a CREATE costs at that size.
+MEASURED_CREATIONS = 20
+RELATED_COMMITS = 3
 
 
 def dashboard(size: int) -> Iterator[str]:
@@ -70,11 +72,13 @@ class Shop:
         url = f"postgres://ada@127.0.0.1:{self.postgres.port}/postgres"
         self.dev.query(f"CREATE SOURCE shop FROM POSTGRES (url = '{url}')")
 
-    def create(self, queries: Iterable[str], options: str) -> None:
-        self.queries = list(queries)
+    def create(self, queries: Iterable[str], options: str = "") -> None:
+        """Adds a view for each query."""
+        first = len(self.queries)
+        self.queries += queries
         statements = (
             f"CREATE MATERIALIZED VIEW v{number} {options} AS {query}"
-            for number, query in enumerate(self.queries)
+            for number, query in enumerate(self.queries[first:], first)
         )
         while some := list(islice(statements, VIEWS_PER_TRANSACTION)):
             self.dev.query(f"BEGIN; {'; '.join(some)}; COMMIT")
@@ -85,9 +89,6 @@ class Shop:
             self.dev.query(f"FLUSH v{number}")
             expected = self.postgres.query(self.queries[number].replace("shop.", ""))
             assert sorted(self.dev.query(f"TABLE v{number}")) == sorted(expected)
-
-    def written_bytes(self) -> int:
-        return int(Path(f"/proc/{self.pid}/io").read_text().split("write_bytes:")[1].split()[0])
 
     @contextmanager
     def committing(self, statement: str, per_second: int) -> Iterator[list[float]]:
@@ -123,27 +124,62 @@ def shop_with(queries: Iterable[str], options: str = "") -> Iterator[Shop]:
     stop(shop.postgres.process)
 
 
-def measure_unrelated(size: int, options: str = "") -> None:
-    name = f"{size:,} views{' without families' if options else ''}"
-    with shop_with(dashboard(size), options) as shop:
-        with shop.committing("UPDATE logins SET n = n + 1", per_second=1):
-            timer = CpuTimer(shop.pid)
-            before = shop.written_bytes()
-            time.sleep(QUIET_SECONDS)
-            cores = timer.seconds() / QUIET_SECONDS
-            written = (shop.written_bytes() - before) / QUIET_SECONDS
-        report(f"{name}, one unrelated commit a second", "cores", cores)
-        report(f"{name}, written for an unrelated commit", "kB", written / 1000)
-        report(f"{name}, memory", "MiB", own_memory_mib(shop.pid))
+def measure_unrelated(shop: Shop, name: str) -> None:
+    with shop.committing("UPDATE logins SET n = n + 1", per_second=1):
+        timer = CpuTimer(shop.pid)
+        before = written_bytes(shop.pid)
+        time.sleep(QUIET_SECONDS)
+        cores = timer.seconds() / QUIET_SECONDS
+        written = (written_bytes(shop.pid) - before) / QUIET_SECONDS
+    report(f"{name}, one unrelated commit a second", "cores", cores)
+    report(f"{name}, written for an unrelated commit", "kB", written / 1000)
+    report(f"{name}, memory", "MiB", own_memory_mib(shop.pid))
 
 
 def unrelated() -> None:
-    measure_unrelated(100)
-    measure_unrelated(100, "WITH (family = false)")
+    for name, options in [("", ""), (" without families", "WITH (family = false)")]:
+        with shop_with(dashboard(100), options) as shop:
+            measure_unrelated(shop, f"100 views{name}")
 
 
-def thousand() -> None:
-    measure_unrelated(1000)
+def measure_creation(shop: Shop, queries: list[str], name: str) -> None:
+    """The running views go on meanwhile, so what they cost when idle counts too."""
+    timer = CpuTimer(shop.pid)
+    began = time.monotonic()
+    for query in queries:
+        shop.create([query])
+    seconds = time.monotonic() - began
+    report(f"{name}, time of a CREATE", "ms", 1000 * seconds / len(queries))
+    report(f"{name}, CPU of a CREATE", "ms", 1000 * timer.seconds() / len(queries))
+
+
+def measure_each_view(shop: Shop, name: str) -> None:
+    size = len(shop.queries)
+    timer = CpuTimer(shop.pid)
+    for _ in range(RELATED_COMMITS):
+        shop.postgres.query("UPDATE orders SET amount = amount + 1 WHERE id = 1")
+        shop.dev.query("FLUSH")
+    cost = timer.seconds() / RELATED_COMMITS / size
+    report(f"{name}, CPU for each of a commit that changes all, with FLUSH", "ms", 1000 * cost)
+
+    time.sleep(WARM_UP_SECONDS)
+    timer = CpuTimer(shop.pid)
+    time.sleep(QUIET_SECONDS)
+    cost = timer.seconds() / QUIET_SECONDS / size
+    report(f"{name}, CPU for each in an idle second", "µs", 1e6 * cost)
+
+
+def growth(largest: int) -> None:
+    """Lets one dashboard grow tenfold. No figure for one view or one CREATE should grow with it."""
+    queries = list(dashboard(largest))
+    with shop_with([]) as shop:
+        for size in [largest // 10, largest]:
+            name = f"{size:,} views"
+            missing = queries[len(shop.queries) : size]
+            shop.create(missing[:-MEASURED_CREATIONS])
+            measure_creation(shop, missing[-MEASURED_CREATIONS:], name)
+            measure_each_view(shop, name)
+        measure_unrelated(shop, name)
 
 
 def related() -> None:
@@ -196,10 +232,14 @@ def panels() -> None:
 
 
 def main() -> None:
-    parts = {part.__name__: part for part in [unrelated, related, sums, panels, thousand]}
+    parts = {part.__name__: part for part in [unrelated, related, sums, panels]}
+    parts["growth"] = lambda: growth(options.views)
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help=", ".join(parts))
-    for name in parser.parse_args().parts or parts:
+    parser.add_argument("--views", type=int, default=1000, help="how far the dashboard grows")
+    options = parser.parse_args()
+
+    for name in options.parts or parts:
         parts[name]()
 
 

@@ -73,7 +73,7 @@ cargo xtask COMMAND
           --records N  --seconds N  --tpch-scale N  --only scans|tpch|large
   bench views            materialized views: cost of a change, delay, large state, TPC-H beside Flink
   bench many-views       the cost of 50 to 1,000 views of one database, asleep and busy
-  bench large-views      the backfill of a large join and reads by index, beside PostgreSQL
+  bench large-views      the backfill, reads and recovery of a large join, beside PostgreSQL
   bench large-tables     a scan of a large table and its room on disk, beside PostgreSQL
   bench subscribers      the cost of 1, 90 and 1,000 subscribers of a view
   bench event-delay      the delay of a filter and a lookup from topic to topic

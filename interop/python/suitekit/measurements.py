@@ -31,6 +31,11 @@ def own_memory_mib(pid: int) -> float:
     return int(Path(f"/proc/{pid}/status").read_text().split("RssAnon:")[1].split()[0]) / 1024
 
 
+def written_bytes(pid: int) -> int:
+    """What a process has written to files so far."""
+    return int(Path(f"/proc/{pid}/io").read_text().split("write_bytes:")[1].split()[0])
+
+
 def open_files(pid: int) -> int:
     return len(list(Path(f"/proc/{pid}/fd").iterdir()))
 

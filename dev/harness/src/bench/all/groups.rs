@@ -42,9 +42,9 @@ pub(super) const GROUPS: &[Group] = &[
         name: "many-views",
         title: "Many materialized views",
         command: "many-views",
-        size: "unrelated related sums panels",
+        size: "--views 1000",
         smoke_size: "panels",
-        seconds: 300,
+        seconds: 550,
     },
     Group {
         name: "subscribers",
