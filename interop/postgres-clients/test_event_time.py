@@ -166,6 +166,59 @@ def test_a_window_is_sent_once_and_late_rows_are_kept(dev: Dev, declare: Declare
     assert dev.query("TABLE late_clicks") == [(1, at(59)), (7, None)]
 
 
+@pytest.mark.parametrize(
+    ("name", "first"),
+    [
+        ("retried", "SELECT DISTINCT ON (k) k, n, ts FROM {} ORDER BY k, ts, n"),
+        (
+            "ranked",
+            """SELECT * FROM (SELECT *, row_number() OVER (PARTITION BY k ORDER BY ts, n) AS place
+            FROM {}) numbered WHERE place = 1""",
+        ),
+    ],
+)
+def test_windows_close_after_duplicates_are_removed(
+    dev: Dev, postgres: Server, declare: Declare, dice: random.Random, name: str, first: str
+) -> None:
+    source = declare(name, 1, NEVER_IDLE)
+    minutes = """SELECT date_trunc('minute', ts) AS minute, count(*), max(n)
+        FROM ({}) firsts GROUP BY 1"""
+    query = minutes.format(first.format(name))
+    create(dev, f"{name}_minutes", f"{query} EMIT ON WINDOW CLOSE", workers=2)
+
+    # An id comes again in later windows, and sometimes its earliest event comes second.
+    for start in range(0, 600, 120):
+        seconds = sorted(range(start, start + 120), key=lambda it: it + dice.uniform(0, 5))
+        source.write(
+            {"k": it // 4 - dice.choice([0, 0, 1, 40]), "n": dice.randrange(99), "ts": at(it)}
+            for it in seconds
+        )
+        closed = postgres.query(f"{query} ORDER BY 1")[:-1]
+        assert closed
+        assert_same(flushed(dev, f"{name}_minutes"), closed, query)
+
+    # Each window was sent once.
+    records = dev.command("consume", f"{name}_minutes", "-o", "beginning", "-e")
+    assert len(records.splitlines()) == len(closed)
+
+    # Any later event could replace the row of a closed window.
+    for order in ["ORDER BY k, ts DESC", "ORDER BY k, n", ""]:
+        other = minutes.format(f"SELECT DISTINCT ON (k) * FROM {name} {order}")
+        with pytest.raises(psycopg.Error, match="keep the earliest"):
+            create(dev, "refused", f"{other} EMIT ON WINDOW CLOSE")
+
+
+def test_a_sink_closes_windows_after_the_first_arrivals(dev: Dev, declare: Declare) -> None:
+    source = declare("resent", 1, NEVER_IDLE)
+    dev.query("""CREATE SINK resent_minutes FROM (SELECT date_trunc('minute', ts), sum(n)
+        FROM (SELECT DISTINCT ON (k) * FROM resent) firsts GROUP BY 1
+        EMIT ON WINDOW CLOSE) INTO KAFKA (topic = 'resent_minutes')""")
+    arrivals = [(1, 1, 10), (2, 2, 61), (2, 4, 59), (3, 8, 70), (1, 16, 80), (4, 32, 200)]
+    source.write({"k": k, "n": n, "ts": at(second)} for k, n, second in arrivals)
+    dev.query("FLUSH resent_minutes")
+    assert dev.query("SELECT sum FROM topics.resent_minutes ORDER BY 1") == [(1,), (10,)]
+
+
 def test_a_longer_lateness_replays_late_rows(dev: Dev, declare: Declare) -> None:
     declare("strict").write(events(10, 70, 20, 500))
     create(dev, "replayed", final_minutes("strict"))

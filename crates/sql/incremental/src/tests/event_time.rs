@@ -90,6 +90,23 @@ fn closed_windows_keep_nothing() {
 }
 
 #[test]
+fn windows_close_over_the_earliest_rows_of_each_key() {
+    for firsts in [
+        "SELECT DISTINCT ON (id % 20) * FROM asks ORDER BY id % 20, t",
+        "SELECT * FROM asks ORDER BY t LIMIT 9 OFFSET 3",
+        "SELECT * FROM (SELECT *, row_number() OVER (PARTITION BY id % 9 ORDER BY t) AS place \
+         FROM asks) numbered WHERE place <= 2",
+    ] {
+        let sql = format!(
+            "SELECT date_bin('4 s', t, '2000-01-01'), min(id), count(*) FROM ({firsts}) firsts \
+             GROUP BY 1"
+        );
+        check(&sql, usize::MAX);
+        check(&format!("{sql} EMIT ON WINDOW CLOSE"), usize::MAX);
+    }
+}
+
+#[test]
 fn joins_within_an_interval_keep_nothing() {
     const NEAR: &str = "a.n = b.n AND b.t BETWEEN a.t - interval '2 s' AND a.t + interval '3 s'";
     for sql in [

@@ -91,7 +91,8 @@ impl Planner<'_> {
             return Err(error.with_hint(
                 "Read a source that declares WATERMARK FOR, directly or through plain views, and \
                  group by a window of that column. Join tables with FOR SYSTEM_TIME AS OF \
-                 PROCTIME().",
+                 PROCTIME(). To remove duplicates first, keep the earliest, as in DISTINCT ON (id) \
+                 ... ORDER BY id, time.",
             ));
         };
 

@@ -11,9 +11,9 @@ pub use interval::JoinInterval;
 pub(super) use interval::find_intervals;
 
 use super::{
-    Expression, Frontier, Graph, Node, Operation, Source, Window,
+    Expression, Frontier, Graph, Node, Operation, SortKey, Source, Window,
     frontier::{Calendar, Monotone, interval_of},
-    ranking::distances,
+    ranking::{distances, ranking_function},
     scalar::column,
 };
 use crate::{
@@ -190,9 +190,22 @@ fn infer(operation: &Operation, inputs: &[&Columns], calendar: Calendar<'_>) -> 
         Operation::Aggregate(aggregation) => {
             by_group(&common(inputs), &Vec::from_iter(0..aggregation.key_count))
         }
-        Operation::Top(top) => by_group(inputs[0], &top.partition),
+        Operation::Top(top) => {
+            let mut inferred = by_group(inputs[0], &top.partition);
+            if top.by_arrival {
+                // It passes a row on at once or never.
+                inferred.columns = inputs[0].to_vec();
+            } else if calendar.has_latest_rules() {
+                keep_ranking_time(&mut inferred, inputs[0], &top.order);
+            }
+            inferred
+        }
         Operation::Window(window) => match by_group(inputs[0], &window.partition) {
             inferred if !inferred.expiries.is_empty() => inferred,
+            mut inferred if calendar.has_latest_rules() && only_ranks(window) => {
+                keep_ranking_time(&mut inferred, inputs[0], &window.order);
+                inferred
+            }
             _ => moving_window(window, inputs[0]).unwrap_or_default(),
         },
         Operation::Close(time) => Inferred {
@@ -222,6 +235,21 @@ fn by_group(input: &Columns, keys: &[usize]) -> Inferred {
         columns: only(input, keys),
         expiries: Vec::from_iter(expiry),
     }
+}
+
+/// For a ranking in the order of time. A change moves only its peers and the rows after it, and none
+/// of those is earlier than itself. The keys stay in the state, because each can come again.
+fn keep_ranking_time(inferred: &mut Inferred, input: &Columns, order: &[SortKey]) {
+    if let Some(first) = order.first().filter(|it| !it.direction.is_descending)
+        && let Some(time) = input[first.column].as_ref().filter(|it| !it.is_nullable)
+    {
+        inferred.columns[first.column] = Some(time.clone());
+    }
+}
+
+fn only_ranks(window: &Window) -> bool {
+    let mut functions = window.functions.iter();
+    functions.all(|it| ranking_function(&it.0).is_some())
 }
 
 /// For window functions in the order of time that read only some neighbours of each row.

@@ -65,6 +65,11 @@ impl<'a> Calendar<'a> {
             is_exact: rules >= Rules::SmallState,
         }
     }
+
+    /// Whether it belongs to a plan of [`Rules::SmallState`], which finds further frontiers.
+    pub(super) fn has_latest_rules(self) -> bool {
+        self.is_exact
+    }
 }
 
 impl Frontier {
