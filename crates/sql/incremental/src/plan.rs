@@ -256,6 +256,11 @@ impl ViewPlan {
         self.0.user_functions.iter().any(|name| name == function)
     }
 
+    /// Whether it is certain to have the casts that [`Catalog::may_outgrow`] has asked for.
+    pub fn keeps_all_casts(&self) -> bool {
+        self.declared().0.version >= SINK_VERSION
+    }
+
     /// Returns it as JSON. The same query over the same tables gives the same text.
     pub fn to_stored(&self) -> String {
         // A table that is created again gets another OID, but its readers have the same plan.

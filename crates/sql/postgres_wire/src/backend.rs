@@ -178,6 +178,11 @@ pub trait Database: Send + Sync {
     /// Tells the client that a query may not mean what its author expects.
     fn warn(&self, _message: &str) {}
 
+    /// Does what [`query::Catalog::may_outgrow`] does.
+    fn may_outgrow(&self, _kind: query::Type, _modifier: i32) -> bool {
+        false
+    }
+
     /// Does what [`query::Catalog::collations`] does. `context` can bind the queries of views.
     fn collations(&self, _table: &Table, _context: &Context) -> Result<Vec<Option<Collation>>> {
         Ok(Vec::new())

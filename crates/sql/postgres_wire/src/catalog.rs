@@ -304,6 +304,10 @@ impl Catalog for Context {
         self.database.estimated_rows(table)
     }
 
+    fn may_outgrow(&self, kind: query::Type, modifier: i32) -> bool {
+        self.database.may_outgrow(kind, modifier)
+    }
+
     fn collations(&self, table: &Table) -> Result<Vec<Option<query::Collation>>> {
         self.database.collations(table, self)
     }

@@ -107,7 +107,7 @@ pub enum Rules {
     EarlyReduction,
     /// Also aggregates streams before joins, runs subqueries without tables for each row, finds
     /// the partners of an interval join by their time, and follows watermarks through the calendar.
-    /// Only these let the time be a value.
+    /// Only these let the time be a value, and keep the casts that a wider column would need.
     SmallState,
 }
 
@@ -140,7 +140,11 @@ fn translate_for(
     rules: Rules,
 ) -> Result<Graph> {
     let query = syntax::parse_query(sql, catalog)?;
-    let (mut program, description) = bind::bind(&query, &[], catalog, options)?;
+    let (mut program, description) = if rules >= Rules::SmallState {
+        bind::bind(&query, &[], catalog, options)?
+    } else {
+        bind::bind_without_same_type_casts(&query, catalog, options)?
+    };
     if catalog.time_value() == TimeValue::Fixed {
         time_value::fix_time(&mut program, &mut RowEvaluator::new(options))?;
     }

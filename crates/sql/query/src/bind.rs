@@ -64,7 +64,23 @@ pub(crate) fn bind(
     catalog: &dyn Catalog,
     options: &Options,
 ) -> Result<(Program, Description)> {
-    let mut binder = Binder::new(parameters, catalog, options);
+    bind_with(Binder::new(parameters, catalog, options), query)
+}
+
+/// Binds as release 0.3.0 did, which left out every cast of a value to its own type.
+pub(crate) fn bind_without_same_type_casts(
+    query: &Query,
+    catalog: &dyn Catalog,
+    options: &Options,
+) -> Result<(Program, Description)> {
+    let binder = Binder {
+        omits_same_type_casts: true,
+        ..Binder::new(&[], catalog, options)
+    };
+    bind_with(binder, query)
+}
+
+fn bind_with<'a>(mut binder: Binder<'a>, query: &'a Query) -> Result<(Program, Description)> {
     let relation = binder.query(query)?;
     let parameters = binder.parameter_types()?;
 
@@ -74,7 +90,7 @@ pub(crate) fn bind(
         .iter()
         .any(|parameter| parameter.untyped_uses > 1)
     {
-        return bind(query, &parameters, catalog, options);
+        return bind(query, &parameters, binder.catalog, binder.options);
     }
 
     binder.add_query(relation.plan, slots(&relation.columns), Usage::Direct);
@@ -123,6 +139,8 @@ struct Binder<'a> {
     view_relations: usize,
     /// The order of the last query outside an expression, as far as its result has the keys.
     order: Vec<(usize, Direction)>,
+    /// Whether it ignores [`Catalog::may_outgrow`].
+    omits_same_type_casts: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -163,6 +181,7 @@ impl<'a> Binder<'a> {
             depth: 0,
             view_inputs: None,
             view_relations: 0,
+            omits_same_type_casts: false,
             order: Vec::new(),
         }
     }

@@ -57,6 +57,12 @@ pub trait Catalog {
         TimeValue::Refused
     }
 
+    /// Whether a column that is declared with this length or precision can have values beyond it,
+    /// because its database widens it. A cast to that type is then not left out.
+    fn may_outgrow(&self, _kind: Type, _modifier: i32) -> bool {
+        false
+    }
+
     /// Returns for each column how the database that it comes from compares it, or nothing at all.
     fn collations(&self, _table: &Table) -> Result<Vec<Option<Collation>>> {
         Ok(Vec::new())

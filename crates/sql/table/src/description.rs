@@ -1,6 +1,6 @@
 //! Pure: the columns, the key and the constraints of a table. This is a stored format.
 use serde::{Deserialize, Serialize};
-use sql_values::{Check, Column, ColumnRules, Rules, Type};
+use sql_values::{Check, Column, ColumnRules, Rules, Type, data::MODIFIER_OFFSET};
 
 /// One version of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,6 +94,28 @@ impl TableColumn {
         self.reads_like(later)
             || (is_text(self) && is_text(later))
             || self.column().widens_to(&later.column())
+            || self.has_fewer_digits_than(later)
+    }
+
+    fn has_fewer_digits_than(&self, later: &Self) -> bool {
+        let Some((before, after)) = self.digits().filter(|_| later.kind() == Type::Numeric) else {
+            return false;
+        };
+        later
+            .digits()
+            .is_none_or(|wider| before <= wider.0 && after <= wider.1)
+    }
+
+    /// For a `numeric` with a precision, returns its digits before and after the point.
+    pub(crate) fn digits(&self) -> Option<(i32, i32)> {
+        if self.modifier < 0 || self.kind() != Type::Numeric {
+            return None;
+        }
+
+        // The low half has the scale, as a signed number of 11 bits.
+        let packed = self.modifier - MODIFIER_OFFSET;
+        let scale = ((packed & 0x7ff) ^ 0x400) - 0x400;
+        Some(((packed >> 16) - scale, scale))
     }
 
     /// Returns its type. One that this release does not know is read as text.

@@ -299,6 +299,10 @@ impl RowCodec {
         match json_of(member).and_then(|it| self.parse_json(it, column).map_err(unreadable)) {
             // The column has got another type since, so a later record replaces this one.
             Err(_) if self.had_other_type(column, version_index) => Ok(Value::Null),
+            Ok(value) if version_index >= self.versions.number() => {
+                let known = &self.versions.current().columns[column];
+                Ok(pinned::in_one_form(value, known))
+            }
             value => value,
         }
     }

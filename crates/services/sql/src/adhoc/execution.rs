@@ -685,6 +685,10 @@ impl Database for Execution {
         Ok(Box::new(RecordScan::open(table, request, self)?))
     }
 
+    fn may_outgrow(&self, kind: query::Type, modifier: i32) -> bool {
+        self.engine.objects().has_outgrown(kind, modifier)
+    }
+
     fn collations(
         &self,
         table: &Table,

@@ -5,9 +5,10 @@ use super::{
     objects::Objects,
     relation::{Relation, RelationId, ViewQuery},
 };
-use query::Collation;
+use query::{Collation, Type};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use table::TableColumn;
 
 /// The labels that a column of a source had when a plan took their order.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -53,15 +54,50 @@ impl Objects {
             .any(|it| present(it) != Some(&it.labels))
     }
 
-    /// Returns a type that a column has had when `reader` was planned, and to which a view casts.
-    /// A plan leaves out the cast of a column to its own type, so it no longer cuts or rounds.
-    ///
-    /// `reader` is the generation of that view, or of one below it.
-    pub(crate) fn omitted_cast(&self, view: &Relation, reader: &Definition) -> Option<String> {
+    /// Whether a database could widen a column of this type that a view reads. Its plan outlives
+    /// that, so it must keep its casts to the type.
+    pub(crate) fn may_outgrow(&self, view: &Relation, kind: Type, modifier: i32) -> bool {
+        let has_type = |relation: &Relation| {
+            let mut columns = relation.query.columns.iter();
+            columns.any(|it| (it.type_oid, it.modifier) == (kind.oid(), modifier))
+        };
+        let follows_database = |relation: &Relation| {
+            let below = self.with_inputs(vec![relation]);
+            below.values().any(|it| it.is_captured())
+        };
+
+        let inputs = self.with_inputs(vec![view]);
+        let mut stored = inputs.values().filter(|it| !it.is_inlined());
+        stored.any(|it| has_type(it) && follows_database(it)) || self.has_outgrown(kind, modifier)
+    }
+
+    /// Whether some materialized view declares this type for values that may no longer fit it.
+    pub(crate) fn has_outgrown(&self, kind: Type, modifier: i32) -> bool {
+        self.running_views()
+            .filter_map(|it| it.definition())
+            .flat_map(|it| self.outgrown_columns(it))
+            .any(|it| (it.kind(), it.modifier) == (kind, modifier))
+    }
+
+    /// Returns the columns, as a generation knows them, that have another length or precision now.
+    fn outgrown_columns<'a>(
+        &'a self,
+        reader: &'a Definition,
+    ) -> impl Iterator<Item = &'a TableColumn> {
         self.followed_columns(reader)
             .into_iter()
             .filter(|(planned, present)| planned.modifier != present.modifier)
-            .map(|(planned, _)| planned.kind().format(planned.modifier))
+            .map(|(planned, _)| planned)
+    }
+
+    /// Returns a type that a column has had when `reader` was planned, and to which a view casts
+    /// only in its text. The plans of earlier releases leave out the cast of a column to its own type.
+    ///
+    /// `reader` is the generation of that view, or of one below it.
+    pub(crate) fn omitted_cast(&self, view: &Relation, reader: &Definition) -> Option<String> {
+        view.definition().filter(|it| !it.plan.keeps_all_casts())?;
+        self.outgrown_columns(reader)
+            .map(|it| it.kind().format(it.modifier))
             .find(|type_name| {
                 self.with_inputs(vec![view])
                     .into_values()
@@ -82,10 +118,32 @@ impl Objects {
         ))
     }
 
+    /// Queries get all digits of a number, but a topic and a sink's target have the declared type.
+    fn precision_warning(&self, view: &Relation) -> Option<String> {
+        let definition = view.definition()?;
+        let is_published = |column: &&TableColumn| {
+            let mut results = definition.plan.columns().iter();
+            results.any(|it| (it.kind, it.modifier) == (Type::Numeric, column.modifier))
+        };
+        let column = self
+            .outgrown_columns(definition)
+            .filter(|it| it.kind() == Type::Numeric)
+            .find(is_published)?;
+        Some(format!(
+            "{} keeps the type {} although \"{}\" has more digits now, so its topic and its sinks \
+             may round values or refuse them; if this lasts, repeat its statement with OR REPLACE, \
+             which widens it or names the choices",
+            view.full_name(),
+            column.kind().format(column.modifier),
+            column.name
+        ))
+    }
+
     /// Returns a warning for each way in which a view differs from its statement.
     pub(crate) fn drift_of(&self, view: &Relation) -> Vec<String> {
         let mut warnings = Vec::from_iter(view.loss_warning());
         warnings.extend(self.cast_warning(view));
+        warnings.extend(self.precision_warning(view));
         if self.has_old_enum_order(&view.query) {
             warnings.push(format!(
                 "{} orders the new labels of an enum last, until it is rebuilt; if this lasts, \

@@ -62,7 +62,10 @@ fn last_aggregation(steps: &[Step]) -> Option<usize> {
 
 /// Whether each value of the old column is one of the new column too, with the same bytes.
 pub(super) fn keeps_values(old: &Column, new: &Column) -> bool {
-    old.widens_to(new) || (old.kind, new.kind) == (Type::Varchar, Type::Text)
+    let loses_its_limit = old.kind == new.kind
+        && matches!(old.kind, Type::Numeric | Type::Varchar)
+        && new.modifier < 0;
+    old.widens_to(new) || loses_its_limit || (old.kind, new.kind) == (Type::Varchar, Type::Text)
 }
 
 pub(super) fn reads_like(old: &Source, new: &Source) -> bool {
@@ -92,6 +95,7 @@ fn has_same_output(old: &Step, new: &Step) -> bool {
         {
             has_same_place(old, new) && all_pairs(before, now, Expression::widens_to)
         }
+        (Compute(before), Compute(now)) => has_same_place(old, new) && before.computes_like(now),
         _ => old == new,
     }
 }

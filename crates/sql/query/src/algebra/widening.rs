@@ -1,8 +1,9 @@
 //! Compares the expressions of one query before and after a column has got a wider type.
-use super::{Aggregate, Expression, Method, Moments};
+use super::{Aggregate, Expression, Method, Moments, Operation};
 use crate::{
     Type,
-    data::cast::is_narrower_integer,
+    data::{NO_MODIFIER, cast::is_narrower_integer},
+    functions::Body,
     plan::{Expr, Op},
 };
 
@@ -19,6 +20,55 @@ impl Expression {
     pub fn kind(&self) -> Type {
         self.0.kind
     }
+}
+
+impl Operation {
+    /// Whether both do the same, and differ at most in the lengths and precisions that their inputs
+    /// are declared with.
+    pub fn computes_like(&self, other: &Self) -> bool {
+        self == other || self.without_declared_sizes() == other.without_declared_sizes()
+    }
+
+    fn without_declared_sizes(&self) -> Self {
+        let mut operation = self.clone();
+        let expressions = match &mut operation {
+            Self::Map(all) | Self::Filter(all) | Self::Expand(all) => Vec::from_iter(all),
+            Self::Join(join) => Vec::from_iter(&mut join.conditions),
+            Self::Window(window) => Vec::from_iter(&mut window.functions),
+            Self::Aggregate(aggregation) => {
+                let aggregates = aggregation.aggregates.iter_mut();
+                aggregates.filter_map(|it| it.method.call_mut()).collect()
+            }
+            _ => Vec::new(),
+        };
+        for Expression(expr) in expressions {
+            forget_declared_sizes(expr);
+        }
+        operation
+    }
+}
+
+impl Method {
+    fn call_mut(&mut self) -> Option<&mut Expression> {
+        match self {
+            Self::Totals(call, _)
+            | Self::AllRows(call)
+            | Self::MergedTotals(call, _)
+            | Self::WeightedTotals(call, _) => Some(call),
+            Self::First | Self::Subtotals(_) => None,
+        }
+    }
+}
+
+fn forget_declared_sizes(expr: &mut Expr) {
+    match &expr.op {
+        // These only pass a value on.
+        Op::Column(_) | Op::Constant(_) | Op::Case | Op::Coalesce => expr.modifier = NO_MODIFIER,
+        // Such a function gets its arguments in their declared types.
+        Op::Call(function) if matches!(function.body, Body::Streaming(_)) => return,
+        _ => {}
+    }
+    expr.operands.iter_mut().for_each(forget_declared_sizes);
 }
 
 impl Aggregate {

@@ -227,7 +227,10 @@ impl<'a> Binder<'a> {
         self.coerce(&mut expr, kind)?;
         expr.collation = None;
 
-        if expr.modifier == modifier {
+        let may_outgrow = || {
+            modifier >= 0 && !self.omits_same_type_casts && self.catalog.may_outgrow(kind, modifier)
+        };
+        if expr.modifier == modifier && !may_outgrow() {
             return Ok(expr);
         }
         // A second cast applies the length or the precision.

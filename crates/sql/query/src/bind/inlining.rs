@@ -115,6 +115,7 @@ impl Binder<'_> {
             scopes: vec![Scope::default()],
             expression_count: self.expression_count,
             depth: self.depth + CALL_DEPTH,
+            omits_same_type_casts: self.omits_same_type_casts,
             ..Binder::new(&parameters, self.catalog, self.options)
         };
         let mut body = inner.scalar(&node, "the body of a function")?;

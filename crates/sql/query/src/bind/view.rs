@@ -110,6 +110,7 @@ impl<'a> Binder<'a> {
             depth: self.depth,
             view_inputs: Some(&view.inputs),
             view_relations: self.view_relations,
+            omits_same_type_casts: self.omits_same_type_casts,
             ..Binder::new(&[], self.catalog, &options)
         };
         let relation = inner.query(&query);

@@ -2,7 +2,10 @@
 
 use super::{Member, RowCodec, RowRecord};
 use crate::{Error, Result, TableColumn, Versions};
-use sql_values::Value;
+use sql_values::{
+    Value,
+    data::numeric::{self, Rounding},
+};
 use std::sync::{PoisonError, RwLock};
 
 impl RowCodec {
@@ -32,6 +35,22 @@ impl RowCodec {
         }
         codec
     }
+}
+
+/// Converts a value of a later version, whose `numeric` can have another scale.
+///
+/// A plan relies on equal values of a column with a scale being identical. So a number gets that
+/// scale, or the fewest further places that keep it exact.
+pub(super) fn in_one_form(value: Value, column: &TableColumn) -> Value {
+    let Value::Numeric(number) = &value else {
+        return value;
+    };
+    let Some((_, places)) = column.digits() else {
+        return value;
+    };
+
+    let places = places.max(numeric::trim(number).scale());
+    numeric::round(number, places, Rounding::HalfUp).map_or(value, Value::numeric)
 }
 
 /// Returns the descriptions of a table, at least up to the one with this number.

@@ -36,6 +36,7 @@ struct PlanningCatalog<'a> {
     names: RefCell<Vec<(Name, Arc<Table>)>>,
     event_time: &'a dyn Fn(&Table) -> Option<usize>,
     time_value: TimeValue,
+    may_outgrow: &'a dyn Fn(Type, i32) -> bool,
 }
 
 impl Catalog for PlanningCatalog<'_> {
@@ -93,6 +94,10 @@ impl Catalog for PlanningCatalog<'_> {
         self.time_value
     }
 
+    fn may_outgrow(&self, kind: Type, modifier: i32) -> bool {
+        (self.may_outgrow)(kind, modifier)
+    }
+
     fn check_planning(&self) -> Result<()> {
         self.context.check_planning()
     }
@@ -111,6 +116,7 @@ impl Execution {
             names: RefCell::default(),
             event_time: &|_| None,
             time_value: TimeValue::Refused,
+            may_outgrow: &|_, _| false,
         };
         let statement = query::prepare(&create.query, &[], &catalog, &context.options())
             .map_err(|error| shifted(error, create.query_offset))?;
@@ -205,6 +211,7 @@ impl Execution {
                 Some(micros) => TimeValue::Rounded(micros),
                 None => TimeValue::Refused,
             },
+            may_outgrow: &|kind, modifier| self.engine.objects().may_outgrow(view, kind, modifier),
         };
         let options = Options {
             zone: Zone::parse(&view.query.zone)?,
