@@ -240,6 +240,42 @@ def test_the_kept_rows_of_a_table_get_another_projection(dev: Dev, options: str)
     assert with_warnings(dev, f"TABLE {table}_view") == ([(2, 31), (3, 1)], "")
 
 
+@pytest.mark.parametrize("family", ["true", "false"])
+def test_a_member_takes_the_edits_of_a_view_that_runs_alone(dev: Dev, family: str) -> None:
+    source = f"parts{next(NUMBERS)}"
+    dev.command("topic", "create", source, "--partitions", 1, "--config=cleanup.policy=compact")
+    declare = f"CREATE OR REPLACE SOURCE {source} (id int PRIMARY KEY, {{}}) FROM KAFKA"
+    define = f"""CREATE OR REPLACE MATERIALIZED VIEW {source}_view WITH (keep_history = true, {{}})
+        AS SELECT {{}} FROM {source}"""
+    stays = f"family = {family}"
+
+    def write(key: int, n: int) -> None:
+        dev.produce(source, [f"{key}|{json.dumps({'id': key, 'n': n, 'm': 7})}"], "-K", "|")
+        dev.query(f"FLUSH {source}_view")
+
+    dev.query(declare.format("n int"))
+    dev.query(define.format(stays, "id, n"))
+    write(1, 10)
+    write(2, 20)
+    dev.command("topic", "alter", source, "--config", "cleanup.policy=compact,delete")
+    expire(dev, source)
+
+    dev.query(declare.format("n int, m int"))
+    dev.query(define.format(stays, "id, n * 2 AS n"))
+    write(2, 30)
+    assert with_warnings(dev, f"TABLE {source}_view ORDER BY 1")[0] == [(1, 20), (2, 60)]
+
+    with pytest.raises(psycopg.Error, match="keep_history cannot apply"):
+        dev.query(define.format(stays, "id, m"))
+    if family == "true":
+        dev.query(declare.format("m int, n int"))
+        dev.query(define.format(stays, "sum(n), count(*)"))
+        write(1, 5)
+        assert dev.query(f"TABLE {source}_view") == [(35, 2)]
+        with pytest.raises(psycopg.Error, match="must stay there, without family = false"):
+            dev.query(define.format("family = false", "sum(n)"))
+
+
 @pytest.mark.parametrize("query", [TOTALS, "SELECT * FROM {}"], ids=["key", "copies"])
 def test_the_topic_gets_another_format(sales: Sales, query: str) -> None:
     sales.define(query)

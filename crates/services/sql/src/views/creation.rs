@@ -199,13 +199,10 @@ impl MaterializedViews {
             self.register_schemas(new).await?;
             warnings.extend(new.resumption_warning().filter(|_| loss.is_some()));
             warnings.extend(revision::revision_warnings(&revised));
-            warnings.extend(Box::pin(self.overflow_warning(new)).await?);
             return Ok(revised);
         }
 
         if loss.is_some()
-            && new.options.sink.is_none()
-            && new.options.dead_letter_topic.is_none()
             && let Some(branch) = Box::pin(self.new_branch(new)).await?
         {
             let view =

@@ -5,6 +5,7 @@
 //! definitions of its members. So it comes with the first, and goes with the last.
 //!
 //! Each member keeps its own application. So it can lag, fail or move without the others.
+use super::state_reuse::SourceColumns;
 use crate::{
     catalog::definition::{Definition, TableInput, ViewRole, ViewSource, WantedView},
     cluster::brokers::system_error,
@@ -73,11 +74,30 @@ impl<'a> Candidate<'a> {
     }
 
     /// A member can have got options since, with which it would not have joined.
-    fn of_plan(view: &'a Definition) -> Result<Self, Obstacle> {
+    pub(super) fn of_plan(view: &'a Definition) -> Result<Self, Obstacle> {
         let mut order = Vec::from_iter(0..view.sources.len());
         order.sort_by_key(|source| view.sources[*source].topic());
         let part = SharedPart::of(&view.plan, &order).ok_or(Obstacle::Sources)?;
         Ok(Self { view, part, order })
+    }
+
+    /// Returns it with the positions that its columns have in a trunk, if that reads them from the
+    /// same records in the same way. Its tables may have been declared with other columns since.
+    pub(super) fn in_terms_of(self, trunk: &Definition) -> Option<Self> {
+        let part = self.part.in_terms_of(&trunk.plan, &self.order)?;
+        let is_read_alike = |(table, source): (usize, &usize)| {
+            let own = SourceColumns {
+                source: &self.view.sources[*source],
+                read: &self.part.tables()[table].columns,
+            };
+            own.are_read_like(SourceColumns {
+                source: &trunk.sources[table],
+                read: &part.tables()[table].columns,
+            })
+        };
+
+        let fits = self.order.iter().enumerate().all(is_read_alike);
+        fits.then_some(Self { part, ..self })
     }
 
     /// Puts what it has for each source into the order of the trunk.
@@ -201,7 +221,10 @@ pub(super) fn branch_columns(view: &Definition) -> query::Result<BranchColumns> 
     };
 
     let tables = Vec::from_iter(trunk.sources.iter().map(has_placeholders));
-    let member = Candidate::of_plan(view).map_err(system_error)?;
+    let member = Candidate::of_plan(view)
+        .map_err(system_error)?
+        .in_terms_of(trunk)
+        .ok_or_else(|| system_error("the view does not fit the trunk of its family"))?;
     Ok(member.part.branch_columns(&trunk.plan, &tables))
 }
 

@@ -8,7 +8,8 @@ use crate::{
     catalogue::Format,
     text::{ColumnRole, Field},
 };
-use incremental::ViewPlan;
+use incremental::{Source, ViewPlan};
+use query::Type;
 
 /// What decides the rows of a new view.
 pub(super) struct Meaning<'a> {
@@ -101,37 +102,78 @@ fn source_difference(previous: &Definition, new: &Meaning<'_>, index: usize) -> 
 
 /// Whether a source gives the same values as before, perhaps in wider types. The plans compare those.
 pub(super) fn continues_source(previous: &Definition, new: &Meaning<'_>, index: usize) -> bool {
-    let read_before = &previous.plan.sources()[index].columns;
-    let read_now = &new.plan.sources()[index].columns;
+    let before = SourceColumns {
+        source: &previous.sources[index],
+        read: &previous.plan.sources()[index].columns,
+    };
+    let now = SourceColumns {
+        source: &new.sources[index],
+        read: &new.plan.sources()[index].columns,
+    };
 
-    match (&previous.sources[index], &new.sources[index]) {
-        (ViewSource::View { id, .. }, ViewSource::View { id: new_id, .. }) => {
-            id == new_id && read_before == read_now
-        }
-        (ViewSource::Table(before), ViewSource::Table(now)) => {
-            let ids = |table: &TableInput, read: &[usize]| {
-                Vec::from_iter(
-                    read.iter()
-                        .map(|it| table.versions.current().columns[*it].id),
-                )
-            };
-            (&before.id, &before.topics) == (&now.id, &now.topics)
-                && ids(before, read_before) == ids(now, read_now)
-        }
-        (ViewSource::Topic(before), ViewSource::Topic(now)) => {
-            before.watermark == now.watermark && read_alike(before, now)
-        }
-        (ViewSource::Records(before), ViewSource::Records(now))
-            if have_same_records(before, now) =>
+    match (before.source, now.source) {
+        (ViewSource::Records(old), ViewSource::Records(present))
+            if !have_same_records(old, present) =>
         {
-            let places = |source, read| {
-                read_columns(source, read)
-                    .into_iter()
-                    .map(|it| (it.role, it.rest))
-            };
-            places(before, read_before).eq(places(now, read_now))
+            source_difference(previous, new, index) != Difference::Meaning
         }
-        _ => source_difference(previous, new, index) != Difference::Meaning,
+        (ViewSource::Topic(_), ViewSource::Topic(_))
+            if stops_rounding(&previous.plan.sources()[index], &new.plan.sources()[index]) =>
+        {
+            false
+        }
+        _ => now.are_read_like(before),
+    }
+}
+
+/// A source rounds each number to its column's scale, so the earlier values may lack places.
+fn stops_rounding(before: &Source, now: &Source) -> bool {
+    before.columns.iter().zip(&now.columns).any(|(old, new)| {
+        let old = &before.table.columns[*old];
+        old.kind == Type::Numeric && old.modifier >= 0 && now.table.columns[*new].modifier < 0
+    })
+}
+
+/// Some columns of a source, by their positions.
+#[derive(Clone, Copy)]
+pub(super) struct SourceColumns<'a> {
+    pub source: &'a ViewSource,
+    pub read: &'a [usize],
+}
+
+impl SourceColumns<'_> {
+    /// Whether they come from the same places of the same records. Plans compare names and types.
+    pub(super) fn are_read_like(self, earlier: Self) -> bool {
+        match (earlier.source, self.source) {
+            (ViewSource::View { id, .. }, ViewSource::View { id: new_id, .. }) => {
+                id == new_id && earlier.read == self.read
+            }
+            (ViewSource::Table(before), ViewSource::Table(now)) => {
+                let ids = |table: &TableInput, read: &[usize]| {
+                    Vec::from_iter(
+                        read.iter()
+                            .map(|it| table.versions.current().columns[*it].id),
+                    )
+                };
+                (&before.id, &before.topics) == (&now.id, &now.topics)
+                    && ids(before, earlier.read) == ids(now, self.read)
+            }
+            (ViewSource::Topic(before), ViewSource::Topic(now)) => {
+                before.watermark == now.watermark && read_alike(before, now)
+            }
+            (ViewSource::Records(before), ViewSource::Records(now)) => {
+                let places = |source, read| {
+                    read_columns(source, read)
+                        .into_iter()
+                        .map(|it| (it.role, it.rest))
+                };
+                // The stored form lacks the places of columns in their statement.
+                let has_same_records = have_same_records(before, now)
+                    || serde_json::to_string(before).ok() == serde_json::to_string(now).ok();
+                has_same_records && places(before, earlier.read).eq(places(now, self.read))
+            }
+            _ => false,
+        }
     }
 }
 

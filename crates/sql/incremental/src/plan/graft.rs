@@ -279,7 +279,7 @@ fn closing_times<'a>(plan: &ViewPlan, lineages: &'a [Lineage]) -> Vec<&'a Expres
 }
 
 /// Returns the new source with the columns that the body reads, if it still has them as they were.
-fn with_columns_of(old: &Source, new: &Source) -> Option<Source> {
+pub(super) fn with_columns_of(old: &Source, new: &Source) -> Option<Source> {
     let position = |index: &usize| {
         let wanted = &old.table.columns[*index];
         new.table.columns.iter().position(|it| {

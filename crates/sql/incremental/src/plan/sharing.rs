@@ -12,7 +12,8 @@ mod selection;
 pub use missing::{BranchColumns, MissingValue};
 
 use super::{
-    Content, Layout, ResultKey, Route, Stage, Step, StepKind, ViewPlan, placement::connect,
+    Content, Layout, ResultKey, Route, Stage, Step, StepKind, ViewPlan, graft::with_columns_of,
+    placement::connect,
 };
 use query::algebra::{Expression, Join, JoinKey, JoinTiming, Operation, Source};
 use selection::{Equality, JoinTree, Role, Selection, Slot, roles, slot};
@@ -50,6 +51,20 @@ impl SharedPart {
             Vec::from_iter(part.outputs().iter().flat_map(|(_, it)| it.tree.tables()));
         scanned.sort_unstable();
         scanned.into_iter().eq(0..order.len()).then_some(part)
+    }
+
+    /// Returns it with each column at the position that a trunk knows, because its tables may have
+    /// gained or lost others since. Returns `None` if a column has another name or type there.
+    pub fn in_terms_of(&self, trunk: &ViewPlan, order: &[usize]) -> Option<Self> {
+        if order.len() != trunk.sources().len() {
+            return None;
+        }
+
+        let mut content = Content::clone(&self.plan.0);
+        for (source, shared) in order.iter().zip(trunk.sources()) {
+            content.sources[*source] = with_columns_of(&content.sources[*source], shared)?;
+        }
+        Self::of(&ViewPlan(Arc::new(content)), order)
     }
 
     /// Returns its tables in the order of the trunk, each with the columns that the view reads.

@@ -43,6 +43,13 @@ pub fn failed_record(key: &[u8]) -> Option<&str> {
     name.split('/').next()
 }
 
+/// Returns the index of the source, if a failure counts the records or rows that it cannot read.
+pub fn unreadable_source(key: &[u8]) -> Option<usize> {
+    let prefix = FailureOrigin::RejectedRecords.key(&[]);
+    let name = str::from_utf8(key.strip_prefix(&prefix[..])?).ok()?;
+    name.split('/').next()?.parse().ok()
+}
+
 /// Returns the key of a row. The first columns of the view's key give a prefix of it.
 pub fn row_key(key: &[Value]) -> Vec<u8> {
     let mut bytes = vec![ROW];

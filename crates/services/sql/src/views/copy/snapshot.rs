@@ -1,12 +1,12 @@
 //! What a statement reads of a materialized view.
 use super::replica::Position;
 use crate::{
-    catalog::definition::Definition,
+    catalog::definition::{Definition, ViewSource},
     cluster::brokers::{NOT_READY, system_error},
 };
 use incremental::{Coverage, Cut};
 use query::{Error, Result, SqlState};
-use sql_topology::view::results::{FAILURE, Failure, failed_record};
+use sql_topology::view::results::{FAILURE, Failure, failed_record, unreadable_source};
 use std::collections::BTreeMap;
 use streams::backend::{Order, Snapshot};
 use table::copy::RowSnapshot;
@@ -97,10 +97,24 @@ pub(crate) fn error_of(view: &Definition, key: &[u8], failure: Failure) -> Error
             "To go on without it, run ALTER MATERIALIZED VIEW ... SKIP RECORD '{record}', \
              or SET (on_error = 'skip') for all such records."
         ),
+        // A widening in place reads no row again, and the server may have done that already.
+        None if has_unreadable_captured_rows(view, key) => {
+            "Correct those rows in their database, or run ALTER MATERIALIZED VIEW ... SET (on_error \
+             = 'skip'). If a column has become a larger integer there, repeat the view's statement \
+             with OR REPLACE, and then update the rows in the database, so that it reads them again."
+                .to_owned()
+        }
         None => "Correct the rows that the materialized view reads, or run ALTER \
                  MATERIALIZED VIEW ... SET (on_error = 'skip'). If it reads another view \
                  that fails, a SELECT from that one names the row."
             .to_owned(),
     };
     Error::new(SqlState::from_code(&failure.code), failure.message).with_hint(hint)
+}
+
+fn has_unreadable_captured_rows(view: &Definition, key: &[u8]) -> bool {
+    // A member's only source is the log of its trunk.
+    let source = unreadable_source(key).filter(|_| view.family.is_none());
+    let source = source.and_then(|it| view.sources.get(it));
+    matches!(source, Some(ViewSource::Table(table)) if table.captured.is_some())
 }

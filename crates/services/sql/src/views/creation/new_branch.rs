@@ -17,8 +17,10 @@ pub(super) struct NewBranch {
 impl MaterializedViews {
     /// Returns `None` unless the trunk has the joins and the columns of the new query.
     pub(super) async fn new_branch(&self, new: &NewView) -> Result<Option<NewBranch>> {
-        let may_stay =
-            !new.wants_rebuild() && new.options.family != Some(false) && self.has_state(new);
+        let may_stay = !new.wants_rebuild()
+            && new.options.family != Some(false)
+            && new.options.sink.is_none()
+            && self.has_state(new);
         let Some(mut branch) = on_same_trunk(new).filter(|_| may_stay) else {
             return Ok(None);
         };
@@ -48,21 +50,21 @@ fn on_same_trunk(new: &NewView) -> Option<NewBranch> {
             .cloned()
     };
 
-    // A limit keeps a new view out of a family, but is not worth a history.
-    let before = Definition {
-        max_state_bytes: None,
-        ..previous.clone()
-    };
     let after = Definition {
         plan: new.plan.clone(),
         sources: new.sources.clone(),
         extents: new.sources.iter().map(extent_of).collect::<Option<_>>()?,
         is_frozen: new.is_frozen,
-        ..before.clone()
+        // A limit keeps a new view out of a family, but is not worth a history.
+        max_state_bytes: None,
+        dead_letter_topic: new.options.dead_letter_topic.clone(),
+        ..previous.clone()
     };
 
-    let candidate = Candidate::of(&after).ok()?;
-    let fits = candidate.is_related(&Candidate::of(&before).ok()?) && candidate.fits(&family.trunk);
+    let trunk = &family.trunk;
+    let before = Candidate::of_plan(previous).ok()?.in_terms_of(trunk)?;
+    let candidate = Candidate::of(&after).ok()?.in_terms_of(trunk)?;
+    let fits = candidate.part.joins_like(&before.part) && candidate.fits(trunk);
     fits.then(|| NewBranch {
         family: Membership {
             branch: candidate.part.branch(&family.trunk.plan),

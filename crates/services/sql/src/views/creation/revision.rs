@@ -18,8 +18,13 @@ use query::{Error, Result};
 /// Why an edit cannot apply from now on.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Refusal {
-    #[error("its family has its rows, so it must keep the joins and the columns of that family")]
-    Family,
+    #[error(
+        "only the trunk of its family still has its rows, and that lacks a join, a column or a type \
+         of the new query"
+    )]
+    Trunk,
+    #[error("only the trunk of its family still has its rows, so it must stay there, without {0}")]
+    LeavesFamily(&'static str),
     #[error("only a materialized view changes in place")]
     Kind,
     #[error("it reads other topics, or reads their records in another way")]
@@ -72,28 +77,6 @@ impl MaterializedViews {
 
         Box::pin(self.check_graft(previous, &revised)).await?;
         Ok(Some(revised))
-    }
-
-    /// Warns that a change in place does not read the rows again whose integers were too large.
-    ///
-    /// A refusal would leave no way to keep the history once the keys of a table have grown.
-    pub(super) async fn overflow_warning(&self, new: &NewView) -> Result<Option<String>> {
-        let is_at_risk = |view: &&Definition| {
-            let engine = self.context.engine.current();
-            !engine.objects().overflow_risks(view).is_empty()
-        };
-        let Some(previous) = new.previous.as_deref().filter(is_at_risk) else {
-            return Ok(None);
-        };
-
-        let progress = Progress::of(&self.context, previous).await?;
-        Ok((progress.sum(|it| it.failing_rows) > 0).then(|| {
-            format!(
-                "in the view of {}, rows that were too large for the earlier type keep failing until \
-                 you update them in their database",
-                previous.topic
-            )
-        }))
     }
 }
 
@@ -176,7 +159,7 @@ pub(super) fn continued(
     new: &Meaning<'_>,
 ) -> std::result::Result<ViewPlan, Refusal> {
     if previous.family.is_some() {
-        return Err(Refusal::Family);
+        return Err(refusal_of_member(new));
     }
     if !can_change_in_place(previous, new) {
         return Err(Refusal::Kind);
@@ -202,6 +185,19 @@ pub(super) fn continued(
         return Err(Refusal::Records);
     }
     Ok(plan)
+}
+
+/// A member takes every edit of its own part from its trunk (`new_branch.rs`), with all of its past.
+fn refusal_of_member(new: &Meaning<'_>) -> Refusal {
+    if new.options.family == Some(false) {
+        Refusal::LeavesFamily("family = false")
+    } else if new.options.dead_letter_topic.is_some() {
+        Refusal::LeavesFamily("a dead_letter_topic")
+    } else if new.plan.partitions() > 1 {
+        Refusal::LeavesFamily("further partitions")
+    } else {
+        Refusal::Trunk
+    }
 }
 
 fn next_plan(previous: &Definition, new: &NewView) -> Option<ViewPlan> {
