@@ -46,6 +46,12 @@ pub enum Misfit {
     /// A retraction would not match its row.
     #[error("it treats rows differently that can still change, such as those of a table")]
     ChangingRows,
+    /// The same, for rows that the time retracts.
+    #[error(
+        "each change of the time computes its rows again, so it must keep the aggregates and the \
+         conditions that come after a use of the time"
+    )]
+    TimedRows,
     /// The column with this name would lose its values.
     #[error("the column \"{0}\" cannot go on from its earlier values, so it needs another name")]
     Column(String),
@@ -69,6 +75,16 @@ impl ViewPlan {
     /// Returns a plan that keeps what an earlier one has computed, and treats later rows as this one
     /// does. The caller compares the topics of their sources.
     pub fn continuing(&self, earlier: &Self) -> Result<Self, Misfit> {
+        self.with_state_of(earlier).map_err(|misfit| {
+            let has_only_streams = self.sources().iter().all(|it| it.is_append_only);
+            match misfit {
+                Misfit::ChangingRows if has_only_streams && follows_time(self) => Misfit::TimedRows,
+                _ => misfit,
+            }
+        })
+    }
+
+    fn with_state_of(&self, earlier: &Self) -> Result<Self, Misfit> {
         check_frame(earlier, self)?;
 
         let mut symbols = Symbols::default();
@@ -133,6 +149,14 @@ impl ViewPlan {
     pub fn new_columns(&self) -> Option<&[String]> {
         Some(&self.0.continuation.as_ref()?.new_columns)
     }
+}
+
+/// Whether the time can retract rows of a plan.
+fn follows_time(plan: &ViewPlan) -> bool {
+    plan.0.layout.steps.iter().any(|step| match &step.kind {
+        StepKind::Compute(Operation::Threshold(threshold)) => threshold.clock.is_some(),
+        kind => matches!(kind, StepKind::Compute(Operation::Clock(_))),
+    })
 }
 
 fn check_frame(old: &ViewPlan, new: &ViewPlan) -> Result<(), Misfit> {
@@ -211,6 +235,7 @@ impl Comparison<'_> {
                     && has_columns(Some(old.key_count))
                     && (is_pivot || self.has_same_aggregates(before, now))
             }
+            (Compute(old), Compute(new)) => old.computes_like(new) && has_columns(None),
             (old, new) => old == new && has_columns(None),
         };
         // Rows from before a new watermark have no timers, which a retraction would miss.

@@ -129,7 +129,19 @@ impl Outline<'_> {
 
     /// Returns the aggregates of a step from which a column of the result is computed.
     fn aggregates_of(&self, column: usize, step: usize) -> Vec<usize> {
-        let symbols = self.result().columns[column].columns();
+        let mut symbols = self.result().columns[column].columns();
+
+        // A comparison with the time appends its outcome, which comes from the compared column.
+        for number in (step + 1..self.flows.len()).rev() {
+            let columns = &self.flows[number].columns;
+            if let StepKind::Compute(Operation::Threshold(threshold)) = &self.step(number).kind
+                && let Some(outcome) = columns.last().and_then(Expression::as_column)
+                && symbols.contains(&outcome)
+            {
+                symbols.extend(columns[threshold.column].columns());
+            }
+        }
+
         let outputs = &self.flows[step].columns;
         let results = &outputs[outputs.len() - self.aggregates(step).len()..];
         let is_read = |index: &usize| {
@@ -175,15 +187,17 @@ impl Slots {
             }
         }
 
-        // Each step of the tail reads the one before it.
+        // The tail reads the aggregation, and its own steps.
         let tail = self.step + 1;
         let reordering = Step {
             kind: StepKind::Compute(Operation::Map(projection)),
+            inputs: vec![self.step],
+            is_append_only: false,
             expiries: Vec::new(),
-            ..steps[tail].clone()
+            stage: steps[tail].stage,
         };
-        for step in &mut steps[tail..] {
-            step.inputs[0] += 1;
+        for input in steps[tail..].iter_mut().flat_map(|it| &mut it.inputs) {
+            *input += 1;
         }
         steps.insert(tail, reordering);
     }

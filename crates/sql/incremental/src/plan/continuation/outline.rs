@@ -89,11 +89,12 @@ impl Flow<'_> {
             || new.is_append_only
             || all_pairs(&self.operations, &new.operations, |old, new| {
                 match (old, new) {
+                    _ if old.computes_like(new) => true,
                     (Operation::Map(old), Operation::Map(new))
                     | (Operation::Filter(old), Operation::Filter(new)) => {
                         all_pairs(old, new, is_alike)
                     }
-                    _ => old == new,
+                    _ => false,
                 }
             })
     }
@@ -170,10 +171,16 @@ impl<'a> Outline<'a> {
         let frontier = |step: &'a Step| Some(&step.expiries.first()?.deadlines.first()?.frontier);
         let freed_by = frontier(self.step(number));
 
-        let is_emptied = |step: &'a Step| match step.kind {
+        let is_emptied = |step: &'a Step| match &step.kind {
             StepKind::Publish | StepKind::Compute(Operation::Map(_) | Operation::Filter(_)) => true,
             StepKind::Compute(Operation::Top(_)) => {
                 freed_by.is_none() && step.expiries.is_empty() && !step.is_append_only
+            }
+            // These keep only the time, which the withdrawal deletes in the end.
+            StepKind::Compute(Operation::Clock(_)) => freed_by.is_none(),
+            StepKind::Compute(Operation::Threshold(it)) => freed_by.is_none() && it.clock.is_some(),
+            StepKind::Compute(Operation::Join(_)) => {
+                self.joined_clock(step).is_some_and(|clock| clock > number)
             }
             // It must hold no row whose group is freed.
             StepKind::Compute(Operation::Close(_)) => freed_by
@@ -189,6 +196,19 @@ impl<'a> Outline<'a> {
         let mut flow = self.flows[input].clone();
         flow.is_append_only |= reader.is_append_only;
         flow
+    }
+
+    /// Returns the step of the clock, if a step only adds the time to the rows of its first input.
+    fn joined_clock(&self, step: &Step) -> Option<usize> {
+        let StepKind::Compute(Operation::Join(join)) = &step.kind else {
+            return None;
+        };
+        let right = step.inputs[1];
+        let is_clock = matches!(
+            self.step(right).kind,
+            StepKind::Compute(Operation::Clock(_))
+        );
+        (is_clock && join.kind == JoinType::Inner && join.timing.is_regular()).then_some(right)
     }
 
     fn begin_flow(&self, step: &Step, symbols: &mut Symbols) -> Flow<'a> {
@@ -221,6 +241,7 @@ impl<'a> Outline<'a> {
             StepKind::Compute(Operation::Aggregate(it)) => {
                 (Vec::new(), it.key_count + it.aggregates.len())
             }
+            _ if self.joined_clock(step).is_some() => (input(0).to_vec(), 1),
             StepKind::Compute(Operation::Join(it)) if it.kind != JoinType::Mark => {
                 (Vec::new(), it.widths[0] + it.widths[1])
             }
