@@ -439,7 +439,7 @@ def test_a_reader_keeps_its_grants_through_a_kill(
     server.psql("FLUSH fee_sum", *additions)
     expire(dev, "fees")
 
-    # Each stream is a command of its own, between the reader's drop and its creation.
+    # Each stream is a command of its own, between the rename and the reader's new query.
     stream = (
         "CREATE STREAM gap{0} (n INT) WITH (KAFKA_TOPIC='gap{0}', PARTITIONS=1, FORMAT='JSON');"
     )
@@ -452,7 +452,7 @@ def test_a_reader_keeps_its_grants_through_a_kill(
     kill(server.process)
     client.wait()
     server.start()
-    assert server.query("SHOW MATERIALIZED VIEWS") == []
+    assert server.query("TABLE fee_sum") == [(7,)]
 
     file.apply()
     assert all(it in server.psql("SHOW CREATE fee_sum") for it in additions)

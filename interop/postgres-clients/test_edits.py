@@ -1,7 +1,7 @@
 """An edit recomputes the past, or its author chooses. The views and alerts above it follow."""
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 from decimal import Decimal
@@ -23,6 +23,7 @@ NUMBERS = count()
 KEEP = "WITH (keep_history = true)"
 TOTALS = "SELECT shop, sum(amount) FROM sales GROUP BY 1"
 COUNTED = "SELECT shop, sum(amount), count(*) FROM sales GROUP BY 1"
+JOINED = "sales JOIN shops ON id = shop"
 COLUMNS = "shop int, amount int, t timestamp"
 TIMED = f"{COLUMNS}, WATERMARK FOR t AS t"
 
@@ -61,11 +62,16 @@ class Shop:
         self.sql(f"FLUSH {name}")
         return self.sql(f"SELECT {columns} FROM {name}")
 
-    def age(self, query: str, options: str = "") -> None:
-        """Defines a view that has counted two sales which the topic no longer has."""
+    def age(self, query: str, options: str = "", others: Iterable[str] = ()) -> None:
+        """Defines a view that has counted two sales which the topic no longer has.
+
+        So have the `others`, which exist already.
+        """
         self.sell(1, 1000)
         self.sell(2, 50, day=2)
         self.define(query, options)
+        for view in others:
+            self.sql(f"FLUSH {view}")
         expire(self.dev, self.topic)
 
     def status(self) -> str:
@@ -145,6 +151,60 @@ class TestFromNowOn:
         shop.sell(1, 7, day=2)
         shop.sell(1, 1, day=3)
         assert shop.read(columns="count, sum") == [(1, None), (2, 7)]
+
+    def test_a_select_list_uses_the_date(self, shop: Shop) -> None:
+        # These are true on any day, so midnight cannot disturb the test.
+        is_past = "date_trunc('month', now()) - max(t) > interval '1 day' AS is_past"
+        select = "SELECT shop, sum(amount), {} FROM sales WHERE amount < {} GROUP BY 1"
+        days = "current_date - max(t)::date > 9 AS is_old"
+        shop.age(TOTALS)
+        shop.define(select.format(days, 9999), KEEP)
+        assert "new aggregate or value: is_old" in shop.warnings
+        shop.sell(1, 1)
+        assert shop.read() == [(1, 1001, True), (2, 50, None)]
+
+        shop.define(select.format(f"count(*), {days}, {is_past}", 9), KEEP)
+        assert "new aggregate or value: count" in shop.warnings
+        shop.sell(2, 7)
+        shop.sell(2, 10)
+        shop.sell(3, 2)
+        rows = [(1, 1001, 0, True, True), (2, 57, 1, True, True), (3, 2, 1, True, True)]
+        assert shop.read() == rows
+        assert len(latest_records(shop.dev, f"{shop.schema}-revenue")) == len(rows)
+
+        # Each edit would meet the time that an earlier one has left in the state.
+        since = "current_date - coalesce(max(t)::date, '2020-01-01') AS days"
+        for column, is_right in 2 * [
+            (since, "days > 9"),
+            ("1 AS one", "one = 1"),
+            (days, "is_old"),
+        ]:
+            added = f"min(amount + {next(NUMBERS)}) AS c{next(NUMBERS)}"
+            shop.define(select.format(f"{column}, max(t), {added}", 9), KEEP)
+            assert shop.read(columns=f"sum, {is_right}") == [(1001, True), (2, True), (57, True)]
+
+    def test_having_compares_with_the_date(self, shop: Shop) -> None:
+        query = "SELECT shop, sum(amount){} FROM sales GROUP BY 1 HAVING max(t) {} current_date"
+        shop.age(query.format("", ">"))
+        assert shop.read() == []
+        shop.define(query.format(", count(*)", "<"), KEEP)
+        shop.sell(1, 1)
+        assert shop.read() == [(1, 1001, 1), (2, 50, 0)]
+
+    def test_a_clock_goes_on_ticking(self, shop: Shop) -> None:
+        query = "SELECT sum(amount), {} date_trunc('second', now()) AS at FROM sales"
+        shop.age(query.format(""))
+        shop.define(query.format("count(*),"), KEEP)
+        shop.sell(1, 1)
+        [(*_, first)] = shop.read()
+        until(lambda: shop.read(columns="at") > [(first,)])
+        assert shop.read(columns="sum, count") == [(1051, 1)]
+
+    def test_rows_that_the_date_retracts_get_no_new_aggregate(self, shop: Shop) -> None:
+        query = "SELECT sum(amount){} FROM sales WHERE t > current_date - 99999"
+        shop.age(query.format(""))
+        with pytest.raises(psycopg.Error, match=r"(?s)each change of the time.*second view"):
+            shop.define(query.format(", count(*)"), KEEP)
 
     def test_a_source_gets_decimals_and_a_watermark(self, shop: Shop) -> None:
         shop.age("SELECT date_trunc('day', t), sum(amount) FROM sales GROUP BY 1")
@@ -397,13 +457,63 @@ class TestUpwards:
         with pytest.raises(CommandError, match="outside does not fit"):
             file.run("apply")
 
+    def test_a_file_renames_columns_in_every_layer(self, dev: Dev, tmp_path: Path) -> None:
+        url = dev.addresses["sql"].rstrip("/")
+        file = Deployment(
+            url,
+            tmp_path / "renames.sql",
+            f"""CREATE SOURCE fares (route int, fare int) FROM KAFKA;
+            CREATE SOURCE pager (route int) FROM WEBHOOK;
+            CREATE VIEW public.trips AS SELECT route, fare AS coins FROM fares;
+            CREATE MATERIALIZED VIEW takings AS SELECT route, sum(coins) AS taken FROM trips GROUP BY 1;
+            CREATE VIEW public.listed AS SELECT * FROM takings;
+            CREATE VIEW public.busy AS SELECT route FROM listed WHERE taken > 100;
+            CREATE MATERIALIZED VIEW busiest AS TABLE busy;
+            CREATE VIEW public.late_in_file AS SELECT route FROM trips WHERE coins > 0;
+            CREATE SINK trip_log FROM (SELECT route, coins AS paid FROM trips)
+              INTO KAFKA (topic = 'trip_log');
+            CREATE SINK page FROM busiest INTO HTTP (url = '{url}/sources/pager', send = 'new_rows');""",
+        )
+        routes = []
+
+        def raise_alert() -> None:
+            routes.append((len(routes),))
+            dev.produce("fares", [json.dumps({"route": routes[-1][0], "fare": 500, "toll": 500})])
+            until(lambda: routes[-1] in dev.query("TABLE pager"))
+            assert dev.query("TABLE pager ORDER BY 1") == routes
+            until(lambda: dev.query("SHOW SINK page")[0][3] == "0")
+
+            dev.query("FLUSH trip_log")
+            assert dev.query("SELECT route FROM topics.trip_log ORDER BY 1") == routes
+
+        file.apply()
+        raise_alert()
+        for old, new in [("coins", "money"), ("taken", "earned"), ("fare ", "toll ")]:
+            file.edit(old, new)
+            with ThreadPoolExecutor() as pool:
+                applied = pool.submit(file.apply)
+                while not wait([applied], timeout=0.05).done:
+                    for view in ["takings", "listed", "busy", "busiest", "late_in_file"]:
+                        assert dev.query(f"SELECT route FROM {view} ORDER BY 1") == routes
+                assert not [it for it in applied.result() if it.startswith(("create", "drop"))]
+            raise_alert()
+
+        # This one would still be valid, and join on nothing.
+        dev.query("CREATE TABLE prices (money int PRIMARY KEY)")
+        dev.query("CREATE VIEW public.priced AS SELECT route FROM trips NATURAL JOIN prices")
+        file.edit("money", "coins")
+        with pytest.raises(CommandError, match="priced does not fit"):
+            file.run("apply")
+
 
 class TestWiderColumns:
     @pytest.fixture
     def database(self, shop: Shop) -> Iterator[Server]:
         database = start_postgres("-c", "wal_level=logical")
-        database.query("CREATE TABLE shops (id int PRIMARY KEY, city varchar(4), size int)")
-        database.query("INSERT INTO shops VALUES (1, 'Bern', 3)")
+        database.query(
+            "CREATE TABLE shops (id int PRIMARY KEY, city varchar(4), size int, rate numeric(8, 2))"
+        )
+        database.query("INSERT INTO shops VALUES (1, 'Bern', 3, 1.5)")
         shop.sql(f"CREATE SOURCE {shop.schema}db FROM POSTGRES (url = '{database.url}')")
         shop.sql(f"SET search_path = {shop.schema}, {shop.schema}db")
         yield database
@@ -443,36 +553,69 @@ class TestWiderColumns:
         assert "a larger value will be a failing row" in shop.status()
         assert "keep_history" not in shop.status()
 
-    @pytest.mark.parametrize("wider", ["text", "varchar(9)"])
-    def test_a_cast_to_the_old_type_cuts_or_warns(
+    @pytest.mark.parametrize("wider", ["text", "varchar(9)", "varchar"])
+    def test_a_cast_to_the_old_type_still_cuts(
         self, shop: Shop, database: Server, wider: str
     ) -> None:
-        query = "SELECT city::varchar(4), sum(amount) FROM sales JOIN shops ON id = shop GROUP BY 1"
         shop.define("SELECT city::varchar(4) FROM shops", name="cities")
-        shop.age(query)
-        database.query(f"ALTER TABLE shops ALTER city TYPE {wider}")
-        database.query("UPDATE shops SET city = 'Lausanne'")
-        assert (shop.read("cities"), shop.warnings) == ([("Laus",)], "")
-        shop.read()
-        assert "may ignore its cast to character varying(4)" in shop.warnings
+        shop.define(f"SELECT city, size + 1 AS size, amount FROM {JOINED}", name="whole")
+        shop.define("SELECT city::varchar(4) FROM whole", name="above")
+        shop.age(f"SELECT city::varchar(4), sum(amount) FROM {JOINED} GROUP BY 1", others=["whole"])
 
-        shop.define(query.replace("::varchar(4)", ""), KEEP)
-        assert (shop.read(), shop.warnings) == ([("Lausanne", 1000)], "")
+        # The integer keeps the view `whole` from getting the wider types.
+        database.query(f"ALTER TABLE shops ALTER city TYPE {wider}, ALTER size TYPE bigint")
+        database.query("UPDATE shops SET city = 'Lausanne'")
+        assert (shop.read(), shop.warnings) == ([("Laus", 1000)], "")
+        for view in ["cities", "above"]:
+            assert (shop.read(view), shop.warnings) == ([("Laus",)], "")
+        assert shop.read("whole", "city, city::varchar(4)") == [("Lausanne", "Laus")]
+
+    @pytest.mark.parametrize("wider", ["numeric", "numeric(16, 4)"])
+    def test_a_view_with_history_takes_more_digits(
+        self, shop: Shop, database: Server, wider: str
+    ) -> None:
+        queries = {
+            "sums": "SELECT sum(rate * amount), sum(rate::numeric(8, 2)) AS cut FROM {} WHERE rate > 0",
+            "distinct_sums": "SELECT sum(DISTINCT rate) FROM {}",
+            "groups": "SELECT rate, sum(amount) FROM {} GROUP BY 1",
+            "copies": "SELECT rate, amount FROM {}",
+        }
+        database.query("CREATE TABLE sales (shop int, amount int)")
+        database.query("INSERT INTO sales VALUES (1, 1000), (2, 50)")
+        for name, query in queries.items():
+            shop.define(query.format(JOINED), name=name)
+        shop.age(TOTALS, others=queries)
+
+        database.query(f"ALTER TABLE shops ALTER rate TYPE {wider}")
+        for change in [
+            "INSERT INTO shops (id, rate) VALUES (2, 1.5)",
+            "UPDATE shops SET rate = 1.2345 WHERE id = 1",
+            "UPDATE shops SET rate = 1.23450 WHERE id = 2",
+            "DELETE FROM shops WHERE id = 1",
+        ]:
+            database.query(change)
+            for name, query in queries.items():
+                assert sorted(shop.read(name)) == sorted(database.query(query.format(JOINED)))
+
+        # Only a type without a scale takes the stored values as they are.
+        shop.read("copies")
+        assert ("may round" in shop.warnings) == (wider != "numeric")
+        if wider == "numeric":
+            values = latest_records(shop.dev, f"{shop.schema}-copies").values()
+            assert [json.loads(it)["rate"] for it in values] == [1.2345]
 
     def test_a_late_widening_says_how_rows_come_back(self, shop: Shop, database: Server) -> None:
-        query = "SELECT size, sum(amount) FROM sales JOIN shops ON id = shop GROUP BY 1"
+        query = f"SELECT size, sum(amount) FROM {JOINED} GROUP BY 1"
         shop.age(query)
-        database.query("ALTER TABLE shops ALTER size TYPE bigint")
-        database.query(f"UPDATE shops SET size = {2**40}")
-        with pytest.raises(psycopg.DataError):
-            shop.read()
+        database.query(f"ALTER TABLE shops ALTER size TYPE bigint; UPDATE shops SET size = {2**40}")
 
-        with suppress(psycopg.DataError):
-            shop.define(query, KEEP)
-        advice = shop.warnings
+        # The server widens this view by itself, but only after it has read the row.
+        with pytest.raises(psycopg.DataError, match="then update the rows in the database"):
+            shop.read()
+        assert ("size", "bigint") in [it[:2] for it in shop.sql("DESCRIBE revenue")]
+
         database.query("UPDATE shops SET size = size")
         assert (shop.read(), shop.warnings) == ([(2**40, 1000)], "")
-        assert "until you update them" in advice
 
 
 def test_the_reader_of_another_owner_follows_and_stays_hidden() -> None:

@@ -1,8 +1,8 @@
 //! What a command stores about a deployment: the objects that its file has declared.
 use super::{
     connectors::ManagedConnector,
-    objects::Privileges,
-    relation::{Relation, RelationId},
+    objects::{Objects, Privileges},
+    relation::{Relation, RelationId, ViewQuery},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +33,43 @@ pub(crate) struct Displaced {
     /// The readers that have stayed above a view with other columns. The file rebuilds them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub readers: BTreeSet<RelationId>,
+    /// The new queries of the plain views among those.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub successors: Vec<Successor>,
+}
+
+/// The query that a plain view gets in the command that swaps a materialized view below it. It fits
+/// only the new columns, and the present one only the old.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Successor {
+    pub view: RelationId,
+    pub query: ViewQuery,
+    /// The texts by which it is known that neither view was replaced since.
+    pub replaced_text: String,
+    pub input: RelationId,
+    pub input_text: String,
+}
+
+impl Objects {
+    /// Gives the plain views above a view that was just swapped the queries that wait for that.
+    pub(crate) fn put_successors(&mut self, swapped: &Relation) {
+        let waiting = self
+            .deployments
+            .values()
+            .flat_map(|it| &it.displaced.successors)
+            .filter(|it| it.input == swapped.id && it.input_text == swapped.query.text);
+
+        for successor in Vec::from_iter(waiting.cloned()) {
+            if let Some(view) = self.relations.get(&successor.view)
+                && view.query.text == successor.replaced_text
+            {
+                self.put(Relation {
+                    query: successor.query,
+                    ..Relation::clone(view)
+                });
+            }
+        }
+    }
 }
 
 impl Displaced {

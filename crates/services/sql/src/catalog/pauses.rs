@@ -50,7 +50,12 @@ impl Objects {
 
     /// Whether a deployment has paused it, whose file may have another query for it.
     pub(crate) fn awaits_deployment(&self, view: &Relation) -> bool {
+        self.is_held(view) && self.is_paused(view)
+    }
+
+    /// Whether a deployment has changed the columns below it, and has yet to end.
+    pub(crate) fn is_held(&self, view: &Relation) -> bool {
         let mut deployments = self.deployments.values();
-        deployments.any(|it| it.displaced.readers.contains(&view.id)) && self.is_paused(view)
+        deployments.any(|it| it.displaced.readers.contains(&view.id))
     }
 }

@@ -95,6 +95,9 @@ pub(crate) async fn end(
     }
 
     let mut objects = present.objects().clone();
+    if ending == Ending::Swap {
+        objects.put_successors(&view);
+    }
     objects.put(view);
     let outcome = commit(
         engine,

@@ -5,6 +5,7 @@ mod kafka_sinks;
 mod ksql;
 mod objects;
 mod pruning;
+mod readers;
 mod tables;
 mod views;
 
@@ -58,6 +59,8 @@ struct Planner<'a> {
     displaced: Displaced,
     /// What the file has declared so far.
     members: Vec<Member>,
+    /// The statements after the present one.
+    rest: &'a [&'a str],
     /// The session at the present statement, and where that is.
     client: Client,
     place: String,
@@ -73,17 +76,22 @@ pub(super) fn plan(client: &Client, request: &Request, round: usize) -> Result<P
     let statements = split(request)?;
     let mut planner = Planner::new(client, request, round)?;
 
-    for piece in statements {
+    for (index, piece) in statements.iter().enumerate() {
         client.control.check()?;
+        planner.rest = &statements[index + 1..];
         planner.place = format!("line {}", text::line_of(piece, &request.script));
 
         match planner.statement(piece) {
             Ok(()) => {}
             Err(error) if planner.is_incomplete && lacks_input(&error) => {
-                planner.check_nothing_vanishes(&[]).map_err(|_| {
-                    located(&error, &planner.place)
-                        .with_hint("Apply the changes of sources and of persistent queries first.")
-                })?;
+                let is_whole = planner.check_nothing_vanishes(&[]);
+                is_whole
+                    .and_then(|()| planner.check_readers_fit())
+                    .map_err(|_| {
+                        located(&error, &planner.place).with_hint(
+                            "Apply the changes of sources and of persistent queries first.",
+                        )
+                    })?;
                 return Ok(planner.defer());
             }
             Err(error) => return Err(located(&error, &planner.place)),
@@ -187,6 +195,7 @@ impl<'a> Planner<'a> {
             displaced: stored.displaced.clone(),
             stored,
             members: Vec::new(),
+            rest: &[],
             client: Client {
                 session: Arc::new(settings),
                 ..client.clone()
@@ -210,13 +219,7 @@ impl<'a> Planner<'a> {
         }
 
         let earlier_steps = self.plan.steps.len();
-        let router = Router::for_http(
-            &self.engine,
-            &self.client.session,
-            Dialect::Auto,
-            self.client.access.caller.principal(),
-        );
-        match router.route(piece)? {
+        match self.route(piece)? {
             Route::Postgres(PostgresStatement::Definition(request)) => match &request.statement {
                 Statement::Change(change) if self.is_ksql(&request, change) => self.ksql(piece)?,
                 Statement::Change(change) => self.object(&request.text, change)?,
@@ -240,6 +243,16 @@ impl<'a> Planner<'a> {
             }
         }
         Ok(())
+    }
+
+    fn route<'t>(&self, piece: &'t str) -> Result<Route<'t>> {
+        let router = Router::for_http(
+            &self.engine,
+            &self.client.session,
+            Dialect::Auto,
+            self.client.access.caller.principal(),
+        );
+        router.route(piece)
     }
 
     /// A view or a function that both dialects can parse keeps the one that it has. A new one gets

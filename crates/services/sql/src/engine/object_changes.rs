@@ -433,7 +433,8 @@ impl Engine {
         };
         let readers = self.objects.dependents(view.target(), Relation::is_plain);
         let is_broken = |reader: &&Arc<Relation>| {
-            (reader.is_plain() && !new.query.has_names_of(&view.query))
+            let lacks_names = reader.is_plain() && !new.query.has_names_of(&view.query);
+            (lacks_names && !self.objects.is_held(reader))
                 || (reader.emits() && !new.definition.extends(old))
         };
         let Some(reader) = readers.iter().find(is_broken) else {

@@ -47,14 +47,16 @@ pub(super) fn note_layout(
     }
     next.compatible_since = Some(next.layout);
 
-    let types =
-        |it: &Definition| Vec::from_iter(it.plan.columns().iter().map(|it| (it.kind, it.modifier)));
-    let swaps_types =
-        !next.is_same_generation(running) && !types(next).starts_with(&types(running));
+    let columns = |view: &Definition| {
+        let all = view.plan.columns().iter();
+        Vec::from_iter(all.map(|it| (it.name.clone(), it.kind, it.modifier)))
+    };
+    let swaps_columns =
+        !next.is_same_generation(running) && !columns(next).starts_with(&columns(running));
     let mut readers = scope
         .objects()
         .dependents(view.target(), Relation::is_plain);
-    readers.retain(|it| !it.is_plain() || swaps_types);
+    readers.retain(|it| !it.is_plain() || swaps_columns);
 
     // A reader that this transaction creates is planned afterwards.
     let committed = scope.client.adhoc.engine.current();

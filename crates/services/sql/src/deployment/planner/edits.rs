@@ -7,7 +7,7 @@ use crate::{
     statements::{
         commit::{define, next_to_define},
         editor::Editor,
-        upward_rebuilds::{after_swaps, follow_types, outdates_readers, with_view},
+        upward_rebuilds::with_view,
     },
     views::{
         creation::{NewView, dry_run::Forecast, revision::revision_warnings},
@@ -38,7 +38,9 @@ impl Planner<'_> {
         let mut forecasts = Vec::new();
         while let Some(view) = next_to_define(engine.objects()) {
             let (view, forecast) = self.foresee(&engine, view)?;
-            engine = after_swaps(with_view(engine, view.clone())?)?;
+            let mut swapped = view.clone();
+            swapped.swap();
+            engine = with_view(engine, swapped)?;
             forecasts.push((view, forecast));
         }
 
@@ -71,37 +73,6 @@ impl Planner<'_> {
         Ok(true)
     }
 
-    /// Keeps the servers from rebuilding the readers of a view with the queries that they have had.
-    fn hold_readers(&mut self, view: &Relation) {
-        if outdates_readers(self.committed.objects(), view) {
-            let readers = self
-                .engine
-                .objects()
-                .dependents(view.target(), Relation::is_plain);
-            self.displaced
-                .readers
-                .extend(readers.iter().map(|it| it.id));
-            self.record_displaced();
-        }
-    }
-
-    /// Checks that the file leaves no reader behind that does not fit the views below it.
-    pub(super) fn check_readers_follow(&self) -> Result<()> {
-        let objects = self.engine.objects();
-        for reader in self
-            .displaced
-            .readers
-            .iter()
-            .filter_map(|id| objects.relations.get(id))
-        {
-            if objects.is_paused(reader) {
-                return Err(undeclared_reader(&label_of(reader)));
-            }
-            follow_types(&self.client, &self.engine, reader.id)?;
-        }
-        Ok(())
-    }
-
     /// The same for a statement that the planner has written.
     pub(super) fn edit_by(&mut self, statement: &str) -> Result<bool> {
         match parse_definition(statement)? {
@@ -113,8 +84,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Changes a relation. If its readers can neither follow nor pause, they are dropped. Their own
-    /// statements then create them again, with their state if that still fits.
+    /// Changes a relation. Readers that no longer fit it wait for their own statements. If they
+    /// cannot, they are dropped, and those create them again, with their state if that still fits.
     pub(super) fn edit_below_readers(
         &mut self,
         old: &Relation,
@@ -131,13 +102,14 @@ impl Planner<'_> {
 
         match self.edit(text, change.clone()) {
             Err(error) if MISFITS.contains(&error.code()) => {}
+            Ok(true) => return self.hold_misfits(old).map(|()| true),
             outcome => return outcome,
         }
 
         let engine = Arc::clone(&self.engine);
         let steps = self.plan.steps.len();
         let readers = engine.objects().dependents(old.target(), |_| false);
-        // A plain view cannot be replaced by one with other columns.
+        // A plain view goes too, because it may have been the obstacle.
         for view in readers
             .iter()
             .map(|it| &**it)
@@ -220,13 +192,4 @@ impl Planner<'_> {
         )?;
         Ok((view, found))
     }
-}
-
-pub(super) fn undeclared_reader(label: &str) -> Error {
-    let message = format!(
-        "the {label} does not fit the new columns of what it reads, and the file does not declare \
-         it afterwards"
-    );
-    Error::new(codes::DEPENDENT_OBJECTS_STILL_EXIST, message)
-        .with_hint("Add it to the file, prune or drop it, or add columns only at the end.")
 }

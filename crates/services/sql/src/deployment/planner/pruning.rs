@@ -1,5 +1,5 @@
 //! Plans what becomes of the objects that have left the file.
-use super::{Action, Planner, Verb, edits::undeclared_reader, label_of};
+use super::{Action, Planner, Verb, label_of, readers::undeclared_reader};
 use crate::{
     catalog::{
         deployments::{Member, Removal},

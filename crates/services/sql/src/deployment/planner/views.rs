@@ -158,6 +158,7 @@ impl Planner<'_> {
             || !has_same_inputs
             || old.query.columns != new.columns
             || self.engine.objects().is_paused(old)
+            || self.awaits_new_query(old)?
         {
             return Ok(false);
         }
@@ -193,19 +194,21 @@ impl Planner<'_> {
 
     /// Lets the replacements that a query reads take their places first.
     pub(super) fn swap_inputs(&mut self, query: &ViewQuery) {
+        if self.reads_unswapped(query) {
+            self.commit_swaps();
+        }
+    }
+
+    pub(super) fn reads_unswapped(&self, query: &ViewQuery) -> bool {
         let objects = self.engine.objects();
         let named = query
             .inputs
             .iter()
             .filter_map(|it| Some(&**objects.by_target(&it.target)?));
-        if objects
+        objects
             .with_inputs(named.collect())
             .keys()
             .any(|id| self.unswapped.contains(id))
-        {
-            self.push(Action::Commit);
-            self.unswapped.clear();
-        }
     }
 }
 

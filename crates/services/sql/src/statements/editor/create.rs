@@ -253,47 +253,57 @@ impl Editor<'_> {
         }
 
         self.objects.leave_ksql(&mut view);
-        if view.is_plain() {
-            // The plans of materialized views have the old query in them, so COMMIT makes new ones.
-            for reader in self.objects.dependents(view.target(), Relation::is_plain) {
-                let mut reader = Relation::clone(&reader);
-                reader.plan_again();
-                self.objects.put(reader);
-            }
-        }
-
         view.notes.indexes.retain(|_, index| {
             index
                 .columns
                 .iter()
                 .all(|name| query.columns.iter().any(|it| it.name == *name))
         });
-        let has_other_types = view.is_plain() && !query.columns.starts_with(&view.query.columns);
+        let has_other_types = !query.columns.starts_with(&view.query.columns);
         let view = Relation {
             query,
             ..view.unplanned()
         };
-        if has_other_types {
+        if view.is_plain() {
             self.objects.put(view.clone());
-            for reader in self.objects.dependents(view.target(), Relation::is_plain) {
-                self.bind_again(Relation::clone(&reader))?;
-            }
+            self.follow_plain_view(&view, has_other_types)?;
         }
         Ok(view)
     }
 
-    /// Readers follow other types. Other names need new queries, which only a file brings along, and
-    /// for which only a materialized view can wait. A plain view has PostgreSQL's rule at the prompt.
+    /// The plans of materialized views have the old query in them, so COMMIT makes new ones.
+    fn follow_plain_view(&mut self, view: &Relation, has_other_types: bool) -> Result<()> {
+        let applies_file = self.scope.client.access.applies_file;
+        for reader in self.objects.dependents(view.target(), Relation::is_plain) {
+            if self.is_left_to_file(&reader) {
+                continue;
+            }
+
+            let mut reader = Relation::clone(&reader);
+            reader.plan_again();
+            self.objects.put(reader.clone());
+            if has_other_types {
+                self.bind_again(reader)?;
+            } else if applies_file {
+                // A swap may have given the view its new types already. The caller need not be
+                // allowed to read the views above.
+                let _ = self.bind_again(reader);
+            }
+        }
+        Ok(())
+    }
+
+    /// Readers follow other types. Other names need new queries, which only a file brings along. A
+    /// plain view has PostgreSQL's rule at the prompt.
     fn may_change_columns(&self, view: &Relation, query: &ViewQuery) -> bool {
         let applies_file = self.scope.client.access.applies_file;
-        let keeps_names = query.has_names_of(&view.query);
         if view.is_plain() {
-            return applies_file && keeps_names;
+            return applies_file;
         }
 
         let readers = self.objects.dependents(view.target(), |_| false);
-        let can_wait = applies_file && readers.iter().all(|it| !it.is_plain());
-        readers.is_empty() || (!view.has_retention() && (keeps_names || can_wait))
+        let can_follow = applies_file || query.has_names_of(&view.query);
+        readers.is_empty() || (!view.has_retention() && can_follow)
     }
 
     pub(super) fn create_index(&mut self, create: &CreateIndex) -> Result<String> {

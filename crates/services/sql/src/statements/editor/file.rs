@@ -3,12 +3,12 @@ use super::{Editor, table::set_key};
 use crate::{
     catalog::{
         definition::{Definition, ViewSource},
-        relation::Relation,
+        relation::{Input, Relation},
         stored_table::StoredTable,
     },
     relations::tables::file::FileHeader,
 };
-use query::{Error, Result};
+use query::{Column, Error, Result, SqlState};
 use std::collections::BTreeSet;
 use table::Description;
 
@@ -68,27 +68,64 @@ impl Editor<'_> {
     /// Binds a view again. COMMIT rebuilds a materialized one, which loses its definition here.
     pub(crate) fn bind_again(&mut self, mut reader: Relation) -> Result<()> {
         reader.plan_again();
-        self.objects.put(reader.clone());
-
-        let name = reader.full_name();
-        let changed = self.scope.with(&self.objects)?;
-        let bound = changed
-            .context
-            .prepare(&format!("TABLE {}", reader.catalog_name()), &[])
-            .map_err(|error| {
-                let message = format!(
-                    "the view {name} cannot follow the new types: {}",
-                    error.message()
-                );
-                Error::new(error.code(), message)
-            })?;
-
-        for (column, found) in reader.query.columns.iter_mut().zip(bound.columns()) {
+        let bound = self.columns_of(&reader)?;
+        for (column, found) in reader.query.columns.iter_mut().zip(bound) {
             column.type_oid = found.kind.oid();
             column.modifier = found.modifier;
         }
         self.objects.put(reader);
         Ok(())
+    }
+
+    /// Whether a view needs another query, because what it reads has other columns now.
+    pub(crate) fn needs_new_query(&self, reader: &Relation) -> bool {
+        const MISFITS: [SqlState; 3] = [
+            SqlState::UNDEFINED_COLUMN,
+            SqlState::UNDEFINED_FUNCTION,
+            SqlState::DATATYPE_MISMATCH,
+        ];
+
+        // Without a column, a natural join or a subquery can still be valid, and mean something else.
+        let has_lost_column = |input: &Input| {
+            let view = self.objects.by_target(&input.target);
+            let view = view.filter(|it| it.is_plain() || it.is_materialized_view());
+            view.is_some_and(|view| {
+                let has = |name: &String| view.query.columns.iter().any(|it| it.name == *name);
+                !input.columns.iter().all(has)
+            })
+        };
+
+        let mut unplanned = reader.clone();
+        unplanned.plan_again();
+        unplanned.query.inputs.iter().any(has_lost_column)
+            || self
+                .columns_of(&unplanned)
+                .is_err_and(|it| MISFITS.contains(&it.code()))
+    }
+
+    /// Whether a reader stays as it is, until a later statement of the file gives it a new query.
+    pub(super) fn is_left_to_file(&self, reader: &Relation) -> bool {
+        self.scope.client.access.applies_file && self.needs_new_query(reader)
+    }
+
+    /// Returns the columns that the query of a view without a definition has now.
+    fn columns_of(&self, reader: &Relation) -> Result<Vec<Column>> {
+        let mut objects = self.objects.clone();
+        objects.put(reader.clone());
+
+        let changed = self.scope.with(&objects)?;
+        let bound = changed
+            .context
+            .prepare(&format!("TABLE {}", reader.catalog_name()), &[])
+            .map_err(|error| {
+                let message = format!(
+                    "the view {} cannot follow the new types: {}",
+                    reader.full_name(),
+                    error.message()
+                );
+                Error::new(error.code(), message)
+            })?;
+        Ok(bound.columns().to_vec())
     }
 }
 

@@ -129,6 +129,10 @@ impl Editor<'_> {
             .iter()
             .filter(|_| has_changed)
         {
+            if self.is_left_to_file(reader) {
+                continue;
+            }
+
             let mut reader = Relation::clone(reader);
             reader.plan_again();
             if reader.is_materialized_view() && !choices.is_empty() {
