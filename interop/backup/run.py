@@ -463,6 +463,65 @@ def wrong_buckets_and_mixed_restores_are_refused(folder: Path, s3: S3) -> None:
         assert "and the cluster with" in mainstem("server", new.files[1], code=1)
 
 
+def dynamic_quorum(folder: Path, controllers: list[str]) -> Cluster:
+    """Returns a node for each address, which finds the others by their bootstrap servers."""
+    ids = list(range(1, len(controllers) + 1))
+    cluster = Cluster(folder, ids, {}, controllers=len(ids))
+    for file, address in zip(cluster.files, controllers, strict=True):
+        own = dict(line.split("=", 1) for line in file.read_text().splitlines())
+        del own["controller.quorum.voters"]
+        own["controller.quorum.bootstrap.servers"] = ",".join(controllers)
+        own["listeners"] = f"{own['listeners'].split(',')[0]},CONTROLLER://{address}"
+        write_settings(file, own)
+    return cluster
+
+
+def restored_controllers_form_one_quorum(folder: Path, _: S3) -> None:
+    bucket = f"file://{folder}/bucket"
+    settings = {"mainstem.backup.url": bucket, "mainstem.backup.interval.ms": "500"}
+    with Cluster(folder / "old", [1], settings) as old:
+        old.format()
+        old.start()
+        old.run("topic", "create", "t", "-p", 1)
+        old.wait_for_point()
+
+    restore = ["restore", "--from", bucket, "--brokers", "1,2,3", "--name", "new", "-c"]
+    format_with = ["kafka-storage", "format", "--cluster-id", CLUSTER_ID, "--config"]
+
+    def roles(cluster: Cluster) -> list[str]:
+        cluster.start()
+        assert "t" in cluster.run("topic", "list").split()
+        return sorted(it["role"] for it in cluster.json("quorum", "describe")["replicas"])
+
+    # Each of these nodes would take all three addresses for its own.
+    port = free_port()
+    addresses = [f"127.0.0.{node}:{port}" for node in (1, 2, 3)]
+    with dynamic_quorum(folder / "voters", addresses) as new:
+        for file in new.files:
+            refusal = mainstem(*restore, file, code=2)
+            assert CLUSTER_ID in refusal and "--initial-controllers" in refusal, refusal
+            assert not (file.parent / "data").exists()
+
+        voters = ",".join(
+            f"{node}@{address}:{mainstem('kafka-storage', 'random-uuid').strip()}"
+            for node, address in enumerate(addresses, 1)
+        )
+        for file in new.files:
+            mainstem(*format_with, file, "--initial-controllers", voters)
+            mainstem(*restore, file)
+        assert roles(new) == ["leader", "voter", "voter"]
+
+    with dynamic_quorum(folder / "later", [f"127.0.0.1:{free_port()}" for _ in range(3)]) as new:
+        mainstem(*format_with, new.files[0], "--standalone")
+        mainstem(*format_with, new.files[1], "--no-initial-controllers")
+        for file, waits in zip(new.files, (False, True, True), strict=True):
+            done = subprocess.run(
+                [BINARY, *restore, file], capture_output=True, text=True, check=True
+            )
+            assert ("will wait for a quorum" in done.stderr) == waits, done.stderr
+        assert roles(new) == ["leader", "observer", "observer"]
+
+
 def uploads_keep_to_their_rate(folder: Path, _: S3) -> None:
     with Cluster(folder, [1], {}) as cluster:
         cluster.start()
@@ -489,6 +548,7 @@ CHECKS = [
     a_drill_gets_a_deleted_topic_back_and_harms_nothing,
     one_topic_comes_back_with_its_groups,
     wrong_buckets_and_mixed_restores_are_refused,
+    restored_controllers_form_one_quorum,
     uploads_keep_to_their_rate,
 ]
 

@@ -1,4 +1,6 @@
 //! `mainstem restore`: formats a node of a new cluster from a restore point.
+mod quorum;
+
 use super::backup::{PointArguments, describe};
 use crate::{
     failure::{Exit, Failure},
@@ -53,6 +55,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let config = arguments.point.bucket.settings()?;
     let options = arguments.options(&config)?;
     let (repository, point) = arguments.point.choose(&config).await?;
+    if let Some(warning) = quorum::check(&config, &options.brokers, &point.cluster_id)? {
+        note!("warning: {warning}");
+    }
+
     let folders = output::joined(config.log_dirs().iter().map(|path| path.display()));
     note!("restoring {} into {folders}", describe(&point));
 
