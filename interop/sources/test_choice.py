@@ -1,11 +1,15 @@
 """A source takes only the chosen tables, columns and rows. All others hold the word `SECRET`."""
 
 import json
+import sqlite3
+from contextlib import closing
 
 import pytest
 from stage import assert_same
 from test_traces import paused
 
+from suitekit.processes import run
+from suitekit.servers import MAINSTEM
 from suitekit.waiting import until_matches
 from suitekit.web import fetch
 
@@ -128,6 +132,68 @@ def test_alter_source_changes_the_choice_and_removes_what_was_copied(source):
     )
     sql.run(f"{alter} FOR ALL TABLES")
     source.assert_equal("users")
+
+
+def test_a_new_choice_names_what_it_no_longer_leaves_out(pg):
+    pg.run(
+        f"{SHOP}; CREATE SCHEMA billing; CREATE TABLE billing.bills (id int PRIMARY KEY, note text)"
+    )
+    pg.platform.run(
+        f"{pg.statement()} EXCEPT TABLES (tokens) EXCEPT COLUMNS (users.hash, billing.bills.note)"
+    )
+
+    def exposed(change):
+        warnings = pg.platform.warnings(f"ALTER SOURCE {pg.name} {change}")
+        return warnings.partition("no longer leaves out ")[2].partition(";")[0]
+
+    assert (
+        exposed("FOR ALL TABLES EXCEPT COLUMNS (public.users.hash, users.name)")
+        == "the table tokens, the column billing.bills.note"
+    )
+    assert not exposed("FOR TABLES (users (id, name), orders WHERE region = 'eu')")
+    assert not exposed("ADD TABLE tokens")
+    assert exposed("ADD TABLE users") == "the columns of users other than (id, name)"
+    assert exposed("FOR ALL TABLES") == "the rows of orders that its WHERE has left out"
+    pg.assert_equal("users", "orders", "tokens")
+
+
+def test_a_plan_names_the_columns_that_a_file_no_longer_leaves_out(pg, tmp_path):
+    def deploy(verb, column):
+        path = tmp_path / f"{pg.name}.sql"
+        path.write_text(f"{pg.statement()} EXCEPT COLUMNS (users.{column});")
+        return run(MAINSTEM, "sql", verb, path, "--url", pg.platform.addresses["sql"], "-o", "json")
+
+    pg.run(SHOP)
+    assert "no longer leaves out" not in deploy("apply", "hash")
+    for verb in ("plan", "apply"):
+        assert "no longer leaves out the column users.hash;" in deploy(verb, "name")
+
+
+def test_the_status_shows_a_renamed_table_that_is_held_back(source, tmp_path):
+    sql, sink = source.platform, f"{source.name}_copy"
+    source.run(SHOP)
+    sql.run(f"{source.statement()} EXCEPT TABLES (tokens) EXCEPT COLUMNS (users.hash)")
+    sql.run(
+        f"CREATE SINK {sink} FROM SCHEMA {source.name} INTO JDBC (url = 'jdbc:sqlite:{tmp_path}/copy')"
+    )
+    sql.run(f"FLUSH {sink}")
+
+    source.run("ALTER TABLE users RENAME TO people; ALTER TABLE tokens RENAME TO tickets")
+    source.flush()
+    for subject in (f"SOURCE {source.name}", f"SINK {sink}"):
+        rows = {it[0]: it for it in sql.run(f"SHOW {subject}")}
+        assert rows["people"][1] == "stopped"
+        assert "ALTER SOURCE" in rows["people"][-1]
+        assert "tickets" not in rows
+    assert "has not delivered all rows" in sql.error(f"FLUSH {sink}")
+
+    sql.run(
+        f"ALTER SOURCE {source.name} FOR ALL TABLES EXCEPT TABLES (tickets) EXCEPT COLUMNS (people.hash)"
+    )
+    sql.run(f"FLUSH {sink}")
+    assert "stopped" not in str(sql.run(f"SHOW SINK {sink}"))
+    with closing(sqlite3.connect(tmp_path / "copy")) as target:
+        assert target.execute("SELECT * FROM people").fetchall() == [(1, "Ada")]
 
 
 def test_a_publication_chooses_columns_and_rows(pg):

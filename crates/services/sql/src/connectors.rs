@@ -4,6 +4,7 @@
 //! with the caller's login, so that Connect judges the owner, the addresses and the secrets. A
 //! crash in between leaves an object without a connector, and never the reverse. `service` then
 //! creates the connector, or `REFRESH` does if that needs a login.
+pub(crate) mod choice_changes;
 pub(crate) mod clause;
 pub(crate) mod connect;
 pub(crate) mod event_settings;

@@ -11,7 +11,7 @@ use crate::{
     },
     rights::roles::role_of,
 };
-use connect_api::managed::{TableAction, TableComparison, TablePhase, TableRequest};
+use connect_api::managed::{TableAction, TableComparison, TablePhase, TableRequest, TableStatus};
 use postgres_wire::codes;
 use query::{Error, Result, SqlState, definition::Subject};
 use std::{collections::BTreeSet, sync::Arc};
@@ -446,7 +446,30 @@ pub(super) fn visible_status(
             *message = "[hidden]".to_owned();
         }
     }
+
+    status.tables.extend(withheld_tables(scope, connector)?);
     Ok(status)
+}
+
+/// Returns the tables that the sink of a schema lacks, because the source of that schema holds them
+/// back. They are no relations, so the sink's connector knows nothing of them.
+pub(super) fn withheld_tables(
+    scope: &Scope<'_>,
+    sink: &ManagedConnector,
+) -> Result<Vec<TableStatus>> {
+    let Role::SchemaSink { input } = &sink.role else {
+        return Ok(Vec::new());
+    };
+    let objects = scope.objects();
+    let mut tables = match objects.database_source(input) {
+        Some(source) if may_see(scope, source)? => visible_status(scope, source)?.tables,
+        _ => Vec::new(),
+    };
+
+    tables.retain(|it| {
+        it.phase == TablePhase::Stopped && objects.relation(input, &it.name).is_none()
+    });
+    Ok(tables)
 }
 
 fn number(known: Option<u64>) -> String {

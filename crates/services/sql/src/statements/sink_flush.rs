@@ -1,6 +1,6 @@
 //! Lets `FLUSH name` wait until a sink's connector has delivered what was written before.
 use super::{
-    connectors::{ask, may_see, status},
+    connectors::{ask, may_see, status, withheld_tables},
     scope::{Client, Scope},
 };
 use crate::{
@@ -46,7 +46,8 @@ pub(super) fn sink_of_relations(
 
 pub(super) fn await_tables(client: &Client, sink: &ManagedConnector) -> Result<()> {
     let tables = ask(client, sink, TableAction::Flush, None)?;
-    if tables.iter().any(|it| it.error.is_some()) {
+    let lacks_tables = !withheld_tables(&client.scope(&[])?, sink)?.is_empty();
+    if lacks_tables || tables.iter().any(|it| it.error.is_some()) {
         return Err(undelivered(sink, "degraded"));
     }
     Ok(())

@@ -35,7 +35,10 @@ use crate::cdc::{
 };
 use ::table::source::SourceWriter;
 use connect_api::{
-    Error, Result, managed::PendingRequest, progress::SILENCE_TIMEOUT, record::Document,
+    Error, Result,
+    managed::{PendingRequest, TableStatus},
+    progress::SILENCE_TIMEOUT,
+    record::Document,
 };
 use futures_util::FutureExt;
 use std::{
@@ -72,6 +75,8 @@ pub(super) struct Capture<'a> {
     exceptions: Exceptions,
     /// The tables of online schema changes that it has logged as left out.
     helpers: BTreeSet<TableId>,
+    /// The status of each table that it would follow, if the choice had the table's new name.
+    withheld: Vec<TableStatus>,
     log: LogState,
     /// How many transactions of the log it has begun to read.
     transactions: u64,
@@ -146,6 +151,7 @@ impl<'a> Capture<'a> {
                 .map_err(unreadable)?
                 .unwrap_or_default(),
             helpers: BTreeSet::new(),
+            withheld: Vec::new(),
             transactions: 0,
             sessions: Vec::new(),
             activity: Activity::Waiting,
@@ -444,6 +450,7 @@ impl<'a> Capture<'a> {
             // Whatever reads a dropped table reports that itself.
             .filter(|it| !it.is_dropped())
             .map(|it| it.status(&self.writer))
+            .chain(self.withheld.iter().cloned())
             .collect();
         status.behind_since.get_or_insert_with(now);
     }

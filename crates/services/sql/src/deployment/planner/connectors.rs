@@ -10,9 +10,10 @@ use crate::{
         deployments::Removal,
     },
     connectors::{
+        choice_changes::exposure_warning,
         clause::source_clause,
         sink_settings::sink_settings,
-        source_settings::source_settings,
+        source_settings::{choice_of, source_settings},
         worker::{has_settings, settings_of},
     },
     deployment::file::digest,
@@ -58,6 +59,10 @@ impl Planner<'_> {
                 clause: source_clause(create),
                 ..ManagedConnector::clone(&old)
             };
+            let exposure = exposure_warning(&old.name, &choice_of(&old)?, &choice_of(&new)?);
+            if let Some(warning) = exposure {
+                self.plan.report.warn(warning);
+            }
             self.configure(Verb::Change, &label, new)?;
         } else if !self.provide(&label, &old)? && !self.lacks_tables(&old) {
             return Ok(());

@@ -2,7 +2,10 @@
 use super::{Editor, unsupported};
 use crate::{
     catalog::connectors::ManagedConnector,
-    connectors::source_settings::choice_of,
+    connectors::{
+        choice_changes::{exposure_warning, is_same},
+        source_settings::choice_of,
+    },
     rights::required::are_checked_by_connect,
     statements::connectors::{reach, require_creator, require_operator},
 };
@@ -29,7 +32,8 @@ impl Editor<'_> {
                 .require(vec![Operation::Alter.on_cluster()])?;
         }
 
-        let mut choice = choice_of(source)?;
+        let earlier = choice_of(source)?;
+        let mut choice = earlier.clone();
         let options = source
             .clause
             .strip_suffix(&choice.to_string())
@@ -51,6 +55,9 @@ impl Editor<'_> {
         client
             .control
             .wait(reach(client, &changed)?.validate(&[]))??;
+
+        self.warnings
+            .extend(exposure_warning(&source.name, &earlier, &choice));
         self.objects
             .connectors
             .insert(changed.id, Arc::new(changed));
@@ -94,9 +101,4 @@ fn remove(choice: &mut Choice, name: &TableName) -> Result<()> {
         return Err(unsupported("a source needs at least one table").with_hint("Use DROP SOURCE."));
     }
     Ok(())
-}
-
-fn is_same(one: &TableName, other: &TableName) -> bool {
-    let [one, other] = [one, other].map(|it| (it.schema.as_deref().unwrap_or("public"), &it.name));
-    one == other
 }

@@ -10,10 +10,13 @@ use crate::cdc::{
     shape::Shape,
     tables::{
         Source,
-        choice::{Exceptions, is_helper},
+        choice::{Exceptions, RENAME_ADVICE, is_helper},
     },
 };
-use connect_api::Result;
+use connect_api::{
+    Result,
+    managed::{TablePhase, TableStatus},
+};
 use std::collections::BTreeSet;
 
 impl Capture<'_> {
@@ -35,6 +38,7 @@ impl Capture<'_> {
         let all = BTreeSet::from_iter(listed.iter().map(Shape::id));
         self.helpers.retain(|it| all.contains(it));
         let mut chosen = Vec::new();
+        let mut withheld = Vec::new();
         for shape in listed {
             let id = shape.id();
             let is_known = source.tables.contains(&id) || self.tables.contains_key(&id);
@@ -51,13 +55,24 @@ impl Capture<'_> {
                 continue;
             }
 
-            match self.exceptions.earlier_name(source, &shape) {
-                None => chosen.push(shape),
-                Some(earlier) => settings.report.warn(format!(
-                    "the table {id} is left out, because it was {earlier} or a partition of that, \
-                     which EXCEPT names; name it in ALTER SOURCE"
-                )),
+            let Some(earlier) = self.exceptions.earlier_name(source, &shape) else {
+                chosen.push(shape);
+                continue;
+            };
+            settings.report.warn(format!(
+                "the table {id} is left out, because it was {earlier} or a partition of that, \
+                 which EXCEPT names; name it in ALTER SOURCE"
+            ));
+
+            // Nobody misses a table that was left out wholly, or one whose name another has now.
+            if !source.except_tables.contains(&earlier) && !all.contains(&earlier) {
+                withheld.push(withheld_status(source.table_name(&id), &earlier));
             }
+        }
+
+        if withheld != self.withheld {
+            self.withheld = withheld;
+            self.report_tables();
         }
         Ok(chosen)
     }
@@ -120,5 +135,16 @@ impl Capture<'_> {
                 ..Followed::default()
             },
         );
+    }
+}
+
+fn withheld_status(name: String, earlier: &TableId) -> TableStatus {
+    TableStatus {
+        name,
+        phase: TablePhase::Stopped,
+        error: Some(format!(
+            "it is not copied, because it was {earlier}, which EXCEPT COLUMNS names; {RENAME_ADVICE}"
+        )),
+        ..TableStatus::default()
     }
 }
