@@ -2,6 +2,10 @@
 
 import json
 
+import pytest
+
+from suitekit.processes import CommandError, run
+from suitekit.servers import MAINSTEM
 from suitekit.web import fetch
 
 
@@ -22,6 +26,18 @@ def test_both_ports_give_the_same_note(dev):
         note = json.loads(header).get("dialectNote")
         assert (note and note.split()[0]) == start, query
         assert notices_of(dev, query) == ([note] if note else []), query
+
+
+def test_a_missing_table_in_a_schema_is_not_taken_for_a_topic(dev):
+    dev.query("CREATE SCHEMA ledger")
+    for name, reason in {
+        "ledger.nope": 'relation "ledger.nope" does not exist',
+        "public.nope": 'relation "public.nope" does not exist',
+        "pg_catalog.nope": 'relation "pg_catalog.nope" does not exist',
+        "dotted.topic": "backticks",
+    }.items():
+        with pytest.raises(CommandError, match=reason):
+            run(MAINSTEM, "sql", "-e", f"SELECT * FROM {name}", "--url", dev.addresses["sql"])
 
 
 def notices_of(dev, query):

@@ -138,8 +138,33 @@ def test_closed_windows_come_in_order_with_their_time(clicks, workers):
     assert len(clicks.query("SHOW LATE ROWS FROM {0}_out")) == 1
 
 
+def test_the_advice_for_a_full_join_gives_its_rows(clicks):
+    near = "a.who = b.who AND b.at > a.at AND b.at < a.at + INTERVAL '40 seconds'"
+    full = f"SELECT a.id, b.id AS later, coalesce(a.at, b.at) AS at FROM {{0}} a FULL JOIN {{0}} b ON {near}"
+    with pytest.raises(psycopg.Error, match="UNION ALL of a LEFT JOIN"):
+        clicks.sink(full)
+
+    clicks.sink(f"""SELECT a.id, b.id AS later, a.at FROM {{0}} a LEFT JOIN {{0}} b ON {near}
+        UNION ALL SELECT NULL, b.id, b.at FROM {{0}} b LEFT JOIN {{0}} a ON {near}
+        WHERE a.at IS NULL {CLOSE}""")
+    clicks.add(100)
+    clicks.close_windows()
+
+    pairs = [(it["id"], it["later"]) for it in values(clicks.output())]
+    expected = clicks.query(f"SELECT id, later FROM ({full}) q WHERE coalesce(id, later) >= 0")
+    assert {(None, 0), (99, None)} < set(expected)
+    assert sorted(pairs, key=str) == sorted(expected, key=str)
+
+
 def test_a_watermark_frees_the_keys_of_first_rows(dev, clicks):
-    assert "state grows" in clicks.sink(FIRST_ROWS, name="all")
+    warning = clicks.sink(FIRST_ROWS, name="all")
+    assert "state grows" in warning
+    assert "WATERMARK FOR" not in warning
+
+    clicks.query("CREATE SOURCE {0}_untimed (id int) FROM KAFKA (topic = '{0}')")
+    assert "WATERMARK FOR" in clicks.sink("SELECT DISTINCT id FROM {0}_untimed", name="ids")
+    clicks.query("DROP SOURCE {0}_untimed CASCADE")
+
     assert "state grows" not in clicks.sink("SELECT DISTINCT ON (id, at) * FROM {0}")
     clicks.add(900)
     clicks.count = 0

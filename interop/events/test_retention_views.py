@@ -110,7 +110,7 @@ def test_apply_discards_no_events_unless_that_is_accepted(dev: Dev, tmp_path: Pa
     dev.command("topic", "empty", "beats", "--yes")
     send(dev, "beats", [2])
 
-    with pytest.raises(CommandError, match="accept-loss"):
+    with pytest.raises(CommandError, match=r"\w\. Undo that edit.*accept-loss"):
         apply("text")
     assert sorted(flushed(dev, "heard")) == [(1,), (2,)]
     apply("text", "--accept-loss")

@@ -155,6 +155,17 @@ def test_every_reader_names_later_fields(dev):
     assert with_warnings(dev, "TABLE grown") == ([(1,), (2,), (3,)], "")
 
 
+def test_a_replacement_without_the_option_names_the_earlier_topic(dev):
+    send(dev, "bought", {"id": 1})
+    dev.query("CREATE SOURCE purchases FROM KAFKA (topic = 'bought')")
+    for columns in ("(*, id int)", "(id int)"):
+        with pytest.raises(psycopg.Error, match="repeat the option topic = 'bought'"):
+            dev.query(f"CREATE OR REPLACE SOURCE purchases {columns} FROM KAFKA")
+
+    dev.query("CREATE OR REPLACE SOURCE purchases (*, id int) FROM KAFKA (topic = 'bought')")
+    assert dev.query("TABLE purchases") == [(1,)]
+
+
 def test_a_misspelt_column_is_a_warning(dev):
     send(dev, "priced", {"ID": 1, "unitPrice": 5})
     _, warning = with_warnings(dev, "CREATE SOURCE priced (id int, unit_price int) FROM KAFKA")

@@ -107,7 +107,7 @@ impl Report {
             return Ok(());
         }
 
-        let message = format!("the file would lose data:\n{}", losses.join("\n"));
+        let message = format!("the file would lose data:\n{}.", losses.join(".\n"));
         Err(Error::new(SqlState::DATA_EXCEPTION, message).with_hint(
             "Undo that edit, apply it to a view from now on with --keep-history, or accept the \
              loss: with --accept-loss, or with WITH (accept_loss = true) on a materialized view.",

@@ -19,7 +19,9 @@ pub(crate) fn running_warnings(
     plan: &ViewPlan,
     sources: &[ViewSource],
 ) -> Vec<String> {
-    let mut warnings = plan.growth_warnings();
+    let declares_watermark =
+        |index: usize| matches!(&sources[index], ViewSource::Topic(it) if it.watermark.is_some());
+    let mut warnings = plan.growth_warnings(&declares_watermark);
     for (source, read) in sources.iter().zip(plan.sources()) {
         if matches!(source, ViewSource::View { .. }) && has_row_per_event(engine, source.topic()) {
             let name = &read.table.name;

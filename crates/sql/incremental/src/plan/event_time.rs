@@ -46,7 +46,9 @@ impl ViewPlan {
     }
 
     /// Returns a warning for each kind of operator that keeps the events of a stream for ever.
-    pub fn growth_warnings(&self) -> Vec<String> {
+    ///
+    /// The caller knows which sources declare a watermark. A sink's plan drops one that frees nothing.
+    pub fn growth_warnings(&self, declares_watermark: &dyn Fn(usize) -> bool) -> Vec<String> {
         let mut streams = self.unreduced_sources_of_steps();
         for sources in &mut streams {
             sources.retain(|it| self.sources()[*it].is_append_only);
@@ -56,8 +58,12 @@ impl ViewPlan {
         for step in &self.0.layout.steps {
             let kept = union(&streams, &lasting_inputs(step));
             if let Some(growth) = growth(step).filter(|_| !kept.is_empty()) {
-                let read = union(&streams, &step.inputs);
-                warnings.insert(self.growth_warning(&kept, read, &growth));
+                // All streams of the step count, because the watermark of one side frees the other.
+                let mut untimed = union(&streams, &step.inputs);
+                untimed.retain(|it| {
+                    self.sources()[*it].event_time.is_none() && !declares_watermark(*it)
+                });
+                warnings.insert(self.growth_warning(&kept, &untimed, &growth));
             }
         }
         Vec::from_iter(warnings)
@@ -80,11 +86,10 @@ impl ViewPlan {
         all
     }
 
-    /// `read` has all streams of the step, because the watermark of one side frees the other.
     fn growth_warning(
         &self,
         kept: &Sources,
-        mut read: Sources,
+        untimed: &Sources,
         Growth { cause, remedy }: &Growth,
     ) -> String {
         let names = |sources: &Sources| {
@@ -101,11 +106,10 @@ impl ViewPlan {
             names(kept)
         );
 
-        read.retain(|it| self.sources()[*it].event_time.is_none());
-        if !read.is_empty() {
+        if !untimed.is_empty() {
             warning += &format!(
                 " For {}, declare that time in a CREATE SOURCE with WATERMARK FOR.",
-                names(&read)
+                names(untimed)
             );
         }
         warning

@@ -153,6 +153,13 @@ impl Update {
             Operation::Join(join) if join.kind == JoinType::Mark => {
                 ("a subquery can find a match later", CLOSE)
             }
+            // The time of either side can be NULL, so no window of such a join ever closes.
+            Operation::Join(join) if join.kind == JoinType::Full => (
+                "a FULL JOIN can find a match later",
+                "For events, write it as the UNION ALL of a LEFT JOIN and the unmatched rows of the \
+                 opposite LEFT JOIN, each within an interval of times with a watermark. Select the \
+                 time of each left side in one column, and add EMIT ON WINDOW CLOSE.",
+            ),
             Operation::Join(_) => ("an outer join can find a match later", CLOSE),
             Operation::Aggregate(_) => ("an aggregate changes with each row", CLOSE),
             Operation::Window(_) => ("a window function changes earlier rows", CLOSE),

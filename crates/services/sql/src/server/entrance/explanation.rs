@@ -25,8 +25,10 @@ pub(super) fn explanation(
     match text::parse(statement) {
         // The parser that got further has the dialect that was meant.
         Err(unreadable) if is_syntax && error.offset() <= offset_of(&unreadable, statement) => None,
-        // The engine knows that `shop.notes` is probably a topic.
-        Err(_) if error.code() == SqlState::UNDEFINED_TABLE && lacks_backticks() => None,
+        // The engine knows that `shop.notes` is probably a topic, unless `shop` is a schema.
+        Err(_) if error.code() == SqlState::UNDEFINED_TABLE && lacks_backticks() => {
+            is_about_schema(engine, error).then(|| with_hint(error))
+        }
         // A reserved word is the likely cause, as in `SUM(size)` beside `http->status`.
         Err(unreadable)
             if error.code() == SqlState::UNDEFINED_COLUMN
@@ -57,6 +59,14 @@ pub(super) fn explanation(
             with_hint(error)
         )),
     }
+}
+
+/// Whether the relation that an error misses is qualified with a schema that exists.
+fn is_about_schema(engine: &Engine, error: &Error) -> bool {
+    let name = error.message().split('"').nth(1).unwrap_or_default();
+    name.split_once('.').is_some_and(|(schema, _)| {
+        engine.objects().has_schema(schema) || matches!(schema, "pg_catalog" | "information_schema")
+    })
 }
 
 /// Returns the word at a syntax error, if the statement is valid with backticks around it.

@@ -7,7 +7,10 @@ use crate::{
         source::{DeclaredSource, TopicSource, Webhook},
     },
     engine::object_changes::duplicate,
-    relations::sources::{options::declare, secrets},
+    relations::sources::{
+        options::{declare, plain_option},
+        secrets,
+    },
     rights::read_only::check_topic,
     runtime::source_findings::Findings,
     statements::naming::topic_names,
@@ -67,6 +70,10 @@ impl Editor<'_> {
         let usual_topic = topic_names(&self.objects, &schema, &name.name)
             .next()
             .unwrap_or_default();
+        if let Some(old) = replaced {
+            check_omitted_topic(create, &old.topic, &usual_topic)?;
+        }
+
         let expanded = create
             .infers_columns()
             .then(|| self.expand_star(create, &usual_topic, replaced))
@@ -168,6 +175,19 @@ impl Editor<'_> {
         }
         Ok(())
     }
+}
+
+/// A replacement must keep its topic, and inherits no option. This comes before the checks of the
+/// usual topic, which would blame one that nobody has meant.
+fn check_omitted_topic(create: &CreateSource, old_topic: &str, usual_topic: &str) -> Result<()> {
+    if old_topic == usual_topic || plain_option(create, "topic")?.is_some() {
+        return Ok(());
+    }
+
+    let name = &create.table.name;
+    let message = format!("a replacement of {name} keeps the topic {old_topic}");
+    let hint = format!("It inherits no options, so repeat the option topic = '{old_topic}'.");
+    Err(Error::new(codes::INVALID_TABLE_DEFINITION, message).with_hint(hint))
 }
 
 /// A webhook without columns has each body in one.
