@@ -88,6 +88,18 @@ impl Planner<'_> {
                 "a materialized view cannot EMIT ON WINDOW CLOSE, because no watermark makes the \
                  rows of this query final"
             );
+
+            // The time of either side can be NULL, so no watermark helps.
+            let has_full_join = nodes.iter().any(
+                |it| matches!(&it.operation, Operation::Join(join) if join.kind == JoinType::Full),
+            );
+            if has_full_join {
+                return Err(error.with_hint(
+                    "Write the FULL JOIN as the UNION ALL of a LEFT JOIN and the unmatched rows of \
+                     the opposite LEFT JOIN, each within an interval of times with a watermark. \
+                     Select the time of each left side in one column.",
+                ));
+            }
             return Err(error.with_hint(
                 "Read a source that declares WATERMARK FOR, directly or through plain views, and \
                  group by a window of that column. Join tables with FOR SYSTEM_TIME AS OF \
