@@ -6,6 +6,7 @@ The local installation has the default ports, so this suite needs a network name
 import json
 import subprocess
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -126,6 +127,47 @@ def test_all_commands_take_the_addresses_of_a_profile(remote: dict[str, str]) ->
 
     mainstem("profile", "set", "far", "--sql=")
     mainstem("sql", "-e", "SHOW STREAMS", code=2)
+
+
+@pytest.mark.parametrize("option", ["--sql", "--connect", "--registry"])
+def test_an_address_without_a_scheme_warns_that_it_gives_up_tls(option: str) -> None:
+    mainstem("profile", "create", "prod", "-b", "localhost:9092", option, "https://localhost:1")
+    assert "warning" not in mainstem("profile", "set", "prod", option, "https://localhost:2")
+    assert "to keep TLS" in mainstem("profile", "set", "prod", option, "localhost:3")
+    assert "warning" not in mainstem("profile", "set", "prod", option, "localhost:4")
+
+
+def test_plain_http_to_a_port_with_tls_gets_advice() -> None:
+    mainstem("cluster", "init", "prod", "--node", "localhost:9192")
+    node = start(MAINSTEM, "server", "prod/node-1/server.properties")
+    try:
+        for command, port, code in [
+            (["sql", "-e", "SELECT 1"], 8188, 1),
+            (["module", "list"], 8188, 2),
+            (["connect", "list"], 8183, 2),
+        ]:
+            until(partial(is_listening, port))
+            shown = mainstem(*command, "--url", f"localhost:{port}", code=code)
+            assert "begin its address with https://" in shown
+    finally:
+        stop(node)
+
+
+@pytest.mark.parametrize(
+    ("option", "command"),
+    [
+        ("--sql", ["sql", "-e", "SELECT 1"]),
+        ("--sql", ["module", "list"]),
+        ("--connect", ["connect", "list"]),
+    ],
+)
+def test_a_server_that_is_down_is_traced_to_its_profile(option: str, command: list[str]) -> None:
+    address = f"http://127.0.0.1:{free_port()}"
+    mainstem("profile", "create", "prod", "--use", "-b", "localhost:9092", option, address)
+    assert f"`mainstem profile set prod {option} ADDRESS`" in mainstem(*command, code=3)
+
+    # The option wins over the profile, so a change of the profile would not help.
+    assert "profile set" not in mainstem(*command, "--url", address, code=3)
 
 
 def test_the_console_takes_the_addresses_of_its_profiles(remote: dict[str, str]) -> None:

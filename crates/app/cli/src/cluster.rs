@@ -138,6 +138,19 @@ impl ClusterArguments {
         Ok(self.server_properties()?.remove(service.property))
     }
 
+    /// Returns the next step for a server that is down, if the profile in use has its address under
+    /// `key`. `option` is the one of `mainstem profile set` for that key.
+    pub(crate) fn profile_advice(&self, key: &str, option: &str, address: &str) -> Option<String> {
+        let name = self.profile_name().ok()??;
+        let sources = self.sources().ok()?;
+        (sources.profile.get(key)? == address).then(|| {
+            format!(
+                "start the server of this profile, or name another with `mainstem profile set \
+                 {name} {option} ADDRESS`"
+            )
+        })
+    }
+
     /// Returns the properties that count for the servers around the cluster. Those of the default
     /// profile do not count for another cluster, which has other schemas, streams and connectors.
     fn server_properties(&self) -> Result<Properties, Failure> {

@@ -156,10 +156,11 @@ impl ServerArguments {
             rest::failure(
                 &error,
                 "a SQL server or Connect worker",
-                "start both with `mainstem dev`, or choose one with --url",
+                server.advice_or("start both with `mainstem dev`, or choose one with --url"),
             )
         })?;
 
+        rest::check_scheme(&response.body, Exit::Usage)?;
         if let Ok(versions) = serde_json::from_slice(&response.body) {
             return Ok(versions);
         }

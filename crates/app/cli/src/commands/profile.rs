@@ -122,6 +122,16 @@ impl Servers {
                 continue;
             }
 
+            let had_tls = properties
+                .get(key)
+                .is_some_and(|old| old.to_ascii_lowercase().starts_with("https://"));
+            if had_tls && !address.contains("://") {
+                note!(
+                    "warning: {key} had https://, but an address without a scheme means plain \
+                     HTTP; to keep TLS, set it again with https://"
+                );
+            }
+
             // The console needs the scheme and the port. A parsed URL prints no login.
             let url = rest::url(Some(address.clone()), "", port)?;
             let complete = if url.credentials().is_some() {

@@ -136,6 +136,8 @@ pub(super) struct Server {
     credentials: Option<Credentials>,
     /// For a server without other credentials.
     tokens: Option<Tokens>,
+    /// The next step if it is down and its address comes from a profile.
+    profile_advice: Option<String>,
 }
 
 impl Server {
@@ -186,7 +188,13 @@ impl Server {
             url,
             credentials,
             tokens,
+            profile_advice: None,
         })
+    }
+
+    /// Returns the next step if the server is down: `usual`, unless a profile has named it.
+    pub(super) fn advice_or<'a>(&'a self, usual: &'a str) -> &'a str {
+        self.profile_advice.as_deref().unwrap_or(usual)
     }
 
     pub(super) fn without_login(self) -> Self {
@@ -218,6 +226,15 @@ pub(super) fn refusal(status: u64, message: &str) -> Failure {
     } else {
         failure
     }
+}
+
+/// Fails if the body is what a port with TLS responds to plain HTTP.
+pub(super) fn check_scheme(body: &[u8], exit: Exit) -> Result<(), Failure> {
+    if body.starts_with(b"this port has TLS") {
+        let message = "the server's port has TLS, but the request was plain HTTP";
+        return Err(Failure::new(exit, message).next_step("begin its address with https://"));
+    }
+    Ok(())
 }
 
 /// Returns the URL from the command line, or else from the environment variable, or else the

@@ -78,9 +78,10 @@ impl Api {
             let step =
                 "start one with `mainstem connect run` or `mainstem dev`, or choose another with \
                  --url";
-            rest::failure(&error, "a Connect worker", step)
+            rest::failure(&error, "a Connect worker", self.0.advice_or(step))
         })?;
         let body = response.body.trim_ascii();
+        rest::check_scheme(body, Exit::Usage)?;
         let json = if body.is_empty() {
             Ok(Value::Null)
         } else {

@@ -41,7 +41,11 @@ impl Lookup<'_> {
     /// Finds the server for a command that calls nothing else. It blocks.
     pub(in crate::commands) fn find(&self) -> Result<Server, Failure> {
         if let Some(url) = self.given_url()? {
-            return self.open(Some(url));
+            let profile_advice = self.profile_advice(&url);
+            return Ok(Server {
+                profile_advice,
+                ..self.open(Some(url))?
+            });
         }
         let local = self.open(None)?;
         if self.cluster.profile_name()?.is_none() {
@@ -60,13 +64,26 @@ impl Lookup<'_> {
     }
 
     fn given_url(&self) -> Result<Option<String>, Failure> {
-        let variable = env::var(self.service.variable)
-            .ok()
-            .filter(|url| !url.trim().is_empty());
-        match self.url.clone().or(variable) {
+        match self.named_url() {
             None => self.cluster.service_url(self.service),
             given => Ok(given),
         }
+    }
+
+    /// Returns the address from the option or the environment, which wins over the profile.
+    fn named_url(&self) -> Option<String> {
+        let variable = env::var(self.service.variable)
+            .ok()
+            .filter(|url| !url.trim().is_empty());
+        self.url.clone().or(variable)
+    }
+
+    fn profile_advice(&self, url: &str) -> Option<String> {
+        if self.named_url().is_some() {
+            return None;
+        }
+        self.cluster
+            .profile_advice(self.service.property, self.service.option, url)
     }
 
     fn open(&self, address: Option<String>) -> Result<Server, Failure> {

@@ -51,11 +51,8 @@ impl Api {
                 awaits_end: false,
             })
             .map_err(|error| {
-                rest::failure(
-                    &error,
-                    "an SQL server",
-                    "start one with `mainstem sql server`, or choose another with --url",
-                )
+                let step = "start one with `mainstem sql server`, or choose another with --url";
+                rest::failure(&error, "an SQL server", self.0.advice_or(step))
             })
     }
 }
@@ -87,6 +84,7 @@ impl Response {
     /// Returns the whole body as JSON.
     pub(super) async fn json(self) -> Result<Value, Failure> {
         let text = self.body.text().await.map_err(|error| broken(&error))?;
+        rest::check_scheme(text.as_bytes(), Exit::Other)?;
         serde_json::from_str(&text).map_err(|_| {
             Failure::new(
                 Exit::Other,
