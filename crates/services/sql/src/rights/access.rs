@@ -4,12 +4,13 @@
 //! its topics are known, and before anything is read or changed.
 use super::required;
 use crate::{
+    catalog::relation::RelationId,
     context::shared_engine::SharedEngine,
     engine::{Outcome, Response},
     request::failure::Failure,
     text::{SourceNames, Statement},
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 use web::{Operation, Right};
 
 /// The caller of a request, and the checks of their rights.
@@ -20,6 +21,8 @@ pub(crate) struct Access {
     pub caller: web::Caller,
     /// Whether the statements are those of a deployment. That gives the caller no further right.
     pub applies_file: bool,
+    /// The views to which later statements of that file give other queries.
+    pub restated_views: Arc<BTreeSet<RelationId>>,
     /// What the grant of a view gives for this statement, beyond the ACLs.
     granted: Option<Arc<Right>>,
 }
@@ -31,6 +34,7 @@ impl Access {
             caller,
             granted: None,
             applies_file: false,
+            restated_views: Arc::default(),
         }
     }
 

@@ -100,7 +100,12 @@ impl Planner<'_> {
             SqlState::DATATYPE_MISMATCH,
         ];
 
-        match self.edit(text, change.clone()) {
+        let outcome = if old.is_plain() {
+            self.edit_plain_view(text, change.clone())
+        } else {
+            self.edit(text, change.clone())
+        };
+        match outcome {
             Err(error) if MISFITS.contains(&error.code()) => {}
             Ok(true) => return self.hold_misfits(old).map(|()| true),
             outcome => return outcome,

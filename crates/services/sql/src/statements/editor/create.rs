@@ -249,7 +249,7 @@ impl Editor<'_> {
             ));
         }
         if !self.may_change_columns(&view, &query) {
-            require_same_columns(&view, &query)?;
+            require_same_columns(&view, &query, !readers.is_empty())?;
         }
 
         self.objects.leave_ksql(&mut view);
@@ -381,7 +381,7 @@ impl Editor<'_> {
     }
 }
 
-fn require_same_columns(view: &Relation, query: &ViewQuery) -> Result<()> {
+fn require_same_columns(view: &Relation, query: &ViewQuery, has_readers: bool) -> Result<()> {
     // The error names the column that is at fault, and not one whose type may change.
     let compares_types = view.is_plain() || view.has_retention();
     let is_kept = |old: &ViewColumn, new: &ViewColumn| {
@@ -403,6 +403,11 @@ fn require_same_columns(view: &Relation, query: &ViewQuery) -> Result<()> {
         lost.name,
         view.full_name()
     );
-    Err(Error::new(codes::INVALID_TABLE_DEFINITION, message)
-        .with_hint("Add columns at the end, or drop the view first."))
+    let hint = if has_readers && !view.has_retention() {
+        "Add columns at the end, or edit the view and its readers in one file, and run \
+         `mainstem sql apply FILE`."
+    } else {
+        "Add columns at the end, or drop the view first."
+    };
+    Err(Error::new(codes::INVALID_TABLE_DEFINITION, message).with_hint(hint))
 }

@@ -105,7 +105,9 @@ impl Editor<'_> {
 
     /// Whether a reader stays as it is, until a later statement of the file gives it a new query.
     pub(super) fn is_left_to_file(&self, reader: &Relation) -> bool {
-        self.scope.client.access.applies_file && self.needs_new_query(reader)
+        let access = &self.scope.client.access;
+        let keeps_plan = !reader.is_plain() && access.restated_views.contains(&reader.id);
+        access.applies_file && (keeps_plan || self.needs_new_query(reader))
     }
 
     /// Returns the columns that the query of a view without a definition has now.
