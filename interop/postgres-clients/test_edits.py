@@ -505,6 +505,53 @@ class TestUpwards:
         with pytest.raises(CommandError, match="priced does not fit"):
             file.run("apply")
 
+    def test_a_file_gives_the_name_of_a_column_to_another(self, dev: Dev, tmp_path: Path) -> None:
+        url = dev.addresses["sql"].rstrip("/")
+        text = """CREATE SOURCE meals (seat int, price int, tip int) FROM KAFKA;
+            CREATE SOURCE bell (seat int) FROM WEBHOOK;
+            CREATE VIEW public.served AS SELECT seat, price AS {price}, tip AS {tip} FROM meals;
+            CREATE MATERIALIZED VIEW bills AS SELECT seat, {sums} FROM served GROUP BY 1;
+            CREATE VIEW public.owed AS SELECT seat, {net} AS due FROM bills;
+            CREATE MATERIALIZED VIEW dear AS SELECT seat, due FROM owed WHERE due > 100;
+            CREATE MATERIALIZED VIEW dishes AS SELECT seat, {price} AS due FROM served WHERE {price} > 100;
+            CREATE VIEW public.menu AS SELECT seat, {price} AS due FROM served;
+            CREATE SINK ring FROM dear INTO HTTP (url = '{url}/sources/bell', send = 'new_rows');
+            CREATE SINK ring_too FROM dishes INTO HTTP (url = '{url}/sources/bell', send = 'new_rows');"""
+        first, *edits = [
+            text.format(url=url, price=price, tip=tip, sums=sums, net=net)
+            for price, tip, sums, net in [
+                ("a", "b", "sum(a) AS total", "total"),
+                ("a", "b", "sum(a) AS net, sum(a + b) AS total", "net"),
+                ("a", "b", "sum(a) AS total, sum(a + b) AS net", "total"),
+                # The view `dear` needs a commit before `dishes` has its turn.
+                ("b", "a", "sum(b) AS net, sum(a) AS tips", "net"),
+            ]
+        ]
+        file = Deployment(url, tmp_path / "reuse.sql", first)
+        file.apply()
+        meals = [{"seat": 1, "price": 500, "tip": 3}, {"seat": 2, "price": 2, "tip": 900}]
+        dev.produce("meals", [json.dumps(it) for it in meals])
+        until(lambda: dev.query("TABLE bell") == [(1,), (1,)])
+
+        for old, new in zip([first, *edits], edits, strict=False):
+            file.edit(old, new)
+            with ThreadPoolExecutor() as pool:
+                applied = pool.submit(file.apply)
+                while not applied.done():
+                    for view in ["owed", "dear", "dishes", "menu"]:
+                        assert dev.query(f"SELECT * FROM {view} WHERE due > 100") == [(1, 500)]
+                applied.result()
+
+        dev.produce("meals", [json.dumps({"seat": 3, "price": 200, "tip": 0})])
+        until(lambda: dev.query("TABLE bell").count((3,)) == 2)
+        assert dev.query("TABLE bell ORDER BY 1") == [(1,), (1,), (3,), (3,)]
+
+    def test_a_rename_below_a_reader_is_sent_to_a_file(self, shop: Shop) -> None:
+        shop.define(TOTALS)
+        shop.sql("CREATE VIEW listed AS SELECT sum FROM revenue")
+        with pytest.raises(psycopg.errors.InvalidTableDefinition, match="mainstem sql apply FILE"):
+            shop.define("SELECT shop, sum(amount) AS total FROM sales GROUP BY 1")
+
 
 class TestWiderColumns:
     @pytest.fixture
@@ -577,8 +624,6 @@ class TestWiderColumns:
         queries = {
             "sums": "SELECT sum(rate * amount), sum(rate::numeric(8, 2)) AS cut FROM {} WHERE rate > 0",
             "distinct_sums": "SELECT sum(DISTINCT rate) FROM {}",
-            "groups": "SELECT rate, sum(amount) FROM {} GROUP BY 1",
-            "copies": "SELECT rate, amount FROM {}",
         }
         database.query("CREATE TABLE sales (shop int, amount int)")
         database.query("INSERT INTO sales VALUES (1, 1000), (2, 50)")
@@ -597,12 +642,64 @@ class TestWiderColumns:
             for name, query in queries.items():
                 assert sorted(shop.read(name)) == sorted(database.query(query.format(JOINED)))
 
-        # Only a type without a scale takes the stored values as they are.
-        shop.read("copies")
-        assert ("may round" in shop.warnings) == (wider != "numeric")
-        if wider == "numeric":
-            values = latest_records(shop.dev, f"{shop.schema}-copies").values()
-            assert [json.loads(it)["rate"] for it in values] == [1.2345]
+    @pytest.mark.parametrize(
+        ("wider", "rates"),
+        [
+            ("numeric(16, 4)", ["1.2301", "1.2345"]),
+            ("numeric(16, 4)", ["12345678.5", "999999.99"]),
+            ("numeric", ["12345678.5", "1.2345"]),
+        ],
+    )
+    def test_a_number_that_a_topic_cannot_hold_is_a_failing_row(
+        self, shop: Shop, database: Server, wider: str, rates: list[str]
+    ) -> None:
+        groups = f"SELECT rate, sum(amount) FROM {JOINED} GROUP BY 1"
+        database.query("CREATE TABLE sales (shop int, amount int)")
+        database.query("INSERT INTO sales VALUES (1, 1000), (2, 50)")
+        database.query("INSERT INTO shops (id, rate) VALUES (2, 2.25)")
+        shop.define(f"SELECT amount, rate FROM {JOINED}", name="copies")
+        shop.age(groups, others=["copies"])
+
+        database.query(
+            f"""ALTER TABLE shops ALTER rate TYPE {wider};
+            UPDATE shops SET rate = CASE id WHEN 1 THEN {rates[0]} ELSE {rates[1]} END"""
+        )
+        for view in ["revenue", "copies"]:
+            with pytest.raises(psycopg.DataError, match="then update the rows in the database"):
+                shop.read(view)
+
+        # Each step follows the advice of an error.
+        if wider != "numeric":
+            assert "a value with more digits will be a failing row" in shop.status()
+            with pytest.raises(psycopg.Error, match="became a numeric without either"):
+                shop.define(groups)
+            database.query("ALTER TABLE shops ALTER rate TYPE numeric")
+        for view in ["revenue", "copies"]:
+            until(
+                lambda it=view: ("rate", "numeric") in [c[:2] for c in shop.sql(f"DESCRIBE {it}")]
+            )
+            # Until its worker has the new plan, it would read the update with the old type.
+            shop.sql(f"FLUSH {view}")
+        database.query("UPDATE shops SET rate = rate")
+        assert (sorted(shop.read()), shop.warnings) == (sorted(database.query(groups)), "")
+        assert shop.read("copies") == [(1000, Decimal(rates[0])), (50, Decimal(rates[1]))]
+
+        database.query("DELETE FROM shops WHERE id = 1")
+        shop.read()
+        records = latest_records(shop.dev, f"{shop.schema}-revenue").items()
+        published = [(json.loads(key), json.loads(value)) for key, value in records]
+        assert published == [({"rate": rates[1]}, {"sum": 50})]
+
+    def test_the_advice_about_a_cast_of_a_key_works(self, shop: Shop, database: Server) -> None:
+        shop.age(f"SELECT city, size + 1 AS size, sum(amount) FROM {JOINED} GROUP BY 1, 2")
+        shop.define("SELECT city::varchar(4), size FROM revenue", name="above")
+        database.query("ALTER TABLE shops ALTER city TYPE text, ALTER size TYPE bigint")
+        database.query("UPDATE shops SET city = 'Lausanne'")
+        shop.read("above")
+        assert "replace the cast by a function such as left" in shop.warnings
+
+        shop.define("SELECT left(city, 4) AS city, size FROM revenue", name="above")
+        assert (shop.read("above"), shop.warnings) == ([("Laus", 4)], "")
 
     def test_a_late_widening_says_how_rows_come_back(self, shop: Shop, database: Server) -> None:
         query = f"SELECT size, sum(amount) FROM {JOINED} GROUP BY 1"

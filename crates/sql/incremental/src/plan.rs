@@ -261,6 +261,15 @@ impl ViewPlan {
         self.declared().0.version >= SINK_VERSION
     }
 
+    /// Whether a column of its result is a `numeric` with this modifier, or an array of that. Its
+    /// topic and its sinks have no room for further digits. A trunk does not know its members.
+    pub fn publishes_numeric(&self, modifier: i32) -> bool {
+        let has_type = |it: &Column| {
+            it.kind.element().unwrap_or(it.kind) == Type::Numeric && it.modifier == modifier
+        };
+        self.is_trunk() || self.columns().iter().any(has_type)
+    }
+
     /// Returns it as JSON. The same query over the same tables gives the same text.
     pub fn to_stored(&self) -> String {
         // A table that is created again gets another OID, but its readers have the same plan.

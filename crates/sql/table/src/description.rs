@@ -88,7 +88,7 @@ impl TableColumn {
             && (self.modifier == later.modifier || self.kind() != Type::Numeric)
     }
 
-    /// Whether it can also take those of a wider type. It then fails only for too large an integer.
+    /// Whether it can also take those of a wider type. It then fails only for a number that does not fit.
     pub fn can_follow(&self, later: &Self) -> bool {
         let is_text = |column: &Self| matches!(column.kind(), Type::Text | Type::Varchar);
         self.reads_like(later)

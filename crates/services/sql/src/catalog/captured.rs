@@ -258,19 +258,26 @@ impl Objects {
             .collect()
     }
 
-    /// Warns of the integers among them, before a value comes that is too large.
+    /// Warns of the numbers among them, before a value comes that does not fit.
     pub(crate) fn overflow_risks(&self, view: &Definition) -> Vec<String> {
         let narrow = self.narrow_columns(view).into_iter();
-        let integers = narrow.filter(|it| matches!(it.kind(), Type::Int2 | Type::Int4));
+        let numbers = narrow.filter(|it| match it.kind() {
+            Type::Numeric => view.plan.publishes_numeric(it.modifier),
+            kind => matches!(kind, Type::Int2 | Type::Int4),
+        });
         let warning = |column: &TableColumn| {
+            let unfit = match column.kind() {
+                Type::Numeric => "a value with more digits",
+                _ => "a larger value",
+            };
             format!(
-                "it still reads the column \"{}\" as {}, so a larger value will be a failing row; if \
+                "it still reads the column \"{}\" as {}, so {unfit} will be a failing row; if \
                  this lasts, repeat its statement with OR REPLACE, which widens it or names the choices",
                 column.name,
                 column.kind().format(column.modifier)
             )
         };
-        integers.map(warning).collect()
+        numbers.map(warning).collect()
     }
 
     /// Returns some relations, and all that they read through any number of views.

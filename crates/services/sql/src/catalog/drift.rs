@@ -113,29 +113,8 @@ impl Objects {
             .find_map(|it| self.omitted_cast(view, it.definition()?))?;
         Some(format!(
             "{} may ignore its cast to {type_name}, because a column has outgrown that type; if this \
-             lasts, remove the cast, or replace the materialized view that reads the column",
+             lasts, replace the cast by a function such as left or round",
             view.full_name()
-        ))
-    }
-
-    /// Queries get all digits of a number, but a topic and a sink's target have the declared type.
-    fn precision_warning(&self, view: &Relation) -> Option<String> {
-        let definition = view.definition()?;
-        let is_published = |column: &&TableColumn| {
-            let mut results = definition.plan.columns().iter();
-            results.any(|it| (it.kind, it.modifier) == (Type::Numeric, column.modifier))
-        };
-        let column = self
-            .outgrown_columns(definition)
-            .filter(|it| it.kind() == Type::Numeric)
-            .find(is_published)?;
-        Some(format!(
-            "{} keeps the type {} although \"{}\" has more digits now, so its topic and its sinks \
-             may round values or refuse them; if this lasts, repeat its statement with OR REPLACE, \
-             which widens it or names the choices",
-            view.full_name(),
-            column.kind().format(column.modifier),
-            column.name
         ))
     }
 
@@ -143,7 +122,6 @@ impl Objects {
     pub(crate) fn drift_of(&self, view: &Relation) -> Vec<String> {
         let mut warnings = Vec::from_iter(view.loss_warning());
         warnings.extend(self.cast_warning(view));
-        warnings.extend(self.precision_warning(view));
         if self.has_old_enum_order(&view.query) {
             warnings.push(format!(
                 "{} orders the new labels of an enum last, until it is rebuilt; if this lasts, \

@@ -49,7 +49,7 @@ fn codec(cluster: Cluster, table: TableInput, plan: &ViewPlan) -> PinnedCodec {
     let look_up = move |_| latest_versions(&runtime, cluster.clone(), &table);
     let codec = PinnedCodec::new(&known, Some(Box::new(look_up)));
     if is_captured {
-        codec
+        codec.limiting_numerics(|modifier| plan.publishes_numeric(modifier))
     } else {
         // A trunk can have columns that none of its views reads.
         codec.ignoring_dropped_columns()

@@ -16,10 +16,13 @@ mod result;
 use super::{
     Content, Route, SINK_VERSION, Step, StepKind, ViewPlan,
     graft::Graft,
-    succession::{all_pairs, reads_like},
+    succession::{all_pairs, keeps_values, reads_like},
 };
 use outline::{Flow, Outline, Symbols};
-use query::algebra::{Operation, Source};
+use query::{
+    Type,
+    algebra::{Operation, Source},
+};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -35,6 +38,12 @@ pub enum Misfit {
     /// The stored rows or the watermark of a source do not fit.
     #[error("it has other sources, reads other columns of a table, or gives up a watermark")]
     Sources,
+    /// The stored values of the column with this name have other places.
+    #[error(
+        "the column \"{0}\" has another precision or scale, and the stored values would only fit if \
+         it became a numeric without either"
+    )]
+    Scale(String),
     /// A graft has added a stage.
     #[error(
         "an earlier edit of its select list has moved the rows of its partitions to one worker"
@@ -165,7 +174,9 @@ fn check_frame(old: &ViewPlan, new: &ViewPlan) -> Result<(), Misfit> {
     } else if old.zone() != new.zone() {
         Err(Misfit::Zone)
     } else if !all_pairs(old.sources(), new.sources(), continues_source) {
-        Err(Misfit::Sources)
+        let mut sources = old.sources().iter().zip(new.sources());
+        let rescaled = sources.find_map(|(old, new)| rescaled_column(old, new));
+        Err(rescaled.map_or(Misfit::Sources, Misfit::Scale))
     } else if old.stages().iter().any(|it| it.counts_failures) {
         Err(Misfit::Gathered)
     } else if old.stages() != new.stages() {
@@ -173,6 +184,18 @@ fn check_frame(old: &ViewPlan, new: &ViewPlan) -> Result<(), Misfit> {
     } else {
         Ok(())
     }
+}
+
+/// Returns the name of a stored `numeric` column whose new type does not take its values as they are.
+fn rescaled_column(old: &Source, new: &Source) -> Option<String> {
+    let before = old.columns.iter().map(|it| &old.table.columns[*it]);
+    let now = new.columns.iter().map(|it| &new.table.columns[*it]);
+    let (column, _) = before.zip(now).find(|(before, now)| {
+        before.name == now.name
+            && (before.kind, now.kind) == (Type::Numeric, Type::Numeric)
+            && !keeps_values(before, now)
+    })?;
+    (!old.is_append_only).then(|| column.name.clone())
 }
 
 /// The rows of a table are stored. Of a stream only the watermark is, which keeps windows closed.

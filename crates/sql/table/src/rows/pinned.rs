@@ -3,7 +3,7 @@
 use super::{Member, RowCodec, RowRecord};
 use crate::{Error, Result, TableColumn, Versions};
 use sql_values::{
-    Value,
+    SqlState, Value,
     data::numeric::{self, Rounding},
 };
 use std::sync::{PoisonError, RwLock};
@@ -53,6 +53,27 @@ pub(super) fn in_one_form(value: Value, column: &TableColumn) -> Value {
     numeric::round(number, places, Rounding::HalfUp).map_or(value, Value::numeric)
 }
 
+/// Fails for a number that the type of a column would round, or has no room for.
+fn check_digits(value: &Value, column: &TableColumn) -> Result<()> {
+    let (Value::Numeric(number), Some((before, after))) = (value, column.digits()) else {
+        return Ok(());
+    };
+
+    let rounded = numeric::round(number, after, Rounding::HalfUp);
+    let is_exact = rounded.is_ok_and(|it| numeric::subtract(&it, number).is_zero());
+    if is_exact && (number.is_zero() || numeric::exponent(number) < before) {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the column \"{}\" has a value with more digits than {}, which the view still has",
+        column.name,
+        column.kind().format(column.modifier)
+    );
+    let error = sql_values::Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, message);
+    Err(Error::Host(error))
+}
+
 /// Returns the descriptions of a table, at least up to the one with this number.
 type LookUp = Box<dyn Fn(u32) -> Result<Versions> + Send + Sync>;
 
@@ -63,6 +84,9 @@ pub struct PinnedCodec {
     codec: RwLock<RowCodec>,
     look_up: Option<LookUp>,
     ignores_dropped_columns: bool,
+    known_version: u32,
+    /// The columns whose later values must fit their known digits, with their positions.
+    limited: Vec<(usize, TableColumn)>,
 }
 
 impl PinnedCodec {
@@ -72,6 +96,8 @@ impl PinnedCodec {
             codec: RwLock::new(RowCodec::new(known)),
             look_up,
             ignores_dropped_columns: false,
+            known_version: known.number(),
+            limited: Vec::new(),
         }
     }
 
@@ -83,8 +109,38 @@ impl PinnedCodec {
         }
     }
 
+    /// Lets it fail for a number that has outgrown its column, if the reader has no room for further
+    /// digits in a `numeric` with that modifier.
+    pub fn limiting_numerics(mut self, is_limited: impl Fn(i32) -> bool) -> Self {
+        let codec = self.codec.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let columns = codec.versions().current().columns.iter().cloned();
+        self.limited = columns
+            .enumerate()
+            .filter(|(_, it)| it.digits().is_some() && is_limited(it.modifier))
+            .collect();
+        self
+    }
+
     /// Returns some columns of a record's row, or `None` for a deletion.
     pub fn decode(&self, record: &RowRecord, columns: &[usize]) -> Result<Option<Vec<Value>>> {
+        let row = self.decode_unlimited(record, columns)?;
+        if let Some(row) = &row
+            && record.version > self.known_version
+        {
+            for (position, column) in &self.limited {
+                if let Some(index) = columns.iter().position(|it| it == position) {
+                    check_digits(&row[index], column)?;
+                }
+            }
+        }
+        Ok(row)
+    }
+
+    fn decode_unlimited(
+        &self,
+        record: &RowRecord,
+        columns: &[usize],
+    ) -> Result<Option<Vec<Value>>> {
         let codec = self.codec.read().unwrap_or_else(PoisonError::into_inner);
         match (codec.decode(record, columns), &self.look_up) {
             (Err(Error::NewerVersion), Some(look_up)) => {

@@ -100,7 +100,7 @@ pub(crate) fn error_of(view: &Definition, key: &[u8], failure: Failure) -> Error
         // A widening in place reads no row again, and the server may have done that already.
         None if has_unreadable_captured_rows(view, key) => {
             "Correct those rows in their database, or run ALTER MATERIALIZED VIEW ... SET (on_error \
-             = 'skip'). If a column has become a larger integer there, repeat the view's statement \
+             = 'skip'). If a column has got a wider type there, repeat the view's statement \
              with OR REPLACE, and then update the rows in the database, so that it reads them again."
                 .to_owned()
         }
