@@ -7,7 +7,8 @@
 mod admission;
 mod awaited_moment;
 mod balancing;
-pub(crate) mod budget;
+mod budget;
+pub(crate) mod budget_usage;
 pub(crate) mod common_moment;
 pub(crate) mod connector_feed;
 pub(crate) mod context;

@@ -4,6 +4,7 @@
 //! A dropped view counts for as long as it keeps its state. That may be the only copy of a
 //! history, so only its owner deletes it earlier.
 use super::{
+    budget_usage::{BytesByWorker, Usage, ViewSize},
     context::ViewContext,
     event_time::{earlier_late_topics, late_topic},
     family::trunks_and_views,
@@ -43,33 +44,6 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
 const COPIES_ON_DISK: i64 = 4;
 /// Owns the views of a server without logins.
 const NO_OWNER: &str = "User:ANONYMOUS";
-
-type BytesByWorker = BTreeMap<u32, i64>;
-
-/// What one generation takes of its owner's budget.
-struct ViewSize {
-    /// As the workers count, with all late rows that they have ever kept.
-    reported: BytesByWorker,
-    /// Its state, its results, and the late rows that are still kept.
-    bytes: i64,
-    /// The late rows among that sum.
-    late_bytes: i64,
-}
-
-/// The latest usage of each owner. All its views share one, or each would ask for all others.
-#[derive(Default)]
-pub(crate) struct OwnerUsages(tokio::sync::Mutex<BTreeMap<String, Arc<Usage>>>);
-
-/// What the generations of one owner take of its budget.
-struct Usage {
-    read_at: Instant,
-    /// The offset of the catalog that has listed them.
-    catalog_offset: i64,
-    total_bytes: i64,
-    /// By application id.
-    sizes: BTreeMap<String, ViewSize>,
-    remedy: Remedy,
-}
 
 struct ViewAllowance {
     context: Arc<ViewContext>,

@@ -1,6 +1,6 @@
 //! What all materialized views of a server share, and the names of what they keep.
 use super::{
-    budget::OwnerUsages,
+    budget_usage::OwnerUsages,
     copy::{IndexList, ResultCopy},
     journal_feeds::JournalFeeds,
     lookup_sources::LookupSources,

@@ -101,7 +101,8 @@ pub(crate) fn error_of(view: &Definition, key: &[u8], failure: Failure) -> Error
         None if has_unreadable_captured_rows(view, key) => {
             "Correct those rows in their database, or run ALTER MATERIALIZED VIEW ... SET (on_error \
              = 'skip'). If a column has got a wider type there, repeat the view's statement \
-             with OR REPLACE, and then update the rows in the database, so that it reads them again."
+             with OR REPLACE, FLUSH it, and then update the rows in the database, so that it reads \
+             them again."
                 .to_owned()
         }
         None => "Correct the rows that the materialized view reads, or run ALTER \
