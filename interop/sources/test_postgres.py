@@ -235,6 +235,11 @@ def test_nobody_is_advised_to_grant_the_role_of_a_superuser(pg: Source) -> None:
     error = pg.platform.error(pg.statement("kim"))
     assert "CREATE PUBLICATION" in error and "GRANT" not in error, error
 
+    pg.run("""CREATE ROLE chief SUPERUSER; CREATE ROLE deputy IN ROLE chief;
+        ALTER TABLE items OWNER TO deputy""")
+    error = pg.platform.error(pg.statement("kim"))
+    assert "let deputy create a publication" in error and "GRANT" not in error, error
+
     pg.run("CREATE PUBLICATION advised FOR TABLE items WITH (publish_via_partition_root)")
     pg.platform.run(pg.statement("kim", ", publication = 'advised'"))
     pg.assert_equal("items")

@@ -173,8 +173,8 @@ impl Postgres {
         // A member of that role could become the superuser, so no grant is advised.
         if let Some([owner, _]) = owners.iter().find(|[_, is_superuser]| is_superuser == "t") {
             return Ok(Some(format!(
-                "the user may not publish the tables of the superuser {owner}; let {owner} create a \
-                 publication (CREATE PUBLICATION name FOR TABLE ... WITH \
+                "the user may not publish the tables of {owner}, who can act as a superuser; let \
+                 {owner} create a publication (CREATE PUBLICATION name FOR TABLE ... WITH \
                  (publish_via_partition_root)), and name it in the option publication"
             )));
         }
@@ -195,7 +195,7 @@ impl Postgres {
     }
 
     /// Returns the owners of captured tables whose rights the user lacks, each with `t` if it is a
-    /// superuser.
+    /// superuser or can become one.
     async fn foreign_owners(&mut self) -> Result<Vec<[String; 2]>> {
         let shapes = self.read_shapes(None).await?;
         let foreign = shapes
@@ -204,8 +204,9 @@ impl Postgres {
             .flat_map(|it| &it.relation)
             .filter(|it| !it.is_owned);
         let sql = format!(
-            "SELECT oid::regrole, rolsuper FROM pg_catalog.pg_roles WHERE oid IN (SELECT relowner \
-             FROM pg_catalog.pg_class WHERE oid = ANY ('{{{}}}'::oid[]))",
+            "SELECT DISTINCT relowner::regrole, EXISTS (SELECT FROM pg_catalog.pg_roles s WHERE \
+             rolsuper AND pg_catalog.pg_has_role(relowner, s.oid, 'MEMBER')) FROM \
+             pg_catalog.pg_class WHERE oid = ANY ('{{{}}}'::oid[])",
             Vec::from_iter(foreign.map(|it| it.oid.to_string())).join(",")
         );
         records(self, &sql).await

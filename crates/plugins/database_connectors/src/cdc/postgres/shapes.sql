@@ -110,7 +110,7 @@ SELECT json_build_object(
         OR relkind = 'p' AND to_jsonb(p) ->> 'pubviaroot' IS DISTINCT FROM 'true') IS TRUE,
     'is_owned', pg_has_role(relowner, 'USAGE'),
     'owner', relowner::regrole::text,
-    'is_owner_superuser', (SELECT rolsuper FROM pg_roles o WHERE o.oid = relowner),
+    'is_owner_superuser', EXISTS (SELECT FROM pg_roles o WHERE rolsuper AND pg_has_role(relowner, o.oid, 'MEMBER')),
     'may_select', (has_schema_privilege(relnamespace, 'USAGE') AND (has_table_privilege(r.oid, 'SELECT')
         OR (SELECT bool_and(has_column_privilege(r.oid, number, 'SELECT')) FROM unnest(published) number))) IS TRUE,
     'may_select_some', (has_schema_privilege(relnamespace, 'USAGE')
