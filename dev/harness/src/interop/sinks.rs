@@ -25,6 +25,7 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
         "test_values.py",
         "test_foreign_tables.py",
         "test_cluster.py",
+        "test_worker_release.py",
         "test_records.py",
         "test_faults.py",
         "test_owners.py",

@@ -89,8 +89,13 @@ impl ConnectorClient<'_> {
             return Ok(());
         };
 
+        let about = match self.send(Method::GET, "/", None).await? {
+            // A proxy may pass on only the routes of connectors.
+            (300..500, _) => return Ok(()),
+            response => success(response)?,
+        };
+
         // Our workers name their release in this field, because `version` is that of Kafka.
-        let (_, about) = self.send(Method::GET, "/", None).await?;
         let release = about["commit"].as_str().unwrap_or_default();
         if !old_worker::is_earlier_release(release) {
             return Ok(());
