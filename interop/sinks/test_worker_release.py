@@ -68,9 +68,10 @@ def test_a_file_adds_a_new_option_only_after_the_upgrade(sql, proxy, tmp_path):
 
     proxy.about = OLD_RELEASE
     apply("")
+    before = settings()
     with pytest.raises(CommandError, match="needs a later Connect worker"):
         apply(", decimals = 'round'")
-    assert '"round"' not in settings()
+    assert settings() == before
 
     proxy.about = NO_SUCH_ROUTE
     apply(", decimals = 'round'")
