@@ -13,7 +13,7 @@ use super::{
 use crate::{
     cross::{self, Target},
     dist::{self, Contents, Format, Platform},
-    workspace,
+    steps, workspace,
 };
 use anyhow::Result;
 use std::{ffi::OsStr, path::Path, time::Duration};
@@ -54,6 +54,16 @@ const ARM_CHECKS: [Check; 2] = [
         "Arm: kcat's records in each codec survive a kill",
     ),
 ];
+
+/// The list of licences comes from `cargo metadata`, which also wants the crates that only tests
+/// use. A build has not downloaded those, and the suite cannot reach the registry.
+pub(super) fn fetch_crates() -> Result<()> {
+    let mut cargo = workspace::cargo();
+    cargo
+        .args(["fetch", "--locked"])
+        .current_dir(workspace::root());
+    steps::quiet(&mut cargo).map(drop)
+}
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let binary = broker::binary();

@@ -78,7 +78,7 @@ pub(crate) enum Need {
     WebServer,
     /// Programs that make network namespaces, firewall rules, file systems and wrong clocks.
     Hosts,
-    /// Programs that make and check a Debian package.
+    /// Programs that make and check a Debian package, and the crates whose licences it lists.
     Packaging,
     /// Helm, Compose, and programs that make and check an image.
     Deployment,
@@ -287,6 +287,7 @@ impl Need {
             Self::NewPostgres => conda(tools, "new-postgres", &[NEW_POSTGRES]),
             Self::Shells => conda(tools, "powershell", &[POWERSHELL]),
             Self::Deployment => interop::deployment::install(tools),
+            Self::Packaging => interop::dist::fetch_crates(),
             Self::LastRelease => interop::released::compile_last_release(tools),
             Self::ReleaseBeforeChunks => interop::released::binary_before_chunks(tools).map(drop),
             Self::Pytest => interop::pytest::install(tools),
@@ -313,8 +314,7 @@ impl Need {
             | Self::Openssl
             | Self::Databases
             | Self::WebServer
-            | Self::Hosts
-            | Self::Packaging => Ok(()),
+            | Self::Hosts => Ok(()),
         }
     }
 }
