@@ -39,7 +39,6 @@ use axum::{
 };
 use serde_json::{Value, json};
 use std::net::SocketAddr;
-use tokio::net::TcpListener;
 use web::{Need, Operation, Routes};
 
 /// The release of Kafka whose API this is.
@@ -48,9 +47,10 @@ const KAFKA_VERSION: &str = "4.4.0";
 /// Serves the API until `stop` is ready.
 pub async fn serve(
     connect: Connect,
-    listener: TcpListener,
+    listener: impl Into<web::Acceptor>,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
+    let listener = listener.into();
     let address = listener.local_addr()?;
     let mut options = options(connect.config());
     options.security = connect.security().clone();

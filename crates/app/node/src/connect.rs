@@ -122,7 +122,9 @@ impl Settings {
 
     /// Opens the port that `listeners` names.
     pub fn bind(&self) -> Result<Listener, Error> {
-        Listener::bind(NAME, self.address)
+        let host = self.properties.get("rest.advertised.host.name").cloned();
+        let host = host.unwrap_or_else(host::machine::name);
+        Listener::bind_advertised(NAME, self.address, Some(&host))
     }
 }
 

@@ -1,49 +1,56 @@
 //! The port of a role that serves HTTP.
 use crate::Error;
 use config::{Properties, policy::Notice};
+use host::network::{Acceptor, Port, PortOptions};
 use std::{
     io,
-    net::{Ipv4Addr, SocketAddr, TcpListener},
+    net::{Ipv4Addr, SocketAddr},
 };
 
 /// An open port. Clients can connect, and wait until a role serves it.
 #[derive(Debug)]
 pub struct Listener {
-    socket: TcpListener,
-    address: SocketAddr,
+    port: Port,
 }
 
 impl Listener {
     /// Opens a port for the role with this name. Port 0 takes any free port.
     pub fn bind(role: &'static str, address: SocketAddr) -> Result<Self, Error> {
-        let bind = || {
-            let socket = TcpListener::bind(address)?;
-            socket.set_nonblocking(true)?;
-            Ok(Self {
-                address: socket.local_addr()?,
-                socket,
-            })
+        Self::bind_advertised(role, address, None)
+    }
+
+    /// Like [`Self::bind`], for a role that tells others to connect to `advertised_host`. If that has
+    /// only IPv6 addresses, `0.0.0.0` includes them.
+    pub fn bind_advertised(
+        role: &'static str,
+        address: SocketAddr,
+        advertised_host: Option<&str>,
+    ) -> Result<Self, Error> {
+        let options = PortOptions {
+            advertised_host,
+            ..PortOptions::default()
         };
-        bind().map_err(|source| Error::Bind {
+        let port = Port::open(address, options).map_err(|source| Error::Bind {
             role,
             address,
             source,
-        })
+        })?;
+        Ok(Self { port })
     }
 
     /// Returns the address, with the port that the system chose.
     pub fn address(&self) -> SocketAddr {
-        self.address
+        self.port.address()
     }
 
     /// Waits until a client connects, without accepting the connection.
     pub(crate) async fn wait_for_client(&self) -> io::Result<()> {
-        host::network::wait_for_client(&self.socket).await
+        self.port.wait_for_client().await
     }
 
-    /// Registers the socket with the current runtime.
-    pub(crate) fn into_tokio(self) -> io::Result<tokio::net::TcpListener> {
-        tokio::net::TcpListener::from_std(self.socket)
+    /// Registers the port with the current runtime.
+    pub(crate) fn into_tokio(self) -> io::Result<Acceptor> {
+        self.port.into_acceptor()
     }
 }
 

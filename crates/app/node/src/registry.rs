@@ -69,7 +69,7 @@ impl Settings {
 
     /// Opens the port that `listeners` names.
     pub fn bind(&self) -> Result<Listener, Error> {
-        Listener::bind(NAME, self.address)
+        Listener::bind_advertised(NAME, self.address, Some(self.server.advertised_host()))
     }
 }
 

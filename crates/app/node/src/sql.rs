@@ -147,7 +147,14 @@ impl Settings {
 
     /// Opens the port that `listeners` names.
     pub fn bind(&self) -> Result<Listener, Error> {
-        Listener::bind(NAME, self.address)
+        self.bind_port(NAME, self.address)
+    }
+
+    fn bind_port(&self, name: &'static str, address: SocketAddr) -> Result<Listener, Error> {
+        let advertised = self.properties.get("ksql.advertised.listener");
+        let advertised = advertised.and_then(|text| web::Listener::parse(text).ok());
+        let host = advertised.map_or_else(host::machine::name, |(listener, _)| listener.host);
+        Listener::bind_advertised(name, address, Some(&host))
     }
 }
 
@@ -210,7 +217,7 @@ impl Handle {
 /// Starts a server in the background. [`Role::ready`] fails if it cannot reach its cluster.
 pub fn start(mut settings: Settings, listener: Listener, mode: Mode) -> Result<Handle, Error> {
     if let (None, Some(address)) = (&settings.postgres_listener, settings.postgres_address) {
-        settings.postgres_listener = Some(Listener::bind(POSTGRES_NAME, address)?);
+        settings.postgres_listener = Some(settings.bind_port(POSTGRES_NAME, address)?);
     }
     let postgres_address = settings.postgres_listener.as_ref().map(Listener::address);
 

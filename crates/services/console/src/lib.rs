@@ -38,7 +38,7 @@ pub use settings::{DEFAULT_PORT, InternalDecoder, Settings};
 
 use axum::response::IntoResponse;
 use std::{io, sync::Arc};
-use tokio::{net::TcpListener, sync::watch};
+use tokio::sync::watch;
 use transport::oauth::now_ms;
 use web::{Routes, ServerOptions};
 
@@ -75,7 +75,7 @@ impl Console {
 /// does.
 pub async fn serve(
     mut settings: Settings,
-    listener: TcpListener,
+    listener: impl Into<web::Acceptor>,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
     let mut options = ServerOptions::new("console");
@@ -87,6 +87,7 @@ pub async fn serve(
         .extend(all().filter_map(|it| Some(it.provider.as_ref()?.console_host())));
 
     let names: Vec<_> = all().map(|it| it.name.clone()).collect();
+    let listener = listener.into();
     let port = listener.local_addr()?.port();
     let stopping = watch::Sender::new(false);
     let (security, mut routes) = site(

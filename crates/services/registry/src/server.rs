@@ -23,7 +23,6 @@ use parking_lot::Mutex;
 use reader::{CatchUp, Reader};
 use std::{collections::VecDeque, fmt, io, sync::Arc, time::Duration};
 use tokio::{
-    net::TcpListener,
     select,
     sync::{Semaphore, mpsc, oneshot, watch},
     task,
@@ -142,10 +141,11 @@ impl Server {
     /// its requests, and leaves the group, so that another server leads at once.
     pub async fn serve(
         self,
-        listener: TcpListener,
+        listener: impl Into<web::Acceptor>,
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), Error> {
         let Self { shared, reader } = self;
+        let listener = listener.into();
         let port = listener.local_addr().map_err(Error::Serve)?.port();
         let mut background = task::JoinSet::new();
         background.spawn(Box::pin(reader.follow()));

@@ -320,6 +320,11 @@ impl Settings {
         &self.listener
     }
 
+    /// Returns the host at which other servers reach this one.
+    pub fn advertised_host(&self) -> &str {
+        &self.election.host
+    }
+
     /// Returns the TLS and the login of the port.
     pub fn security(&self) -> &Security {
         &self.http.security

@@ -1,15 +1,17 @@
 //! Connections to other machines: the system's, or those of a simulation.
 mod low_water_mark;
+mod port;
 mod private;
 mod simulated;
 mod sockets;
 
 pub use low_water_mark::LowWaterMark;
+pub use port::{Acceptor, Port, PortOptions};
 pub use private::{PrivateListener, PrivateStream};
 pub use simulated::{
     Listener as SimulatedListener, Member, SimulatedNetwork, Stream as SimulatedStream,
 };
-pub use sockets::{BorrowedSocket, allow_rebinding, borrow_socket, wait_for_client};
+pub use sockets::{BorrowedSocket, allow_rebinding, borrow_socket};
 
 use std::{
     io::{self, IoSlice},
@@ -19,7 +21,7 @@ use std::{
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
 };
 
 /// Whether new data is signalled after a short read. Windows signals it only after a read has found
@@ -102,8 +104,8 @@ impl Network {
 /// Accepts connections at one address.
 #[derive(Debug)]
 pub enum Listener {
-    /// A socket of the operating system.
-    Tcp(TcpListener),
+    /// A port of the operating system.
+    Tcp(Acceptor),
     /// One in a simulated network.
     Simulated(SimulatedListener),
 }

@@ -36,6 +36,7 @@ pub use access::{
 };
 pub use audit_writer::{AuditDestination, AuditWrite, AuditWriter};
 pub use axum::http::{HeaderMap, Method, StatusCode, header};
+pub use host::network::Acceptor;
 pub use listener::{Listener, ListenerError};
 pub use page::{page_file, wants_document};
 pub use routes::{Need, Route, Routes};

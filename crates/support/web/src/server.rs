@@ -46,10 +46,11 @@ pub use tls::ServerTls;
 use crate::{Route, Routes};
 use axum::{Router, extract::DefaultBodyLimit, middleware};
 use guard::Guard;
+use host::network::Acceptor;
 use hyper_util::service::TowerToHyperService;
 use log::{Event, Log};
 use std::{convert::Infallible, io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
-use tokio::{net::TcpListener, select, sync::watch, task::JoinSet, time};
+use tokio::{select, sync::watch, task::JoinSet, time};
 
 /// Pause after `accept` has failed. The usual cause is that the process has no file descriptor
 /// left.
@@ -119,7 +120,8 @@ impl Port {
     }
 }
 
-/// Serves `routes` over HTTP/1 and HTTP/2 until `stop` is ready.
+/// Serves `routes` over HTTP/1 and HTTP/2 until `stop` is ready. The listener is an [`Acceptor`], or
+/// one of tokio.
 ///
 /// It then accepts no more connections, and gives the requests in progress
 /// [`ServerOptions::shutdown_timeout`] to finish. Dropping the future closes all connections at
@@ -129,20 +131,27 @@ impl Port {
 /// The body of a request has arrived completely when its handler starts, except on
 /// [`ServerOptions::streaming_paths`].
 pub async fn serve_routes(
-    listener: TcpListener,
+    listener: impl Into<Acceptor>,
     options: ServerOptions,
     routes: Routes,
     error_format: ErrorFormat,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
-    start(listener, options, routes, error_format, Box::pin(stop))?.await;
+    start(
+        listener.into(),
+        options,
+        routes,
+        error_format,
+        Box::pin(stop),
+    )?
+    .await;
     Ok(())
 }
 
 /// Like [`serve_routes`], for a router whose routes name no rights. With a login, only callers with
 /// Alter on the cluster can use them.
 pub async fn serve(
-    listener: TcpListener,
+    listener: impl Into<Acceptor>,
     options: ServerOptions,
     router: Router,
     error_format: ErrorFormat,
@@ -160,7 +169,7 @@ pub async fn serve(
 
 /// Is not generic and returns a boxed future, so that the server is compiled once, in this crate.
 fn start(
-    listener: TcpListener,
+    listener: Acceptor,
     options: ServerOptions,
     routes: Routes,
     error_format: ErrorFormat,
@@ -180,7 +189,7 @@ fn start(
     }))
 }
 
-async fn run(listener: TcpListener, address: SocketAddr, port: Arc<Port>, stop: BoxFuture<()>) {
+async fn run(listener: Acceptor, address: SocketAddr, port: Arc<Port>, stop: BoxFuture<()>) {
     let mut connections = JoinSet::new();
     let (stop_connections, stopping) = watch::channel(());
     select! {
@@ -216,7 +225,7 @@ async fn flush_audit_log() -> Infallible {
 }
 
 async fn accept(
-    listener: TcpListener,
+    listener: Acceptor,
     address: SocketAddr,
     port: &Arc<Port>,
     connections: &mut JoinSet<()>,

@@ -118,6 +118,11 @@ pub(super) fn run_profiles(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn run_localhost(session: &mut Session<'_>) -> Result<()> {
+    check(session, "../localhost/test_localhost.py");
+    Ok(())
+}
+
 pub(super) fn run_superset(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_superset.py");
     Ok(())

@@ -759,6 +759,15 @@ const SUITES: &[Suite] = &[
         run: postgres_clients::run_profiles,
     },
     Suite {
+        name: "localhost",
+        about: "every port is reached over IPv4 and IPv6, and opens no address to other machines",
+        set: Set::Gate,
+        needs: &[Need::Kcat, Need::PostgresClients, Need::Pytest],
+        minutes: 1,
+        placement: Placement::Shared,
+        run: postgres_clients::run_localhost,
+    },
+    Suite {
         name: "views-random",
         about: "random materialized views, compared with a real PostgreSQL",
         set: Set::Gate,

@@ -14,7 +14,10 @@ mod login;
 use crate::{
     api::services::Services,
     context::{NodeContext, error::StartError, security::providers},
-    server::scrape::{self, PartitionScope},
+    server::{
+        network::advertised_host,
+        scrape::{self, PartitionScope},
+    },
 };
 use axum::{
     Json, extract,
@@ -22,11 +25,15 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use config::{Properties, ServerConfig};
-use host::{Host, threads::TaskThread};
+use host::{
+    Host,
+    network::{Port, PortOptions},
+    threads::TaskThread,
+};
 use parking_lot::Mutex;
 use std::{
     future, io,
-    net::{SocketAddr, TcpListener},
+    net::SocketAddr,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -135,10 +142,11 @@ impl AdminPort {
             });
         }
 
-        let (listener, address) = bind(&name).map_err(|source| StartError::Bind {
+        let port = open_port(&name, config).map_err(|source| StartError::Bind {
             address: name.clone(),
             source,
         })?;
+        let address = port.address();
         let security = security(config, &status, address).map_err(|reason| StartError::Bind {
             address: name.clone(),
             source: io::Error::new(io::ErrorKind::InvalidData, reason),
@@ -149,7 +157,7 @@ impl AdminPort {
             .map_err(StartError::Threads)?;
         let routes = routes(status.clone(), security.clone());
         thread.spawn(async move {
-            if let Err(error) = serve(listener, &name, routes, security).await {
+            if let Err(error) = serve(port, &name, routes, security).await {
                 tracing::error!(%error, "the admin port stopped");
             }
         });
@@ -176,11 +184,15 @@ impl AdminPort {
     }
 }
 
-fn bind(name: &str) -> io::Result<(TcpListener, SocketAddr)> {
-    let listener = TcpListener::bind(name)?;
-    listener.set_nonblocking(true)?;
-    let address = listener.local_addr()?;
-    Ok((listener, address))
+/// The port has no advertised name of its own. Others look for it at the host of the node.
+fn open_port(name: &str, config: &ServerConfig) -> io::Result<Port> {
+    let first_listener = config.listeners.first();
+    let host = first_listener.map(|listener| advertised_host(config, listener));
+    let options = PortOptions {
+        advertised_host: host.as_deref(),
+        ..PortOptions::default()
+    };
+    Port::open(name, options)
 }
 
 fn security(
@@ -197,13 +209,8 @@ fn security(
 }
 
 /// `web` limits the connections and closes idle ones.
-async fn serve(
-    listener: TcpListener,
-    name: &str,
-    routes: Routes,
-    security: Security,
-) -> io::Result<()> {
-    let listener = tokio::net::TcpListener::from_std(listener)?;
+async fn serve(port: Port, name: &str, routes: Routes, security: Security) -> io::Result<()> {
+    let acceptor = port.into_acceptor()?;
     let as_text =
         |status: StatusCode, message: &str| (status, format!("{message}\n")).into_response();
     let mut options = web::ServerOptions::new("admin");
@@ -212,7 +219,7 @@ async fn serve(
         .allowed_hosts
         .extend(name.rsplit_once(':').map(|(host, _)| host.to_owned()));
     options.security = security;
-    web::serve_routes(listener, options, routes, as_text, future::pending()).await
+    web::serve_routes(acceptor, options, routes, as_text, future::pending()).await
 }
 
 fn routes(status: Arc<NodeStatus>, security: Security) -> Routes {

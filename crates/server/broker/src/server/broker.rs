@@ -3,7 +3,7 @@ use super::{
     admin::{AdminPort, Stage},
     audit_destination, empty_folders, lone_controller,
     metadata_publisher::MetadataPublisher,
-    network::{BoundSocket, Shards, SocketOptions},
+    network::{BoundSocket, Shards},
     progress_watch,
     reconfiguration::Reconfigurer,
 };
@@ -706,15 +706,11 @@ fn bind(
         if config.is_controller_listener(&listener.name) != for_controllers {
             continue;
         }
-        let socket = BoundSocket::bind(
-            &host.network,
-            &listener.host,
-            listener.port,
-            SocketOptions::of(config),
-        )
-        .map_err(|source| StartError::Bind {
-            address: listener.to_string(),
-            source,
+        let socket = BoundSocket::bind(&host.network, config, listener).map_err(|source| {
+            StartError::Bind {
+                address: listener.to_string(),
+                source,
+            }
         })?;
         bound.push((listener.clone(), socket));
     }
@@ -794,9 +790,7 @@ fn advertised(
     let mut listeners = Vec::new();
     for listener in &config.advertised_listeners {
         let socket = bound.iter().find(|(other, _)| other.name == listener.name);
-        let chosen = socket
-            .and_then(|(_, socket)| socket.address().ok())
-            .map_or(0, |address| address.port());
+        let chosen = socket.map_or(0, |(_, socket)| socket.address().port());
         let name = match listener.host.as_str() {
             "" => host.network.own_name(),
             name => name.to_owned(),
@@ -818,7 +812,7 @@ fn advertised(
 fn addresses(bound: &[(Listener, BoundSocket)]) -> Vec<(String, SocketAddr)> {
     bound
         .iter()
-        .filter_map(|(listener, socket)| Some((listener.name.clone(), socket.address().ok()?)))
+        .map(|(listener, socket)| (listener.name.clone(), socket.address()))
         .collect()
 }
 

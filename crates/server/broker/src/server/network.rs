@@ -13,5 +13,5 @@ mod shards;
 mod socket;
 mod tls;
 
-pub(crate) use listener::{BoundSocket, SocketOptions};
+pub(crate) use listener::{BoundSocket, advertised_host};
 pub(crate) use shards::Shards;

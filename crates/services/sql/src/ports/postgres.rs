@@ -15,9 +15,14 @@ use crate::{
     server::Server,
 };
 use clients::Clients;
-use std::{io, net::Shutdown, sync::Arc, time::Duration};
+use std::{
+    io,
+    net::{Shutdown, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     time::{sleep, timeout},
 };
 use web::BlockingConnection;
@@ -36,9 +41,10 @@ impl Server {
     /// would cross a network in plain text.
     pub fn serve_postgres(
         self,
-        listener: TcpListener,
+        listener: impl Into<web::Acceptor>,
         stop: BoxFuture<'static, ()>,
     ) -> BoxFuture<'static, io::Result<()>> {
+        let listener = listener.into();
         Box::pin(async move {
             let security = self
                 .components
@@ -64,14 +70,14 @@ impl Server {
     }
 }
 
-async fn accept_connections(server: &Server, listener: TcpListener, clients: &Arc<Clients>) {
+async fn accept_connections(server: &Server, listener: web::Acceptor, clients: &Arc<Clients>) {
     loop {
         clients.make_room().await;
         let Ok(accepted) = timeout(SWEEP_INTERVAL, listener.accept()).await else {
             continue;
         };
         if let Err(error) =
-            accepted.and_then(|(stream, _)| start_connection(server, stream, clients))
+            accepted.and_then(|(stream, peer)| start_connection(server, stream, peer, clients))
         {
             tracing::warn!("cannot accept a PostgreSQL connection: {error}");
             sleep(ACCEPT_BACKOFF).await;
@@ -79,7 +85,12 @@ async fn accept_connections(server: &Server, listener: TcpListener, clients: &Ar
     }
 }
 
-fn start_connection(server: &Server, stream: TcpStream, clients: &Arc<Clients>) -> io::Result<()> {
+fn start_connection(
+    server: &Server,
+    stream: TcpStream,
+    peer: SocketAddr,
+    clients: &Arc<Clients>,
+) -> io::Result<()> {
     // This fails if the client has left already.
     let Ok(transport) = BlockingConnection::new(
         stream.into_std()?,
@@ -89,6 +100,8 @@ fn start_connection(server: &Server, stream: TcpStream, clients: &Arc<Clients>) 
     ) else {
         return Ok(());
     };
+
+    let transport = transport.with_peer(peer);
 
     let socket = Arc::clone(transport.socket());
     let control = Control::new(

@@ -48,7 +48,7 @@ use rows::Form;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
 use std::convert::Infallible;
-use tokio::{net::TcpListener, sync::mpsc};
+use tokio::sync::mpsc;
 use web::{BodyLines, Need, Operation, Routes};
 
 const JSON: &str = "application/json";
@@ -80,7 +80,7 @@ pub(crate) type RestResult<T> = Result<T, Failure>;
 /// work to other servers.
 pub async fn serve(
     server: Server,
-    listener: TcpListener,
+    listener: impl Into<web::Acceptor>,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
     let mut options = options(&server);

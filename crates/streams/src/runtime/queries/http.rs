@@ -25,6 +25,7 @@ use axum::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
+use host::network::{Acceptor, Port, PortOptions};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::{
     io,
@@ -137,11 +138,16 @@ impl Queries {
         let context = |error: io::Error| {
             io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"))
         };
-        self.serve_on(TcpListener::bind(address).await.map_err(context)?)
+        let port = Port::open(address, PortOptions::default()).map_err(context)?;
+        self.serve_with(port.into_acceptor()?)
     }
 
     /// Serves the [`router`](Self::router) on a listener, in the current tokio runtime.
     pub fn serve_on(&self, listener: TcpListener) -> io::Result<QueryServer> {
+        self.serve_with(listener.into())
+    }
+
+    fn serve_with(&self, listener: Acceptor) -> io::Result<QueryServer> {
         let address = listener.local_addr()?;
         let mut options = web::ServerOptions::new("streams queries");
         options.max_body_bytes = MAX_REQUEST_BYTES;

@@ -1,7 +1,7 @@
 //! Options and handles of sockets that differ between systems.
 use super::Stream;
 use socket2::Socket;
-use std::{io, net::TcpListener, time::Duration};
+use std::{io, time::Duration};
 use tokio::net::TcpStream;
 
 #[cfg(unix)]
@@ -25,15 +25,6 @@ pub fn allow_rebinding(socket: &Socket) -> io::Result<()> {
     } else {
         socket.set_reuse_address(true)
     }
-}
-
-/// Waits until a client connects to a non-blocking listener, without accepting the connection.
-pub async fn wait_for_client(listener: &TcpListener) -> io::Result<()> {
-    // A listening socket is readable while a connection is pending. Tokio offers that test only for
-    // streams.
-    TcpStream::from_std(Socket::from(listener.try_clone()?).into())?
-        .readable()
-        .await
 }
 
 impl Stream {

@@ -107,6 +107,12 @@ impl BlockingConnection {
         })
     }
 
+    /// Judges the client by the address that an [`Acceptor`](crate::Acceptor) gave for it.
+    #[must_use]
+    pub fn with_peer(self, peer: SocketAddr) -> Self {
+        Self { peer, ..self }
+    }
+
     /// Returns the socket.
     pub fn socket(&self) -> &Arc<BlockingSocket> {
         &self.socket

@@ -224,6 +224,15 @@ const AREAS: &[Area] = &[
         reads: &["interop/released", "interop/upgrade"],
     },
     Area {
+        suites: &["localhost"],
+        covers: &[
+            "crates/app/node",
+            "crates/support/host",
+            "crates/support/web",
+        ],
+        reads: &["interop/localhost"],
+    },
+    Area {
         suites: &["profiles", "shells", "tools"],
         covers: &["crates/app", "crates/client", "crates/support/terminal"],
         reads: &["interop/profiles", "interop/tools"],

@@ -9,23 +9,22 @@ use crate::{
 };
 use base::ByteCount;
 use config::ServerConfig;
-use host::network::{Listener, Member, Network, Stream};
+use host::network::{Listener, Member, Network, Port, PortOptions, Stream};
 use parking_lot::Mutex;
-use socket2::{Domain, Protocol, SockRef, Socket, Type};
+use socket2::SockRef;
 use std::{
     io,
-    net::{SocketAddr, ToSocketAddrs},
+    net::SocketAddr,
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::net::TcpListener;
 
 /// Pause after a failed accept: out of descriptors, most likely, and asking at once would spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// How sockets are made.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SocketOptions {
+struct SocketOptions {
     /// `socket.listen.backlog.size`; `i32::MAX` is as many as the system allows.
     backlog: i32,
     /// `socket.receive.buffer.bytes`; `None` leaves it to the system.
@@ -49,7 +48,7 @@ impl SocketOptions {
     /// Buffers that nobody asked for are the system's: they grow with the need, where Kafka's 100
     /// KiB make four times as many reads of the same bytes. So is the backlog: beyond Kafka's 50 a
     /// client that connects in a crowd waits a second for its next try.
-    pub(crate) fn of(config: &ServerConfig) -> Self {
+    fn of(config: &ServerConfig) -> Self {
         let network = &config.network;
         let request_info = |key: &str, size: Option<ByteCount>| {
             size.filter(|_| config.properties.contains_key(key))
@@ -81,7 +80,7 @@ pub(crate) struct BoundSocket {
 
 #[derive(Debug)]
 enum Endpoint {
-    Socket(Socket),
+    Real(Port),
     Simulated(Member, u16),
 }
 
@@ -93,42 +92,47 @@ pub(crate) struct ListeningSocket {
 }
 
 impl BoundSocket {
-    /// Binds `host:port`; an empty host or `0.0.0.0` is every address, port zero any free one. A
-    /// simulated machine has one address and chooses no port.
+    /// Binds one of the node's listeners; an empty host or `0.0.0.0` is every address, port zero any
+    /// free one. A simulated machine has one address and chooses no port.
     pub(crate) fn bind(
         network: &Network,
-        host: &str,
-        port: u16,
-        options: SocketOptions,
+        config: &ServerConfig,
+        listener: &config::Listener,
     ) -> io::Result<Self> {
+        let options = SocketOptions::of(config);
         if let Network::Simulated(member) = network {
             return Ok(Self {
-                place: Endpoint::Simulated(member.clone(), port),
+                place: Endpoint::Simulated(member.clone(), listener.port),
                 options,
             });
         }
 
-        let host = if host.is_empty() { "0.0.0.0" } else { host };
-        let mut last = io::Error::new(
-            io::ErrorKind::AddrNotAvailable,
-            format!("`{host}` has no address"),
-        );
-        for address in (host, port).to_socket_addrs()? {
-            match Self::bind_address(address, options) {
-                Ok(bound) => return Ok(bound),
-                Err(error) => last = error,
-            }
-        }
-        Err(last)
+        let shares_number = listener.port != 0
+            && config
+                .listeners
+                .iter()
+                .any(|other| other.port == listener.port && other.name != listener.name);
+        let advertised_host = advertised_host(config, listener);
+        let port_options = PortOptions {
+            advertised_host: Some(&advertised_host),
+            shares_number,
+            receive_buffer_bytes: options.receive_buffer,
+        };
+
+        let host = match listener.host.as_str() {
+            "" => "0.0.0.0",
+            host => host,
+        };
+        Ok(Self {
+            place: Endpoint::Real(Port::bind((host, listener.port), port_options)?),
+            options,
+        })
     }
 
-    pub(crate) fn address(&self) -> io::Result<SocketAddr> {
+    pub(crate) fn address(&self) -> SocketAddr {
         match &self.place {
-            Endpoint::Socket(socket) => {
-                let address = socket.local_addr()?.as_socket();
-                address.ok_or_else(|| io::Error::other("the socket has no address of a network"))
-            }
-            Endpoint::Simulated(member, port) => Ok(SocketAddr::new(member.ip(), *port)),
+            Endpoint::Real(port) => port.address(),
+            Endpoint::Simulated(member, port) => SocketAddr::new(member.ip(), *port),
         }
     }
 
@@ -136,37 +140,29 @@ impl BoundSocket {
     pub(crate) fn listen(self) -> io::Result<ListeningSocket> {
         let Self { place, options } = self;
         let listener = match place {
-            Endpoint::Socket(socket) => {
-                socket.listen(options.backlog)?;
-                Listener::Tcp(TcpListener::from_std(socket.into())?)
+            Endpoint::Real(mut port) => {
+                port.listen(options.backlog)?;
+                Listener::Tcp(port.into_acceptor()?)
             }
             Endpoint::Simulated(member, port) => Listener::Simulated(member.listen(port)?),
         };
         Ok(ListeningSocket { listener, options })
     }
+}
 
-    fn bind_address(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
-        let socket = Socket::new(
-            Domain::for_address(address),
-            Type::STREAM,
-            Some(Protocol::TCP),
-        )?;
-
-        // A restart must not wait for the last run's connections to leave TIME_WAIT.
-        host::network::allow_rebinding(&socket)?;
-
-        // Connections inherit it, and only from before they are made can it widen their window.
-        if let Some(bytes) = options.receive_buffer {
-            socket.set_recv_buffer_size(bytes)?;
-        }
-
-        socket.bind(&address.into())?;
-        socket.set_nonblocking(true)?;
-        Ok(Self {
-            place: Endpoint::Socket(socket),
-            options,
-        })
-    }
+/// Returns the host at which others look for a listener. A controller's listener need not be
+/// advertised, because the list of voters names it.
+pub(crate) fn advertised_host(config: &ServerConfig, listener: &config::Listener) -> String {
+    let mut advertised = config.advertised_listeners.iter();
+    let mut voters = config.quorum.controller_quorum_voters.0.iter();
+    let host = match advertised.find(|other| other.name == listener.name) {
+        Some(advertised) => Some(&advertised.host),
+        None => voters
+            .find(|voter| voter.id == config.node.node_id && voter.port == listener.port)
+            .map(|voter| &voter.host),
+    };
+    host.filter(|host| !host.is_empty())
+        .map_or_else(host::machine::name, String::clone)
 }
 
 impl ListeningSocket {
@@ -270,16 +266,16 @@ mod tests {
     use std::net;
 
     fn bind(settings: &[(&str, &str)]) -> BoundSocket {
-        let config =
-            ServerConfig::from_properties(settings.iter().copied()).expect("good settings");
-        BoundSocket::bind(&Network::Real, "127.0.0.1", 0, SocketOptions::of(&config))
-            .expect("a free port")
+        let listeners = [("listeners", "PLAINTEXT://127.0.0.1:0")];
+        let config = ServerConfig::from_properties(settings.iter().copied().chain(listeners))
+            .expect("good settings");
+        BoundSocket::bind(&Network::Real, &config, &config.listeners[0]).expect("a free port")
     }
 
     /// The size of a connection's receive and send buffer. The kernel doubles what it is told.
     async fn buffers(settings: &[(&str, &str)]) -> [usize; 2] {
         let bound = bind(settings);
-        let address = bound.address().expect("bound");
+        let address = bound.address();
         let open = bound.listen().expect("nobody else listens there");
         let _client = net::TcpStream::connect(address).expect("somebody listens");
         let (stream, _) = open.listener.accept().await.expect("a connection");
@@ -314,7 +310,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_that_starts_refuses_connections() {
         let bound = bind(&[]);
-        let address = bound.address().expect("bound");
+        let address = bound.address();
         let refused = net::TcpStream::connect(address).expect_err("nobody listens yet");
         assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
         let _open = bound.listen().expect("nobody else listens there");
@@ -331,7 +327,7 @@ mod tests {
         // The kernel takes one more than it is told; nobody accepts.
         for (length, fit) in [("1", 2), ("3", 4)] {
             let bound = bind(&[("socket.listen.backlog.size", length)]);
-            let address = bound.address().expect("bound");
+            let address = bound.address();
             let _open = bound.listen().expect("nobody else listens there");
             let waiting: Vec<_> = (0..fit).map(|_| net::TcpStream::connect(address)).collect();
             assert!(waiting.iter().all(Result::is_ok), "{waiting:?}");
