@@ -35,10 +35,21 @@ impl Dialect {
 
     /// Says that `auto` has chosen this dialect, and where the other is known to answer differently.
     /// That list cannot be complete, so a query without such a construct gets a note too.
-    pub(crate) fn note(self, query: &str) -> Option<String> {
+    pub(crate) fn note(self, engine: &Engine, query: &str) -> Option<String> {
         // ksqlDB's dialect has no query without FROM, so there was no choice.
         if !words_of(query).iter().any(|word| word == "from") {
             return None;
+        }
+
+        // Whoever queries the topic of a sink may never have heard of ksqlDB.
+        if self != Self::Postgres
+            && differing_constructs(query).is_empty()
+            && let Some(topic) = sink_topic_in(engine, query)
+        {
+            return Some(format!(
+                "this reads the topic {topic} in ksqlDB's dialect of SQL. For PostgreSQL's, write \
+                 topics.{topic}."
+            ));
         }
 
         let choice = match self {
@@ -57,6 +68,18 @@ impl Dialect {
             )),
         }
     }
+}
+
+/// Returns the topic of a sink that a query reads without a declaration.
+fn sink_topic_in(engine: &Engine, query: &str) -> Option<String> {
+    let words = words_of(query);
+    let name = words.iter().skip_while(|word| *word != "from").nth(1)?;
+
+    let has_sink = engine
+        .objects()
+        .writers_of(name)
+        .any(|it| it.is_kafka_sink());
+    (has_sink && !engine.is_declared(&name.to_ascii_uppercase())).then(|| name.clone())
 }
 
 /// Whether a query names a relation of PostgreSQL's dialect. However it is worded, `auto` then has

@@ -32,7 +32,7 @@ impl Entrance {
             Dialect::Postgres => !names_postgres_relation(&self.engine.current(), text),
             Dialect::Ksql | Dialect::Auto => self.is_valid_in_postgres(access, text, session).await,
         };
-        had_choice.then(|| chosen.note(text))?
+        had_choice.then(|| chosen.note(&self.engine.current(), text))?
     }
 
     /// In doubt it is, as when the server is too busy to plan it.

@@ -113,7 +113,7 @@ impl Editor<'_> {
         // The plan is made at COMMIT, but a mistake belongs to this statement.
         let changed = self.scope.with(&self.objects)?;
         let mut copies_events = false;
-        let mut input_expires = false;
+        let mut expiring_topic = None;
         if view.is_plain() {
             let read = changed
                 .context
@@ -122,32 +122,40 @@ impl Editor<'_> {
         } else {
             let (compiled, _) = changed.compile(&view)?;
             copies_events = compiled.plan.copies_events();
-            input_expires = !is_taken
-                && !compiled.plan.emits()
-                && self.has_expiring_stream(&compiled.sources)?;
+            if is_taken && !compiled.plan.emits() {
+                expiring_topic = self.expiring_topic(&compiled.sources)?;
+            }
         }
         // Without a schema, the same statement makes a table of ksqlDB's, which does follow.
         let note = if view.is_frozen_table() {
             " It keeps its rows, and does not follow its input."
         } else if copies_events {
             " It keeps every event. To only pass them on, use CREATE SINK."
-        } else if input_expires {
-            " Its input expires, so later edits may need keep_history; retention.ms=-1 avoids that."
+        } else if let Some(topic) = expiring_topic {
+            &format!(
+                " The topic {topic} deletes old records, which some edits of this view need. To \
+                 keep them, set its retention.ms to -1."
+            )
         } else {
             ""
         };
+        // Only PostgreSQL's dialect has materialized views, so there was no choice to report.
+        let dialect = match create.kind {
+            Kind::MaterializedView => "",
+            _ => ", in PostgreSQL's dialect",
+        };
         Ok(format!(
-            "{verb} the {} {}, in PostgreSQL's dialect.{note}",
+            "{verb} the {} {}{dialect}.{note}",
             view.noun(),
             view.full_name()
         ))
     }
 
-    /// Whether retention will delete records of a source without a key.
-    fn has_expiring_stream(&self, sources: &[ViewSource]) -> Result<bool> {
+    /// Returns the topic of a source without a key whose records retention will delete.
+    fn expiring_topic(&self, sources: &[ViewSource]) -> Result<Option<String>> {
         let client = self.scope.client;
         let Some(cluster) = client.adhoc.environment.cluster.client() else {
-            return Ok(false);
+            return Ok(None);
         };
 
         for source in sources
@@ -159,10 +167,10 @@ impl Editor<'_> {
                 .control
                 .wait(Box::pin(topic_settings(cluster, source.topic())))?;
             if settings.is_ok_and(|it| expires(&it)) {
-                return Ok(true);
+                return Ok(Some(source.topic().to_owned()));
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Returns a view that is not in the catalog yet.
