@@ -6,7 +6,7 @@ use crate::{
         registry, restore, schema, security, server, sql, standby, storage, streams, tier, token,
         top, topic, txn, undo, user,
     },
-    output,
+    headings, output,
 };
 use clap::{
     Args as _, ColorChoice, CommandFactory, FromArgMatches, Parser, Subcommand,
@@ -19,7 +19,7 @@ use std::ffi::OsString;
 #[command(name = "mainstem", version = crate::version::printed(), arg_required_else_help = false)]
 #[command(
     before_help = "Examples:
-  mainstem                                    # starts a broker for development
+  mainstem                                    # starts all parts on this machine
   mainstem topic create orders --partitions 3
   mainstem produce orders 'hello, world'
   mainstem consume orders
@@ -197,12 +197,50 @@ pub(crate) fn parse(words: Vec<OsString>) -> Arguments {
         ColorChoice::Auto
     };
     let words = with_cluster_options_last(with_default_command(words));
-    let matches = command().color(colour).try_get_matches_from(&words);
-    let matches =
-        matches.unwrap_or_else(|error| with_equivalent(without_aliases(error), &words).exit());
+    let matches = command_for(&words)
+        .color(colour)
+        .try_get_matches_from(&words);
+    let matches = matches.unwrap_or_else(|error| with_tips(error, &words).exit());
     crate::rights::set_command(&matches);
     let parsed = Arguments::from_arg_matches(&matches);
     parsed.unwrap_or_else(|error| error.format(&mut command()).exit())
+}
+
+/// Returns the tree that parses these words. Only if they can ask for the list of all commands, it
+/// has that list, which takes time to lay out.
+fn command_for(words: &[OsString]) -> clap::Command {
+    let root = command();
+    match words.get(1) {
+        Some(word) if root.find_subcommand(word).is_none() => headings::with_headings(root),
+        _ => root,
+    }
+}
+
+fn with_tips(error: clap::Error, words: &[OsString]) -> clap::Error {
+    let error = with_equivalent(without_aliases(error), words);
+    with_topic_tip(error, words)
+}
+
+/// Kafka's tools and kcat name the topic with an option. clap would advise `-- --topic`, which makes
+/// that word the topic's name.
+fn with_topic_tip(mut error: clap::Error, words: &[OsString]) -> clap::Error {
+    let takes_topic = words
+        .get(1)
+        .and_then(|word| word.to_str())
+        .is_some_and(|word| ["produce", "consume", "topic", "topics"].contains(&word));
+    let Some(ContextValue::String(option)) = error.get(ContextKind::InvalidArg) else {
+        return error;
+    };
+
+    if takes_topic && ["--topic", "-t"].contains(&option.as_str()) {
+        let tip = format!("write the topic's name without `{option}`");
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
+    }
+    error
 }
 
 /// Commands of rpk and other tools, and what does their work here.
@@ -588,6 +626,23 @@ mod tests {
             let error = try_parse(words).unwrap_err();
             assert_eq!(error.exit_code(), 2, "{line}");
             assert!(error.to_string().contains(nearest), "{line}: {error}");
+        }
+    }
+
+    #[test]
+    fn an_option_for_the_topic_leads_to_the_argument() {
+        for (line, option) in [
+            ("mainstem consume --topic t", "--topic"),
+            ("mainstem produce -t t", "-t"),
+            ("mainstem topic create --topic=t", "--topic"),
+        ] {
+            let words = Vec::from_iter(line.split(' ').map(OsString::from));
+            let error = try_parse(line.split(' ')).unwrap_err();
+            let message = with_tips(error, &words).to_string();
+
+            let tip = format!("tip: write the topic's name without `{option}`");
+            assert!(message.contains(&tip), "{line}: {message}");
+            assert_eq!(message.matches("tip:").count(), 1, "{line}: {message}");
         }
     }
 

@@ -13,7 +13,7 @@
 //! | `profiles`, `candidates`, `cluster`, `schema_registry`, `secrets` | the choice of servers and logins |
 //! | `completion`, `running`, `scripts`, `image`, `zookeeper` | what shells, Kafka's scripts and container images pass in |
 //! | `commands` | one module for each command |
-//! | `args`, `dispatch`, `pages` | the whole command line, and its manual |
+//! | `headings`, `args`, `dispatch`, `pages` | the whole command line, and its manual |
 //!
 //! A module uses only those named before it, which `cargo xtask tidy` checks.
 //!
@@ -36,6 +36,7 @@ mod completion;
 mod confirm;
 mod dispatch;
 mod failure;
+mod headings;
 mod image;
 mod output;
 mod pages;

@@ -1,5 +1,5 @@
 //! Makes the pages in `docs/reference/commands` from the declarations that parse the command line.
-use crate::args;
+use crate::{args, headings};
 use clap::{Arg, ArgAction, Command};
 use std::fmt::Write as _;
 
@@ -7,7 +7,12 @@ const INDEX_HEAD: &str = "\
 # Commands
 
 `mainstem help COMMAND` prints the same text as these pages. `cargo xtask docs` makes them from the code.
+";
 
+const KAFKA_TOOLS: &str = "
+## Kafka's tools
+
+- [`mainstem kafka-TOOL`](kafka-tools.md): Run Kafka's own command-line tools
 ";
 
 const EXIT_CODES: &str = "
@@ -31,22 +36,23 @@ const EXIT_CODES: &str = "
 pub fn pages() -> Vec<(String, String)> {
     let mut root = args::command();
     root.build();
-    let commands: Vec<&Command> = shown(&root).collect();
+
     let mut index = INDEX_HEAD.to_owned();
     let mut pages = Vec::new();
-    for command in commands {
-        let name = command.get_name();
-        let _ = writeln!(
-            index,
-            "- [`mainstem {name}`]({name}.md): {}",
-            about(command)
-        );
-        pages.push((format!("{name}.md"), page(command)));
+    for (heading, commands) in headings::sections(&root) {
+        let _ = writeln!(index, "\n## {heading}\n");
+        for command in commands {
+            let name = command.get_name();
+            let _ = writeln!(
+                index,
+                "- [`mainstem {name}`]({name}.md): {}",
+                about(command)
+            );
+            pages.push((format!("{name}.md"), page(command)));
+        }
     }
 
-    index.push_str(
-        "- [`mainstem kafka-TOOL`](kafka-tools.md): Run Kafka's own command-line tools\n",
-    );
+    index.push_str(KAFKA_TOOLS);
     index.push_str(EXIT_CODES);
     pages.push(("kafka-tools.md".to_owned(), kafka_tools::page()));
     pages.push(("README.md".to_owned(), index));

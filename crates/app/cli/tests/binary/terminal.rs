@@ -413,3 +413,28 @@ fn help_fits_the_terminal() {
         }
     }
 }
+
+#[test]
+fn help_begins_with_daily_work_and_has_all_commands() {
+    let index = crate::readme::read("docs/reference/commands/README.md");
+    let commands = index
+        .lines()
+        .filter_map(|line| line.strip_prefix("- [`mainstem ")?.split('`').next())
+        .filter(|name| *name != "kafka-TOOL");
+    let commands = Vec::from_iter(commands);
+
+    for word in ["--help", "-h", "help"] {
+        let help = String::from_utf8(binary().arg(word).output().unwrap().stdout).unwrap();
+        let (_, lists) = help.split_once("[COMMAND]\n\n").unwrap();
+        let (lists, options) = lists.split_once("\n\nOptions:\n").unwrap();
+        assert!(lists.starts_with("Daily work:\n  produce "), "{help}");
+        assert!(options.contains("--version"), "{help}");
+
+        // The further lines of a description are indented more deeply.
+        let listed = lists
+            .lines()
+            .filter_map(|line| line.strip_prefix("  ")?.split(' ').next())
+            .filter(|name| !name.is_empty());
+        assert_eq!(Vec::from_iter(listed), commands, "{help}");
+    }
+}
