@@ -41,10 +41,11 @@ def squeezed(text: str) -> str:
     return "\n".join(" ".join(line.split()) for line in text.strip().splitlines())
 
 
-def examples(page: str) -> Iterator[File | Step]:
+def examples(page: str, has_text_steps: bool) -> Iterator[File | Step]:
+    """With `has_text_steps`, a `text` block that begins with a prompt is typed too."""
     for block in BLOCK.finditer(page):
         introduction, language, text = block.groups()
-        if language == "console":
+        if language == "console" or (has_text_steps and text.startswith("$ ")):
             steps = list(STEP.finditer(page, *block.span(3)))
             assert steps and steps[0].start() == block.start(3), f"a prompt is missing in {text}"
             for step in steps:

@@ -109,7 +109,8 @@ def follow(page: Path, rewrites: bool) -> None:
     settings = ""
     differences = []
 
-    for step in examples(text):
+    # The README's program goes on from its earlier steps, which other checks type without it.
+    for step in examples(text, has_text_steps=page == ROOT / "README.md"):
         if isinstance(step, File):
             Path(step.name).write_text(step.text, "utf-8")
             continue

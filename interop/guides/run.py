@@ -1,6 +1,7 @@
 """run.py FOLDER [TEXT] [--write]
 
-Checks each page of the manual that has `console` blocks, or only those with TEXT in their path.
+Checks the README and each page of the manual that has `console` blocks, or only those with TEXT
+in their path.
 With `--write`, an output that differs is written into its page.
 """
 
@@ -11,15 +12,18 @@ from suitekit import processes
 from suitekit.checks import run_check
 
 HERE = Path(__file__).resolve().parent
-DOCS = HERE.parents[1] / "docs"
+ROOT = HERE.parents[1]
+DOCS = ROOT / "docs"
 
 
 def main(folder: Path, arguments: list[str]) -> None:
     options = [word for word in arguments if word == "--write"]
     filters = [word for word in arguments if word not in options] or [""]
 
-    for page in sorted(DOCS.rglob("*.md")):
-        name = str(page.relative_to(DOCS))
+    pages = {str(page.relative_to(DOCS)): page for page in sorted(DOCS.rglob("*.md"))}
+    pages["five-minutes"] = ROOT / "README.md"
+
+    for name, page in pages.items():
         if "```console\n" in page.read_text("utf-8") and any(text in name for text in filters):
             # The examples use the default ports.
             command = ["unshare", "--net", sys.executable, HERE / "reader.py", page, folder / name]

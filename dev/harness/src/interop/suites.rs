@@ -1496,7 +1496,7 @@ const SUITES: &[Suite] = &[
         name: "guides",
         about: "the examples of the manual print what their pages show",
         set: Set::Gate,
-        needs: &[Need::Hosts, Need::PostgresClients],
+        needs: &[Need::Hosts, Need::PostgresClients, Need::PythonClient],
         minutes: 2,
         placement: Placement::Shared,
         run: tutorials::run_guides,

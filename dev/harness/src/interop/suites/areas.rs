@@ -245,7 +245,7 @@ const AREAS: &[Area] = &[
     Area {
         suites: &["guides"],
         covers: &["crates/app", "examples"],
-        reads: &["docs", "interop/guides"],
+        reads: &["README.md", "docs", "interop/guides"],
     },
     Area {
         suites: &["programs"],
