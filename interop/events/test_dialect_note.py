@@ -28,6 +28,21 @@ def test_both_ports_give_the_same_note(dev):
         assert notices_of(dev, query) == ([note] if note else []), query
 
 
+def test_the_topic_of_a_sink_keeps_its_dialect_and_the_note_names_the_other_way(dev):
+    dev.produce("hits", ['{"ms": 900}'])
+    dev.query("CREATE SOURCE hits FROM KAFKA (topic = 'hits')")
+    dev.query("CREATE SINK slow FROM (SELECT * FROM hits) INTO KAFKA (topic = 'slow')")
+    dev.query("FLUSH slow")
+
+    rows = run(MAINSTEM, "sql", "-e", "SELECT * FROM slow", "--url", dev.addresses["sql"])
+    assert rows.split() == ["MS", "900"]
+    assert notices_of(dev, "SELECT * FROM slow") == [
+        "this reads the topic slow in ksqlDB's dialect of SQL. For PostgreSQL's, write topics.slow."
+    ]
+    assert notices_of(dev, "SELECT * FROM topics.slow") == []
+    assert "differ in log()" in notices_of(dev, "SELECT log(ms) FROM slow")[0]
+
+
 def test_a_missing_table_in_a_schema_is_not_taken_for_a_topic(dev):
     dev.query("CREATE SCHEMA ledger")
     for name, reason in {

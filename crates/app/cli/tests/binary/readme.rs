@@ -1,6 +1,6 @@
 //! The commands of the README and of the tutorial print what these pages show, and need nothing but
 //! this program.
-use crate::node::{Dev, finish};
+use crate::node::{Dev, binary, finish};
 use std::{
     fs,
     os::unix::fs::symlink,
@@ -92,6 +92,36 @@ fn check_page(path: &str, commands: usize) {
 #[test]
 fn the_first_five_minutes_are_real() {
     check_page("README.md", 8);
+}
+
+#[test]
+fn only_an_edit_of_a_view_speaks_of_retention() {
+    let dev = Dev::ephemeral();
+    let sql = |statement: &str| {
+        let mut command = binary();
+        command.args(["sql", "--url", &dev.sql, "-e", statement]);
+        String::from_utf8(finish(command, b"").out).unwrap()
+    };
+    let define = |column: &str| {
+        sql(&format!(
+            "CREATE OR REPLACE MATERIALIZED VIEW total AS SELECT sum(n) AS {column} FROM taps"
+        ))
+    };
+    dev.run("topic create taps").ok();
+    sql("CREATE SOURCE taps (n int) FROM KAFKA (topic = 'taps', format = 'json')");
+
+    assert_eq!(define("a"), "Created the materialized view public.total.\n");
+    assert_eq!(
+        define("b"),
+        "Replaced the materialized view public.total. The topic taps deletes old records, which \
+         some edits of this view need. To keep them, set its retention.ms to -1.\n"
+    );
+
+    dev.run("config set topic taps retention.ms=-1").ok();
+    assert_eq!(
+        define("c"),
+        "Replaced the materialized view public.total.\n"
+    );
 }
 
 #[test]
