@@ -45,21 +45,29 @@ export async function ask(path, body, signal) {
   throw new Refusal(response.status, answer);
 }
 
-/** Returns the materialized views, or none if the server does not tell. */
-export async function materializedViews(signal) {
-  const answer = await fetch(`${ROOT}/views`, { signal })
+/** Returns the JSON at a path, or an empty object if the server does not tell. */
+function told(path, signal) {
+  return fetch(ROOT + path, { signal })
     .then((response) => response.json())
     .catch(() => ({}));
-  return (answer.views ?? []).filter(({ isReplacement }) => !isReplacement);
+}
+
+/** Returns the status of each query that runs for a materialized view, a sink or a frozen table. */
+export async function viewStatuses(signal) {
+  const { views = [] } = await told("/views", signal);
+  return views.filter(({ isReplacement }) => !isReplacement);
+}
+
+/** Returns the sources, tables, views and sinks. With `asksConnect`, their connectors have a status. */
+export async function relations({ asksConnect = false, signal = undefined } = {}) {
+  const answer = await told(asksConnect ? "/relations?status=true" : "/relations", signal);
+  return answer.relations ?? [];
 }
 
 /** Returns the name of the table or view whose history a topic is, if the server tells. */
 export async function relationOfTopic(topic) {
-  const answer = await fetch(`${ROOT}/relations`)
-    .then((response) => response.json())
-    .catch(() => ({}));
   const isOwner = (it) => it.topic === topic && ["table", "materialized view"].includes(it.kind);
-  return answer.relations?.find(isOwner)?.name;
+  return (await relations()).find(isOwner)?.name;
 }
 
 /** Whether the server takes requests now. */

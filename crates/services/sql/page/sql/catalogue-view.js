@@ -60,6 +60,19 @@ const kinds = (catalogue, queryTopic) => [
     describe: ({ name, topic }) => relation(catalogue, name, topic),
   },
   {
+    title: "Sinks",
+    part: catalogue.sinks,
+    about: ({ state }) => state,
+    describe: ({ name, system, topic }) => ({
+      facts: [
+        ["Into", system?.toUpperCase()],
+        ["Topic", topic],
+      ],
+      query: topic && (() => queryTopic(topic)),
+      statements: [`SHOW SINK ${name};`],
+    }),
+  },
+  {
     title: "Topics",
     part: catalogue.topics,
     about: ({ replicaInfo }) =>

@@ -1,5 +1,5 @@
-/** What the server knows: sources, tables, views, topics, connectors, streams and queries. It draws nothing. */
-import { materializedViews } from "../server.js";
+/** What the server knows: sources, tables, views, sinks, topics, connectors, streams and queries. It draws nothing. */
+import { relations, viewStatuses } from "../server.js";
 import { Watched } from "../watched.js";
 import { askSql } from "./session.js";
 
@@ -16,9 +16,14 @@ export class Catalogue {
   streams = new Watched(NONE);
   tables = new Watched(NONE);
   views = new Watched(NONE);
+  sinks = new Watched(NONE);
   queries = new Watched(NONE);
   topics = new Watched(NONE);
   connectors = new Watched(NONE);
+  /** The sinks, each with the status of its query. */
+  #sinkEntries = [];
+  /** The status of their connectors, by name. It is renewed less often. */
+  #sinkConnectors = new Map();
 
   /** Asks again and again, as long as somebody looks at the page. */
   keepUp(isShown) {
@@ -35,7 +40,7 @@ export class Catalogue {
     const answers = await list("SHOW SOURCES;", this.sources);
     if (!answers) return;
     const sources = answers[0].rows.map(([name, system, topic]) => ({
-      name: name.replace(/^public\./, ""),
+      name: shortName(name),
       system,
       topic,
     }));
@@ -58,27 +63,60 @@ export class Catalogue {
     );
     set(this.topics, topics);
 
-    // To ksqlDB's dialect, a materialized view is a table.
-    const views = tables.length > 0 ? await materializedViews(AbortSignal.timeout(PATIENCE)) : [];
-    set(
-      this.views,
-      views.map(({ name, state, topic }) => ({
-        name: name.replace(/^public\./, ""),
-        state,
-        topic,
-      })),
-    );
-    const isView = (table) =>
-      views.some(({ name, topic }) => topic === table.topic && isSameName(name, table.name));
-    set(
-      this.tables,
-      tables.filter((table) => !isView(table)),
-    );
+    const signal = AbortSignal.timeout(PATIENCE);
+    const [statuses, all] = await Promise.all([viewStatuses(signal), relations({ signal })]);
+    this.#setViewsAndTables(statuses, tables);
+
+    this.#sinkEntries = all
+      .filter(({ kind }) => kind === "sink")
+      .map((sink) => ({ ...sink, query: statuses.find(({ group }) => group === sink.group) }));
+    this.#setSinks();
+  }
+
+  /** The statuses also have sinks and frozen tables, and ksqlDB's tables also have materialized views. */
+  #setViewsAndTables(statuses, tables) {
+    const isView = ({ kind, state }) => kind !== "sink" && state !== "FROZEN";
+    const views = statuses.filter(isView).map((view) => ({
+      name: shortName(view.name),
+      state: queryState(view),
+      topic: view.topic,
+    }));
+    set(this.views, views);
+
+    const trueTables = tables.flatMap((table) => {
+      const status = statuses.find(
+        ({ name, topic }) => topic === table.topic && isSameName(name, table.name),
+      );
+      if (!status) return table;
+      return isView(status) ? [] : { ...table, name: shortName(status.name) };
+    });
+    set(this.tables, trueTables);
   }
 
   async #renewConnectors() {
-    const answers = await list("LIST CONNECTORS;", this.connectors);
-    if (answers) set(this.connectors, answers[0].connectors);
+    const [answers, all] = await Promise.all([
+      list("LIST CONNECTORS;", this.connectors),
+      relations({ asksConnect: true, signal: AbortSignal.timeout(PATIENCE) }),
+    ]);
+    const ofSinks = all.flatMap(({ kind, connector }) => (kind === "sink" && connector) || []);
+    this.#sinkConnectors = new Map(ofSinks.map(({ name, status }) => [name, status]));
+    this.#setSinks();
+
+    // The connector of a sink is listed as that sink. It runs also while the sink delivers nothing.
+    const isListed = ({ name }) => !this.#sinkConnectors.has(name);
+    if (answers) set(this.connectors, answers[0].connectors.filter(isListed));
+  }
+
+  #setSinks() {
+    const sinks = this.#sinkEntries.map(({ name, system, topic, connector, query }) => ({
+      name: shortName(name),
+      state: connector
+        ? connectorState(this.#sinkConnectors.get(connector.name))
+        : queryState(query),
+      system,
+      topic,
+    }));
+    set(this.sinks, sinks);
   }
 
   /** The name, the type and the role of each column of a relation in PostgreSQL's dialect. */
@@ -92,6 +130,21 @@ export class Catalogue {
     const [{ sourceDescription }] = await (await askSql("/ksql", `DESCRIBE ${name};`)).json();
     return sourceDescription;
   }
+}
+
+function shortName(name) {
+  return name.replace(/^public\./, "");
+}
+
+/** A query goes on running while it fails for some rows, but nobody can read its result. */
+function queryState({ state = "UNKNOWN", failingRows = 0 } = {}) {
+  return state === "RUNNING" && failingRows > 0 ? "FAILING ROWS" : state;
+}
+
+function connectorState(status) {
+  if (!status) return "UNKNOWN";
+  const hasStoppedTable = status.tables.some(({ phase }) => phase === "stopped");
+  return status.state === "running" && hasStoppedTable ? "DEGRADED" : status.state.toUpperCase();
 }
 
 function isSameName(inPostgres, inKsql) {
