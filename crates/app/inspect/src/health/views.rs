@@ -27,6 +27,12 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
         SINK => list_rejected.clone(),
         _ => format!("`SELECT * FROM {name} LIMIT 1` shows the reason"),
     };
+    // A query only says where the last unreadable record is. A view of an earlier release may
+    // have kept no rejected rows.
+    let explain_skips = match view["rejectedRows"].as_i64() {
+        Some(1..) => list_rejected.clone(),
+        _ => read.clone(),
+    };
     let cast = "cast large numbers to a `numeric` with enough precision";
     let list_late = format!("`SHOW LATE ROWS FROM {name}` lists them");
     let mut found = Vec::from_iter(obstacle(view));
@@ -71,7 +77,7 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
             Note,
             "record",
             "that it could not read",
-            read.as_str(),
+            explain_skips.as_str(),
         ),
         (
             "lateRows",
