@@ -26,7 +26,7 @@ test("lists draw a part, and find the rest", async () => {
   await ui.visit("flow");
   await ui.seen("881 more are not shown");
   await ui.page.getByRole("searchbox").fill("group-999");
-  await ui.page.getByRole("link", { name: /^Group group-999/ }).waitFor();
+  await ui.page.getByRole("link", { name: /^Consumer group group-999/ }).waitFor();
   await ui.visit("");
   await ui.seen("5,002");
   ui.assertQuiet();

@@ -51,7 +51,10 @@ async function downloaded(format) {
 test("the demo goes from sources through a view to a sink, and can be removed", async () => {
   await ui.visit("");
   await ui.press("Run a demo pipeline");
-  for (const name of [/^View demo.revenue .*flows to demo.report/, /^Sink demo.report/])
+  for (const name of [
+    /^Materialized view demo.revenue .*flows to demo.report/,
+    /^Sink demo.report/,
+  ])
     await page.getByRole("link", { name }).waitFor();
 
   await follow("SUBSCRIBE demo.revenue;", "bars");

@@ -44,14 +44,16 @@ test("one click starts the demo in ksqlDB's dialect, and the flow shows it", asy
   await visit("");
   await press("Start the demo");
   for (const name of [
-    /^Source demo_orders/,
-    /^Query DEMO_SALES .*flows to demo_sales/,
+    /^Source connector demo_orders/,
+    /^ksqlDB query DEMO_SALES .*flows to demo_sales/,
     /^Topic demo_totals .*[1-9]\d* records/,
   ]) {
     await page.getByRole("link", { name }).waitFor();
   }
   await page.getByRole("searchbox").fill("demo_customers");
-  await page.getByRole("link", { name: /^Source demo_orders/ }).waitFor({ state: "detached" });
+  await page
+    .getByRole("link", { name: /^Source connector demo_orders/ })
+    .waitFor({ state: "detached" });
   await ui.enter(page.getByRole("link", { name: /^Topic demo_customers/ }));
   await rows().first().getByRole("button").press("Enter");
   await seen("Avro");

@@ -39,7 +39,7 @@ after(() => Promise.all([ui?.close(), dev?.stop()]));
 test("a sink that is behind leads to the view before it, which is mended there", async () => {
   await sql("INSERT INTO takings VALUES (3, 'Porto', 7, 0)");
   await ui.visit("flow");
-  await page.getByRole("link", { name: /^View prices Failing rows/ }).waitFor();
+  await page.getByRole("link", { name: /^Materialized view prices Failing rows/ }).waitFor();
   assert.deepEqual(await page.locator(".node strong").allInnerTexts(), [
     "takings",
     "prices",
@@ -47,8 +47,11 @@ test("a sink that is behind leads to the view before it, which is mended there",
   ]);
   await look("relations-flow");
 
-  // The finding of the health view names the connector.
-  await ui.follow("report-sink");
+  // The finding is about the connector, whose page names the sink too.
+  await page.getByRole("button", { name: /^\d+ problems?$/ }).click();
+  await ui.seen("Sink public.report has stopped the table");
+  await ui.follow("public.report");
+  await ui.follow("Connector");
   await ui.follow("report");
   await row(/prices Stopped/);
   await ui.seen("It depends on the materialized view prices");
@@ -106,7 +109,7 @@ test("lists name the relation, and fold its internal topics and groups away", as
   await page.getByLabel("Show the groups of views").check();
   await ui.enter(
     page
-      .getByRole("cell", { name: /^public.prices ?View/ })
+      .getByRole("cell", { name: /^public.prices ?Materialized view/ })
       .getByRole("link")
       .first(),
   );

@@ -1,14 +1,25 @@
 /** Shows the health of all parts. It is loaded apart from the rest of a page, which may wait for a broker that is down. */
 /** @import { Finding, Health } from "./types.js" */
-import { get } from "./api.js";
+/** @import { Content } from "./ui/dom.js" */
+import { get, setup } from "./api.js";
 import { pathOfFinding } from "./relations/directory.js";
+import { knownDirectory } from "./relations/load.js";
+import { address } from "./router.js";
 import { fill, h } from "./ui/dom.js";
 import { counted, words } from "./ui/format.js";
 import { badge, callout, link, withCode } from "./ui/layout.js";
 import { live } from "./ui/live.js";
 
 const INTERVAL = 1000;
-const [FIRST_FINDINGS, MAX_FINDINGS] = [4, 200];
+const MAX_FINDINGS = 200;
+const SELECT_FOR_REASON = /^`SELECT [^]*` shows the reason$/;
+/** The next steps whose results are on the page of a relation. */
+const SHOWN_STEPS = [
+  { statement: SELECT_FOR_REASON, text: "Show the reason" },
+  { statement: /^`SHOW REJECTED ROWS /, text: "Show the rejected rows", tab: "rejected-rows" },
+  { statement: /^`SHOW LATE ROWS /, text: "Show the late rows", tab: "late-rows" },
+  { statement: /^`DESCRIBE [^]*` shows its declaration$/, text: "Show the definition" },
+];
 export const TONES = /** @type {const} */ ({
   broken: "bad",
   unknown: "warning",
@@ -23,17 +34,24 @@ function pathOfSubject({ subject, server }) {
   return kind ? [`${kind}s`, name] : null;
 }
 
-/** @param {AbortSignal} signal @param {(health: Health) => void} onchange */
-export function healthView(signal, onchange) {
-  const [urgent, rest, summary] = [
-    h("div", { class: "findings" }),
-    h("div", { class: "findings" }),
-    h("summary"),
-  ];
-  const [parts, more] = [
-    h("div", { class: "chips" }),
-    h("details", { class: "fold" }, summary, rest),
-  ];
+/** @param {Finding} finding */
+export const isProblem = ({ status }) => status !== "healthy";
+
+/** Whether only a query of the view tells why it has this finding. @param {Finding} finding */
+export const lacksReason = ({ next_step }) => SELECT_FOR_REASON.test(next_step);
+
+/**
+ * Returns the section, and its fold with the findings that are not shown at once.
+ * @param {AbortSignal} signal @param {number} unfolded How many problems are shown at once.
+ * @param {(health: Health) => void} onchange
+ */
+export function healthView(signal, unfolded, onchange) {
+  const parts = h("div", { class: "chips" });
+  const urgent = h("div", { class: "findings" });
+  const rest = h("div", { class: "findings" });
+  const summary = h("summary");
+  const fold = h("details", { class: "fold" }, summary, rest);
+
   const draw = (/** @type {Health} */ health) => {
     const { findings } = health;
     const statuses = Object.entries(health.parts);
@@ -41,28 +59,44 @@ export function healthView(signal, onchange) {
       parts,
       statuses.map(([part, status]) => badge(`${words(part)}: ${status}`, TONES[status])),
     );
-    const first = findings.filter(({ status }) => status !== "healthy").slice(0, FIRST_FINDINGS);
+
+    const view = (/** @type {Finding} */ it) => findingView(withRelationAsSubject(it));
+    const isHealthy = !findings.some(isProblem);
+    const first = findings.filter(isProblem).slice(0, unfolded);
     fill(
       urgent,
-      first.length > 0
-        ? first.map(findingView)
-        : callout("good", h("strong", {}, "All parts are healthy.")),
+      isHealthy ? callout("good", h("strong", {}, "All parts are healthy.")) : first.map(view),
     );
+    urgent.hidden = !urgent.hasChildNodes();
+
     const others = findings.filter((finding) => !first.includes(finding));
-    more.hidden = others.length === 0;
-    fill(summary, counted(others.length, first.length > 0 ? "more finding" : "note"));
+    const noun = first.length > 0 ? "more finding" : "finding";
+    fold.hidden = others.length === 0;
+    fill(summary, counted(others.length, isHealthy ? "note" : noun));
     fill(
       rest,
-      others.slice(0, MAX_FINDINGS).map(findingView),
+      others.slice(0, MAX_FINDINGS).map(view),
       others.length > MAX_FINDINGS && h("p", {}, withCode("`mainstem doctor` lists all.")),
     );
     onchange(health);
   };
-  return h(
+  const element = h(
     "section",
     { class: "health", "aria-label": "Health" },
-    watchFindings(signal, draw, [parts, urgent, more]),
+    watchFindings(signal, draw, [parts, urgent, fold]),
   );
+  return { element, fold };
+}
+
+/** Names the source or the sink in the place of its connector, which nobody has named. @param {Finding} finding @returns {Finding} */
+export function withRelationAsSubject(finding) {
+  // With several Connect clusters, another one may have a connector of the same name.
+  const owner =
+    setup.connect.length === 1 &&
+    knownDirectory().all.find(
+      ({ connector }) => connector && finding.subject === `connector \`${connector.name}\``,
+    );
+  return owner ? { ...finding, subject: `${owner.kind} \`${owner.name}\`` } : finding;
 }
 
 /** Shows the findings about one connector. @param {AbortSignal} signal @param {string} cluster @param {string} name */
@@ -72,14 +106,18 @@ export function connectorFindings(signal, cluster, name) {
     server === cluster && subject === `connector \`${name}\``;
   return watchFindings(
     signal,
-    ({ findings }) => fill(list, findings.filter(isOwn).map(findingView)),
+    ({ findings }) =>
+      fill(
+        list,
+        findings.filter(isOwn).map((it) => findingView(it)),
+      ),
     list,
   );
 }
 
 /**
  * A function as the source keeps a new view from beginning with an old response.
- * @param {AbortSignal} signal @param {(health: Health) => void} draw @param {import("./ui/dom.js").Content} content
+ * @param {AbortSignal} signal @param {(health: Health) => void} draw @param {Content} content
  */
 export function watchFindings(signal, draw, content) {
   return live(signal, () => get("api/findings", signal), draw, content, INTERVAL, {
@@ -87,14 +125,26 @@ export function watchFindings(signal, draw, content) {
   });
 }
 
-/** @param {Finding} finding */
-export function findingView(finding) {
-  const { severity, subject, what, next_step, is_stale } = finding;
+/** @param {Finding} finding @param {Content} [advice] Replaces its next step. */
+export function findingView(finding, advice = adviceOf(finding)) {
+  const { severity, subject, what, is_stale } = finding;
   const path = pathOfSubject(finding) ?? pathOfFinding(finding);
   const about = path ? [`${words(subject.split(" `")[0])} `, link(path)] : withCode(subject);
   return callout(
     severity === "note" ? "plain" : TONES[severity],
     h("p", {}, is_stale && [badge("Stale"), " "], h("strong", {}, about), " ", withCode(what), "."),
-    h("p", { class: "sentence quiet" }, withCode(next_step), !next_step.endsWith("`") && "."),
+    advice && h("p", { class: "sentence quiet" }, advice),
   );
+}
+
+/** A next step is written for the prompt. Where a page shows what its statement would, it becomes a link. @param {Finding} finding @returns {Content} */
+function adviceOf(finding) {
+  const step = finding.next_step;
+  const path = pathOfFinding(finding);
+  const shown = SHOWN_STEPS.find(({ statement }) => statement.test(step));
+
+  // A console with masks shows no rows of a relation.
+  if (!path || !shown || setup.refusesUnmasked)
+    return [...withCode(step), !step.endsWith("`") && "."];
+  return h("a", { href: address(path, shown.tab ? { tab: shown.tab } : {}) }, shown.text);
 }

@@ -35,6 +35,7 @@ pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
         "console/daily",
         "console/load",
         "console/relations",
+        "console/first-screens",
     ];
     run_files(
         session,

@@ -7,7 +7,7 @@ import { ask } from "../ui/dialog.js";
 import { h } from "../ui/dom.js";
 import { field, input, select } from "../ui/form.js";
 import { count, duration } from "../ui/format.js";
-import { card, stateBadge } from "../ui/layout.js";
+import { badge, card, stateBadge } from "../ui/layout.js";
 import { Table } from "../ui/table.js";
 import { tablesOf } from "./connect.js";
 
@@ -16,7 +16,12 @@ const SQL_NAME = /^([a-z\d_]+|(?:"[^"]*")+)(?:\.([a-z\d_]+|(?:"[^"]*")+))?$/;
 /** @type {Column<TableStatus>[]} */
 export const TABLE_COLUMNS = [
   { title: "Table", value: ({ name }) => name },
-  { title: "State", value: ({ phase }) => phase, cell: ({ phase }) => stateBadge(phase) },
+  {
+    title: "State",
+    value: ({ phase }) => phase,
+    // A person stops a connector, but only an error stops a table.
+    cell: ({ phase }) => (phase === "stopped" ? badge("Stopped", "bad") : stateBadge(phase)),
+  },
   {
     title: "Rows",
     value: ({ rows }) => rows ?? null,

@@ -109,7 +109,7 @@ export function build({ topics, groups, connectors, queries, directory = new Dir
     };
     const outputs = [...(isSink ? [] : topics), ...(queue ? [queue] : [])];
     add(
-      { ...vertex, kind: "connector", label: isSink ? "Sink" : "Source" },
+      { ...vertex, kind: "connector", label: isSink ? "Sink connector" : "Source connector" },
       isSink ? topics : [],
       outputs,
       isSink ? unclaimed.get(group) : undefined,
@@ -124,7 +124,7 @@ export function build({ topics, groups, connectors, queries, directory = new Dir
         id: `query ${id}`,
         kind: "query",
         name: id,
-        label: "Query",
+        label: "ksqlDB query",
         state,
         path: group ? ["groups", group.id] : ["sql"],
       },
@@ -141,13 +141,18 @@ export function build({ topics, groups, connectors, queries, directory = new Dir
     const vertex = {
       id: `group ${group.id}`,
       name: group.id,
-      label: "Group",
+      label: groupLabel(group),
       state: group.state,
       path: ["groups", group.id],
     };
     if (inputs.length > 0) add({ ...vertex, kind: "group" }, inputs, [], group);
   }
   return { vertices: [...vertices.values()], edges: [...edges.values()] };
+}
+
+/** The types `Classic` and `Consumer` are two protocols of consumer groups. @param {GroupRow} group */
+function groupLabel({ type }) {
+  return type === "Share" || type === "Streams" ? `${type} group` : "Consumer group";
 }
 
 /** The trunk of a family reads the sources for its members. @param {Relation} relation @param {GroupRow[]} groups */

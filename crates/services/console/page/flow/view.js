@@ -2,14 +2,14 @@
 /** @import { Graph, Vertex } from "./graph.js" */
 /** @import { Place } from "./layout.js" */
 /** @import { Finding, Visit } from "../types.js" */
-import { TONES, healthView } from "../health.js";
+import { TONES, healthView, isProblem } from "../health.js";
 import { concerns } from "../relations/directory.js";
 import { address, remember } from "../router.js";
 import { arrange, fill, h, svg } from "../ui/dom.js";
 import { input } from "../ui/form.js";
-import { count, duration, rate, short, words } from "../ui/format.js";
+import { count, counted, duration, rate, short, words } from "../ui/format.js";
 import { icon } from "../ui/icons.js";
-import { callout, emptyState, page, stateTone } from "../ui/layout.js";
+import { button, callout, emptyState, page, stateTone } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { bundled } from "./bundles.js";
 import { lineage } from "./graph.js";
@@ -17,15 +17,16 @@ import { layOut } from "./layout.js";
 import { loadFlow } from "./load.js";
 
 const MAX_VERTICES = 120;
-/** In pixels. Vertices are as wide as the room allows. */
-const [HEIGHT, ROW, GAP, MIN_WIDTH, MAX_WIDTH] = [92, 112, 24, 112, 200];
+/** In pixels. Vertices are as wide as the room allows, and have room for "Materialized view". */
+const [HEIGHT, ROW, GAP, MIN_WIDTH, MAX_WIDTH] = [92, 112, 24, 148, 200];
 /** A graph that is too wide shrinks by up to this factor before it scrolls. */
 const MIN_ZOOM = 0.75;
 
 /** @param {Vertex} vertex */
 function facts({ topic, pace, state, delay }) {
   if (topic) {
-    const records = `${topic.isEstimate ? "~" : ""}${short(topic.records)} records`;
+    const noun = topic.records === 1 ? "record" : "records";
+    const records = `${topic.isEstimate ? "~" : ""}${short(topic.records)} ${noun}`;
     return topic.rate ? `${rate(topic.rate)} · ${records}` : records;
   }
   const isWell = !state || stateTone(state) === "good";
@@ -177,18 +178,31 @@ export function view({ query, signal }) {
     h("div", { class: "filter" }, icon("search"), filter),
     h("span", { class: "quiet" }, "Dashed lines carry records now."),
   );
-  const health = healthView(signal, (found) => {
-    findings = found.findings.filter(({ status }) => status !== "healthy");
+
+  // The findings are below the flow, which may fill several screens. So the head counts them.
+  const showFindings = () => {
+    health.fold.open = true;
+    health.fold.querySelector("summary")?.focus({ preventScroll: true });
+    health.element.scrollIntoView();
+  };
+  const alarm = button("", showFindings, { hidden: true });
+  const health = healthView(signal, 0, (found) => {
+    findings = found.findings.filter(isProblem);
+    const isBroken = findings.some(({ status }) => status === "broken");
+    alarm.hidden = findings.length === 0;
+    alarm.className = `alarm ${isBroken ? "bad" : "warning"}`;
+    fill(alarm, icon("warning"), counted(findings.length, "problem"));
     draw();
   });
+
   return page(
     ["Flow"],
-    [],
-    health,
+    alarm,
     live(signal, () => loadFlow(signal), receive, [
       notices,
       h("div", { class: "card" }, bar, board, footer),
     ]),
+    health.element,
   );
 }
 

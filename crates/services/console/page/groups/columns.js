@@ -12,7 +12,7 @@ export function groupLink(id, [owner, ...others] = []) {
     return [link(["groups", id], {}, `${owner.name} and ${others.length} more`), badge("Family")];
   if (owner) return [link(owner.path), badge(owner.label)];
   const query = /^_confluent-ksql-.*?query_(.+)$/.exec(id)?.[1];
-  return query ? [link(["groups", id], {}, query), badge("Query")] : link(["groups", id]);
+  return query ? [link(["groups", id], {}, query), badge("ksqlDB query")] : link(["groups", id]);
 }
 
 /** Says when a group will have caught up, or why it will not. @param {Pace} pace */

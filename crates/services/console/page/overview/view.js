@@ -15,6 +15,8 @@ import { live } from "../ui/live.js";
 import { Table, numberColumn } from "../ui/table.js";
 import { demoOffer } from "./demo.js";
 
+const UNFOLDED_PROBLEMS = 4;
+
 /** @param {Visit} visit */
 export function view({ signal }) {
   const [numbers, charts, demo] = [figures(), activityCharts(), demoOffer()];
@@ -67,7 +69,7 @@ export function view({ signal }) {
     ]);
   };
   drawNumbers();
-  const health = healthView(signal, (found) => {
+  const health = healthView(signal, UNFOLDED_PROBLEMS, (found) => {
     counts = found.counts;
     drawNumbers();
   });
@@ -107,6 +109,6 @@ export function view({ signal }) {
   return page(
     ["Overview"],
     [cluster, demo.removal],
-    h("div", { class: "stack" }, numbers.element, health, activity),
+    h("div", { class: "stack" }, numbers.element, health.element, activity),
   );
 }

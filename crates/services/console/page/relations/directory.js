@@ -11,7 +11,7 @@ const KINDS = {
   source: ["sources", "Source"],
   table: ["tables", "Table"],
   view: ["views", "Plain view"],
-  "materialized view": ["views", "View"],
+  "materialized view": ["views", "Materialized view"],
   sink: ["sinks", "Sink"],
 };
 

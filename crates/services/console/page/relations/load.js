@@ -9,6 +9,9 @@ const NAMES_INTERVAL = 10_000;
 /** A view begins with the last names, so that no id shows for a moment. */
 let lastKnown = new Directory();
 
+/** Returns the relations of the latest response, without a request. */
+export const knownDirectory = () => lastKnown;
+
 /** Returns the relations with their status. @param {AbortSignal} signal */
 export async function loadDirectory(signal) {
   if (!setup.hasSql) return lastKnown;

@@ -2,8 +2,9 @@
 /** @import { Finding, Relation, TopicRow, Visit } from "../types.js" */
 /** @import { Figure } from "../ui/layout.js" */
 /** @import { Directory } from "./directory.js" */
-import { Failure, explain, get } from "../api.js";
-import { findingView, watchFindings } from "../health.js";
+/** @import { Result } from "./rows.js" */
+import { Failure, explain, get, setup } from "../api.js";
+import { findingView, lacksReason, watchFindings, withRelationAsSubject } from "../health.js";
 import { fill, h } from "../ui/dom.js";
 import { bytes, count, counted, duration, words } from "../ui/format.js";
 import { callout, figures, page, withCode } from "../ui/layout.js";
@@ -12,6 +13,7 @@ import { actionsOf } from "./actions.js";
 import { concerns } from "./directory.js";
 import { relationLink, statusBadge } from "./links.js";
 import { loadDirectory } from "./load.js";
+import { select } from "./rows.js";
 import { relationTabs } from "./tabs.js";
 
 /** @typedef {{ relation: Relation, directory: Directory, topics: TopicRow[] }} Details The topics are those of the relation. */
@@ -40,7 +42,14 @@ export function relationView(visit) {
       warnings,
       messages.map((message) => callout("warning", explain(message))),
     );
-  const drawProblems = () => latest && fill(problems, problemViews(latest, findings));
+  const reasons = reasonsWatcher(visit.signal, () => drawProblems());
+  const drawProblems = () => {
+    if (!latest) return;
+    const { relation } = latest;
+    const own = findings.filter((finding) => concerns(finding, relation));
+    reasons.ask(own.some(showsReason) ? relation : undefined);
+    fill(problems, problemViews(latest, own, reasons.latest()));
+  };
   const draw = (/** @type {Details} */ details) => {
     latest = details;
     numbers.update(figuresOf(details));
@@ -72,6 +81,38 @@ export function relationView(visit) {
   );
 }
 
+/** A console with masks runs no query. @param {Finding} finding */
+const showsReason = (finding) => lacksReason(finding) && !setup.refusesUnmasked;
+
+/**
+ * The status only counts failing rows and unreadable records. A query of the view says why, in its error and its warnings.
+ * @param {AbortSignal} signal @param {() => void} onchange
+ */
+function reasonsWatcher(signal, onchange) {
+  /** @type {Result | undefined} */
+  let result;
+  /** @type {AbortController | undefined} */
+  let watching;
+
+  const receive = (/** @type {Result} */ received) => {
+    result = received;
+    onchange();
+  };
+  /** Queries a view again and again, or without one ends that. @param {Relation | undefined} view */
+  const ask = (view) => {
+    if (!view) {
+      watching?.abort();
+      watching = undefined;
+      result = undefined;
+    } else if (!watching) {
+      watching = new AbortController();
+      const either = AbortSignal.any([signal, watching.signal]);
+      live(either, () => select(`SELECT * FROM ${view.name} LIMIT 1;`, either), receive, []);
+    }
+  };
+  return { ask, latest: () => result };
+}
+
 /** @param {string} folder @param {string} name @param {AbortSignal} signal @returns {Promise<Details>} */
 async function loadDetails(folder, name, signal) {
   const [directory, { topics }] = await Promise.all([
@@ -92,7 +133,7 @@ async function loadDetails(folder, name, signal) {
 /** @param {Details} details */
 function figuresOf({ relation: { kind, label, system, status, query, owner }, topics }) {
   /** @type {Figure[]} */
-  const all = [["Kind", label]];
+  const all = [["Kind", h("span", { class: "whole-words" }, label)]];
   if (system) all.push([kind === "sink" ? "Into" : "From", system.toUpperCase()]);
   if (status.state)
     all.push(["State", words(status.state), status.tone], ["Delay", duration(status.delay)]);
@@ -106,17 +147,29 @@ function figuresOf({ relation: { kind, label, system, status, query, owner }, to
   return all;
 }
 
-/** The cause comes first, because its remedy also mends what follows from it. @param {Details} details @param {Finding[]} findings */
-function problemViews({ relation, directory }, findings) {
+/**
+ * The cause comes first, because its remedy also mends what follows from it.
+ * @param {Details} details @param {Finding[]} own The findings about the relation. @param {Result | undefined} reasons
+ */
+function problemViews({ relation, directory }, own, reasons) {
   const causes = directory.causesOf(relation).slice(0, MAX_CAUSES);
-  const own = findings.filter((finding) => concerns(finding, relation));
   const { error, tone } = relation.status;
   const isRepeated = error && own.some(({ what }) => what.includes(error.slice(0, QUOTED_LETTERS)));
   return [
     causes.map(causeView),
     error && !isRepeated && callout(tone === "bad" ? "bad" : "warning", withCode(explain(error))),
-    own.map(findingView),
+    own.map((finding) =>
+      showsReason(finding)
+        ? findingView(finding, reasonOf(finding, reasons))
+        : findingView(withRelationAsSubject(finding)),
+    ),
   ];
+}
+
+/** Failing rows fail a query, while unreadable records are only a note, and a warning of the query. @param {Finding} finding @param {Result | undefined} result */
+function reasonOf({ severity }, result) {
+  const texts = severity === "note" ? result?.warnings : result?.error?.split("\n", 1);
+  return texts?.length ? texts.map((text) => explain(text)).join(" ") : null;
 }
 
 /** @param {Relation} cause */

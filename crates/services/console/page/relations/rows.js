@@ -97,7 +97,7 @@ function tableOf(names) {
 }
 
 /** An error of the query is a result too, because it says what is wrong with the relation. @param {string} sql @param {AbortSignal} signal */
-async function select(sql, signal) {
+export async function select(sql, signal) {
   /** @type {Result} */
   const result = { names: [], rows: [], warnings: [] };
   const request = { sql, properties: { "mainstem.sql.dialect": "postgres" } };

@@ -32,6 +32,7 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
         name: "console-quick",
         checks: &[
             "console/modules.test.mjs::",
+            "console/first-screens.test.mjs::",
             "console/load.test.mjs::",
             "console/pages.test.mjs::one click starts the demo",
             "console/pages.test.mjs::a topic is created",
