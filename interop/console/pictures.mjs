@@ -12,11 +12,13 @@ async function takePicture(path, viewport, prepare) {
   const ui = await openBrowser(dev.console, { viewport });
 
   await prepare(ui, dev);
+  // The port is a random one, and the version is raised only after the pictures are taken.
+  await ui.page.locator(".about").evaluate((about) => about.remove());
   await ui.page.screenshot({ path });
   await Promise.all([ui.close(), dev.stop()]);
 }
 
-await takePicture("docs/console.png", { width: 1440, height: 520 }, async (ui) => {
+await takePicture("docs/console.png", { width: 1440, height: 500 }, async (ui) => {
   await ui.visit("");
   await ui.press("Run a demo pipeline");
   await ui.seen("demo.report");
