@@ -51,7 +51,8 @@ pub(crate) enum Command {
     #[command(before_help = "Examples:
   mainstem topic create orders
   mainstem topic create orders payments -p 6 --config retention.ms=7d
-  mainstem topic create accounts -r 3 --config cleanup.policy=compact")]
+  mainstem topic create accounts -r 3 --config cleanup.policy=compact
+  mainstem topic create orders --if-not-exists")]
     Create(Create),
     /// List topics, with the bytes that all their replicas have on disk.
     #[command(before_help = "Examples:
@@ -95,6 +96,9 @@ pub(crate) struct Create {
     /// Setting of the topics. Repeatable.
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = key_value, add = ArgValueCompleter::new(completion::topic_settings))]
     configs: Vec<(String, String)>,
+    /// Succeed if a topic exists already. Its partitions and settings stay as they are.
+    #[arg(long)]
+    if_not_exists: bool,
     #[command(flatten)]
     cluster: ClusterArguments,
 }
@@ -323,16 +327,26 @@ async fn create(arguments: Create) -> Result<(), Failure> {
     };
 
     let topics: Vec<NewTopic> = arguments.names.iter().map(topic).collect();
-    let missing = partition_counts(&admin, &arguments.names)
-        .await
-        .into_iter()
-        .filter(|(_, count)| count.is_none());
-    let before = Before::new(&admin, missing.map(|(name, _)| name));
+    let counts = partition_counts(&admin, &arguments.names).await;
+    let missing = counts.iter().filter(|(_, count)| count.is_none());
+    let before = Before::new(&admin, missing.map(|(name, _)| name.clone()));
     let results = admin.create_topics(&topics, CreateOptions::default()).await;
     super::results::print_each(results, |name, created| {
         let partitions = match created {
             Err(error) if before.is_own_success(name, &error, ErrorCode::TOPIC_ALREADY_EXISTS) => {
                 None
+            }
+            Err(error)
+                if arguments.if_not_exists
+                    && error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) =>
+            {
+                if let (Some(Some(found)), Some(wanted)) = (counts.get(name), arguments.partitions)
+                    && usize::try_from(wanted) != Ok(*found)
+                {
+                    let found = counted(*found as u64, "partition");
+                    note!("warning: topic `{name}` keeps its {found}, and does not get {wanted}");
+                }
+                return Ok(format!("topic `{name}` exists already"));
             }
             created => created?.partitions,
         };

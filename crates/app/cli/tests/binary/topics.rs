@@ -294,3 +294,41 @@ fn a_topic_is_measured_and_emptied() {
         );
     }
 }
+
+#[test]
+fn a_script_can_create_a_topic_that_may_exist() {
+    let dev = Dev::ephemeral();
+    dev.run("topic create old -p 2").ok();
+    assert_ne!(dev.run("topic create old").code, Some(0));
+
+    let created = dev.run("topic create old new -p 3 --if-not-exists");
+    assert_eq!(
+        created.errors,
+        "warning: topic `old` keeps its 2 partitions, and does not get 3\n"
+    );
+    assert_eq!(
+        created.text(),
+        "topic `old` exists already\ncreated topic `new` with 3 partitions\n"
+    );
+    assert_ne!(dev.run("topic create a/b --if-not-exists").code, Some(0));
+}
+
+#[test]
+fn a_topic_in_an_option_is_shown_its_place() {
+    for (line, advice) in [
+        ("consume --topic t --from-beginning", "`mainstem consume t`"),
+        ("-b localhost:1 produce --topic=t", "`mainstem produce t`"),
+        ("consume -t t", "`mainstem consume t`"),
+        ("topic create --topic", "`mainstem topic create TOPIC`"),
+    ] {
+        let mut command = crate::node::binary();
+        command.args(line.split(' '));
+        let refused = crate::node::finish(command, b"");
+        assert_eq!(refused.code, Some(2), "{line}");
+        assert!(
+            refused.errors.contains(advice) && !refused.errors.contains("-- -"),
+            "{}",
+            refused.errors
+        );
+    }
+}
