@@ -35,7 +35,7 @@ before(async () => {
       "--cluster",
       `staging=${staging.kafka}`,
     ],
-    ...["--mask", "people*=email,headers.token", "--proto", `binary*=${proto}`],
+    ...["--mask", "people*,staff=email,headers.token", "--proto", `binary*=${proto}`],
   ]);
   api = new Client(dev.console);
   ({ page, dialog, visit, seen, press, follow, confirm, look } = ui = await openBrowser(
@@ -338,6 +338,115 @@ scenario("a dead letter is edited and replayed, and no later replay repeats it",
     ({ value }) => value.text,
   );
   assert.deepEqual(values, ["corrected", "first mistake"]);
+});
+
+test("masks hold in the retry topics and dead letters of frameworks", async () => {
+  const masked = new Client(ruled.console);
+  const value = text('{"name":"Ada","email":"private"}');
+  const letter = (name, origin, ...quoting) => ({
+    value,
+    headers: [[name, origin], ...quoting.map((header) => [header, "cannot send to private"])],
+  });
+  await create("parked", [
+    letter(
+      "kafka_original-topic",
+      "staff",
+      "kafka_exception-message",
+      "kafka_exception-stacktrace",
+    ),
+    letter("kafka_dlt-original-topic", "staff", "springDeserializerExceptionValue"),
+    letter("x-original-topic", "staff", "x-exception-message", "x-error-message"),
+    letter("dead-letter-topic", "staff", "dead-letter-reason", "dead-letter-cause"),
+    letter("delayed-retry-topic", "staff_retry_200", "delayed-retry-reason"),
+    letter("deserialization-failure-topic", "staff", "deserialization-failure-data"),
+    letter("topic_poisoned", "staff-retry", "reason_poisoned"),
+    letter("source_topic", "staff", "error"),
+  ]);
+  await create("staff-dlq", [{ value, headers: [["error", "private"]] }]);
+
+  for (const [topic, length] of [
+    ["parked", 8],
+    ["staff-dlq", 1],
+  ]) {
+    assert.equal((await api.records(topic, { text: "private" })).length, length);
+    assert.equal((await masked.records(topic, { text: "Ada" })).length, length);
+    // An export reads the records whole.
+    for (const search of [{}, { whole: true }, { valueFormat: "text", headerFormat: "hex" }])
+      assert.doesNotMatch(JSON.stringify(await masked.records(topic, search)), /private|70726976/);
+    for (const search of [
+      { text: "private" },
+      { where: "email = 'private'" },
+      { where: "headers['error'] LIKE '%private'" },
+      { where: "headers['dead-letter-reason'] LIKE '%private'" },
+    ])
+      assert.deepEqual(await masked.records(topic, search), []);
+  }
+});
+
+scenario("a dead letter of Spring shows its exception first, and is replayed", async (width) => {
+  const [topic, queue] = [`bills${width}`, `bills${width}-dlt`];
+  const exception =
+    "com.example.billing.payments.providers.InsufficientFundsForThisInvoiceException";
+  const letter = (value) => ({
+    value: text(value),
+    headers: [
+      ["trace", "1"],
+      ["kafka_original-topic", topic],
+      ["kafka_original-partition", hex("00000002")],
+      ["kafka_original-offset", hex("0000000000000107")],
+      ["retry_topic-attempts", hex("00000003")],
+      [
+        "kafka_exception-fqcn",
+        "org.springframework.kafka.listener.ListenerExecutionFailedException",
+      ],
+      ["kafka_exception-cause-fqcn", exception],
+      ["kafka_exception-message", "<b>no money</b>"],
+      ["kafka_exception-stacktrace", `${exception}\n\tat Billing.charge(Billing.java:7)`],
+    ],
+  });
+  await create(topic, [], 3);
+  await create(queue, [letter("first bill"), letter("second bill")]);
+
+  await visit(`topics/${queue}`);
+  await seen("<b>no money</b>", rows());
+  await open("second bill");
+  const first = page.locator(".record-details > :first-child");
+  await seen(`Error: ${exception}: <b>no money</b>`, first);
+  await seen(`From ${topic}, partition 2, offset 263.`, first);
+  await first.getByText("Stack trace").press("Enter");
+  await seen("Billing.java:7", first);
+  await look("spring-dead-letter");
+
+  await press("Replay this record");
+  await dialog.getByLabel("Value", { exact: true }).fill("corrected");
+  await confirm("Replay");
+  await press("Replay");
+  await seen(`This sends 1 record to ${topic}.`, dialog);
+  await confirm("Replay");
+  const replayed = (await api.records(topic, { from: "oldest" })).map(
+    ({ partition, value, headers }) =>
+      `${partition} ${value.text} ${headers.map(({ key }) => key)}`,
+  );
+  assert.deepEqual(replayed, ["2 corrected trace", "2 first bill trace"]);
+});
+
+scenario("the form warns of keys that librdkafka has placed, and has the remedy", async (width) => {
+  const topic = `members${width}`;
+  await run(["topic", "create", topic, "-p", "4", "-c", "cleanup.policy=compact"]);
+  const members = Array.from({ length: 20 }, (_, number) => `member-${number}:old\n`);
+  kcat(["-P", "-t", topic, "-K", ":"], members.join(""));
+  const partitions = async () =>
+    (await api.records(topic, { key: "member-0" })).map(({ partition }) => partition);
+  const [home] = await partitions();
+
+  await visit(`topics/${topic}`);
+  await press("Produce record");
+  await seen("seem to be placed by librdkafka's CRC-32", dialog);
+  await dialog.getByLabel("Key", { exact: true }).fill("member-0");
+  await press(`Use partition ${home}`, dialog);
+  await look("placement");
+  await confirm("Produce");
+  assert.deepEqual(await partitions(), [home, home]);
 });
 
 scenario("a table of a database becomes a running total, with defaults", async (width) => {

@@ -4,7 +4,7 @@
 //! request of Kafka returns a count, so the ranges are read, within limits of bytes and time. The
 //! rest of a range is estimated to have the same share of markers, and no gaps: compaction thins
 //! out only the older part of a log. Where nothing can be read, each offset counts as a record.
-use crate::groups::Position;
+use crate::{groups::Position, rights};
 use base::CollectOrdered;
 use client::{
     Admin, Cluster, Consumer, Error, TopicPartition,
@@ -277,6 +277,8 @@ impl Counter {
                 .unwrap_or(tally.next);
         }
 
+        self.abandon_unreadable(cluster).await;
+
         let mut budget = MAX_CALL_BYTES;
         loop {
             let mut round = BTreeMap::new();
@@ -292,6 +294,20 @@ impl Counter {
                 return Ok(());
             }
             read_round(cluster, round, &mut budget).await?;
+        }
+    }
+
+    /// A refused fetch would be a denial in the audit trail.
+    async fn abandon_unreadable(&mut self, cluster: &Cluster) {
+        let open = self.tallies.iter().filter(|(_, tally)| tally.wants_more());
+        let topics = open.map(|((at, ..), _)| &*at.topic).collect_set();
+        if topics.is_empty() {
+            return;
+        }
+
+        let unreadable = rights::unreadable(&Admin::new(cluster), &topics).await;
+        for ((at, ..), tally) in &mut self.tallies {
+            tally.is_abandoned |= tally.wants_more() && unreadable.contains(&*at.topic);
         }
     }
 
@@ -391,7 +407,7 @@ impl Tally {
     }
 
     fn is_fresh(&self, now: Instant) -> bool {
-        // A refused fetch is a line in the audit log, so it is repeated rarely.
+        // What could not be read is seldom readable a moment later.
         let bytes = if self.is_abandoned {
             MAX_RANGE_BYTES
         } else {

@@ -8,9 +8,13 @@
 //! A replay takes the whole queue, the records of one connector, or one record. Each leaves out
 //! what the others have sent. Nothing locks a queue, so two replays of it must not run at the same
 //! time.
+mod headers;
+mod names;
 mod progress;
 mod single;
 
+pub use headers::{Content, DeadLetter, may_quote_record, names_origin};
+pub use names::origins_by_name;
 pub use single::{Edit, RecordError};
 
 use crate::cluster::committed_offsets;
@@ -21,6 +25,7 @@ use client::{
     consumer::{self, ConsumedRecord, End, OnOutOfRange, Start},
     producer::{self, Header, Record},
 };
+use headers::{PLATFORM_CONTEXT, has_prefix, is_truncated};
 use progress::{Progress, Scope};
 use std::collections::BTreeMap;
 
@@ -28,16 +33,6 @@ use std::collections::BTreeMap;
 pub const GROUP: &str = "mainstem-dlq-replay";
 /// Maximum number of records between two commits.
 const MAX_BATCH_RECORDS: usize = 500;
-
-/// Begins the headers with the error context.
-const CONTEXT_PREFIX: &str = "__connect.errors.";
-/// The same for Streams and SQL.
-const STREAMS_CONTEXT_PREFIX: &str = "__streams.errors.";
-/// Begins the headers with the error context of source connectors, which Kafka Connect does not
-/// have.
-const SOURCE_CONTEXT_PREFIX: &str = "mainstem.errors.";
-/// Marks a record that was too large for the dead letter queue.
-const TRUNCATED_HEADER: &str = "mainstem.errors.left.out";
 
 /// What to replay, and how.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -119,6 +114,10 @@ pub enum Obstacle {
     /// tombstone.
     #[error("has lost its value, because the record was too large")]
     Truncated,
+    /// It has only the headers of the failed record, or lacks the part that could not be
+    /// deserialized.
+    #[error("lacks the key or the value of the record that failed")]
+    NoContent,
     /// It has no header with its topic. [`Options::destination`] can name one.
     #[error("does not say which topic it came from")]
     NoOrigin,
@@ -182,6 +181,8 @@ struct Destination {
     topic: String,
     /// The partition that it came from.
     partition: Option<i32>,
+    /// The prefixes of the headers that it does not take along.
+    context: &'static [&'static str],
 }
 
 /// The records of a batch with their destinations, up to the first that cannot be replayed.
@@ -355,10 +356,13 @@ impl Replay {
     ) -> Result<Routing<'a>, client::Error> {
         let mut records = Vec::with_capacity(batch.len());
         for record in batch {
-            let mut destination = match (&self.options.destination, origin(record)) {
-                (Some(topic), _) if !is_truncated(record) => Destination {
+            let headers = headers_of(record);
+            let mut destination = match (&self.options.destination, origin(record, &headers)) {
+                // In a topic that the user has chosen, the headers of applications stay.
+                (Some(topic), _) if !is_truncated(&headers) => Destination {
                     topic: topic.clone(),
                     partition: None,
+                    context: PLATFORM_CONTEXT,
                 },
                 (_, Ok(origin)) => origin,
                 (_, Err(_)) if self.options.skip_not_replayable => {
@@ -400,22 +404,13 @@ impl Replay {
         &mut self,
         routed: &[(Destination, &ConsumedRecord)],
     ) -> Result<(), client::Error> {
-        let is_kept = |key: &[u8]| {
-            let is_context = |prefix: &str| key.starts_with(prefix.as_bytes());
-            self.options.keep_headers
-                || ![
-                    CONTEXT_PREFIX,
-                    STREAMS_CONTEXT_PREFIX,
-                    SOURCE_CONTEXT_PREFIX,
-                ]
-                .into_iter()
-                .any(is_context)
-        };
         let mut deliveries = Vec::with_capacity(routed.len());
         let to_send = if self.options.dry_run { &[] } else { routed };
 
-        for (Destination { topic, partition }, record) in to_send {
-            let headers = record.headers.iter().filter(|header| is_kept(&header.key));
+        for (destination, record) in to_send {
+            let headers = record.headers.iter().filter(|header| {
+                self.options.keep_headers || !has_prefix(&header.key, destination.context)
+            });
             let headers: Vec<_> = headers
                 .map(|header| Header {
                     key: &header.key,
@@ -423,8 +418,8 @@ impl Replay {
                 })
                 .collect();
             let copy = Record {
-                topic,
-                partition: *partition,
+                topic: &destination.topic,
+                partition: destination.partition,
                 timestamp: (record.timestamp >= 0).then_some(record.timestamp),
                 key: record.key.as_deref(),
                 value: record.value.as_deref(),
@@ -456,53 +451,42 @@ impl Replay {
     }
 }
 
-/// Returns the text of a header. Of several with the same name, the last one counts.
-fn header<'a>(record: &'a ConsumedRecord, name: &str) -> Option<&'a str> {
-    let has_name = |key: &[u8]| {
-        [CONTEXT_PREFIX, STREAMS_CONTEXT_PREFIX]
-            .iter()
-            .any(|prefix| key.strip_prefix(prefix.as_bytes()) == Some(name.as_bytes()))
-    };
-    let found = record
-        .headers
-        .iter()
-        .rfind(|header| has_name(&header.key))?;
-    std::str::from_utf8(found.value.as_deref()?).ok()
+fn headers_of(record: &ConsumedRecord) -> Vec<headers::Header<'_>> {
+    let headers = record.headers.iter();
+    headers
+        .map(|header| (&header.key[..], header.value.as_deref()))
+        .collect()
 }
 
 fn connector_of(record: &ConsumedRecord) -> Option<&str> {
-    header(record, "connector.name")
-}
-
-fn is_truncated(record: &ConsumedRecord) -> bool {
-    record
-        .headers
-        .iter()
-        .any(|header| header.key == TRUNCATED_HEADER)
+    let mut headers = record.headers.iter();
+    let found = headers.rfind(|header| header.key == "__connect.errors.connector.name")?;
+    str::from_utf8(found.value.as_deref()?).ok()
 }
 
 /// Returns where a record came from, or why it cannot go back there.
-fn origin(record: &ConsumedRecord) -> Result<Destination, Obstacle> {
-    if is_truncated(record) {
-        return Err(Obstacle::Truncated);
-    }
-    let topic = header(record, "topic").ok_or(Obstacle::NoOrigin)?;
-    // Such a dead letter of Streams has an internal form, or can be a result.
-    if header(record, "exception")
-        .is_some_and(|kind| kind == "SerializationException" || topic.ends_with("-repartition"))
-    {
-        return Err(Obstacle::NoOrigin);
+fn origin(
+    record: &ConsumedRecord,
+    headers: &[headers::Header<'_>],
+) -> Result<Destination, Obstacle> {
+    let letter = match DeadLetter::read(headers) {
+        Some(letter) => letter,
+        None if is_truncated(headers) => return Err(Obstacle::Truncated),
+        None => return Err(Obstacle::NoOrigin),
+    };
+
+    let content = Content {
+        has_key: record.key.is_some(),
+        has_value: record.value.is_some(),
+    };
+    if let Some(obstacle) = letter.obstacle(&record.at.topic, content) {
+        return Err(obstacle);
     }
 
-    let offset = header(record, "offset").and_then(|offset| offset.parse::<i64>().ok());
-    // Only records of sources have no offset.
-    if offset.is_some_and(|offset| offset < 0) && header(record, "stage") != Some("KAFKA_PRODUCE") {
-        return Err(Obstacle::UnfinishedSourceRecord);
-    }
-    let partition = header(record, "partition").and_then(|partition| partition.parse().ok());
     Ok(Destination {
-        topic: topic.to_owned(),
-        partition: partition.filter(|partition| *partition >= 0),
+        topic: letter.topic.to_owned(),
+        partition: letter.partition(),
+        context: letter.context(),
     })
 }
 
@@ -513,7 +497,7 @@ mod tests {
 
     fn record(headers: &[(&str, &str)]) -> ConsumedRecord {
         let header = |(key, value): &(&str, &str)| ConsumedHeader {
-            key: format!("{CONTEXT_PREFIX}{key}").into(),
+            key: format!("__connect.errors.{key}").into(),
             value: Some((*value).to_owned().into()),
         };
         ConsumedRecord {
@@ -530,10 +514,12 @@ mod tests {
 
     #[test]
     fn headers_name_the_origin() {
+        let origin = |record: &ConsumedRecord| origin(record, &headers_of(record));
         let to = |partition| {
             Ok(Destination {
                 topic: "orders".to_owned(),
                 partition,
+                context: PLATFORM_CONTEXT,
             })
         };
         let topic = ("topic", "orders");
@@ -575,7 +561,7 @@ mod tests {
 
         let mut truncated = record(&[topic, ("offset", "7")]);
         truncated.headers.push(ConsumedHeader {
-            key: TRUNCATED_HEADER.into(),
+            key: "mainstem.errors.left.out".into(),
             value: None,
         });
         assert_eq!(origin(&truncated), Err(Obstacle::Truncated));

@@ -1,8 +1,6 @@
 //! Tells from the setting `mainstem.writer` whether SQL writes a topic.
-use client::{
-    Admin,
-    admin::{DescribeConfigsOptions, Resource},
-};
+use crate::topics::optional_setting;
+use client::Admin;
 use copies::WRITER;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -23,15 +21,8 @@ pub enum SqlWriter {
 impl SqlWriter {
     /// Returns `None` also if the brokers lack the setting, hide it or do not respond.
     pub async fn of(admin: &Admin, topic: &str) -> Option<Self> {
-        let resource = [Resource::Topic(topic.to_owned())];
-        let options = DescribeConfigsOptions {
-            names: Some(vec![WRITER.to_owned()]),
-            ..DescribeConfigsOptions::default()
-        };
-        let described = Box::pin(admin.describe_configs(&resource, &options));
-        let settings = timeout(LOOKUP_TIMEOUT, described).await.ok()?.only().ok()?;
-
-        let writer = settings.into_iter().find(|it| it.name == WRITER)?.value?;
+        let lookup = Box::pin(optional_setting(admin, topic, WRITER));
+        let writer = timeout(LOOKUP_TIMEOUT, lookup).await.ok()??;
         Some(match writer.as_str() {
             "" => Self::Unreserved,
             journal if is_journal_of_schema(journal) => Self::Table,

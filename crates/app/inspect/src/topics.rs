@@ -1,6 +1,9 @@
 //! What the console and the command line both do with topics.
-use crate::sql_writer::SqlWriter;
-use client::{Admin, Error, ErrorCode, TopicPartition};
+use crate::{rights::Rights, sql_writer::SqlWriter};
+use client::{
+    Admin, Error, ErrorCode, TopicPartition,
+    admin::{AclOperation, DescribeConfigsOptions, Resource},
+};
 use std::collections::BTreeMap;
 
 /// Whether Kafka, SQL, Connect or a registry keeps its own state in the topic, as far as its name
@@ -18,9 +21,34 @@ pub fn is_platform_topic(name: &str) -> bool {
         .contains(&name)
 }
 
+/// Returns a setting of a topic that the caller can do without. If the caller may not read it, the
+/// brokers are not asked, so they record no denial.
+pub async fn optional_setting(admin: &Admin, topic: &str, name: &str) -> Option<String> {
+    let rights = Rights::on_topic(admin, topic).await;
+    if rights.lack(AclOperation::DescribeConfigs) {
+        return None;
+    }
+
+    let resource = [Resource::Topic(topic.to_owned())];
+    let options = DescribeConfigsOptions {
+        names: Some(vec![name.to_owned()]),
+        ..DescribeConfigsOptions::default()
+    };
+    let settings = admin
+        .describe_configs(&resource, &options)
+        .await
+        .only()
+        .ok()?;
+    settings.into_iter().find(|it| it.name == name)?.value
+}
+
 /// Returns the bytes that the replicas of each partition have on disk. A broker that fails or
 /// refuses adds nothing.
 pub async fn sizes(admin: &Admin) -> BTreeMap<TopicPartition, u64> {
+    if Rights::on_cluster(admin).await.lack(AclOperation::Describe) {
+        return BTreeMap::new();
+    }
+
     let brokers: Vec<_> = admin.cluster().metadata().brokers.keys().copied().collect();
     let mut sizes = BTreeMap::new();
     for (_, dirs) in admin.describe_log_dirs(&brokers, None).await {

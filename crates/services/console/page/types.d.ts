@@ -132,7 +132,22 @@ export type KafkaRecord = {
   hasMoreHeaders: boolean;
   /** Known only among the dead letters of a connector. */
   isReplayed: boolean | null;
+  deadLetter: DeadLetter | null;
 };
+/** What the headers of a dead letter, or of a record in a retry topic, say. */
+export type DeadLetter = {
+  topic: string;
+  partition: Maybe;
+  offset: string | null;
+  exceptionHeader: string | null;
+  messageHeader: string | null;
+  stackTraceHeader: string | null;
+  /** The prefixes of the headers that a replay leaves out. */
+  context: string[];
+  /** Why it cannot be replayed. */
+  obstacle: string | null;
+};
+export type Placement = { warning: string | null; partition: Maybe };
 export type Input = { format: string; text: string };
 export type NewRecord = {
   partition: Maybe;

@@ -72,6 +72,11 @@ pub(crate) fn routes() -> Routes<Shared> {
         .post("/api/undo/{topic}/purge", Need::Login, undo::purge)
         .post("/api/topics/{topic}/replay", Need::Login, records::replay)
         .post("/api/topics/{topic}/import", Need::Login, records::import)
+        .post(
+            "/api/topics/{topic}/placement",
+            Need::Login,
+            records::placement,
+        )
         .get("/api/topics/{topic}/formats", Need::Login, records::formats)
         .get(
             "/api/topics/{topic}/configs",

@@ -28,7 +28,7 @@ mod scanner;
 mod tail;
 mod view;
 
-pub(crate) use produce::{formats, import, produce};
+pub(crate) use produce::{formats, import, placement, produce};
 pub(crate) use replay::replay;
 
 use crate::{

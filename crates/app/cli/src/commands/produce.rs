@@ -1,6 +1,7 @@
 //! `mainstem produce`: sends records from arguments, standard input or files to a topic.
 mod encode;
 mod json;
+mod key_check;
 mod limits;
 mod sender;
 mod template;
@@ -23,6 +24,7 @@ use client::{
 };
 use encode::SchemaArguments;
 use inspect::sql_writer::SqlWriter;
+use key_check::KeyCheck;
 use limits::Limits;
 use sender::RecordSender;
 use std::{
@@ -92,6 +94,9 @@ pub(crate) struct Arguments {
     /// Read records from this file instead of standard input.
     #[arg(short, long, value_name = "FILE", conflicts_with_all = ["values", "files"])]
     lines: Option<PathBuf>,
+    /// Remove carriage returns from the end of each line. Files from Windows have them.
+    #[arg(long, conflicts_with_all = ["values", "files", "format", "delimiter"])]
+    strip_cr: bool,
     /// Read each line as a record in JSON. See "JSON" below.
     #[arg(short = 'J', long, conflicts_with_all = ["key_delimiter", "files"])]
     json: bool,
@@ -271,6 +276,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         .await?;
     let delivery_timeout = config.delivery_timeout;
     let limits = Limits::new(&cluster, &config);
+    let key_check = KeyCheck::new(&config.partitioner);
     let producer = Producer::new(&cluster, config);
     let mut progress = arguments.progress();
     let mut interrupt = Interrupt::listen()?;
@@ -278,6 +284,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         let mut sending =
             RecordSender::new(&arguments, &encoders, &producer, limits, &mut progress);
         sending.unused_schemas = unused_schemas;
+        sending.key_check = key_check;
         // After a signal nothing more is sent, so the count is final.
         tokio::select! {
             biased;

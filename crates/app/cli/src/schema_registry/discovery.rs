@@ -9,9 +9,12 @@ use crate::{
     cluster::Service,
     failure::{Exit, Failure},
 };
-use client::{Admin, Cluster, Config};
-use inspect::health::{Part, ServerGroup};
-use protocol::DescribeGroupsRequest;
+use client::{Admin, Cluster, Config, admin::AclOperation};
+use inspect::{
+    health::{Part, ServerGroup},
+    rights::Rights,
+};
+use protocol::{DescribeGroupsRequest, ListGroupsRequest};
 use serde_json::Value;
 use std::{fs, net::SocketAddr, path::Path, thread, time::Duration};
 use tokio::{task::JoinSet, time};
@@ -98,16 +101,29 @@ pub(crate) fn discover(config: Config, candidate: Option<&str>) -> Result<Option
 /// Asks all brokers, because asking for the coordinator would make a cluster without groups create
 /// its offsets topic.
 pub(crate) async fn members(cluster: &Cluster) -> Option<String> {
+    // A refused description is a denial in the audit trail, while a list only leaves the group out.
+    // But a list can be long, so whoever has the rights of a broker does without it.
+    let rights = Rights::on_cluster(&Admin::new(cluster)).await;
+    let may_be_refused = rights.lack(AclOperation::ClusterAction);
+
     loop {
         let mut responses = JoinSet::new();
         for id in cluster.metadata().brokers.keys().copied() {
             let cluster = cluster.clone();
             responses.spawn(async move {
+                let connection = cluster.node(id).await.ok()?;
+                if may_be_refused {
+                    let listed = connection
+                        .request(&ListGroupsRequest::default())
+                        .await
+                        .ok()?;
+                    listed.groups.iter().find(|it| it.group_id == GROUP)?;
+                }
+
                 let request = DescribeGroupsRequest {
                     groups: vec![GROUP.into()],
                     include_authorized_operations: false,
                 };
-                let connection = cluster.node(id).await.ok()?;
                 connection.request(&request).await.ok()?.groups.pop()
             });
         }
@@ -142,7 +158,15 @@ pub(crate) async fn announced(cluster: &Cluster, part: Part) -> Option<String> {
     if broker.address.host != "127.0.0.1" {
         return None;
     }
-    let directories = Admin::new(cluster)
+
+    let admin = Admin::new(cluster);
+    if Rights::on_cluster(&admin)
+        .await
+        .lack(AclOperation::Describe)
+    {
+        return None;
+    }
+    let directories = admin
         .describe_log_dirs(&[broker.id], Some(&[]))
         .await
         .only()

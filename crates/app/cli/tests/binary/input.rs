@@ -122,6 +122,22 @@ fn text_from_windows_is_read() {
 }
 
 #[test]
+fn single_carriage_returns_are_named_and_can_be_removed() {
+    let dev = with_topic();
+    let input = b"a\nb\r\n\r\nc\rd\r";
+    let warning = dev.run_with("produce t -p 0", input).errors;
+    assert!(
+        warning.contains("3 of 4 lines end with a carriage return")
+            && warning.contains("--strip-cr"),
+        "{warning}"
+    );
+    assert_eq!(dev.run("consume t -e -p 0").text(), "a\nb\r\n\r\nc\rd\r\n");
+
+    assert_eq!(dev.run_with("produce t -p 1 --strip-cr", input).errors, "");
+    assert_eq!(dev.run("consume t -e -p 1").text(), "a\nb\n\nc\rd\n");
+}
+
+#[test]
 fn a_large_file_names_the_settings_that_help() {
     let dev = with_topic();
     let folder = tempfile::tempdir().unwrap();

@@ -6,6 +6,7 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)]
 
+mod applications;
 mod bad_input;
 mod build_note;
 mod connect;

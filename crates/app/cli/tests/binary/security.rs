@@ -428,6 +428,52 @@ fn not_even_the_administrator_changes_the_audit_topic_and_a_kill_is_a_gap() {
 }
 
 #[test]
+fn what_only_serves_advice_causes_no_denial() {
+    let site = Site::with_nodes(1);
+    site.run("topic create members -p 4 -c cleanup.policy=compact")
+        .ok();
+    site.run("produce members x -k member-0 -X partitioner=consistent")
+        .ok();
+    for (user, rights) in [
+        ("writer", "write"),
+        ("keeper", "write,describe-configs,delete"),
+    ] {
+        site.add_user(user);
+        site.run(&format!("acl allow {user} {rights} --topic members"))
+            .ok();
+    }
+
+    // A large record makes the command look for the topic's limit.
+    let produce = format!("produce members {} -k member-0", "x".repeat(2000));
+    for (user, line) in [
+        ("writer", &*produce),
+        ("writer", "topic list --wide"),
+        ("keeper", &produce),
+        ("keeper", "topic describe members --wide"),
+        ("keeper", "topic empty members --dry-run"),
+    ] {
+        site.run(&format!("{line} --profile {user}")).ok();
+    }
+
+    // The trail is in order, so it is complete once it has this denial.
+    assert_eq!(
+        site.run("topic delete members --profile writer").code,
+        Some(4)
+    );
+    let actions = eventually("the denial is in the trail", || {
+        let output = site.run("audit --event denial -o json");
+        let denials = Some(output).filter(|it| it.code == Some(0))?.json();
+        let actions: Vec<_> = denials
+            .as_array()?
+            .iter()
+            .map(|it| it["action"].clone())
+            .collect();
+        actions.contains(&"DeleteTopics".into()).then_some(actions)
+    });
+    assert_eq!(actions, ["DeleteTopics"]);
+}
+
+#[test]
 fn a_member_has_the_role_of_the_group_until_either_is_gone() {
     let site = Site::with_nodes(1);
     site.add_user("u");

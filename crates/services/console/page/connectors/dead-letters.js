@@ -2,7 +2,7 @@
 /** @import { Topic, Visit } from "../types.js" */
 import { url } from "../api.js";
 import { recordBrowser } from "../records/browser.js";
-import { replayConnector } from "../records/replay.js";
+import { replayQueue } from "../records/replay.js";
 import { h } from "../ui/dom.js";
 import { action, callout, emptyState, link, withCode } from "../ui/layout.js";
 import { live } from "../ui/live.js";
@@ -40,7 +40,7 @@ export function deadLettersView(config, visit) {
     "div",
     { class: "head" },
     about,
-    action("Replay", () => replayConnector(queue, connector), { class: "main" }),
+    action("Replay", () => replayQueue(queue, connector), { class: "main" }),
   );
   const draw = (/** @type {Topic} */ topic) => browser.setPartitions(topic.partitions.length);
   return live(

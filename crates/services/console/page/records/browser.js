@@ -5,10 +5,11 @@ import { remember } from "../router.js";
 import { copy } from "../ui/dialog.js";
 import { arrange, fill, h } from "../ui/dom.js";
 import { count, counted } from "../ui/format.js";
-import { button, callout, emptyState, withCode } from "../ui/layout.js";
-import { ERROR_COLUMN, chooseColumns, columnTitle, columnsOf } from "./columns.js";
+import { action, button, callout, emptyState, withCode } from "../ui/layout.js";
+import { ERROR_COLUMN, chooseColumns, columnTitle, columnsOf, errorColumnOf } from "./columns.js";
 import { searchControls } from "./controls.js";
 import { exportRecords } from "./export.js";
+import { replayQueue } from "./replay.js";
 import { RecordRow } from "./row.js";
 import { HELD_BACK, Search } from "./search.js";
 
@@ -34,11 +35,15 @@ export function recordBrowser(topic, { query, signal }, connector) {
   const head = h("thead");
   /** Paths of the fields behind the key. @type {string[]} */
   let columns = [];
-  const setColumns = (/** @type {string[]} */ chosen) => {
-    columns = chosen.length > 0 ? chosen : connector ? ["value", ERROR_COLUMN] : ["value"];
+  /** The first dead letter that the list has shown. @type {KafkaRecord | undefined} */
+  let letter;
+  let chosenColumns = columnsOf(query.get("columns") ?? "");
+  const drawColumns = () => {
+    const error = connector ? ERROR_COLUMN : errorColumnOf(letter);
+    columns = chosenColumns.length > 0 ? chosenColumns : error ? ["value", error] : ["value"];
     const all = [
       ...headings,
-      ...columns.map((path) => [columnTitle(path), path === "value" ? "value" : "chosen"]),
+      ...columns.map((path) => [columnTitle(path, letter), path === "value" ? "value" : "chosen"]),
     ];
     const cells = all.map(([title, kind]) => h("th", { scope: "col", class: kind, title }, title));
     fill(head, h("tr", {}, cells));
@@ -71,10 +76,15 @@ export function recordBrowser(topic, { query, signal }, connector) {
   const columnsButton = button("Columns", () =>
     chooseColumns(search.records, columns, (chosen) => {
       remember({ columns: chosen.join() });
-      setColumns(chosen);
+      chosenColumns = chosen;
+      drawColumns();
       draw();
     }),
   );
+  // The page of a connector has a button of its own.
+  const replayButton = connector
+    ? null
+    : action("Replay", () => replayQueue(topic), { hidden: true });
   const more = button("Load more", () => load());
 
   const canFollow = () => !search.parameters.from;
@@ -104,6 +114,11 @@ export function recordBrowser(topic, { query, signal }, connector) {
 
   function draw() {
     const held = isHeld();
+    if (!held && !letter) {
+      letter = search.records.find((record) => record.deadLetter);
+      if (letter) drawColumns();
+      if (replayButton) replayButton.hidden = !letter;
+    }
     if (!held) {
       rows = new Map(
         search.records.map((record) => [
@@ -165,9 +180,9 @@ export function recordBrowser(topic, { query, signal }, connector) {
   );
   if (connector) changes.addEventListener("replay", begin, { signal });
   signal.addEventListener("abort", () => search.stop());
-  setColumns(columnsOf(query.get("columns") ?? ""));
+  drawColumns();
   begin();
-  const buttons = [stop, liveButton, columnsButton, linkButton, exportButton];
+  const buttons = [stop, replayButton, liveButton, columnsButton, linkButton, exportButton];
   const scroller = h("div", { class: "scroller" }, table);
   const bar = h("div", { class: "bar state-bar" }, status, progress, buttons);
   return {

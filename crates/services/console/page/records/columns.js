@@ -3,10 +3,17 @@
 import { ask } from "../ui/dialog.js";
 import { h } from "../ui/dom.js";
 import { checkbox, field, input } from "../ui/form.js";
-import { ERROR_CONTEXT, pathsOf } from "./fields.js";
+import { pathsOf } from "./fields.js";
 
 const MAX_OFFERED = 60;
-export const ERROR_COLUMN = `headers.${ERROR_CONTEXT}exception.message`;
+/** The error of a connector's dead letter. */
+export const ERROR_COLUMN = "headers.__connect.errors.exception.message";
+
+/** Returns the path of a dead letter's error. @param {KafkaRecord} [record] */
+export function errorColumnOf(record) {
+  const header = record?.deadLetter?.messageHeader;
+  return header ? `headers.${header}` : null;
+}
 
 /** Reads paths with commas between them. @param {string} text */
 export function columnsOf(text) {
@@ -14,9 +21,10 @@ export function columnsOf(text) {
   return [...new Set(paths.filter(Boolean))];
 }
 
-/** @param {string} path */
-export function columnTitle(path) {
-  return path === ERROR_COLUMN ? "Error" : path === "value" ? "Value" : path;
+/** @param {string} path @param {KafkaRecord} [record] One of the list. */
+export function columnTitle(path, record) {
+  if (path === ERROR_COLUMN || path === errorColumnOf(record)) return "Error";
+  return path === "value" ? "Value" : path;
 }
 
 /** @param {KafkaRecord[]} records @param {string[]} chosen @param {(columns: string[]) => void} apply */

@@ -3,9 +3,6 @@
 /** @import { Tree } from "../ui/json.js" */
 import { parse, print } from "../ui/json.js";
 
-/** Begins the headers in which Connect says why a record is a dead letter. */
-export const ERROR_CONTEXT = "__connect.errors.";
-
 /** @type {WeakMap<Field, Tree | null>} */
 const trees = new WeakMap();
 

@@ -146,6 +146,7 @@ export async function recordForm(topic, original, newest) {
         ),
     ],
     keepsKey: key.isCopy,
+    readKey: key.read,
     isEdited: () => !key.isCopy() || !value.isCopy() || hasEditedHeaders(),
     read: () => ({ key: key.read(), value: value.read(), headers: readHeaders() }),
   };

@@ -9,6 +9,7 @@ import { callout, withCode } from "../ui/layout.js";
 import { MAX_LENGTH } from "./export.js";
 import { fromJson } from "./lines.js";
 import { formatsOf } from "./form.js";
+import { placementOf } from "./placement.js";
 
 /** A request has at most this many characters of the file, unless it has only one record. */
 const BATCH_LENGTH = 2 ** 19;
@@ -57,6 +58,7 @@ export async function importRecords({ name, partitions }) {
     checked: true,
   });
   const progress = h("p", { class: "quiet" });
+  const { warning } = await placementOf(name, null);
 
   /** Removes what the brokers have acknowledged from the lines. @param {Line[]} lines */
   const writeBatch = async (lines) => {
@@ -87,6 +89,12 @@ export async function importRecords({ name, partitions }) {
         callout(
           "warning",
           "This topic has a schema. The file's bytes are written as they are, and are not checked.",
+        ),
+      warning &&
+        callout(
+          "warning",
+          withCode(explain(warning)),
+          " Give each line its partition, and keep the partitions.",
         ),
       keepPartitions.element,
       keepTimestamps.element,

@@ -1,5 +1,5 @@
 /** The dialogs that send dead letters back to their topics. */
-/** @import { KafkaRecord, ReplayReport } from "../types.js" */
+/** @import { DeadLetter, KafkaRecord, ReplayReport } from "../types.js" */
 import { changes, explain, send, url } from "../api.js";
 import { ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
@@ -7,11 +7,7 @@ import { checkbox, field, select, showField } from "../ui/form.js";
 import { counted } from "../ui/format.js";
 import { callout } from "../ui/layout.js";
 import { isMasked } from "./bytes.js";
-import { ERROR_CONTEXT } from "./fields.js";
 import { recordForm } from "./form.js";
-
-/** A replay drops the headers that begin so. */
-const CONTEXTS = [ERROR_CONTEXT, "mainstem.errors."];
 
 /** @param {ReplayReport} report */
 function inWords({ sent, skipped }) {
@@ -19,6 +15,17 @@ function inWords({ sent, skipped }) {
     ([topic, count]) => `${counted(count, "record")} to ${topic}`,
   );
   return (parts.join(", ") || "no records") + (skipped > 0 ? `, and ${skipped} skipped` : "");
+}
+
+/** Retry topics have the headers of dead letters, so only the name tells them apart. @param {string} queue */
+function retryWarning(queue) {
+  return (
+    /[-_.]retry[-_.\d]*$/i.test(queue) &&
+    callout(
+      "warning",
+      "This looks like a retry topic. Its application tries these records again by itself, so a replay may repeat them.",
+    )
+  );
 }
 
 /**
@@ -56,7 +63,14 @@ function rehearsal(queue, option, selection) {
   showField(doubt, false);
   rehearse();
   return {
-    element: h("div", { class: "stack", oninput: rehearse }, preview, option, question),
+    element: h(
+      "div",
+      { class: "stack", oninput: rehearse },
+      retryWarning(queue),
+      preview,
+      option,
+      question,
+    ),
     async run() {
       const report = await request(false);
       changes.dispatchEvent(new Event("replay"));
@@ -67,20 +81,20 @@ function rehearsal(queue, option, selection) {
   };
 }
 
-/** @param {string} queue @param {string} connector */
-export function replayConnector(queue, connector) {
+/** @param {string} queue @param {string} [connector] Replays only its records. */
+export function replayQueue(queue, connector) {
   const skip = checkbox("Skip records that cannot be replayed");
   const selection = () => ({ connector, skipsNotReplayable: skip.control.checked });
   const { element, run } = rehearsal(queue, skip.element, selection);
-  const about = `Each record of ${connector} that was not replayed before goes back to the topic that it came from. All readers of that topic get it.`;
+  const about = `Each record of ${connector ?? queue} that was not replayed before goes back to the topic that it came from. All readers of that topic get it.`;
   ask({ title: `Replay ${queue}`, body: [h("p", {}, about), element], confirm: "Replay", run });
 }
 
-/** @param {string} queue @param {KafkaRecord} record @param {string} origin The topic that it came from. */
-export async function replayRecord(queue, record, origin) {
+/** @param {string} queue @param {KafkaRecord} record @param {DeadLetter} letter */
+export async function replayRecord(queue, record, { topic: origin, context }) {
   const { partition, offset } = record;
   const headers = record.headers.filter(
-    ({ key }) => !CONTEXTS.some((prefix) => key.startsWith(prefix)),
+    ({ key }) => !context.some((prefix) => key.startsWith(prefix)),
   );
   const content = { ...record, headers };
   const form = isMasked(content) ? null : await recordForm(origin, content);

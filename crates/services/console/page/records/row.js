@@ -1,5 +1,5 @@
 /** One record: a line in the list, which opens in place. */
-/** @import { Field, KafkaRecord } from "../types.js" */
+/** @import { DeadLetter, Field, KafkaRecord } from "../types.js" */
 /** @import { Search } from "./search.js" */
 import { explain } from "../api.js";
 import { address } from "../router.js";
@@ -8,11 +8,11 @@ import { fill, h } from "../ui/dom.js";
 import { bytes, time } from "../ui/format.js";
 import { icon } from "../ui/icons.js";
 import { parse } from "../ui/json.js";
-import { action, badge, button, callout, codeBlock, withCode } from "../ui/layout.js";
+import { action, badge, button, callout, codeBlock, link, withCode } from "../ui/layout.js";
 import { colouredLine, treeView } from "../ui/tree.js";
 import { isMasked } from "./bytes.js";
 import { columnTitle } from "./columns.js";
-import { ERROR_CONTEXT, fieldText, headerText } from "./fields.js";
+import { fieldText, headerText } from "./fields.js";
 import { produceRecord } from "./produce.js";
 import { replayRecord } from "./replay.js";
 
@@ -88,7 +88,7 @@ function cell(record, path, isFirst) {
   const mark = isFirst && record.isReplayed && badge("Replayed", "good");
   if (path === "value") return h("td", { class: "value" }, mark, preview(record.value));
   const text = fieldText(record, path)?.slice(0, PREVIEW_LENGTH);
-  const attributes = { class: "value", "data-column": columnTitle(path), title: text };
+  const attributes = { class: "value", "data-column": columnTitle(path, record), title: text };
   return h("td", attributes, mark, text ?? h("span", { class: "null" }, "missing"));
 }
 
@@ -103,13 +103,13 @@ function preview(field) {
 
 /** @param {Search} search @param {KafkaRecord} record */
 function detailsView({ topic, parameters }, record) {
-  const [origin, error] = ["topic", "exception.message"].map((name) =>
-    headerText(record, ERROR_CONTEXT + name),
-  );
   const options = Object.fromEntries(
     Object.entries(parameters).filter(([name]) => /form|uncommitted/i.test(name)),
   );
-  const { partition, offset, timestamp, compression, headers } = record;
+  const { partition, offset, timestamp, compression, deadLetter } = record;
+  // The stack trace is shown with the error.
+  const trace = record.headers.findLast(({ key }) => key === deadLetter?.stackTraceHeader);
+  const headers = record.headers.filter((it) => it !== trace);
   const own = address(["topics", topic], {
     from: "offset",
     at: offset,
@@ -135,6 +135,7 @@ function detailsView({ topic, parameters }, record) {
   return h(
     "div",
     { class: "record-details" },
+    deadLetter && failureView(record, deadLetter),
     h(
       "div",
       { class: "part-head" },
@@ -142,9 +143,12 @@ function detailsView({ topic, parameters }, record) {
       button("Copy link", () => copy(location.origin + own)),
       !isMasked(record) &&
         action("Produce a copy", () => produceRecord(topic, record), { class: "writes" }),
-      origin && action("Replay this record", () => replayRecord(topic, record, origin)),
+      deadLetter &&
+        !deadLetter.obstacle &&
+        action("Replay this record", () => replayRecord(topic, record, deadLetter), {
+          class: "main",
+        }),
     ),
-    error && callout("warning", h("strong", {}, "Error: "), withCode(error)),
     fieldView("Key", record.key),
     fieldView("Value", record.value),
     headers.length > 0 &&
@@ -154,6 +158,42 @@ function detailsView({ topic, parameters }, record) {
         h("div", { class: "part-head" }, h("strong", {}, "Headers")),
         h("dl", { class: "headers" }, headers.flatMap(header)),
       ),
+  );
+}
+
+/** Says why a dead letter has failed, and where it came from. @param {KafkaRecord} record @param {DeadLetter} letter */
+function failureView(record, letter) {
+  const { topic, partition, offset, obstacle } = letter;
+  const [exception, message, trace] = [
+    letter.exceptionHeader,
+    letter.messageHeader,
+    letter.stackTraceHeader,
+  ].map((name) => name && headerText(record, name));
+  /** @type {Record<string, string | number>} */
+  const position =
+    partition !== null && offset !== null ? { from: "offset", at: offset, partition } : {};
+  const origin = [
+    "From ",
+    link(["topics", topic], position),
+    partition !== null && `, partition ${partition}`,
+    offset !== null && `, offset ${offset}`,
+    ".",
+  ];
+  return h(
+    "div",
+    { class: "record-part failure" },
+    callout(
+      "warning",
+      (exception || message) &&
+        h(
+          "p",
+          {},
+          h("strong", {}, "Error: "),
+          withCode([exception, message].filter(Boolean).join(": ")),
+        ),
+      h("p", {}, origin, obstacle && ` It cannot be replayed, because it ${obstacle}.`),
+    ),
+    trace && h("details", {}, h("summary", {}, "Stack trace"), codeBlock("Stack trace", trace)),
   );
 }
 

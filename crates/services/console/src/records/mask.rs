@@ -7,13 +7,15 @@
 use super::decode::{Field, Format};
 use crate::settings::rules::TopicRules;
 use config::{Properties, policy::Refusal};
+use inspect::dead_letters::{may_quote_record, origins_by_name};
 use sql_plan::json::Json;
 
 pub(crate) const PREFIX: &str = "mainstem.console.mask.";
 const HIDDEN: &str = "****";
 /// Whatever is nested more deeply is hidden.
 const MAX_DEPTH: usize = 100;
-/// The error of a dead letter may quote its record.
+/// An error may quote its record, whoever has written it. Dead letters have more such headers: see
+/// [`may_quote_record`].
 const ERROR_HEADERS: [&str; 4] = [
     "headers.errors.message",
     "headers.*exceptionmessage",
@@ -64,10 +66,60 @@ pub(crate) fn hide_quoting_topics(rules: &mut TopicRules<Mask>) {
     rules.add(&QUOTING_TOPICS, Mask(vec![vec!["*".to_owned()]]));
 }
 
+/// Returns what is shown for a field that is hidden whole.
+fn hidden() -> Field<'static> {
+    Field::new("masked", HIDDEN, &[])
+}
+
 /// `card_number` is `cardNumber` in Protobuf's JSON, and `CARD_NUMBER` after a query.
 fn names(path: &str) -> impl Iterator<Item = String> {
     path.split('.')
         .map(|name| name.to_lowercase().replace(['_', '-'], ""))
+}
+
+/// What is hidden in one record: the masks of its topic, and of the topics that it has failed in.
+#[derive(Debug)]
+pub(super) struct RecordMask {
+    mask: Mask,
+    is_dead_letter: bool,
+}
+
+impl RecordMask {
+    /// `origins` are the topics that the headers name. In a chain of retries, that may be only the
+    /// last retry topic, whose name then leads to the first topic.
+    pub(super) fn of(rules: &TopicRules<Mask>, topic: &str, origins: &[&str]) -> Option<Self> {
+        let named = origins.iter().copied().chain([topic]);
+        let by_name = named.clone().flat_map(origins_by_name);
+        let topics: Vec<_> = named.chain(by_name).collect();
+
+        Some(Self {
+            mask: Mask::of(rules, &topics)?,
+            is_dead_letter: topics.len() > 1,
+        })
+    }
+
+    /// `side` is `key` or `value`. Returns `None` if nothing is hidden.
+    pub(super) fn apply_to_side(
+        &self,
+        side: &str,
+        field: &Field<'_>,
+        chosen: Format,
+    ) -> Option<Field<'static>> {
+        self.mask.apply(side, field, chosen)
+    }
+
+    pub(super) fn apply_to_header(
+        &self,
+        name: &[u8],
+        field: &Field<'_>,
+        chosen: Format,
+    ) -> Option<Field<'static>> {
+        if self.is_dead_letter && may_quote_record(name) {
+            return Some(hidden());
+        }
+        let root = format!("headers.{}", String::from_utf8_lossy(name));
+        self.mask.apply(&root, field, chosen)
+    }
 }
 
 impl Mask {
@@ -84,25 +136,22 @@ impl Mask {
     }
 
     /// `root` is `key`, `value` or `headers.NAME`. Returns `None` if nothing is hidden.
-    pub(super) fn apply(
-        &self,
-        root: &str,
-        field: &Field<'_>,
-        chosen: Format,
-    ) -> Option<Field<'static>> {
+    fn apply(&self, root: &str, field: &Field<'_>, chosen: Format) -> Option<Field<'static>> {
         let mut path: Vec<_> = names(root).collect();
-        let whole = || Field::new("masked", HIDDEN, &[]);
         if self.covers(&path) || field.format == "binary" || chosen != Format::Auto {
             // The decoder's own reason may quote the record.
             let problem = field
                 .problem
                 .as_ref()
                 .map(|_| "its schema is not available, or does not fit".to_owned());
-            return Some(Field { problem, ..whole() });
+            return Some(Field {
+                problem,
+                ..hidden()
+            });
         }
 
         let Some(mut json) = document(&field.text) else {
-            return (root == "value" || field.text.contains('{')).then(whole);
+            return (root == "value" || field.text.contains('{')).then(hidden);
         };
         self.hide(&mut json, &mut path, 0).then(|| Field {
             is_json: true,
@@ -241,6 +290,31 @@ mod tests {
                 "{root} {text}"
             );
         }
+    }
+
+    #[test]
+    fn a_failed_record_keeps_its_masks_and_hides_its_errors() {
+        let settings = [("topics", "orders"), ("fields", "eur")];
+        let settings = settings.map(|(key, value)| (format!("{PREFIX}a.{key}"), value.to_owned()));
+        let rules = rules(&settings.into()).unwrap();
+        let field = Field::plain(br#"{"eur":7.5}"#);
+        let error = Field::plain(b"7.5 is too much");
+
+        for (topic, origins, hides_errors) in [
+            ("orders", &[][..], false),
+            ("orders-retry-200", &[], true),
+            ("parked", &["other", "orders"], true),
+            ("parked", &["orders_retry_200"], true),
+        ] {
+            let mask = RecordMask::of(&rules, topic, origins).expect(topic);
+            let value = mask.apply_to_side("value", &field, Format::Auto).unwrap();
+            assert_eq!(value.text, r#"{"eur":"****"}"#);
+
+            let hides = |name: &[u8]| mask.apply_to_header(name, &error, Format::Auto).is_some();
+            assert_eq!(hides(b"dead-letter-reason"), hides_errors, "{topic}");
+            assert!(!hides(b"trace"));
+        }
+        assert!(RecordMask::of(&rules, "orders-eu", &["other"]).is_none());
     }
 
     #[test]

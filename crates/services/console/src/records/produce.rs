@@ -13,6 +13,7 @@ use client::{
     OnUnknownTopic, Producer,
     producer::{self, Delivery, Header, Record},
 };
+use inspect::key_placement::{KeyHash, Mismatch};
 use serde_json::json;
 use std::time::Duration;
 
@@ -23,6 +24,25 @@ pub(crate) async fn formats(access: Access, Path(topic): Path<String>) -> Reply 
     let [key, value] =
         protobuf::types_of(&access.console.settings.protobuf, &topic).map(|it| Some(it?.name));
     Ok(Json(json!({ "key": key, "value": value })))
+}
+
+/// Warns if the keys of a compacted topic are not where the console would put them, and names the
+/// partition for the key of the record in the body. It writes nothing.
+pub(crate) async fn placement(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {
+    let records = input::encode(&access, &topic, vec![body(&bytes)?]).await?;
+    let found = Box::pin(Mismatch::find(&access.cluster, &topic, KeyHash::Murmur2)).await;
+
+    let partition = found.as_ref().zip(records[0].key.as_deref());
+    let partition = partition.and_then(|(mismatch, key)| {
+        // Otherwise the response would confirm a guess of a masked key.
+        if access.console.settings.masks.is_empty() {
+            mismatch.partition_of(key)
+        } else {
+            mismatch.partition_by_hash(key)
+        }
+    });
+    let warning = found.map(|mismatch| mismatch.describe(&topic));
+    Ok(Json(json!({ "warning": warning, "partition": partition })))
 }
 
 pub(crate) async fn produce(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {

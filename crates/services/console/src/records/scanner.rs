@@ -14,7 +14,7 @@ use client::{
     Consumer,
     consumer::{FetchedBatch, Record},
 };
-use inspect::dead_letters::History;
+use inspect::dead_letters::{Content, DeadLetter, History};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -193,7 +193,38 @@ impl Scanner {
             "value": value,
             "headers": headers.collect::<Value>(),
             "hasMoreHeaders": found.headers.len() > max_headers,
+            "deadLetter": self.describe_dead_letter(found),
         })
+    }
+
+    /// Says where a dead letter came from, and which of its headers have the error. A header that a
+    /// mask hides counts as missing.
+    fn describe_dead_letter(&self, found: &MatchedRecord) -> Option<Value> {
+        let mut headers: Vec<_> = found
+            .headers
+            .iter()
+            .map(|(name, value)| (&name[..], value.as_deref()))
+            .collect();
+        let content = Content {
+            has_key: found.key.is_some(),
+            has_value: found.value.is_some(),
+        };
+        let obstacle = DeadLetter::read(&headers)?.obstacle(self.view.topic(), content);
+
+        for (name, value) in &mut headers {
+            *value = value.and_then(|bytes| self.view.header(name, bytes).bytes);
+        }
+        let letter = DeadLetter::read(&headers)?;
+        Some(json!({
+            "topic": &letter.topic[..letter.topic.floor_char_boundary(MAX_TEXT_BYTES)],
+            "partition": letter.partition(),
+            "offset": letter.offset().filter(|it| *it >= 0).map(|it| it.to_string()),
+            "exceptionHeader": letter.exception_header(),
+            "messageHeader": letter.message_header(),
+            "stackTraceHeader": letter.stack_trace_header(),
+            "context": letter.context(),
+            "obstacle": obstacle.map(|it| it.to_string()),
+        }))
     }
 
     /// `done` is the share of the offsets that are behind a search. `omitted` counts matches that a

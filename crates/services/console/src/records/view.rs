@@ -5,7 +5,7 @@
 use super::{
     Search,
     decode::{Decoder, Field, Form, Format, Side},
-    mask::Mask,
+    mask::{Mask, RecordMask},
     protobuf::{self, MessageTypes},
 };
 use crate::{
@@ -15,23 +15,15 @@ use crate::{
 };
 use axum::http::StatusCode;
 use base64::{Engine, engine::general_purpose::STANDARD};
+use inspect::dead_letters::names_origin;
 use serde_json::Value;
 use sql_plan::envelope::Envelope;
-
-/// The headers in which Connect, Streams, share groups and Spring name the topic that a dead letter
-/// came from.
-const ORIGIN_HEADERS: [&[u8]; 4] = [
-    b"__connect.errors.topic",
-    b"__streams.errors.topic",
-    b"__dlq.errors.topic",
-    b"kafka_dlt-original-topic",
-];
 
 pub(super) struct View {
     pub(super) decoder: Decoder,
     console: Shared,
     topic: String,
-    /// The topics that the present record came from, if it is a dead letter.
+    /// The topics that the headers of the present record name as its origins.
     origins: Vec<String>,
     pub(super) form: Form,
     /// By [`Side`].
@@ -39,7 +31,7 @@ pub(super) struct View {
     header_format: Format,
     message_types: MessageTypes,
     internal: Option<InternalDecoder>,
-    mask: Option<Mask>,
+    mask: Option<RecordMask>,
 }
 
 /// A key, a value or a header.
@@ -60,8 +52,8 @@ impl View {
             header_format,
             ..
         } = *search;
-        let mask = Mask::of(&settings.masks, &[topic]);
-        if mask.is_some() && [key_format, value_format, header_format] != [Format::Auto; 3] {
+        let is_masked = Mask::of(&settings.masks, &[topic]).is_some();
+        if is_masked && [key_format, value_format, header_format] != [Format::Auto; 3] {
             let message =
                 format!("the topic {topic} has masked fields, so its formats cannot be chosen");
             return Err(Error::new(StatusCode::FORBIDDEN, message));
@@ -79,7 +71,7 @@ impl View {
             internal: settings
                 .internal_decoder
                 .filter(|_| topic.starts_with("__")),
-            mask,
+            mask: RecordMask::of(&settings.masks, topic, &[]),
         })
     }
 
@@ -93,7 +85,7 @@ impl View {
         if settings.masks.is_empty() && settings.protobuf.is_empty() {
             return;
         }
-        let named = headers.filter(|(name, _)| ORIGIN_HEADERS.contains(name));
+        let named = headers.filter(|(name, _)| names_origin(name));
         let mut topics: Vec<&str> = named
             .filter_map(|(_, value)| str::from_utf8(value?).ok())
             .collect();
@@ -101,8 +93,8 @@ impl View {
             return;
         }
         self.origins = topics.iter().map(|topic| (*topic).to_owned()).collect();
+        self.mask = RecordMask::of(&settings.masks, &self.topic, &topics);
         topics.push(&self.topic);
-        self.mask = Mask::of(&settings.masks, &topics);
         self.message_types = protobuf::types_of_last(&settings.protobuf, &topics);
     }
 
@@ -114,6 +106,10 @@ impl View {
             } else {
                 Form::Stored
             })
+    }
+
+    pub(super) fn topic(&self) -> &str {
+        &self.topic
     }
 
     pub(super) fn has_mask(&self) -> bool {
@@ -146,7 +142,7 @@ impl View {
         let masked = self
             .mask
             .as_ref()
-            .and_then(|mask| mask.apply(root, &field, format));
+            .and_then(|mask| mask.apply_to_side(root, &field, format));
         Some(Part {
             bytes: masked.is_none().then_some(bytes),
             field: masked.unwrap_or(field),
@@ -157,11 +153,10 @@ impl View {
     pub(super) fn header<'a>(&self, name: &[u8], bytes: &'a [u8]) -> Part<'a> {
         let field = Field::with_format(self.header_format, bytes);
         let format = self.header_format;
-        let root = || format!("headers.{}", String::from_utf8_lossy(name));
         let masked = self
             .mask
             .as_ref()
-            .and_then(|mask| mask.apply(&root(), &field, format));
+            .and_then(|mask| mask.apply_to_header(name, &field, format));
         Part {
             bytes: masked.is_none().then_some(bytes),
             field: masked.unwrap_or(field),

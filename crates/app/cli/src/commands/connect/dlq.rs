@@ -10,7 +10,7 @@ use clap_complete::engine::ArgValueCompleter;
 use client::producer;
 use inspect::dead_letters::{self, Error, InDoubt, Obstacle, Options, Report};
 
-/// Work with dead letter queues: topics with the records that a connector could not process.
+/// Work with dead letter queues: topics with the records that a connector, a query or an application could not process.
 #[derive(Debug, Subcommand)]
 #[command(before_help = "Examples:
   mainstem connect dlq replay orders-dlq --dry-run
@@ -20,7 +20,10 @@ pub(crate) enum Command {
     ///
     /// Each record is sent once. The cluster remembers that in the group `mainstem-dlq-replay`, for
     /// as long as it keeps the offsets of groups. All consumers of the topic get the records again,
-    /// not only the connector.
+    /// not only the one that failed.
+    ///
+    /// It knows the headers of Connect, Streams, SQL, share groups, Spring Kafka, Spring Cloud
+    /// Stream, Quarkus, NestJS and Watermill.
     #[command(before_help = "Examples:
   mainstem connect dlq replay orders-dlq --dry-run
   mainstem connect dlq replay orders-dlq
@@ -33,8 +36,7 @@ pub(crate) struct Replay {
     /// Topic of the dead letter queue.
     #[arg(value_name = "TOPIC", add = ArgValueCompleter::new(completion::topics))]
     topic: String,
-    /// Topic for the records. Default: the one in the header `__connect.errors.topic` of each
-    /// record.
+    /// Topic for the records. Default: the one that the headers of each record name.
     #[arg(long, value_name = "TOPIC", add = ArgValueCompleter::new(completion::topics))]
     to: Option<String>,
     /// Send only the records of this connector, if several share the queue.
@@ -46,8 +48,8 @@ pub(crate) struct Replay {
     /// What to do with records that an interrupted replay may have sent.
     #[arg(long, value_name = "ACTION", value_enum)]
     interrupted: Option<InterruptedAction>,
-    /// Skip records that cannot be replayed: those without headers, those that were too large, and
-    /// records of sources that were not finished.
+    /// Skip records that cannot be replayed: those without headers, those that lack their content,
+    /// and records of sources that were not finished.
     #[arg(long)]
     skip_others: bool,
     /// Keep the headers with the error context.
@@ -123,7 +125,7 @@ impl From<Error> for Failure {
                 "choose `--interrupted send` or `--interrupted skip`",
             ),
             Error::NotReplayable {
-                obstacle: Obstacle::Truncated,
+                obstacle: Obstacle::Truncated | Obstacle::NoContent,
                 ..
             } => (Exit::Other, "skip such records with --skip-others"),
             Error::NotReplayable { .. } => (

@@ -1,9 +1,9 @@
 //! The sizes that the producer and the topic allow.
 use client::{
     Admin, Cluster,
-    admin::{DescribeConfigsOptions, Resource},
     producer::{Codec, Compression, Config, Record},
 };
+use inspect::topics::optional_setting;
 
 /// The largest record that can be sent. A broker refuses a whole batch and does not say which line
 /// was too large. So this command checks large records before it sends them.
@@ -61,23 +61,9 @@ impl<'a> Limits<'a> {
     }
 
     async fn fetch_topic_limit(&self, topic: &str) -> Option<usize> {
-        const KEY: &str = "max.message.bytes";
-        let options = DescribeConfigsOptions {
-            names: Some(vec![KEY.to_owned()]),
-            ..Default::default()
-        };
-        let resource = Resource::Topic(topic.to_owned());
-        let entries = Admin::new(self.cluster)
-            .describe_configs(&[resource], &options)
-            .await
-            .only()
-            .ok()?;
-        entries
-            .into_iter()
-            .find(|entry| entry.name == KEY)?
-            .value?
-            .parse()
-            .ok()
+        let admin = Admin::new(self.cluster);
+        let limit = Box::pin(optional_setting(&admin, topic, "max.message.bytes")).await?;
+        limit.parse().ok()
     }
 }
 

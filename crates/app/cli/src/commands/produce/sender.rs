@@ -3,11 +3,12 @@ use super::{
     Arguments, broken,
     encode::Encoders,
     json::{self, ParsedRecord},
+    key_check::KeyCheck,
     limits::{Limits, batch_size},
     template::{ParseError, Template},
     unreadable,
     unused_schemas::UnusedSchemas,
-    windows::{LineEnds, mark_length},
+    windows::{LineEnds, mark_length, without_returns},
 };
 use crate::{
     failure::{Exit, Failure, description_of},
@@ -71,6 +72,7 @@ pub(super) struct RecordSender<'a> {
     arguments: &'a Arguments,
     encoders: &'a Encoders,
     pub(super) unused_schemas: UnusedSchemas,
+    pub(super) key_check: KeyCheck,
     progress: &'a mut Progress,
     headers: Vec<Header<'a>>,
     key_delimiter: Option<memchr::memmem::Finder<'a>>,
@@ -110,6 +112,7 @@ impl<'a> RecordSender<'a> {
                 .map(memchr::memmem::Finder::new),
             key: arguments.key.as_deref().map(OsStr::as_encoded_bytes),
             unused_schemas: UnusedSchemas::default(),
+            key_check: KeyCheck::default(),
             line: 0,
             partitions: 0,
             producer,
@@ -178,6 +181,9 @@ impl<'a> RecordSender<'a> {
             } else {
                 self.unused_schemas
                     .check(std::slice::from_ref(&record), !self.arguments.reads_stdin())?;
+                self.key_check
+                    .check(self.limits.cluster, std::slice::from_ref(&record))
+                    .await;
                 drop(self.producer.send(record).await?);
                 self.progress.records += 1;
             }
@@ -191,7 +197,10 @@ impl<'a> RecordSender<'a> {
         let splitter = Splitter::new(delimiter);
         let mut input = self.arguments.input().await?;
         let mut used = 0;
-        let has_lines = delimiter == b"\n" && !self.arguments.json && self.encoders.value.is_none();
+        let strips_returns = self.arguments.strip_cr;
+        // In JSON, a carriage return is white space.
+        let is_json = self.arguments.json || self.encoders.value.is_some();
+        let sends_returns = delimiter == b"\n" && !is_json && !strips_returns;
         let mut ends = LineEnds::default();
         let mut is_first = true;
 
@@ -222,7 +231,7 @@ impl<'a> RecordSender<'a> {
                     continue;
                 }
                 Step::End => {
-                    ends.warn(r"use -D '\r\n'");
+                    ends.warn_of_any(self.progress.records);
                     return Ok(());
                 }
             };
@@ -232,11 +241,19 @@ impl<'a> RecordSender<'a> {
             } else {
                 0
             };
-            if has_lines {
+            if sends_returns {
                 ends.add_lines(chunk);
             }
 
-            self.records(splitter.split(&chunk[mark..])).await?;
+            let lines = splitter.split(&chunk[mark..]);
+            let lines = lines.map(|line| {
+                if strips_returns {
+                    without_returns(line)
+                } else {
+                    line
+                }
+            });
+            self.records(lines).await?;
             self.handed_over(chunk.len()).await?;
             used = chunk.len();
         }
@@ -273,7 +290,7 @@ impl<'a> RecordSender<'a> {
             self.handed_over(used).await?;
             if !grew {
                 if template.is_text() {
-                    ends.warn(r"write `\r\n` in the format");
+                    ends.warn_of_all(self.line, r"write `\r\n` in the format");
                 }
                 return Ok(());
             }
@@ -367,6 +384,7 @@ impl<'a> RecordSender<'a> {
             }
 
             let mut rest = &some[..too_large.unwrap_or(some.len())];
+            self.key_check.check(self.limits.cluster, rest).await;
             // `failure` and `flush` report the results of all records together.
             loop {
                 self.unused_schemas
@@ -518,6 +536,9 @@ impl<'a> RecordSender<'a> {
 
         self.unused_schemas
             .check(std::slice::from_ref(&record), !self.arguments.reads_stdin())?;
+        self.key_check
+            .check(self.limits.cluster, std::slice::from_ref(&record))
+            .await;
         drop(self.producer.send(record).await?);
         self.progress.records += 1;
         Ok(())

@@ -11,7 +11,7 @@ use clap::Args;
 use clap_complete::engine::ArgValueCompleter;
 use client::{
     Admin, Error, TopicPartition,
-    admin::{DescribeConfigsOptions, GroupFilter, IsolationLevel, OffsetSpec, Resource},
+    admin::{GroupFilter, IsolationLevel, OffsetSpec},
 };
 use inspect::{
     PartitionSelection,
@@ -163,13 +163,8 @@ async fn family_log(admin: &Admin, group: &str) -> Option<String> {
     let (prefix, _) = group.rsplit_once('.')?;
     let log = format!("{prefix}.results");
 
-    let resource = [Resource::Topic(log.clone())];
-    let described = admin
-        .describe_configs(&resource, &DescribeConfigsOptions::default())
-        .await;
-    let settings = described.only().ok()?;
-    let policy = settings.iter().find(|it| it.name == "cleanup.policy")?;
-    (policy.value.as_deref() == Some("delete")).then_some(log)
+    let policy = inspect::topics::optional_setting(admin, &log, "cleanup.policy").await?;
+    (policy == "delete").then_some(log)
 }
 
 /// A partition without a record at or after a time is left out.
