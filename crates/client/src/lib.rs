@@ -97,6 +97,10 @@ pub(crate) use transport::{Chain, FOREVER, settings::table as setting};
 /// The types of fields in the messages of [`protocol`].
 pub use wire;
 
+// For the command line and the console, which find out the hash of a topic's keys.
+#[doc(hidden)]
+pub use partitioner::{crc32, fnv1a};
+
 // Earlier names, which programs still use.
 #[doc(hidden)]
 pub use self::PartitionerInput as Unplaced;

@@ -179,14 +179,14 @@ fn nth_available(turn: usize, count: usize, load: impl Fn(usize) -> Load) -> usi
 }
 
 /// CRC-32 as in zlib.
-fn crc32(data: &[u8]) -> u32 {
+pub fn crc32(data: &[u8]) -> u32 {
     let mut crc = flate2::Crc::new();
     crc.update(data);
     crc.sum()
 }
 
 /// 32-bit FNV-1a, made positive as in Sarama and librdkafka.
-fn fnv1a(data: &[u8]) -> u32 {
+pub fn fnv1a(data: &[u8]) -> u32 {
     const OFFSET: u32 = 0x811c_9dc5;
     const PRIME: u32 = 0x0100_0193;
     let hash = data.iter().fold(OFFSET, |hash, byte| {

@@ -9,7 +9,7 @@ use client::{
     Admin, Cluster, Consumer, Error, OnUnknownTopic, Partitioner, Topic, TopicPartition,
     admin::AclOperation,
     consumer::{self, End, OnOutOfRange, Start},
-    partition_for_key,
+    crc32, fnv1a, partition_for_key,
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -69,17 +69,8 @@ impl KeyHash {
     fn partition(self, key: &[u8], partitions: usize) -> usize {
         match self {
             Self::Murmur2 => partition_for_key(key, partitions),
-            Self::Crc32 => {
-                let mut crc = flate2::Crc::new();
-                crc.update(key);
-                crc.sum() as usize % partitions
-            }
-            Self::Fnv1a => {
-                let hash = key.iter().fold(0x811c_9dc5_u32, |hash, byte| {
-                    (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193)
-                });
-                (hash as i32).unsigned_abs() as usize % partitions
-            }
+            Self::Crc32 => crc32(key) as usize % partitions,
+            Self::Fnv1a => fnv1a(key) as usize % partitions,
         }
     }
 }
