@@ -82,7 +82,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         )
     };
     roles::run(aborted, async move |node| {
-        Ok(roles::add_console(node, settings)?)
+        Ok(roles::add_console(node, settings, None)?)
     })
 }
 

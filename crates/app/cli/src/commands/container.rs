@@ -1,28 +1,47 @@
 //! `mainstem container`: runs the role that the variables of a container describe.
-use super::{dev, roles, server};
+mod route;
+
+use super::{
+    dev::{self, DataDir, network::Network, overrides::Overrides},
+    roles,
+    server::{
+        self, Started,
+        embedded::{EmbeddedParts, Layout},
+        parts::{PARTS, Part},
+        ports::{BrokerPorts, PartPorts},
+    },
+};
 use crate::{
     failure::{Exit, Failure},
-    image::{self, Role, Variables, services, storage},
+    image::{
+        self, Role, Variables, services,
+        storage::{self, NewCluster},
+    },
     zookeeper::{self, broker::Membership},
 };
+use broker::DeclaredTopic;
 use clap::Args;
-use config::Properties;
-use std::path::{Path, PathBuf};
+use config::{Properties, ServerConfig};
+use std::{
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+};
 
 /// Run what the variables of a container describe.
 ///
 /// It takes the variables of Apache's, Confluent's and Bitnami's images: KAFKA_* for a broker,
 /// SCHEMA_REGISTRY_* for a schema registry, CONNECT_* for a Connect worker, and KSQL_* for SQL.
 /// ZOOKEEPER_* and ZOO_* start a controller in the place of ZooKeeper.
-/// Without any, it runs the whole platform. MAINSTEM_ROLE chooses the role instead. Other machines
-/// can connect to each role.
+/// Without any, it runs the whole platform. MAINSTEM_ROLE chooses the role instead:
+/// MAINSTEM_ROLE=platform adds the console, the registry, Connect and SQL to any broker. Other
+/// machines can connect to each role.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem container                       # what Mainstem's image runs
   mainstem container --write-settings server.properties")]
 pub(crate) struct Arguments {
-    /// Write the settings of the broker to this file, and start nothing. For other roles it writes
-    /// nothing.
+    /// Write the settings of the broker to this file, and start nothing. For other roles, and for
+    /// a platform that chooses its own listeners, it writes nothing.
     #[arg(long, value_name = "FILE")]
     write_settings: Option<PathBuf>,
 }
@@ -30,6 +49,18 @@ pub(crate) struct Arguments {
 const ADMIN_LISTENER: &str = "0.0.0.0:9644";
 /// The platform has one port for the machine that runs the container, and one for other containers.
 const PLATFORM_ADDRESSES: &str = "127.0.0.1,:19092";
+/// With one of these settings, the user has chosen the listeners and the cluster of the broker.
+const NETWORK_KEYS: [&str; 9] = [
+    "advertised.listeners",
+    "controller.listener.names",
+    "controller.quorum.bootstrap.servers",
+    "controller.quorum.voters",
+    "inter.broker.listener.name",
+    "listener.security.protocol.map",
+    "listeners",
+    "process.roles",
+    "zookeeper.connect",
+];
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let mut variables = Variables::new(roles::environment());
@@ -50,10 +81,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         .unwrap_or_default();
 
     if let Some(path) = &arguments.write_settings {
-        return if role == Role::Broker {
-            write_settings(variables, file, path)
-        } else {
-            Ok(())
+        return match role {
+            Role::Broker | Role::Platform => write_settings(variables, file, role, path),
+            Role::Registry | Role::Connect | Role::Sql | Role::Zookeeper => Ok(()),
         };
     }
 
@@ -125,8 +155,17 @@ fn log_filter(variables: &mut Variables, role: Role) -> Option<String> {
     Some(level)
 }
 
-fn write_settings(mut variables: Variables, file: Properties, path: &Path) -> Result<(), Failure> {
+fn write_settings(
+    mut variables: Variables,
+    file: Properties,
+    role: Role,
+    path: &Path,
+) -> Result<(), Failure> {
     let (settings, _) = image::broker::settings(&mut variables, file)?;
+    if role == Role::Platform && !has_network(&settings) {
+        return Ok(());
+    }
+
     storage::write_settings(path, &settings).map_err(|error| {
         Failure::new(
             Exit::Other,
@@ -135,33 +174,126 @@ fn write_settings(mut variables: Variables, file: Properties, path: &Path) -> Re
     })
 }
 
-fn run_platform(mut variables: Variables, mut settings: Properties) -> Result<(), Failure> {
-    image::broker::add_variables(&mut variables, &mut settings);
-    let folder = settings
-        .remove("log.dirs")
-        .unwrap_or_else(|| storage::data_folder().to_owned());
+fn has_network(settings: &Properties) -> bool {
+    NETWORK_KEYS.iter().any(|key| settings.contains_key(*key))
+}
+
+/// What the variables say about a broker with parts.
+struct PlatformSettings {
+    overrides: Overrides,
+    cluster: NewCluster,
+    topics: Vec<DeclaredTopic>,
+    parts: Vec<Part>,
+    ports: PartPorts,
+}
+
+fn run_platform(mut variables: Variables, file: Properties) -> Result<(), Failure> {
+    let (mut settings, cluster) = image::broker::settings(&mut variables, file)?;
     let of_connect = variables.take_settings("CONNECT_").into_iter();
     settings.extend(of_connect.map(|(key, value)| (format!("connect.{key}"), value)));
-
     let of_sql = variables.take_settings("KSQL_KSQL_").into_iter();
     settings.extend(of_sql.map(|(key, value)| (format!("ksql.{key}"), value)));
-    let topics = image::topics::take(&mut variables)?;
-    let advertised = variables.take("MAINSTEM_ADVERTISE");
-    roles::warn(&variables.into_warnings());
 
+    let parts = match settings.remove(PARTS) {
+        Some(list) => Part::parse_list(&list, PARTS)?,
+        None => Part::ALL.into(),
+    };
+    let platform = PlatformSettings {
+        overrides: Overrides::of_container(settings)?,
+        cluster,
+        topics: image::topics::take(&mut variables)?,
+        parts,
+        ports: PartPorts::of(&mut variables),
+    };
+
+    if has_network(&platform.overrides.broker) {
+        roles::warn(&variables.into_warnings());
+        run_broker_with_parts(platform)
+    } else {
+        run_as_dev(variables, platform)
+    }
+}
+
+/// Runs what `mainstem dev` runs, on all addresses.
+fn run_as_dev(mut variables: Variables, mut platform: PlatformSettings) -> Result<(), Failure> {
+    let addresses = variables.take("MAINSTEM_ADVERTISE");
+    let addresses = addresses
+        .as_deref()
+        .unwrap_or(PLATFORM_ADDRESSES)
+        .split(',');
+    let advertised: Vec<_> = addresses
+        .map(str::parse)
+        .collect::<Result<_, String>>()
+        .map_err(|why| Failure::new(Exit::Usage, format!("MAINSTEM_ADVERTISE: {why}")))?;
+    let broker_ports = BrokerPorts::of(&mut variables);
+    roles::warn(&variables.into_warnings());
+    if platform.cluster.id.is_some() {
+        note!("warning: the variable for the cluster's id has no effect without KAFKA_LISTENERS");
+    }
+
+    let settings = &mut platform.overrides.broker;
+    let folder = settings
+        .remove("log.dirs")
+        .or_else(|| settings.remove("log.dir"));
+    let folder = Path::new(folder.as_deref().unwrap_or(storage::OWN_FOLDER));
     // If the folder cannot be written, the start says so, with the next step.
-    let _ = storage::mark_for_platform(Path::new(&folder));
-    dev::run_in_container(
-        Path::new(&folder),
-        advertised.as_deref().unwrap_or(PLATFORM_ADDRESSES),
-        settings,
-        topics,
-    )
+    let _ = storage::mark_for_platform(folder);
+
+    let platform = dev::Platform {
+        network: Network {
+            listen: Ipv4Addr::UNSPECIFIED.into(),
+            advertised: &advertised,
+        },
+        broker_ports,
+        part_ports: platform.ports,
+        parts: platform.parts,
+        topics: platform.topics,
+        overrides: platform.overrides,
+        other_directory: None,
+    };
+    platform.serve_in_container(&DataDir::kept(folder)?)
+}
+
+/// Runs the same broker as without the parts, which may get one more listener for them.
+fn run_broker_with_parts(platform: PlatformSettings) -> Result<(), Failure> {
+    let Overrides {
+        broker,
+        connect,
+        sql,
+    } = platform.overrides;
+    let (mut config, mut options) = prepare_broker(broker, platform.cluster, platform.topics)?;
+
+    if !platform.parts.is_empty()
+        && let Some(access) = route::connect_parts(&mut config)?
+    {
+        let folder = config.log_dirs().swap_remove(0);
+        // The connectors and queries of a volume must go on when listeners are added.
+        let layout = if storage::is_of_standalone_platform(&folder) {
+            Layout::Standalone
+        } else {
+            Layout::Clustered {
+                replicas: route::replicas(&config),
+            }
+        };
+
+        options.embedded = Some(EmbeddedParts {
+            parts: platform.parts,
+            listen: Ipv4Addr::UNSPECIFIED.into(),
+            ports: platform.ports,
+            route: access.route,
+            layout,
+            public_host: access.public_host,
+            folder,
+            connect_settings: connect,
+            sql_settings: sql,
+        });
+    }
+    server::serve(config, options, Started::into_log_lines)
 }
 
 fn run_broker(mut variables: Variables, file: Properties) -> Result<(), Failure> {
     let topics = image::topics::take(&mut variables)?;
-    let (mut settings, cluster) = image::broker::settings(&mut variables, file)?;
+    let (settings, cluster) = image::broker::settings(&mut variables, file)?;
     roles::warn(&variables.into_warnings());
     if !settings.contains_key("advertised.listeners") && !settings.contains_key("listeners") {
         note!(
@@ -171,6 +303,22 @@ fn run_broker(mut variables: Variables, file: Properties) -> Result<(), Failure>
         );
     }
 
+    let (config, options) = prepare_broker(settings, cluster, topics)?;
+    if config.node.process_roles.broker {
+        note!(
+            "this container runs only a broker; MAINSTEM_ROLE=platform adds a console on port \
+             8080, a schema registry, Kafka Connect and SQL"
+        );
+    }
+    server::serve(config, options, Started::into_log_lines)
+}
+
+/// Finds the broker's controllers, and formats a new folder if that needs more than an id.
+fn prepare_broker(
+    mut settings: Properties,
+    cluster: NewCluster,
+    topics: Vec<DeclaredTopic>,
+) -> Result<(ServerConfig, server::Options), Failure> {
     let membership = zookeeper::broker::resolve(&mut settings)?;
     if let (Membership::Alone, Some(sign)) = (membership, &cluster.sign_of_others) {
         return Err(image::zookeeper::refuse_alone(sign));
@@ -187,14 +335,14 @@ fn run_broker(mut variables: Variables, file: Properties) -> Result<(), Failure>
     let cluster_id = cluster
         .prepare(&config)?
         .filter(|_| membership != Membership::Joined);
-    server::serve(
-        config,
-        &server::Options {
-            cluster_id,
-            is_admin_port_optional,
-            topics,
-        },
-    )
+
+    let options = server::Options {
+        cluster_id,
+        is_admin_port_optional,
+        topics,
+        ..server::Options::default()
+    };
+    Ok((config, options))
 }
 
 /// The settings of the roles that are clients of a cluster.
@@ -223,13 +371,13 @@ fn run_services(variables: Variables, services: Services) -> Result<(), Failure>
     roles::run(roles::server_aborted, async move |node| {
         let mut lines = String::new();
         if let Some(settings) = registry {
-            lines += &roles::add_registry(node, settings)?;
+            lines += &roles::add_registry(node, settings, None)?;
         }
         if let Some(settings) = connect {
-            lines += &roles::add_connect(node, &settings)?;
+            lines += &roles::add_connect(node, &settings, None)?;
         }
         if let Some((settings, mode)) = sql {
-            lines += &roles::add_sql(node, settings, mode)?;
+            lines += &roles::add_sql(node, settings, mode, None)?;
         }
         node.ready().await?;
         Ok(lines)

@@ -1,31 +1,35 @@
-//! `mainstem dev`: runs all roles in one process.
-mod network;
-mod overrides;
+//! `mainstem dev`: a server with all parts, and with defaults for a developer's machine.
+mod banner;
+pub(super) mod data_dir;
+pub(super) mod network;
+pub(super) mod overrides;
 
-use super::{build_note, roles};
+pub(super) use data_dir::DataDir;
+
+use super::{
+    roles,
+    server::{
+        self, Started,
+        embedded::{EmbeddedParts, Layout, Route},
+        parts::Part,
+        ports::{BrokerPorts, PartPorts, PortChoice, local},
+    },
+};
 use crate::{
     failure::{Exit, Failure},
-    schema_registry,
+    image::{self, Variables},
 };
-use ::broker::DeclaredTopic;
+use banner::{Banner, LOG_FILE};
+use broker::DeclaredTopic;
 use clap::Args;
-use client::{
-    Address, Admin, Cluster,
-    admin::{FeatureUpdate, UpgradeType},
-};
 use config::{Properties, ServerConfig};
-use host::machine::{UserFolder, tilde_folder};
-use inspect::health::Part;
-use metadata::feature::OF_COORDINATORS;
-use network::{AdvertisedAddress, Network, local};
-use node::{broker, connect, console, registry, sql};
+use network::{AdvertisedAddress, Network};
 use overrides::Overrides;
-use serde_json::json;
 use std::{
     fs,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr},
     path::{Path, PathBuf},
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 /// Start a broker for development, with a schema registry, a Kafka Connect worker, a server for SQL
@@ -33,11 +37,15 @@ use std::{
 ///
 /// Only programs on this machine can connect to it, unless you use --listen. It keeps its data when
 /// it stops, unless you use --ephemeral.
+///
+/// Each port's default can be changed by a variable that is named after its option, as in
+/// MAINSTEM_CONSOLE_PORT=8090. MAINSTEM_TOPICS can name topics to create, with commas between them.
 #[derive(Debug, Default, Args)]
 #[command(before_help = "Examples:
   mainstem dev
   mainstem dev --ephemeral                       # deletes its data at the end
   mainstem dev --kafka-port 19092 --data-dir ./data
+  mainstem dev --parts registry --topic orders:6
   mainstem dev --override connect.value.converter=AvroConverter
   mainstem dev --listen 0.0.0.0 --advertise my-laptop
   mainstem dev --ephemeral --json --free-ports   # for tests")]
@@ -51,6 +59,21 @@ pub(crate) struct Arguments {
     /// Data directory. Default: `mainstem/dev` in $XDG_DATA_HOME or ~/.local/share.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// What runs beside the broker: any of registry, connect, sql and console, with commas between
+    /// them, or `none`. SQL needs Connect for other systems than Kafka. Default: all four.
+    #[arg(long, value_name = "LIST")]
+    parts: Option<String>,
+    /// Topic to create unless it exists, as in `orders`, `orders:6` or `users:1:1:compact`.
+    /// Repeatable.
+    #[arg(
+        long = "topic",
+        value_name = "NAME[:PARTITIONS[:REPLICAS[:KEY=VALUE]]]"
+    )]
+    topics: Vec<String>,
+    /// Stop when standard input is closed. With a pipe there, the server ends with the program that
+    /// started it, even if that is killed.
+    #[arg(long)]
+    stop_with_stdin: bool,
     /// IP address of all ports. 0.0.0.0 lets other machines connect, without a login. Default:
     /// 127.0.0.1.
     #[arg(long, value_name = "ADDRESS")]
@@ -100,321 +123,193 @@ pub(crate) struct Arguments {
     /// Print log lines on the terminal instead of writing them to a file in the data directory.
     #[arg(long)]
     logs: bool,
-    /// The topics that a container declares.
-    #[arg(skip)]
-    topics: Vec<DeclaredTopic>,
 }
 
-const KAFKA_PORT: u16 = 9092;
-const ADMIN_PORT: u16 = 9644;
-const LOG_FILE: &str = "mainstem.log";
 /// A data directory with this file keeps deleted data.
 const UNDO_FILE: &str = ".mainstem-undo";
 const UNDO_RETENTION_MS: u64 = 24 * 3_600_000;
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let overrides = Overrides::split(&arguments.overrides)?;
-    let data_dir = DataDir::open(arguments)?;
+    let mut variables = Variables::new(roles::environment());
+    let (broker_ports, part_ports) = ports(arguments, &mut variables);
+    let platform = Platform {
+        network: Network {
+            listen: arguments.listen.unwrap_or(Ipv4Addr::LOCALHOST.into()),
+            advertised: &arguments.advertise,
+        },
+        broker_ports,
+        part_ports,
+        parts: match &arguments.parts {
+            Some(list) => Part::parse_list(list, "--parts")?,
+            None => Part::ALL.into(),
+        },
+        topics: topics(arguments, &mut variables)?,
+        overrides: Overrides::split(&arguments.overrides)?,
+        other_directory: Some("use --ephemeral or another --data-dir"),
+    };
+
+    let data_dir = open_data_dir(arguments)?;
+    data_dir.claim()?;
     start_logging(arguments, data_dir.path())?;
-    serve(arguments, overrides, &data_dir)
-}
 
-/// Runs all roles on all addresses. The caller has started the log.
-pub(super) fn run_in_container(
-    data_dir: &Path,
-    advertised: &str,
-    settings: Properties,
-    topics: Vec<DeclaredTopic>,
-) -> Result<(), Failure> {
-    let advertise = advertised
-        .split(',')
-        .map(str::parse)
-        .collect::<Result<_, String>>();
-    let arguments = Arguments {
-        listen: Some(Ipv4Addr::UNSPECIFIED.into()),
-        advertise: advertise
-            .map_err(|why| Failure::new(Exit::Usage, format!("MAINSTEM_ADVERTISE: {why}")))?,
-        logs: true,
-        topics,
-        ..Arguments::default()
-    };
-
-    let overrides = Overrides::split(&Vec::from_iter(settings)).map_err(|failure| {
-        failure.next_step(
-            "correct or remove its variable; the whole platform takes its addresses from \
-             MAINSTEM_ADVERTISE",
-        )
-    })?;
-    serve(&arguments, overrides, &DataDir::kept(data_dir)?)
-}
-
-fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Result<(), Failure> {
-    let started = Instant::now();
-    let listen = arguments.listen.unwrap_or(Ipv4Addr::LOCALHOST.into());
-    let network = Network {
-        listen,
-        advertised: &arguments.advertise,
-    };
-    network.check()?;
-
-    let requested = |port: Option<u16>| port.or(arguments.free_ports.then_some(0));
-    let listener =
-        |role, port, default, option| network.listener(role, requested(port), default, option);
-    let kafka_port = network.port(requested(arguments.kafka_port), KAFKA_PORT, "--kafka-port")?;
-    let admin_port = network.port(requested(arguments.admin_port), ADMIN_PORT, "--admin-port")?;
-    let mut properties = network.broker_settings(kafka_port, admin_port)?;
-    if has_undo(data_dir.path()) {
-        properties.insert(
-            "mainstem.undo.retention.ms".to_owned(),
-            UNDO_RETENTION_MS.to_string(),
-        );
-    }
-    properties.extend(overrides.broker);
-
-    let config = server_config(data_dir.path(), arguments.ephemeral, properties)?;
-    roles::warn(&network.warnings());
-    let settings = broker::Settings::review(config)?;
-    super::server::warn_of_settings(settings.config());
-    roles::run(roles::broker_aborted, async |node| {
-        let broker = broker::start(settings).await;
-        let mut broker = broker
-            .map_err(|error| roles::failure(error, "use --ephemeral or another --data-dir"))?;
-        broker.declare_topics(&arguments.topics).await;
-        let admin = broker.admin_address().map(local);
-        let internal = broker
-            .listeners()
-            .into_iter()
-            .find(|(name, _)| name == network::INTERNAL);
-        let public = local(node.add(broker));
-        let kafka = internal.map_or(public, |(_, address)| address);
-        turn_on_new_features(kafka).await;
-
-        let connect = listener(
-            connect::NAME,
-            arguments.connect_port,
-            connect::DEFAULT_PORT,
-            "--connect-port",
-        )?;
-        let sql = listener(
-            sql::NAME,
-            arguments.sql_port,
-            sql::DEFAULT_PORT,
-            "--sql-port",
-        )?;
-
-        // Their search for a free port comes last, because it passes the ports of the others.
-        let registry = listener(
-            registry::NAME,
-            arguments.registry_port,
-            registry::DEFAULT_PORT,
-            "--registry-port",
-        )?;
-        let console = listener(
-            console::NAME,
-            arguments.console_port,
-            console::DEFAULT_PORT,
-            "--console-port",
-        )?;
-        let postgres_port =
-            requested(arguments.postgres_port).or(arguments.sql_port.filter(|port| *port == 0));
-        let postgres_listener = network.postgres_listener(postgres_port)?;
-        let postgres = local(postgres_listener.address());
-        let registry = local(node.add(registry::start(
-            registry_settings(kafka, &network)?,
-            registry,
-        )?));
-        let settings = connect::Settings::embedded(kafka, &data_dir.path().join("connect.offsets"));
-        let settings = settings
-            .with_registry(registry)
-            .with_url_variables(connect.address())
-            .with_overrides(overrides.connect)?;
-        roles::warn(settings.notices());
-
-        let connect = local(node.add(connect::start(&settings, connect)?));
-        let settings =
-            sql::Settings::embedded(kafka, connect)?.with_state_dir(&data_dir.path().join("sql"));
-        let settings = settings
-            .with_registry(registry)
-            .with_overrides(overrides.sql)?;
-        roles::warn(settings.notices());
-
-        let settings = settings.with_postgres(postgres_listener);
-        let sql = local(node.add(sql::start(settings, sql, sql::Mode::OnDemand)?));
-        for (part, address) in [
-            (Part::Registry, registry),
-            (Part::Connectors, connect),
-            (Part::Queries, sql),
-        ] {
-            schema_registry::announce(data_dir.path(), part, address)?;
+    platform.serve(&data_dir, |_, mut banner| {
+        // From now on a signal stops the server in order, and a temporary directory is deleted.
+        if arguments.stop_with_stdin {
+            roles::stop_with_stdin();
         }
 
-        let settings = console::Settings::embedded(console::Neighbours {
-            kafka,
-            registry,
-            connect,
-            sql,
-        })?;
-        let settings = settings.with_demo_database(data_dir.path().join("demo.db"));
-        let console = local(node.add(console::start(settings, console)?));
-        node.ready().await?;
-
-        let banner = Banner {
-            kafka: public,
-            admin,
-            registry,
-            connect,
-            sql,
-            postgres,
-            console,
-            data_dir: data_dir.path(),
-            is_kept: !arguments.ephemeral,
-            has_log_file: !arguments.logs,
-            after: started.elapsed(),
-        };
-        Ok(if arguments.json {
+        banner.has_log_file = !arguments.logs;
+        if arguments.json {
             banner.json()
         } else {
             banner.screen()
-        })
+        }
     })
 }
 
-/// Commands find a registry by the address that it names in its group, so that must be one which
-/// they can reach.
-fn registry_settings(
-    kafka: SocketAddr,
-    network: &Network<'_>,
-) -> Result<registry::Settings, node::Error> {
-    let Some(host) = network.public_host() else {
-        return registry::Settings::embedded(kafka);
-    };
-    registry::Settings::review(&Properties::from([
-        ("kafkastore.bootstrap.servers".to_owned(), kafka.to_string()),
+/// An option wins over `--free-ports`, and that over a variable.
+fn ports(arguments: &Arguments, variables: &mut Variables) -> (BrokerPorts, PartPorts) {
+    let mut broker = BrokerPorts::of(variables);
+    let mut parts = PartPorts::of(variables);
+
+    // Scripts from before the port for PostgreSQL choose all others.
+    let postgres_port = arguments
+        .postgres_port
+        .or(arguments.sql_port.filter(|port| *port == 0));
+    let options: [(&mut PortChoice, _, _); 7] = [
+        (&mut broker.kafka, "--kafka-port", arguments.kafka_port),
+        (&mut broker.admin, "--admin-port", arguments.admin_port),
         (
-            "kafkastore.topic.replication.factor".to_owned(),
-            "1".to_owned(),
+            &mut parts.registry,
+            "--registry-port",
+            arguments.registry_port,
         ),
-        ("host.name".to_owned(), host),
-    ]))
+        (&mut parts.connect, "--connect-port", arguments.connect_port),
+        (&mut parts.sql, "--sql-port", arguments.sql_port),
+        (&mut parts.postgres, "--postgres-port", postgres_port),
+        (&mut parts.console, "--console-port", arguments.console_port),
+    ];
+    for (choice, option, port) in options {
+        choice.chosen_with = option;
+        choice.requested = port
+            .or(arguments.free_ports.then_some(0))
+            .or(choice.requested);
+    }
+    (broker, parts)
 }
 
-/// Turns the features of transactions and groups on in a directory of an earlier release. There is
-/// no other node to wait for. If one of them is on, the developer has chosen the levels.
-async fn turn_on_new_features(kafka: SocketAddr) {
-    let raised = async {
-        let address = Address {
-            host: kafka.ip().to_string(),
-            port: kafka.port(),
-        };
-        let admin = Admin::new(&Cluster::connect(client::Config::new(vec![address])).await?);
-        let features = admin.describe_features(None).await?;
+/// Returns the topics of the options, and the others of the variable.
+fn topics(arguments: &Arguments, variables: &mut Variables) -> Result<Vec<DeclaredTopic>, Failure> {
+    let mut topics = image::topics::parse_list(&arguments.topics.join("\n"), "--topic")?;
 
-        if OF_COORDINATORS
-            .iter()
-            .any(|name| features.finalized.contains_key(*name))
-        {
-            return Ok(false);
-        }
-
-        let supported = features
-            .supported
-            .into_iter()
-            .filter(|(name, _)| OF_COORDINATORS.contains(&name.as_str()));
-        let updates = supported.map(|(feature, range)| FeatureUpdate {
-            feature,
-            version_level: range.max,
-            upgrade_type: UpgradeType::Upgrade,
-        });
-        admin
-            .update_features(&Vec::from_iter(updates), false)
-            .await
-            .all::<Vec<_>>()?;
-        Ok::<_, client::Error>(true)
-    };
-
-    match raised.await {
-        Ok(false) => {}
-        Ok(true) => {
-            note!(
-                "turned on the features that this data directory lacked: {}",
-                OF_COORDINATORS.join(", ")
-            );
-        }
-        Err(error) => note!(
-            "warning: cannot turn on the features of transactions and groups: {}; `mainstem \
-             doctor` says how",
-            terminal::with_causes(&error)
-        ),
-    }
+    // A shell may have the variable for another purpose, and that must not prevent the start.
+    let mut of_variable = image::topics::take(variables).unwrap_or_else(|failure| {
+        let reason = failure.line();
+        note!(
+            "warning: MAINSTEM_TOPICS has no effect: {}",
+            reason.trim_start_matches("error: ")
+        );
+        Vec::new()
+    });
+    of_variable.retain(|other| topics.iter().all(|topic| topic.name != other.name));
+    topics.extend(of_variable);
+    Ok(topics)
 }
 
-/// The data directory. A temporary one is deleted when this is dropped.
-pub(super) enum DataDir {
-    Kept(PathBuf),
-    Temporary(tempfile::TempDir),
+fn open_data_dir(arguments: &Arguments) -> Result<DataDir, Failure> {
+    if arguments.ephemeral {
+        return DataDir::temporary();
+    }
+    let path = DataDir::chosen(arguments.data_dir.as_deref())?;
+    DataDir::kept(&path).map_err(|failure| {
+        failure.next_step("choose another directory with --data-dir, or use --ephemeral")
+    })
 }
 
-impl DataDir {
-    fn open(arguments: &Arguments) -> Result<Self, Failure> {
-        if arguments.ephemeral {
-            return Self::temporary();
-        }
-        let path = match &arguments.data_dir {
-            Some(path) => path.clone(),
-            None => UserFolder::Data
-                .path()
-                .map(|data| data.join("mainstem/dev"))
-                .ok_or_else(|| {
-                    Failure::new(Exit::Usage, "this user has no home directory for the data")
-                        .next_step("choose a directory with --data-dir")
-                })?,
-        };
-        Self::kept(&path).map_err(|failure| {
-            failure.next_step("choose another directory with --data-dir, or use --ephemeral")
-        })
-    }
-
-    pub(super) fn temporary() -> Result<Self, Failure> {
-        let made = tempfile::Builder::new().prefix("mainstem-").tempdir();
-        let failed = |error| {
-            Failure::new(
-                Exit::Other,
-                format!("cannot create a temporary directory: {error}"),
-            )
-        };
-        made.map(Self::Temporary).map_err(failed)
-    }
-
-    /// Creates the directory if it does not exist.
-    pub(super) fn kept(path: &Path) -> Result<Self, Failure> {
-        let directory = host::fs::create_folder(path, 0o750);
-        let made = directory.and_then(|()| host::fs::canonical(path));
-        made.map(Self::Kept).map_err(|error| {
-            Failure::new(
-                Exit::Other,
-                format!(
-                    "cannot create the data directory {}: {error}",
-                    path.display()
-                ),
-            )
-        })
-    }
-
-    pub(super) fn path(&self) -> &Path {
-        match self {
-            Self::Kept(path) => path,
-            Self::Temporary(directory) => directory.path(),
-        }
-    }
-}
-
-/// Starts a new log file for this run.
+/// Starts a new log file for this run. The caller has claimed the directory.
 fn start_logging(arguments: &Arguments, directory: &Path) -> Result<(), Failure> {
     let file = (!arguments.logs).then(|| directory.join(LOG_FILE));
     if let Some(file) = &file {
         let _ = fs::remove_file(file);
     }
     roles::start_logging(file)
+}
+
+/// A single broker that chooses its own listeners, and its parts. The image runs this too, if its
+/// variables name no listeners.
+pub(super) struct Platform<'a> {
+    pub(super) network: Network<'a>,
+    pub(super) broker_ports: BrokerPorts,
+    pub(super) part_ports: PartPorts,
+    pub(super) parts: Vec<Part>,
+    pub(super) topics: Vec<DeclaredTopic>,
+    pub(super) overrides: Overrides,
+    /// See [`server::Options`].
+    pub(super) other_directory: Option<&'static str>,
+}
+
+impl Platform<'_> {
+    /// Runs with the log on the terminal, and prints Kafka's lines before the addresses.
+    pub(super) fn serve_in_container(self, data_dir: &DataDir) -> Result<(), Failure> {
+        self.serve(data_dir, |started, banner| {
+            format!("{}\n{}", started.log_lines, banner.screen())
+        })
+    }
+
+    fn serve(
+        self,
+        data_dir: &DataDir,
+        report: impl FnOnce(&Started, Banner<'_>) -> String,
+    ) -> Result<(), Failure> {
+        let begun = Instant::now();
+        let is_kept = matches!(data_dir, DataDir::Kept(_));
+        let network = self.network;
+        network.check()?;
+
+        let kafka_port = network.port(&self.broker_ports.kafka)?;
+        let admin_port = network.port(&self.broker_ports.admin)?;
+        let mut settings = network.broker_settings(kafka_port, admin_port)?;
+        if has_undo(data_dir.path()) {
+            settings.insert(
+                "mainstem.undo.retention.ms".to_owned(),
+                UNDO_RETENTION_MS.to_string(),
+            );
+        }
+        settings.extend(self.overrides.broker);
+        let config = server_config(data_dir.path(), !is_kept, settings)?;
+        roles::warn(&network.warnings());
+
+        let embedded = EmbeddedParts {
+            parts: self.parts,
+            listen: network.listen,
+            ports: self.part_ports,
+            route: Route::Listener(config.inter_broker_listener.clone()),
+            layout: Layout::Standalone,
+            public_host: network.public_host(),
+            folder: data_dir.path().to_owned(),
+            connect_settings: self.overrides.connect,
+            sql_settings: self.overrides.sql,
+        };
+        let options = server::Options {
+            topics: self.topics,
+            embedded: Some(embedded),
+            other_directory: self.other_directory,
+            ..server::Options::default()
+        };
+
+        server::serve(config, options, |started| {
+            let banner = Banner {
+                kafka: local(started.kafka),
+                admin: started.admin.map(local),
+                parts: started.embedded,
+                data_dir: data_dir.path(),
+                is_kept,
+                has_log_file: false,
+                after: begun.elapsed(),
+            };
+            report(&started, banner)
+        })
+    }
 }
 
 /// Returns the directory as a value of `log.dirs`, if it can be one.
@@ -479,159 +374,12 @@ pub(super) fn server_config(
     let defaults = defaults
         .into_iter()
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
-    super::server::parse(defaults.chain(settings).collect())
-}
-
-struct Banner<'a> {
-    kafka: SocketAddr,
-    admin: Option<SocketAddr>,
-    registry: SocketAddr,
-    connect: SocketAddr,
-    sql: SocketAddr,
-    postgres: SocketAddr,
-    console: SocketAddr,
-    data_dir: &'a Path,
-    is_kept: bool,
-    has_log_file: bool,
-    after: Duration,
-}
-
-impl Banner<'_> {
-    fn json(&self) -> String {
-        let admin = self.admin.map(|address| address.to_string());
-        let line = json!({
-            "kafka": self.kafka.to_string(),
-            "admin": admin,
-            "connect": format!("http://{}", self.connect),
-            "sql": format!("http://{}", self.sql),
-            "registry": format!("http://{}", self.registry),
-            "console": format!("http://{}", self.console),
-            "data_dir": self.data_dir.to_string_lossy(),
-            "postgres": sql::postgres_url(self.postgres),
-        });
-        format!("{line}\n")
-    }
-
-    fn screen(&self) -> String {
-        let mut lines = vec![
-            format!(
-                "Mainstem {}  ready in {:.2} s",
-                env!("CARGO_PKG_VERSION"),
-                self.after.as_secs_f64()
-            ),
-            String::new(),
-            format!("  Console  http://{}", self.console),
-            format!("  Kafka    {}", self.kafka),
-        ];
-
-        if let Some(admin) = self.admin {
-            lines.push(format!("  Admin    http://{admin}/metrics"));
-        }
-        lines.push(format!("  Schemas  http://{}", self.registry));
-        lines.push(format!("  Connect  http://{}", self.connect));
-        lines.push(format!("  SQL      http://{}", self.sql));
-        lines.push(format!("  psql     {}", sql::postgres_url(self.postgres)));
-
-        let fate = if self.is_kept {
-            ""
-        } else {
-            "  (deleted at the end)"
-        };
-        lines.push(format!(
-            "  Data     {}{fate}",
-            in_home(self.data_dir, tilde_folder().as_deref())
-        ));
-
-        if self.has_log_file {
-            let log = self.data_dir.join(LOG_FILE);
-            lines.push(format!(
-                "  Log      {}",
-                in_home(&log, tilde_folder().as_deref())
-            ));
-        }
-
-        if let Some(text) = build_note::unoptimised() {
-            lines.extend([String::new(), text.to_owned()]);
-        }
-
-        let at = match self.kafka.port() {
-            _ if self.kafka.ip() != Ipv4Addr::LOCALHOST => {
-                format!(" --bootstrap-server {}", self.kafka)
-            }
-            KAFKA_PORT => String::new(),
-            port => format!(" --bootstrap-server localhost:{port}"),
-        };
-        lines.extend([
-            String::new(),
-            "Open the console in a browser, or try this in another terminal:".to_owned(),
-            format!("  mainstem produce greetings 'hello, world'{at}"),
-            format!("  mainstem consume greetings{at}"),
-            String::new(),
-            "Press Ctrl-C to stop the broker.\n".to_owned(),
-        ]);
-        lines.join("\n")
-    }
-}
-
-/// Shortens a path in the user's home to `~/...`, which a shell understands.
-fn in_home(path: &Path, home: Option<&Path>) -> String {
-    match home.and_then(|home| path.strip_prefix(home).ok()) {
-        Some(inside) => format!("~/{}", inside.display()),
-        None => path.display().to_string(),
-    }
+    server::parse(defaults.chain(settings).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn banner(port: u16) -> Banner<'static> {
-        Banner {
-            kafka: SocketAddr::from(([127, 0, 0, 1], port)),
-            admin: Some(SocketAddr::from(([127, 0, 0, 1], 9644))),
-            registry: SocketAddr::from(([127, 0, 0, 1], 8081)),
-            connect: SocketAddr::from(([127, 0, 0, 1], 8083)),
-            sql: SocketAddr::from(([127, 0, 0, 1], 8088)),
-            postgres: SocketAddr::from(([127, 0, 0, 1], 15432)),
-            console: SocketAddr::from(([127, 0, 0, 1], 8080)),
-            data_dir: Path::new("/d"),
-            is_kept: true,
-            has_log_file: true,
-            after: Duration::from_millis(42),
-        }
-    }
-
-    #[test]
-    fn a_path_in_the_home_is_short() {
-        let home = Some(Path::new("/h"));
-        for (path, home, expected) in [
-            ("/h/.local/share", home, "~/.local/share"),
-            ("/hh/x", home, "/hh/x"),
-            ("/x", None, "/x"),
-        ] {
-            assert_eq!(in_home(Path::new(path), home), expected);
-        }
-    }
-
-    #[test]
-    fn json_is_one_line_of_addresses() {
-        let expected = r#"{"kafka":"127.0.0.1:9092","admin":"127.0.0.1:9644","connect":"http://127.0.0.1:8083","sql":"http://127.0.0.1:8088","registry":"http://127.0.0.1:8081","console":"http://127.0.0.1:8080","data_dir":"/d","postgres":"postgresql://127.0.0.1:15432/mainstem"}"#;
-        assert_eq!(banner(9092).json().trim_end(), expected);
-    }
-
-    #[test]
-    fn the_commands_to_try_work_as_they_stand() {
-        assert!(
-            banner(9092)
-                .screen()
-                .contains("\n  mainstem consume greetings\n")
-        );
-        assert!(
-            banner(9093)
-                .screen()
-                .contains("\n  mainstem consume greetings --bootstrap-server localhost:9093\n")
-        );
-    }
 
     #[test]
     fn the_embedded_settings_are_valid() {

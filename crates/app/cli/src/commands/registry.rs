@@ -51,7 +51,7 @@ pub(crate) fn run(Command::Server(arguments): Command) -> Result<(), Failure> {
     services::add_registry_users(&variables, &mut properties);
     zookeeper::find_brokers_of_registry(&mut properties)?;
     let settings = Settings::review(&properties)?;
-    roles::serve(|node| roles::add_registry(node, settings))
+    roles::serve(|node| roles::add_registry(node, settings, None))
 }
 
 #[cfg(test)]

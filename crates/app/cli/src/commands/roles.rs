@@ -6,13 +6,14 @@ use crate::{
 };
 use broker::StartError;
 use config::Properties;
-use node::{Error, Node};
+use node::{Error, Listener, Node};
 use std::{
     env,
     fmt::Display,
     fs,
-    io::ErrorKind,
+    io::{self, ErrorKind},
     path::{Path, PathBuf},
+    thread,
     time::Instant,
 };
 use terminal::{EndSignals, REPEAT_WINDOW, with_causes};
@@ -63,13 +64,23 @@ pub(super) fn serve(start: impl FnOnce(&mut Node) -> Result<String, Error>) -> R
     })
 }
 
-/// Starts a schema registry, and returns the line that says where it listens.
+/// Stops this process as SIGTERM does when its standard input ends.
+pub(super) fn stop_with_stdin() {
+    thread::spawn(|| {
+        let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
+        let _ = host::process::terminate(std::process::id());
+    });
+}
+
+/// Starts a schema registry, and returns the line that says where it listens. Without a `listener`,
+/// it opens the port of its settings, as the other roles do.
 pub(super) fn add_registry(
     node: &mut Node,
     settings: node::registry::Settings,
+    listener: Option<Listener>,
 ) -> Result<String, Error> {
     warn(settings.notices());
-    let listener = settings.bind()?;
+    let listener = listener.map_or_else(|| settings.bind(), Ok)?;
     let scheme = settings.scheme();
     let address = node.add(node::registry::start(settings, listener)?);
     Ok(format!(
@@ -81,9 +92,11 @@ pub(super) fn add_registry(
 pub(super) fn add_connect(
     node: &mut Node,
     settings: &node::connect::Settings,
+    listener: Option<Listener>,
 ) -> Result<String, Error> {
     warn(settings.notices());
-    let role = node::connect::start(settings, settings.bind()?)?;
+    let listener = listener.map_or_else(|| settings.bind(), Ok)?;
+    let role = node::connect::start(settings, listener)?;
     let scheme = role.worker().security().scheme();
     let address = node.add(role);
     Ok(format!("Kafka Connect is ready at {scheme}://{address}\n"))
@@ -93,10 +106,13 @@ pub(super) fn add_connect(
 pub(super) fn add_console(
     node: &mut Node,
     settings: node::console::Settings,
+    listener: Option<Listener>,
 ) -> Result<String, Error> {
     warn(settings.notices());
-    let listener = settings.bind()?;
-    if !settings.has_login() && !listener.address().ip().is_loopback() {
+    // Whoever has opened the port warns of all ports at once.
+    let must_warn = listener.is_none() && !settings.has_login();
+    let listener = listener.map_or_else(|| settings.bind(), Ok)?;
+    if must_warn && !listener.address().ip().is_loopback() {
         note!(
             "warning: the console has no login, so everybody who reaches its port can use the \
              cluster"
@@ -138,9 +154,10 @@ pub(super) fn add_sql(
     node: &mut Node,
     settings: node::sql::Settings,
     mode: node::sql::Mode,
+    listener: Option<Listener>,
 ) -> Result<String, Error> {
     warn(settings.notices());
-    let listener = settings.bind()?;
+    let listener = listener.map_or_else(|| settings.bind(), Ok)?;
     let scheme = settings.scheme();
     let server = node::sql::start(settings, listener, mode)?;
     let postgres = server
@@ -271,9 +288,12 @@ pub(super) fn start_filtered_logging(
         .map_err(|error| Failure::new(Exit::Other, with_causes(&error)))
 }
 
+/// The next step for an error of the log directory, where a file or a variable has chosen it.
+pub(super) const OTHER_LOG_DIRS: &str = "choose another directory in `log.dirs`";
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        failure(error, "choose another directory in `log.dirs`")
+        failure(error, OTHER_LOG_DIRS)
     }
 }
 

@@ -1,6 +1,9 @@
 //! `mainstem server`: runs a broker, a controller or both, with Kafka's settings. The other parts
 //! can run in the same process.
+pub(super) mod embedded;
+mod features;
 pub(super) mod parts;
+pub(super) mod ports;
 mod site;
 mod supervisor;
 
@@ -16,10 +19,11 @@ use crate::{
 use broker::{DeclaredTopic, StartError};
 use clap::Args;
 use config::{Properties, ServerConfig, WithoutEffect};
+use embedded::{EmbeddedParts, PartAddresses};
 use jiff::Zoned;
-use parts::{Part, PartSettings};
-use site::Site;
-use std::{io, net::SocketAddr, path::PathBuf, thread};
+use parts::{OpenPorts, PartSettings};
+use site::{Lease, Site};
+use std::{io, net::SocketAddr, path::PathBuf};
 use supervisor::Supervisor;
 
 const ADMIN_LISTENER: &str = "mainstem.admin.listener";
@@ -59,10 +63,7 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     if arguments.stop_with_stdin {
-        thread::spawn(|| {
-            let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-            let _ = host::process::terminate(std::process::id());
-        });
+        roles::stop_with_stdin();
     }
 
     let file = arguments
@@ -88,15 +89,14 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
 
     let mut variables = Variables::new(roles::environment());
     let cluster_id = variables.take("CLUSTER_ID");
-    serve_with_parts(
-        config,
+    let options = Options {
+        cluster_id: cluster_id.filter(|_| membership != Membership::Joined),
+        is_admin_port_optional,
+        topics: image::topics::take(&mut variables)?,
         parts,
-        &Options {
-            cluster_id: cluster_id.filter(|_| membership != Membership::Joined),
-            is_admin_port_optional,
-            topics: image::topics::take(&mut variables)?,
-        },
-    )
+        ..Options::default()
+    };
+    serve(config, options, Started::into_log_lines)
 }
 
 /// Runs a controller with the settings of a ZooKeeper server. The caller has started the log.
@@ -107,17 +107,15 @@ pub(super) fn serve_as_zookeeper(
     let config = parse(zookeeper::controller::settings(file)?)?;
     let _registration = script.and_then(|kind| Registration::new(kind, &config));
     let cluster_id = zookeeper::controller::cluster_id(&config)?;
-    serve(
-        config,
-        &Options {
-            cluster_id,
-            is_admin_port_optional: false,
-            topics: Vec::new(),
-        },
-    )
+    let options = Options {
+        cluster_id,
+        ..Options::default()
+    };
+    serve(config, options, Started::into_log_lines)
 }
 
 /// How a server starts, beside its settings.
+#[derive(Default)]
 pub(super) struct Options {
     /// The id with which empty folders are formatted.
     pub(super) cluster_id: Option<String>,
@@ -126,18 +124,40 @@ pub(super) struct Options {
     pub(super) is_admin_port_optional: bool,
     /// The topics to create unless they exist.
     pub(super) topics: Vec<DeclaredTopic>,
+    /// The parts whose settings the user has written.
+    pub(super) parts: Vec<PartSettings>,
+    /// The parts whose settings follow from the broker's.
+    pub(super) embedded: Option<EmbeddedParts>,
+    /// How to choose another log directory, if `log.dirs` does not do that.
+    pub(super) other_directory: Option<&'static str>,
 }
 
-/// Runs a server until a signal stops it. The caller has started the log.
-pub(super) fn serve(config: ServerConfig, options: &Options) -> Result<(), Failure> {
-    serve_with_parts(config, Vec::new(), options)
+/// A server whose broker is ready.
+pub(super) struct Started {
+    /// The first listener.
+    pub(super) kafka: SocketAddr,
+    pub(super) admin: Option<SocketAddr>,
+    pub(super) embedded: PartAddresses,
+    /// The lines of Kafka's log that scripts wait for.
+    pub(super) log_lines: String,
+    /// The lines of the embedded parts that the start has waited for.
+    pub(super) part_lines: String,
 }
 
-fn serve_with_parts(
+impl Started {
+    pub(super) fn into_log_lines(self) -> String {
+        self.log_lines + &self.part_lines
+    }
+}
+
+/// Runs a server until a signal stops it. `dev`, `server` and the image all start here. `report`
+/// returns what to print when it is ready. The caller has started the log.
+pub(super) fn serve(
     config: ServerConfig,
-    parts: Vec<PartSettings>,
-    options: &Options,
+    mut options: Options,
+    report: impl FnOnce(Started) -> String,
 ) -> Result<(), Failure> {
+    let parts = std::mem::take(&mut options.parts);
     let starts: Vec<_> = parts
         .iter()
         .map(PartSettings::review)
@@ -165,24 +185,40 @@ fn serve_with_parts(
     };
 
     roles::run_until(replaced, roles::broker_aborted, async move |node| {
-        let starting = Box::pin(start(settings, options));
+        let starting = Box::pin(start(settings, &options));
         let mut broker = match site {
             Some(site) => site.start(starting).await?,
             None => starting.await?,
         };
         broker.declare_topics(&options.topics).await;
         let listeners = broker.listeners();
+        let admin = broker.admin_address();
         let states = broker.part_states();
-        node.add(broker);
+        let kafka = node.add(broker);
+
         for (part, start) in parts.into_iter().zip(starts) {
-            // Only connectors change other systems.
-            let lease = site
-                .filter(|_| part.part == Part::Connect)
-                .map(Site::lease)
-                .unwrap_or_default();
-            node.add(Supervisor::start(part, start, states.clone(), lease)?);
+            let lease = Lease::for_part(part.part, site);
+            let ports = OpenPorts::default();
+            node.add(Supervisor::start(
+                part,
+                start,
+                ports,
+                states.clone(),
+                lease,
+            )?);
         }
-        Ok(banner.lines(&listeners, &Zoned::now()) + "\n")
+        let (embedded, part_lines) = match options.embedded {
+            Some(parts) => Box::pin(parts.start(node, &listeners, &states, site)).await?,
+            None => Default::default(),
+        };
+
+        Ok(report(Started {
+            kafka,
+            admin,
+            embedded,
+            log_lines: banner.lines(&listeners, &Zoned::now()) + "\n",
+            part_lines,
+        }))
     })
 }
 
@@ -216,7 +252,10 @@ async fn start(
             Ok(taken) if may_move && is_in_use(&error, admin) => {
                 *admin = SocketAddr::new(taken.ip(), taken.port() + 1).to_string();
             }
-            _ => return Err(error.into()),
+            _ => {
+                let next_step = options.other_directory.unwrap_or(roles::OTHER_LOG_DIRS);
+                return Err(roles::failure(error, next_step));
+            }
         }
         config
             .properties
@@ -234,7 +273,7 @@ fn is_in_use(error: &node::Error, wanted: &str) -> bool {
 }
 
 /// Names the settings that are unknown or do nothing.
-pub(super) fn warn_of_settings(config: &ServerConfig) {
+fn warn_of_settings(config: &ServerConfig) {
     roles::warn(&config.unknown);
     roles::warn(without_effect(&config.without_effect()).as_slice());
     roles::warn(&of_unknown_listeners(config));

@@ -233,7 +233,7 @@ fn the_volume_of_a_broker_is_told_from_that_of_the_platform() {
     crate::schema_registry::announce(
         folder.path(),
         inspect::health::Part::Registry,
-        ([127, 0, 0, 1], 1).into(),
+        Some(([127, 0, 0, 1], 1).into()),
     )
     .unwrap();
     assert!(!storage::is_of_broker_alone(folder.path()));

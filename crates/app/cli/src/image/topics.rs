@@ -1,4 +1,4 @@
-//! Reads the topics that `MAINSTEM_TOPICS` declares.
+//! Reads the topics that `MAINSTEM_TOPICS` or `mainstem dev --topic` declares.
 //!
 //! Commas or line breaks separate entries of the form `NAME[:PARTITIONS[:REPLICAS[:KEY=VALUE]...]]`.
 //! A value with separators stands in brackets, as for `kafka-configs`.
@@ -13,18 +13,20 @@ const VARIABLE: &str = "MAINSTEM_TOPICS";
 
 /// Uses the variable up, and returns its topics.
 pub(crate) fn take(variables: &mut Variables) -> Result<Vec<DeclaredTopic>, Failure> {
-    let text = variables.take(VARIABLE).unwrap_or_default();
-    let topics: Vec<_> = split(&text, &[',', '\n'])
+    parse_list(&variables.take(VARIABLE).unwrap_or_default(), VARIABLE)
+}
+
+/// Parses the entries. `source` names the list in an error.
+pub(crate) fn parse_list(text: &str, source: &str) -> Result<Vec<DeclaredTopic>, Failure> {
+    let topics: Vec<_> = split(text, &[',', '\n'])
         .filter(|entry| !entry.is_empty())
-        .map(|entry| {
-            parse(entry).map_err(|failure| failure.at(&format!("`{entry}` in {VARIABLE}")))
-        })
+        .map(|entry| parse(entry).map_err(|failure| failure.at(&format!("`{entry}` in {source}"))))
         .collect::<Result<_, _>>()?;
 
     if let Some(name) = repeated(topics.iter().map(|topic| &topic.name)).first() {
         return Err(Failure::new(
             Exit::Usage,
-            format!("{VARIABLE} names `{name}` twice"),
+            format!("{source} names `{name}` twice"),
         ));
     }
     Ok(topics)

@@ -4,7 +4,7 @@ use config::Properties;
 use std::{collections::BTreeMap, fs, path::Path};
 
 /// How the names begin that mean something to one of the images.
-const PREFIXES: [&str; 13] = [
+const PREFIXES: [&str; 20] = [
     "ALLOW_PLAINTEXT_LISTENER",
     "BITNAMI_",
     "CLASSPATH",
@@ -15,7 +15,14 @@ const PREFIXES: [&str; 13] = [
     "JMX_PORT",
     "KAFKA_",
     "KSQL_",
+    "MAINSTEM_ADMIN_PORT",
     "MAINSTEM_ADVERTISE",
+    "MAINSTEM_CONNECT_PORT",
+    "MAINSTEM_CONSOLE_PORT",
+    "MAINSTEM_KAFKA_PORT",
+    "MAINSTEM_POSTGRES_PORT",
+    "MAINSTEM_REGISTRY_PORT",
+    "MAINSTEM_SQL_PORT",
     "MAINSTEM_TOPICS",
     "SCHEMA_REGISTRY_",
 ];

@@ -40,10 +40,20 @@ fn url_file(part: Part) -> &'static str {
     }
 }
 
-/// Leaves the address of a server of `mainstem dev` in its data directory.
-pub(crate) fn announce(data_dir: &Path, part: Part, address: SocketAddr) -> Result<(), Failure> {
+/// Leaves the address of a server of `mainstem dev` in its data directory. Without an address, it
+/// erases that of an earlier run. The file stays, because the image knows its volumes by it.
+pub(crate) fn announce(
+    data_dir: &Path,
+    part: Part,
+    address: Option<SocketAddr>,
+) -> Result<(), Failure> {
     let file = data_dir.join(url_file(part));
-    fs::write(&file, format!("http://{address}")).map_err(|error| {
+    let written = match address {
+        Some(address) => fs::write(&file, format!("http://{address}")),
+        None if file.exists() => fs::write(&file, ""),
+        None => Ok(()),
+    };
+    written.map_err(|error| {
         Failure::new(
             Exit::Other,
             format!("cannot write {}: {error}", file.display()),
@@ -174,7 +184,7 @@ pub(crate) async fn announced(cluster: &Cluster, part: Part) -> Option<String> {
     let folder = Path::new(&directories.first()?.path);
     match fs::read_to_string(folder.join(url_file(part))) {
         Err(_) if folder == Path::new(IMAGE_FOLDER) => Box::pin(published(cluster, part)).await,
-        url => url.ok(),
+        url => url.ok().filter(|url| !url.is_empty()),
     }
 }
 

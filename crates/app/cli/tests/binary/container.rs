@@ -118,6 +118,129 @@ fn each_of_confluents_images_is_replaced() {
     }
 }
 
+/// A container with `MAINSTEM_ROLE=platform`, whose parts have free ports.
+struct Platform {
+    _server: Server,
+    registry: String,
+    connect: String,
+    sql: String,
+}
+
+impl Platform {
+    fn start(variables: &str) -> Self {
+        let [registry, connect, sql] = [(); 3].map(|()| free_port());
+        let variables = format!(
+            "{variables} MAINSTEM_ROLE=platform MAINSTEM_REGISTRY_PORT={registry} MAINSTEM_CONNECT_PORT={connect}
+             MAINSTEM_SQL_PORT={sql} MAINSTEM_POSTGRES_PORT=0 MAINSTEM_CONSOLE_PORT=0
+             KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0 KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=1 KAFKA_MAINSTEM_ADMIN_LISTENER="
+        );
+        let url = |port| format!("http://127.0.0.1:{port}");
+        Self {
+            _server: Server::start("container", &variables, "Kafka Server started"),
+            registry: url(registry),
+            connect: url(connect),
+            sql: url(sql),
+        }
+    }
+
+    fn sql(&self, statements: &str) -> CommandOutput {
+        let mut command = binary();
+        command.args(["sql", "--url", &self.sql, "-e", statements]);
+        finish(command, b"")
+    }
+
+    fn check_parts(&self) {
+        run(&format!("schema list --registry {}", self.registry)).ok();
+        testkit::eventually("the worker has joined its group", || {
+            (run(&format!("connect list --url {}", self.connect)).code == Some(0)).then_some(())
+        });
+        self.sql("SHOW TOPICS").ok();
+    }
+}
+
+#[test]
+fn the_platform_runs_with_listeners_that_its_parts_cannot_use() {
+    let [bound, published] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
+    for listeners in [
+        format!("KAFKA_LISTENERS=PLAINTEXT://{bound} KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://{published}"),
+        format!(
+            "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://{bound} KAFKA_CFG_INTER_BROKER_LISTENER_NAME=SASL_PLAINTEXT
+             KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL=PLAIN KAFKA_CLIENT_USERS=ada KAFKA_CLIENT_PASSWORDS=one"
+        ),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path().display();
+        Platform::start(&format!("{listeners} KAFKA_LOG_DIRS={folder}")).check_parts();
+    }
+}
+
+#[test]
+fn the_parts_of_several_containers_are_one_platform() {
+    let folder = tempfile::tempdir().unwrap();
+    let [controller, first, second] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
+    let start = |id: u32, roles: &str, listeners: &str| {
+        Platform::start(&format!(
+            "CLUSTER_ID=AQIDBAUGBwgJCgsMDQ4PEA KAFKA_NODE_ID={id} KAFKA_PROCESS_ROLES={roles} KAFKA_LISTENERS={listeners}
+             KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_CONTROLLER_QUORUM_VOTERS=1@{controller}
+             KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=2 KAFKA_LOG_DIRS={}/{id}",
+            folder.path().display()
+        ))
+    };
+
+    // The first broker is ready before the cluster can hold the topics of its parts.
+    let _controller = start(1, "controller", &format!("CONTROLLER://{controller}"));
+    let first = start(2, "broker", &format!("PLAINTEXT://{first}"));
+    let second = start(3, "broker", &format!("PLAINTEXT://{second}"));
+    first.check_parts();
+    second.check_parts();
+
+    first
+        .sql("CREATE TABLE prices (id INT PRIMARY KEY); INSERT INTO prices VALUES (42)")
+        .ok();
+    testkit::eventually("the other server has the row", || {
+        let rows = second.sql("SELECT * FROM prices").out;
+        String::from_utf8_lossy(&rows).contains("42").then_some(())
+    });
+}
+
+#[test]
+fn a_volume_of_the_platform_keeps_its_tables_when_listeners_are_added() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = format!("KAFKA_LOG_DIRS={}", folder.path().display());
+    let port = free_port();
+
+    let platform = Platform::start(&format!(
+        "{folder} MAINSTEM_KAFKA_PORT={port} MAINSTEM_ADVERTISE=127.0.0.1 KAFKA_MAINSTEM_PARTS=sql"
+    ));
+    platform
+        .sql("CREATE TABLE prices (id INT PRIMARY KEY); INSERT INTO prices VALUES (42)")
+        .ok();
+    drop(platform);
+
+    let platform = Platform::start(&format!(
+        "{folder} KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:{port}"
+    ));
+    assert!(platform.sql("SELECT * FROM prices").text().contains("42"));
+}
+
+#[test]
+fn a_container_with_only_a_broker_names_the_variable_for_the_platform() {
+    // The hint comes before the start, which this port ends.
+    let busy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = binary();
+    command
+        .arg("container")
+        .env(
+            "KAFKA_LISTENERS",
+            format!("PLAINTEXT://{}", busy.local_addr().unwrap()),
+        )
+        .env("KAFKA_LOG_DIRS", folder.path());
+
+    let errors = finish(command, b"").errors;
+    assert!(errors.contains("MAINSTEM_ROLE=platform adds"), "{errors}");
+}
+
 #[test]
 fn dev_works_although_it_cannot_reach_its_advertised_address() {
     let [closed, second] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));

@@ -1,32 +1,23 @@
 //! Where `mainstem dev` listens, and which addresses it gives to clients.
 use crate::{
+    commands::server::ports::{PortChoice, local},
     failure::{Exit, Failure},
     output::joined,
 };
 use config::Properties;
-use node::{Listener, connect, console, registry, sql};
 use std::{
     io::ErrorKind,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener},
+    net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
     str::FromStr,
 };
 
-const HTTP_PORTS: &[u16] = &[
-    console::DEFAULT_PORT,
-    registry::DEFAULT_PORT,
-    connect::DEFAULT_PORT,
-    sql::DEFAULT_PORT,
-];
-const POSTGRES_PORT: u16 = 15432;
-/// Maximum number of ports that are tried if the user chose none.
-const MAX_PORT_ATTEMPTS: u16 = 100;
 /// The listener for the roles of this process, which may not be able to reach an advertised
 /// address.
-pub(super) const INTERNAL: &str = "INTERNAL";
+const INTERNAL: &str = "INTERNAL";
 
 /// An address that clients are told to connect to.
 #[derive(Clone, Debug)]
-pub(super) struct AdvertisedAddress {
+pub(crate) struct AdvertisedAddress {
     /// With brackets around IPv6. Empty means the name of this machine.
     host: String,
     port: Option<u16>,
@@ -62,9 +53,9 @@ impl FromStr for AdvertisedAddress {
 }
 
 /// The address of all ports, and those for Kafka's clients.
-pub(super) struct Network<'a> {
-    pub(super) listen: IpAddr,
-    pub(super) advertised: &'a [AdvertisedAddress],
+pub(crate) struct Network<'a> {
+    pub(crate) listen: IpAddr,
+    pub(crate) advertised: &'a [AdvertisedAddress],
 }
 
 impl Network<'_> {
@@ -180,85 +171,26 @@ impl Network<'_> {
         }
     }
 
-    /// Binds the requested port for a role. Without one, binds the first free port from the default
-    /// on that is not the default of another role.
-    pub(super) fn listener(
-        &self,
-        role: &'static str,
-        requested: Option<u16>,
-        default: u16,
-        option: &str,
-    ) -> Result<Listener, Failure> {
-        let bind = |port: u16| Listener::bind(role, (self.listen, port).into());
-        let first = bind(requested.unwrap_or(default));
-        let mut others =
-            (default + 1..default + MAX_PORT_ATTEMPTS).filter(|port| !HTTP_PORTS.contains(port));
-        if first.is_err()
-            && requested.is_none()
-            && let Some(listener) = others.find_map(|port| bind(port).ok())
-        {
-            let port = listener.address().port();
-            note!("port {default} is in use, so {role} uses port {port}; {option} chooses another");
-            return Ok(listener);
-        }
-        Ok(first?)
-    }
-
-    /// Binds the port for PostgreSQL's protocol. Unless one is requested, any will do, without a
-    /// note: scripts that choose all other ports do not know this one.
-    pub(super) fn postgres_listener(
-        &self,
-        requested: Option<u16>,
-    ) -> Result<Listener, node::Error> {
-        let bind = |port: u16| Listener::bind(sql::POSTGRES_NAME, (self.listen, port).into());
-        let mut usual =
-            (POSTGRES_PORT..POSTGRES_PORT + MAX_PORT_ATTEMPTS).filter(|_| requested.is_none());
-        usual
-            .find_map(|port| bind(port).ok())
-            .map_or_else(|| bind(requested.unwrap_or(0)), Ok)
-    }
-
     /// Returns the requested port. Without one, returns the first free port from the default on,
     /// and prints a note if that is not the default.
-    pub(super) fn port(
-        &self,
-        requested: Option<u16>,
-        default: u16,
-        option: &str,
-    ) -> Result<u16, Failure> {
-        if let Some(port) = requested {
+    pub(super) fn port(&self, choice: &PortChoice) -> Result<u16, Failure> {
+        if let Some(port) = choice.requested {
             return Ok(port);
         }
+
         let is_free = |port: &u16| TcpListener::bind((self.listen, *port)).is_ok();
-        let Some(free) = (default..default + MAX_PORT_ATTEMPTS).find(is_free) else {
-            let last = default + MAX_PORT_ATTEMPTS - 1;
+        let Some(free) = choice.candidates().find(is_free) else {
+            let (first, last) = choice.candidates().into_inner();
             return Err(Failure::new(
                 Exit::Other,
-                format!("ports {default} to {last} are all in use"),
+                format!("ports {first} to {last} are all in use"),
             )
-            .next_step(format!("choose another port with {option}")));
+            .next_step(format!("choose another port with {}", choice.chosen_with)));
         };
 
-        if free != default {
-            note!(
-                "port {default} is in use, so the broker uses port {free}; {option} chooses \
-                 another"
-            );
-        }
+        choice.note_if_moved("the broker", free);
         Ok(free)
     }
-}
-
-/// Returns the address at which this machine reaches one of its sockets.
-pub(super) fn local(mut address: SocketAddr) -> SocketAddr {
-    if address.ip().is_unspecified() {
-        address.set_ip(if address.is_ipv4() {
-            Ipv4Addr::LOCALHOST.into()
-        } else {
-            Ipv6Addr::LOCALHOST.into()
-        });
-    }
-    address
 }
 
 #[cfg(test)]
@@ -329,35 +261,26 @@ mod tests {
     }
 
     #[test]
-    fn a_second_process_gets_another_postgres_port() {
-        let network = Network {
-            listen: Ipv4Addr::LOCALHOST.into(),
-            advertised: &[],
-        };
-        let [first, second] =
-            [None, None].map(|requested| network.postgres_listener(requested).unwrap());
-        assert_ne!(first.address(), second.address());
-    }
-
-    #[test]
     fn a_requested_port_is_not_replaced() {
         // A port near the end of the range has too few others after it.
         let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let has_room =
-            |busy: &TcpListener| busy.local_addr().unwrap().port() <= u16::MAX - MAX_PORT_ATTEMPTS;
+        let has_room = |busy: &TcpListener| busy.local_addr().unwrap().port() <= u16::MAX - 100;
         let busy = std::iter::repeat_with(bind).find(has_room).unwrap();
         let taken = busy.local_addr().unwrap().port();
         let network = Network {
             listen: Ipv4Addr::LOCALHOST.into(),
             advertised: &[],
         };
-        assert_eq!(
-            network.port(Some(taken), 9092, "--kafka-port").unwrap(),
-            taken
-        );
-        assert!(
-            (taken + 1..taken + MAX_PORT_ATTEMPTS)
-                .contains(&network.port(None, taken, "--kafka-port").unwrap())
-        );
+        let port = |requested, default| {
+            let choice = PortChoice {
+                requested,
+                default,
+                chosen_with: "--kafka-port",
+            };
+            network.port(&choice).unwrap()
+        };
+
+        assert_eq!(port(Some(taken), 9092), taken);
+        assert!((taken + 1..taken + 100).contains(&port(None, taken)));
     }
 }

@@ -1,4 +1,4 @@
-//! `mainstem dev --override`: which role a setting belongs to.
+//! Which role a setting of `mainstem dev --override`, or of the platform's container, belongs to.
 use crate::failure::{Exit, Failure};
 use config::Properties;
 
@@ -14,54 +14,75 @@ const FIXED: [&str; 9] = [
     "mainstem.http.",
     "rest.extension.",
 ];
+/// How the keys of SQL begin.
+const OF_SQL: [&str; 3] = ["ksql.", "mainstem.sql.", "mainstem.postgres."];
 
 /// The settings of each role.
 #[derive(Debug, Default)]
-pub(super) struct Overrides {
-    pub(super) broker: Properties,
-    pub(super) connect: Properties,
-    pub(super) sql: Properties,
+pub(crate) struct Overrides {
+    pub(crate) broker: Properties,
+    pub(crate) connect: Properties,
+    pub(crate) sql: Properties,
 }
 
 impl Overrides {
     pub(super) fn split(given: &[(String, String)]) -> Result<Self, Failure> {
-        let mut all = Self::default();
-        for (key, value) in given {
-            if FIXED.iter().any(|part| key.contains(part)) {
-                return Err(Failure::new(
-                    Exit::Usage,
-                    format!("`mainstem dev` sets `{key}` itself"),
-                )
-                .next_step(
-                    "use --listen, --advertise and its options for ports and the data directory, \
-                     or run the role by itself, as with `mainstem server`",
-                ));
-            }
+        if let Some((key, _)) = given.iter().find(|(key, _)| is_fixed(key)) {
+            return Err(Failure::new(
+                Exit::Usage,
+                format!("`mainstem dev` sets `{key}` itself"),
+            )
+            .next_step(
+                "use --listen, --advertise and its options for ports and the data directory, or \
+                 run the role by itself, as with `mainstem server`",
+            ));
+        }
 
-            let (role, key) = match key.strip_prefix("connect.") {
-                Some(key) => (&mut all.connect, key),
-                None if key.starts_with("mainstem.wasm.") => {
-                    all.connect.insert(key.clone(), value.clone());
-                    (&mut all.sql, key.as_str())
-                }
-                None if ["ksql.", "mainstem.sql.", "mainstem.postgres."]
-                    .iter()
-                    .any(|it| key.starts_with(it)) =>
-                {
-                    (&mut all.sql, key.as_str())
-                }
-                None => {
-                    config::lookup(config::Scope::Broker, key).map_err(|error| {
-                        Failure::new(Exit::Usage, error.to_string())
-                            .next_step("a setting of the Connect worker needs `connect.` in front")
-                    })?;
-                    (&mut all.broker, key.as_str())
-                }
-            };
-            role.insert(key.to_owned(), value.clone());
+        let all = Self::by_role(given.iter().cloned());
+        for key in all.broker.keys() {
+            config::lookup(config::Scope::Broker, key).map_err(|error| {
+                Failure::new(Exit::Usage, error.to_string())
+                    .next_step("a setting of the Connect worker needs `connect.` in front")
+            })?;
         }
         Ok(all)
     }
+
+    /// Splits the settings of a container. Those of the broker are free, as they are without parts.
+    pub(crate) fn of_container(given: Properties) -> Result<Self, Failure> {
+        let all = Self::by_role(given);
+
+        let of_connect = all.connect.keys().map(|key| format!("connect.{key}"));
+        let mut of_parts = of_connect.chain(all.sql.keys().cloned());
+        if let Some(key) = of_parts.find(|key| is_fixed(key)) {
+            return Err(
+                Failure::new(Exit::Usage, format!("the platform sets `{key}` itself"))
+                    .next_step("remove its variable, or run that part in a container of its own"),
+            );
+        }
+        Ok(all)
+    }
+
+    fn by_role(given: impl IntoIterator<Item = (String, String)>) -> Self {
+        let mut all = Self::default();
+        for (key, value) in given {
+            if let Some(key) = key.strip_prefix("connect.") {
+                all.connect.insert(key.to_owned(), value);
+            } else if key.starts_with("mainstem.wasm.") {
+                all.connect.insert(key.clone(), value.clone());
+                all.sql.insert(key, value);
+            } else if OF_SQL.iter().any(|prefix| key.starts_with(prefix)) {
+                all.sql.insert(key, value);
+            } else {
+                all.broker.insert(key, value);
+            }
+        }
+        all
+    }
+}
+
+fn is_fixed(key: &str) -> bool {
+    FIXED.iter().any(|part| key.contains(part))
 }
 
 #[cfg(test)]

@@ -2,20 +2,25 @@
 //!
 //! `mainstem.parts` names them. Each has the settings of its own file, with its name and a dot in
 //! front. They reach the cluster as any client does, so a part can move to a process of its own.
+//! The parts of `mainstem dev` and of the image start in the same way, with the settings that
+//! [`super::embedded`] writes for them.
 use crate::{
     commands::roles,
     failure::{Exit, Failure},
 };
 use config::Properties;
-use node::{Node, connect, console, registry};
-use std::net::{Ipv4Addr, SocketAddr};
+use node::{Listener, Node, connect, console, registry, sql};
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    path::PathBuf,
+};
 
 /// The setting that lists the parts.
 pub(crate) const PARTS: &str = "mainstem.parts";
 
 /// A server beside the brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Part {
+pub(crate) enum Part {
     Registry,
     Connect,
     Sql,
@@ -24,7 +29,25 @@ pub(super) enum Part {
 
 impl Part {
     /// In the order of their start.
-    const ALL: [Self; 4] = [Self::Registry, Self::Connect, Self::Sql, Self::Console];
+    pub(crate) const ALL: [Self; 4] = [Self::Registry, Self::Connect, Self::Sql, Self::Console];
+
+    /// Parses names with commas between them. `source` names the list in an error.
+    pub(crate) fn parse_list(list: &str, source: &str) -> Result<Vec<Self>, Failure> {
+        let names: Vec<_> = list.split(',').map(str::trim).collect();
+        let is_known = |name: &str| {
+            ["", "none"].contains(&name) || Self::ALL.iter().any(|part| part.name() == name)
+        };
+        if let Some(unknown) = names.iter().find(|name| !is_known(name)) {
+            return Err(Failure::new(
+                Exit::Usage,
+                format!("`{source}` has the unknown part `{unknown}`"),
+            )
+            .next_step("choose among registry, connect, sql and console"));
+        }
+
+        let chosen = Self::ALL.into_iter();
+        Ok(chosen.filter(|part| names.contains(&part.name())).collect())
+    }
 
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -51,15 +74,7 @@ pub(super) fn take(settings: &mut Properties) -> Result<Vec<PartSettings>, Failu
     let Some(list) = settings.remove(PARTS) else {
         return Ok(Vec::new());
     };
-    let names: Vec<_> = list.split(',').map(str::trim).collect();
-    let is_known = |name: &str| name.is_empty() || Part::ALL.iter().any(|it| it.name() == name);
-    if let Some(unknown) = names.iter().find(|name| !is_known(name)) {
-        return Err(Failure::new(
-            Exit::Usage,
-            format!("`{PARTS}` has the unknown part `{unknown}`"),
-        )
-        .next_step("choose among registry, connect, sql and console"));
-    }
+    let chosen = Part::parse_list(&list, PARTS)?;
 
     let mut parts = Vec::new();
     for part in Part::ALL {
@@ -69,8 +84,12 @@ pub(super) fn take(settings: &mut Properties) -> Result<Vec<PartSettings>, Failu
             .collect();
 
         let name = part.name();
-        if names.contains(&name) {
-            parts.push(PartSettings { part, properties });
+        if chosen.contains(&part) {
+            parts.push(PartSettings {
+                part,
+                properties,
+                embedding: None,
+            });
         } else if !properties.is_empty() {
             note!(
                 "warning: the settings `{name}.*` have no effect, because `{PARTS}` lacks `{name}`"
@@ -83,40 +102,95 @@ pub(super) fn take(settings: &mut Properties) -> Result<Vec<PartSettings>, Failu
 }
 
 /// One part, and its settings without their prefix.
-pub(super) struct PartSettings {
+pub(crate) struct PartSettings {
     pub(super) part: Part,
-    properties: Properties,
+    pub(super) properties: Properties,
+    pub(super) embedding: Option<Embedding>,
+}
+
+/// What the process has chosen for a part that has no file, beyond what settings can say.
+pub(super) struct Embedding {
+    pub(super) address: SocketAddr,
+    /// The port of SQL for PostgreSQL's protocol.
+    pub(super) postgres_address: Option<SocketAddr>,
+    /// The broker of a registry that creates no topic and joins no group until its first write.
+    pub(super) lone_registry_broker: Option<String>,
+    /// The SQLite file of a console that offers the demo.
+    pub(super) demo_database: Option<PathBuf>,
+}
+
+/// The ports that are open for a part. It opens the others itself, as its settings say.
+#[derive(Default)]
+pub(super) struct OpenPorts {
+    pub(super) http: Option<Listener>,
+    pub(super) postgres: Option<Listener>,
 }
 
 /// Starts a part whose settings are checked, and returns the lines that say where it listens.
-pub(super) type Start = Box<dyn FnOnce(&mut Node) -> Result<String, node::Error> + Send>;
+pub(super) type Start = Box<dyn FnOnce(&mut Node, OpenPorts) -> Result<String, node::Error> + Send>;
 
 impl PartSettings {
     /// Checks the settings, and the files that they name. It opens no port.
     pub(super) fn review(&self) -> Result<Start, Failure> {
+        let reviewed = review(self.part, self.properties.clone(), self.embedding.as_ref());
+        if self.embedding.is_some() {
+            return reviewed;
+        }
+
         let place = format!("the settings with the prefix `{}.`", self.part.name());
-        review(self.part, self.properties.clone()).map_err(|failure| failure.at(&place))
+        reviewed.map_err(|failure| failure.at(&place))
+    }
+
+    /// Starts the part on the ports that it had before.
+    pub(super) fn restart(&self, node: &mut Node) -> Result<String, Failure> {
+        let start = self.review()?;
+
+        let mut ports = OpenPorts::default();
+        if let Some(embedding) = &self.embedding {
+            let bind = |address| Listener::bind(self.part.name(), address);
+            ports.http = Some(bind(embedding.address)?);
+            ports.postgres = embedding.postgres_address.map(bind).transpose()?;
+        }
+        Ok(start(node, ports)?)
     }
 }
 
-fn review(part: Part, mut properties: Properties) -> Result<Start, Failure> {
+fn review(
+    part: Part,
+    mut properties: Properties,
+    embedding: Option<&Embedding>,
+) -> Result<Start, Failure> {
     Ok(match part {
         Part::Registry => {
-            let settings = registry::Settings::review(&properties)?;
-            Box::new(move |node| roles::add_registry(node, settings))
+            let settings = match embedding.and_then(|it| it.lone_registry_broker.as_deref()) {
+                Some(broker) => registry::Settings::embedded(broker)?,
+                None => registry::Settings::review(&properties)?,
+            };
+            Box::new(move |node, ports| roles::add_registry(node, settings, ports.http))
         }
         Part::Connect => {
             let settings = connect::Settings::review(properties)?;
-            Box::new(move |node| roles::add_connect(node, &settings))
+            Box::new(move |node, ports| roles::add_connect(node, &settings, ports.http))
         }
         Part::Sql => {
-            let (settings, mode) = roles::review_sql(properties, None)?;
-            Box::new(move |node| roles::add_sql(node, settings, mode))
+            let (mut settings, mode) = match embedding {
+                Some(_) => (sql::Settings::review(properties)?, sql::Mode::OnDemand),
+                None => roles::review_sql(properties, None)?,
+            };
+            Box::new(move |node, ports| {
+                if let Some(listener) = ports.postgres {
+                    settings = settings.with_postgres(listener);
+                }
+                roles::add_sql(node, settings, mode, ports.http)
+            })
         }
         Part::Console => {
             let address = console_address(properties.remove("listener").as_deref())?;
-            let settings = console::Settings::review(&properties, address)?;
-            Box::new(move |node| roles::add_console(node, settings))
+            let mut settings = console::Settings::review(&properties, address)?;
+            if let Some(file) = embedding.and_then(|it| it.demo_database.clone()) {
+                settings = settings.with_demo(file);
+            }
+            Box::new(move |node, ports| roles::add_console(node, settings, ports.http))
         }
     })
 }

@@ -1,4 +1,5 @@
 //! Keeps a node from serving or delivering while another site may be the active one.
+use super::parts::Part;
 use crate::failure::{Exit, Failure};
 use backup::{
     OWNER_CHECK_INTERVAL,
@@ -62,7 +63,7 @@ impl Site {
         Ok(broker)
     }
 
-    pub(super) fn lease(&self) -> Lease {
+    fn lease(&self) -> Lease {
         Lease(Some(self.has_lease.subscribe()))
     }
 
@@ -122,6 +123,13 @@ impl Site {
 }
 
 impl Lease {
+    /// Only connectors change other systems, so the other parts need no lease.
+    pub(super) fn for_part(part: Part, site: Option<&Site>) -> Self {
+        site.filter(|_| part == Part::Connect)
+            .map(Site::lease)
+            .unwrap_or_default()
+    }
+
     pub(super) async fn expired(&mut self) -> Failure {
         let Some(is_valid) = &mut self.0 else {
             return pending().await;

@@ -3,7 +3,7 @@
 //! A part fails if its topics cannot be created or read, for example while other machines are still
 //! starting. Ending the process for that would take a broker and a controller with it.
 use super::{
-    parts::{PartSettings, Start},
+    parts::{OpenPorts, PartSettings, Start},
     site::Lease,
 };
 use crate::{failure::Failure, output};
@@ -30,18 +30,41 @@ pub(super) struct Supervisor {
 }
 
 impl Supervisor {
-    /// Starts the part in the background. Fails if its port cannot be opened.
+    /// Starts the part in the background, and prints a line whenever it has become ready. Fails if
+    /// its port cannot be opened.
     pub(super) fn start(
         settings: PartSettings,
         start: Start,
+        ports: OpenPorts,
         states: PartStates,
         lease: Lease,
     ) -> Result<Self, Error> {
         let mut node = Node::default();
-        let ready_text = start(&mut node)?;
-        let address = node.first_address().expect("the part has been added");
+        let ready_text = start(&mut node, ports)?;
 
         states.set(settings.part.name(), false);
+        Ok(Self::watch(settings, node, Some(ready_text), states, lease))
+    }
+
+    /// Takes over a part that is ready. It prints nothing on standard output, which scripts read.
+    pub(super) fn adopt(
+        settings: PartSettings,
+        node: Node,
+        states: PartStates,
+        lease: Lease,
+    ) -> Self {
+        states.set(settings.part.name(), true);
+        Self::watch(settings, node, None, states, lease)
+    }
+
+    fn watch(
+        settings: PartSettings,
+        mut node: Node,
+        ready_text: Option<String>,
+        states: PartStates,
+        lease: Lease,
+    ) -> Self {
+        let address = node.first_address().expect("the part has been added");
         let (stop, stopped) = oneshot::channel();
         let task = tokio::spawn(async move {
             tokio::select! {
@@ -54,22 +77,23 @@ impl Supervisor {
                 Ok(())
             })
         });
-        Ok(Self {
+        Self {
             address,
             stop,
             task,
-        })
+        }
     }
 }
 
 async fn keep_running(
     settings: &PartSettings,
     node: &mut Node,
-    ready_text: String,
+    ready_text: Option<String>,
     states: &PartStates,
     mut lease: Lease,
 ) {
     let name = settings.part.name();
+    let prints_when_ready = ready_text.is_some();
     let mut started = Ok(ready_text);
     loop {
         let running = async {
@@ -93,18 +117,22 @@ async fn keep_running(
         *node = Node::default();
         sleep(RESTART_DELAY).await;
         lease.renewed().await;
-        started = settings.review().and_then(|start| Ok(start(node)?));
+        started = settings
+            .restart(node)
+            .map(|text| prints_when_ready.then_some(text));
     }
 }
 
 async fn announce_when_ready(
     node: &mut Node,
-    started: Result<String, Failure>,
+    started: Result<Option<String>, Failure>,
 ) -> Result<(), Failure> {
     let ready_text = started?;
     node.ready().await?;
-    // A closed standard output does not stop the part.
-    let _ = output::print(&ready_text);
+    if let Some(text) = ready_text {
+        // A closed standard output does not stop the part.
+        let _ = output::print(&text);
+    }
     Ok(())
 }
 

@@ -34,5 +34,5 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
     properties.extend(arguments.overrides);
     roles::warn_of_variables("KSQL_");
     let (settings, mode) = roles::review_sql(properties, arguments.queries_file)?;
-    roles::serve(|node| roles::add_sql(node, settings, mode))
+    roles::serve(|node| roles::add_sql(node, settings, mode, None))
 }

@@ -1,6 +1,9 @@
 //! Gives a test a broker, a schema registry and a SQL server of its own.
 use crate::{
-    commands::dev::{DataDir, server_config},
+    commands::{
+        dev::{DataDir, server_config},
+        server::embedded::Neighbours,
+    },
     failure::{Exit, Failure},
 };
 use node::{Listener, Node, broker, registry};
@@ -48,14 +51,17 @@ async fn start(node: &mut Node, directory: &Path) -> Result<sql::server::Server,
 
     let listener = Listener::bind(registry::NAME, any_port)?;
     let registry = node.add(registry::start(
-        registry::Settings::embedded(kafka)?,
+        registry::Settings::embedded(&kafka.to_string())?,
         listener,
     )?);
     node.ready().await?;
 
-    // Nothing can listen on port 0, so no statement reaches a Connect worker.
-    let settings = node::sql::Settings::embedded(kafka, any_port)?
-        .with_registry(registry)
-        .with_state_dir(&directory.join("sql"));
+    let neighbours = Neighbours {
+        kafka: kafka.to_string(),
+        registry: Some(registry),
+        connect: None,
+        sql: None,
+    };
+    let settings = node::sql::Settings::review(neighbours.settings_of_sql(directory))?;
     Ok(node::sql::open(settings, node::sql::Mode::Interactive).await?)
 }
