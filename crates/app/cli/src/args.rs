@@ -3,8 +3,8 @@ use crate::{
     commands::{
         acl, audit, backup, cluster, completion, config, connect, console, consume, container, dev,
         doctor, dump, group, link, load, log_dirs, mirror, module, perf, produce, profile, quota,
-        registry, restore, schema, security, server, sql, standby, storage, streams, tier, token,
-        top, topic, txn, undo, user,
+        registry, restore, schema, security, server, sql, standby, stop, storage, streams, tier,
+        token, top, topic, txn, undo, user,
     },
     headings, output,
 };
@@ -34,6 +34,7 @@ pub(crate) struct Arguments {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Dev(dev::Arguments),
+    Stop(stop::Arguments),
     Server(server::Arguments),
     Container(container::Arguments),
     Console(console::Arguments),

@@ -36,6 +36,7 @@ pub(crate) mod security;
 pub(crate) mod server;
 pub(crate) mod sql;
 pub(crate) mod standby;
+pub(crate) mod stop;
 pub(crate) mod storage;
 pub(crate) mod streams;
 pub(crate) mod tier;

@@ -4,8 +4,8 @@ use crate::{
     commands::{
         acl, audit, backup, cluster, completion, config, connect, console, consume, container, dev,
         doctor, dump, group, link, load, log_dirs, mirror, module, perf, produce, profile, quota,
-        registry, restore, schema, security, server, sql, standby, storage, streams, tier, token,
-        top, topic, txn, undo, user,
+        registry, restore, schema, security, server, sql, standby, stop, storage, streams, tier,
+        token, top, topic, txn, undo, user,
     },
     failure::Failure,
     output,
@@ -16,6 +16,7 @@ use crate::{
 pub(crate) fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Dev(arguments) => dev::run(&arguments),
+        Command::Stop(arguments) => stop::run(&arguments),
         Command::Server(arguments) => server::run(arguments),
         Command::Container(arguments) => container::run(&arguments),
         Command::Undo(command) => block_on(undo::run(command)),

@@ -1,12 +1,19 @@
-use crate::node::{Dev, binary, finish};
+use crate::node::{CommandOutput, Dev, binary, finish, wait};
 use protocol::{
     DescribeConfigsRequest, ErrorCode, IncrementalAlterConfigsRequest,
     describe_configs::request::DescribeConfigsResource,
     incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig},
 };
 use rustix::process::Signal;
-use std::{fs, net::TcpListener, path::Path};
-use testkit::{Wire, eventually, text};
+use serde_json::Value;
+use std::{
+    fs,
+    io::{BufRead, BufReader},
+    net::TcpListener,
+    path::Path,
+    process::{Child, Stdio},
+};
+use testkit::{Wire, eventually, free_port, text};
 
 #[test]
 fn is_ready_when_it_says_so() {
@@ -230,6 +237,9 @@ fn set_levels(
 fn a_folder_has_one_server() {
     let folder = tempfile::tempdir().unwrap();
     let _first = Dev::in_folder(folder.path());
+    let log = folder.path().join("mainstem.log");
+    fs::write(&log, "a line of the first server\n").unwrap();
+
     let mut second = binary();
     second
         .args([
@@ -242,6 +252,117 @@ fn a_folder_has_one_server() {
         ])
         .arg(folder.path());
     finish(second, b"").failed(1, &["another server", folder.path().to_str().unwrap()]);
+    assert!(
+        fs::read_to_string(&log)
+            .unwrap()
+            .starts_with("a line of the first")
+    );
+}
+
+fn stop(folder: &str) -> CommandOutput {
+    let mut command = binary();
+    command.args(["stop", "--data-dir", folder]);
+    finish(command, b"")
+}
+
+#[test]
+fn stop_ends_only_the_server_of_its_folder_and_waits_for_it() {
+    let dev = Dev::ephemeral();
+    let other = Dev::ephemeral();
+    let folder = dev.data_dir.clone();
+
+    assert!(stop(&folder).text().starts_with("Stopped"));
+    assert!(!Path::new(&folder).exists());
+    assert_eq!(dev.ended().0, Some(0));
+    assert_eq!(other.get("/readyz").0, 200);
+    stop(&folder).failed(5, &["no directory", &folder]);
+}
+
+#[test]
+fn stop_takes_no_file_of_a_killed_server_for_a_process() {
+    let folder = tempfile::tempdir().unwrap();
+    Dev::in_folder(folder.path()).kill();
+    assert!(
+        stop(folder.path().to_str().unwrap())
+            .text()
+            .starts_with("No server uses")
+    );
+}
+
+/// Starts a server that ends with its standard input, and returns its line of addresses.
+fn start_with_stdin(options: &str, variables: &[(&str, &str)]) -> (Child, Value) {
+    let mut command = binary();
+    command
+        .args(["dev", "--ephemeral", "--json", "--stop-with-stdin"])
+        .args(options.split(' '))
+        .envs(variables.iter().copied())
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+
+    let mut line = String::new();
+    BufReader::new(child.stdout.take().unwrap())
+        .read_line(&mut line)
+        .unwrap();
+    (child, serde_json::from_str(&line).unwrap())
+}
+
+#[test]
+fn declares_topics_and_ends_with_its_standard_input() {
+    let options = "--free-ports --parts none --topic orders:2 --topic users:1:1:compact";
+    let (mut child, ready) = start_with_stdin(options, &[("MAINSTEM_TOPICS", "orders:5,clicks:3")]);
+
+    let mut list = binary();
+    list.args(["topic", "list", "-b", ready["kafka"].as_str().unwrap()]);
+    let table = finish(list, b"").text();
+    let cells: Vec<_> = table.split_whitespace().skip(3).collect();
+    assert_eq!(cells.join(" "), "clicks 3 1 orders 2 1 users 1 1");
+
+    drop(child.stdin.take());
+    assert_eq!(wait(&mut child).code(), Some(0));
+    assert!(!Path::new(ready["data_dir"].as_str().unwrap()).exists());
+}
+
+#[test]
+fn runs_the_chosen_parts_on_the_ports_of_its_variables() {
+    let console = free_port().to_string();
+    let variables = [
+        ("MAINSTEM_CONSOLE_PORT", console.as_str()),
+        ("MAINSTEM_ADMIN_PORT", "0"),
+        ("MAINSTEM_REGISTRY_PORT", "0"),
+        // None of these may prevent the start.
+        ("MAINSTEM_KAFKA_PORT", "tcp://mainstem-kafka:9092"),
+        ("MAINSTEM_SQL_PORT", "none"),
+        ("MAINSTEM_TOPICS", "a b"),
+    ];
+    let (mut child, ready) =
+        start_with_stdin("--kafka-port 0 --parts console,registry", &variables);
+
+    assert_eq!(ready["console"], format!("http://127.0.0.1:{console}"));
+    assert!(
+        ["connect", "sql", "postgres"]
+            .iter()
+            .all(|part| ready[part].is_null()),
+        "{ready}"
+    );
+    let mut list = binary();
+    list.args(["schema", "list", "-b", ready["kafka"].as_str().unwrap()]);
+    finish(list, b"").ok();
+
+    drop(child.stdin.take());
+    assert_eq!(wait(&mut child).code(), Some(0));
+}
+
+#[test]
+fn a_bad_part_or_topic_is_refused() {
+    for (option, value, says) in [
+        ("--parts", "sql,ksql", "unknown part `ksql`"),
+        ("--topic", "orders:0", "`orders:0` in --topic"),
+    ] {
+        let mut command = binary();
+        command.args(["dev", "--ephemeral", "--free-ports", option, value]);
+        finish(command, b"").failed(2, &[says]);
+    }
 }
 
 #[test]
