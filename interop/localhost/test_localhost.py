@@ -2,6 +2,7 @@
 
 import json
 import socket
+import subprocess
 from contextlib import ExitStack
 from urllib.parse import urlsplit
 
@@ -149,6 +150,16 @@ def test_the_start_goes_on_if_another_program_has_the_second_address(start_serve
         start_server(f"listeners=PLAINTEXT://127.0.0.1:{port}")
         produce("127.0.0.1", port)
     assert f"another program listens on [::1]:{port}" in (tmp_path / "log").read_text()
+
+
+def test_dev_shows_that_warning_on_the_terminal():
+    port = free_port()
+    command = [MAINSTEM, "dev", "--ephemeral", "--free-ports", "--stop-with-stdin"]
+    with socket.create_server(("::1", port), family=socket.AF_INET6):
+        ended = subprocess.run(
+            [*command, f"--console-port={port}"], input="", capture_output=True, text=True, check=True
+        )
+    assert f"another program listens on [::1]:{port}" in ended.stderr
 
 
 def test_two_listeners_can_share_a_port_number(start_server):

@@ -11,7 +11,7 @@ const HEADINGS: &[(&str, &[&str])] = &[
     ),
     (
         "Run servers",
-        &["dev", "server", "container", "console", "registry"],
+        &["dev", "stop", "server", "container", "console", "registry"],
     ),
     (
         "Build pipelines",

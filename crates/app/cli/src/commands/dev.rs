@@ -151,6 +151,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let data_dir = open_data_dir(arguments)?;
     data_dir.claim()?;
     start_logging(arguments, data_dir.path())?;
+    // The log has this warning too, but in a file.
+    if !arguments.logs {
+        platform.warn_of_ipv6_programs();
+    }
 
     platform.serve(&data_dir, |_, mut banner| {
         // From now on a signal stops the server in order, and a temporary directory is deleted.
@@ -254,6 +258,17 @@ impl Platform<'_> {
         self.serve(data_dir, |started, banner| {
             format!("{}\n{}", started.log_lines, banner.screen())
         })
+    }
+
+    fn warn_of_ipv6_programs(&self) {
+        let BrokerPorts { kafka, admin } = &self.broker_ports;
+        let of_parts = self
+            .parts
+            .iter()
+            .flat_map(|part| self.part_ports.of_part(*part));
+        for choice in [kafka, admin].into_iter().chain(of_parts) {
+            self.network.warn_of_ipv6_program(choice);
+        }
     }
 
     fn serve(

@@ -7,7 +7,7 @@ use crate::{
 use config::Properties;
 use std::{
     io::ErrorKind,
-    net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener},
     str::FromStr,
 };
 
@@ -168,6 +168,24 @@ impl Network<'_> {
             )
             .next_step("use --listen 0.0.0.0, and give the address to --advertise")),
             _ => Ok(()),
+        }
+    }
+
+    /// Warns if another program has the port only on `::1`. This process then takes it for IPv4,
+    /// and `localhost` leads to either.
+    pub(super) fn warn_of_ipv6_program(&self, choice: &PortChoice) {
+        let port = choice.requested.unwrap_or(choice.default);
+        let is_taken = |ip: IpAddr| {
+            TcpListener::bind((ip, port)).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+        };
+
+        let serves_localhost = self.listen == Ipv4Addr::LOCALHOST || self.listen.is_unspecified();
+        if serves_localhost && is_taken(Ipv6Addr::LOCALHOST.into()) && !is_taken(self.listen) {
+            note!(
+                "warning: another program listens on [::1]:{port}, so localhost:{port} may lead to \
+                 it; use 127.0.0.1:{port}, or choose another port with {}",
+                choice.chosen_with
+            );
         }
     }
 

@@ -5,7 +5,7 @@
 use super::{
     features::turn_on_new_features,
     parts::{Embedding, OpenPorts, Part, PartSettings},
-    ports::{PartPorts, PortChoice, local},
+    ports::{PartPorts, PortChoice, PortHost, local},
     site::{Lease, Site},
     supervisor::Supervisor,
 };
@@ -165,11 +165,13 @@ impl EmbeddedParts {
 
     /// Returns each part with its ports for HTTP and PostgreSQL, in the order of their start.
     fn open_ports(&self) -> Result<(Vec<PartListeners>, PartAddresses), node::Error> {
+        let host = PortHost {
+            listen: self.listen,
+            advertised: self.public_host.as_deref(),
+        };
         let bind = |part, role, choice: &PortChoice| {
             let is_chosen = self.parts.contains(&part);
-            is_chosen
-                .then(|| choice.bind(role, self.listen))
-                .transpose()
+            is_chosen.then(|| choice.bind(role, host)).transpose()
         };
         let connect = bind(Part::Connect, connect::NAME, &self.ports.connect)?;
         let sql = bind(Part::Sql, sql::NAME, &self.ports.sql)?;
@@ -179,7 +181,7 @@ impl EmbeddedParts {
         let console = bind(Part::Console, console::NAME, &self.ports.console)?;
         let postgres = sql
             .as_ref()
-            .map(|_| self.ports.postgres.bind_postgres(self.listen));
+            .map(|_| self.ports.postgres.bind_postgres(host));
         let postgres = postgres.transpose()?;
 
         let address = |listener: Option<&Listener>| listener.map(|it| local(it.address()));
@@ -223,6 +225,7 @@ impl EmbeddedParts {
             embedding: Some(Embedding {
                 address,
                 postgres_address,
+                public_host: self.public_host.clone(),
                 lone_registry_broker: is_lone.then(|| neighbours.kafka.clone()),
                 demo_database: has_all_parts.then(|| self.folder.join("demo.db")),
             }),

@@ -113,6 +113,8 @@ pub(super) struct Embedding {
     pub(super) address: SocketAddr,
     /// The port of SQL for PostgreSQL's protocol.
     pub(super) postgres_address: Option<SocketAddr>,
+    /// The name at which other machines reach the ports, if it is known.
+    pub(super) public_host: Option<String>,
     /// The broker of a registry that creates no topic and joins no group until its first write.
     pub(super) lone_registry_broker: Option<String>,
     /// The SQLite file of a console that offers the demo.
@@ -147,7 +149,8 @@ impl PartSettings {
 
         let mut ports = OpenPorts::default();
         if let Some(embedding) = &self.embedding {
-            let bind = |address| Listener::bind(self.part.name(), address);
+            let public_host = embedding.public_host.as_deref();
+            let bind = |address| Listener::bind_advertised(self.part.name(), address, public_host);
             ports.http = Some(bind(embedding.address)?);
             ports.postgres = embedding.postgres_address.map(bind).transpose()?;
         }

@@ -1,4 +1,5 @@
 //! The ports of a server that has no file with settings: `mainstem dev`, or the platform's image.
+use super::parts::Part;
 use crate::image::Variables;
 use node::{Listener, connect, console, registry, sql};
 use std::{
@@ -27,6 +28,19 @@ pub(crate) struct PortChoice {
     pub(crate) default: u16,
     /// The option or the variable that chooses another port.
     pub(crate) chosen_with: &'static str,
+}
+
+/// The address of the parts' ports, and the name at which other machines look for them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PortHost<'a> {
+    pub(super) listen: IpAddr,
+    pub(super) advertised: Option<&'a str>,
+}
+
+impl PortHost<'_> {
+    pub(super) fn bind(self, role: &'static str, port: u16) -> Result<Listener, node::Error> {
+        Listener::bind_advertised(role, (self.listen, port).into(), self.advertised)
+    }
 }
 
 pub(crate) struct BrokerPorts {
@@ -59,6 +73,15 @@ impl PartPorts {
             sql: PortChoice::of(variables, "MAINSTEM_SQL_PORT", sql::DEFAULT_PORT),
             postgres: PortChoice::of(variables, "MAINSTEM_POSTGRES_PORT", POSTGRES_PORT),
             console: PortChoice::of(variables, "MAINSTEM_CONSOLE_PORT", console::DEFAULT_PORT),
+        }
+    }
+
+    pub(crate) fn of_part(&self, part: Part) -> Vec<&PortChoice> {
+        match part {
+            Part::Registry => vec![&self.registry],
+            Part::Connect => vec![&self.connect],
+            Part::Sql => vec![&self.sql, &self.postgres],
+            Part::Console => vec![&self.console],
         }
     }
 }
@@ -105,8 +128,12 @@ impl PortChoice {
 
     /// Binds the requested port for a role. Without one, binds the first free port from the default
     /// on that is not the usual one of another role.
-    pub(super) fn bind(&self, role: &'static str, host: IpAddr) -> Result<Listener, node::Error> {
-        let bind = |port: u16| Listener::bind(role, (host, port).into());
+    pub(super) fn bind(
+        &self,
+        role: &'static str,
+        host: PortHost<'_>,
+    ) -> Result<Listener, node::Error> {
+        let bind = |port: u16| host.bind(role, port);
         let first = bind(self.requested.unwrap_or(self.default));
 
         let mut others = self.candidates().filter(|port| !HTTP_PORTS.contains(port));
@@ -122,8 +149,8 @@ impl PortChoice {
 
     /// Binds the port for PostgreSQL's protocol. Unless one is requested, any will do, without a
     /// note: scripts that choose all other ports do not know this one.
-    pub(super) fn bind_postgres(&self, host: IpAddr) -> Result<Listener, node::Error> {
-        let bind = |port: u16| Listener::bind(sql::POSTGRES_NAME, (host, port).into());
+    pub(super) fn bind_postgres(&self, host: PortHost<'_>) -> Result<Listener, node::Error> {
+        let bind = |port: u16| host.bind(sql::POSTGRES_NAME, port);
         if let Some(port) = self.requested {
             return bind(port);
         }
@@ -172,7 +199,11 @@ mod tests {
     #[test]
     fn a_second_process_gets_another_postgres_port() {
         let choice = PartPorts::of(&mut Variables::new([])).postgres;
-        let bind = || choice.bind_postgres(Ipv4Addr::LOCALHOST.into()).unwrap();
+        let host = PortHost {
+            listen: Ipv4Addr::LOCALHOST.into(),
+            advertised: None,
+        };
+        let bind = || choice.bind_postgres(host).unwrap();
         let first = bind();
         assert_ne!(first.address(), bind().address());
     }
