@@ -9,6 +9,7 @@ pub(crate) mod connectors;
 pub(crate) mod definition;
 pub(crate) mod deployments;
 pub(crate) mod drift;
+pub(crate) mod errors;
 pub(crate) mod functions;
 pub(crate) mod history;
 pub(crate) mod indexes;

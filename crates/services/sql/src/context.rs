@@ -3,5 +3,6 @@
 pub(crate) mod blocking;
 pub(crate) mod environment;
 pub(crate) mod erasure;
+pub(crate) mod ksql_planning;
 pub(crate) mod session_review;
 pub(crate) mod shared_engine;

@@ -128,7 +128,7 @@ impl ViewSession<'_> {
 
     pub(crate) fn apply_file(&self, request: &Request) -> Result<Report> {
         // The servers of a headless service have just shown that they can read the file.
-        if self.client.adhoc.commands.file.get().is_none() {
+        if !self.client.has_file() {
             self.check_servers()?;
             self.check_servers_have_tables()?;
         }

@@ -9,50 +9,44 @@
 //! [`Engine::select`] plans a push query or pull query.
 //!
 //! Not here: the cluster, running queries and HTTP. They are in [`server`](crate::server) and [`rest`](crate::rest).
-mod alteration;
+pub(crate) mod alteration;
 mod apply;
 mod command;
-mod describe;
+pub(crate) mod conversion;
 mod error;
 pub(crate) mod flows;
 mod functions;
-mod insert;
-mod memory;
+mod key_filter;
 pub(crate) mod object_changes;
 mod object_names;
 mod ownership;
-mod prepare;
-mod pull;
 mod query_ids;
 pub(crate) mod rebuild;
-mod releases;
 mod response;
-mod select;
-mod settings;
+mod selection;
+pub(crate) mod settings;
 pub(crate) mod sql_functions;
-mod stored_settings;
-mod table_listing;
-mod times;
-mod topics;
-mod views;
-mod warnings;
+pub(crate) mod stored_settings;
+pub(crate) mod times;
 
+pub use crate::ksql::{
+    entities::Reply,
+    planner::{insertion, insertions, row_from_json},
+};
 pub use command::{
     Command, CommandId, NewTopic, Progress, Status, TopicInfo, Topics, VERSION, Write,
 };
 pub use error::StatementError;
-pub use insert::{Insertion, insertion, insertions, row_from_json};
+pub(crate) use key_filter::{KeyCondition, KeyFilter, KeySpan, is_column};
 pub(crate) use object_names::{CREATOR, HIDES_TOPIC};
 pub(crate) use ownership::{Ownership, SinkOrigin};
-pub use pull::LookupKey;
-pub(crate) use pull::{KeyCondition, KeyFilter, KeySpan, row_of_no_input};
 pub(crate) use query_ids::{is_generated_id, rebuilt_id};
 pub use response::{
-    ConnectorPlugin, ConnectorSummary, Outcome, PartitionOffsets, PropertyValue, QueryDescription,
-    QueryOffsets, QueryStatus, QuerySummary, RebuildStatus, Response, SourceDescription, Statistic,
+    ConnectorPlugin, ConnectorSummary, Insertion, Outcome, PartitionOffsets, PropertyValue,
+    QueryDescription, QueryOffsets, QueryStatus, QuerySummary, RebuildStatus, Response,
+    SourceDescription, Statistic,
 };
-pub(crate) use select::limit_of;
-pub use select::{Refusal, Scope, Selection};
+pub use selection::{LookupKey, Refusal, Scope, Selection};
 pub(crate) use settings::{
     DEAD_LETTER_TOPIC, Origin, REOPENS_SESSIONS, aggregate_options, check_name, connect_tls,
     find as find_setting, is_exactly_once, review_overrides, starts_at_latest, streams_settings,
@@ -63,7 +57,6 @@ pub(crate) use stored_settings::{
     AWAITS_ALL_SOURCES, CURRENT_TABLES, KEEPS_HISTORIES, RESULT_RETENTION, START_OFFSETS,
     WATERMARK_MODE,
 };
-pub(crate) use topics::with_clause_notices;
 
 // Earlier names.
 pub use self::{ExternalRequest as Elsewhere, FailedCommand as Broken, LookupKey as WantedKey};
@@ -71,8 +64,8 @@ pub use self::{ExternalRequest as Elsewhere, FailedCommand as Broken, LookupKey 
 use crate::{
     catalog::objects::Objects,
     catalogue::{Catalogue, DeclaredTiming},
-    plan::{QueryPlan, Settings},
-    text::{self, Error, Statement},
+    plan::{Plan, Planner, QueryPlan, Settings},
+    text::{self, Error, Query, Statement},
 };
 use base::CollectOrdered;
 use config::policy::Notice;
@@ -80,7 +73,10 @@ use schema::registry::Registry;
 use serde_json::{Map, Value};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::{Arc, atomic::AtomicU64},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 type Result<T> = std::result::Result<T, Error>;
@@ -92,21 +88,6 @@ pub struct Session {
     pub properties: BTreeMap<String, String>,
     /// The values of `${name}` in statements.
     pub variables: BTreeMap<String, String>,
-}
-
-/// An [`Outcome`] whose response is rendered as JSON. [`Engine::ask`] returns it.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Reply {
-    /// As ksqlDB's REST API has it.
-    Entity(Value),
-    /// The statement changed the session, and has no response.
-    Nothing,
-    /// The statement must be written to the command topic.
-    Write(Box<Write>),
-    /// The statement produces this record.
-    Insert(Insertion),
-    /// The statement is about connectors or schemas, which other servers have.
-    Elsewhere(ExternalRequest),
 }
 
 /// Statements that the engine cannot complete by itself.
@@ -359,7 +340,11 @@ impl Engine {
         self.review(Origin::Session, &session.properties)
     }
 
-    fn review(&self, origin: Origin, overrides: &BTreeMap<String, String>) -> Result<Vec<Notice>> {
+    pub(crate) fn review(
+        &self,
+        origin: Origin,
+        overrides: &BTreeMap<String, String>,
+    ) -> Result<Vec<Notice>> {
         let denylist = find_setting(&self.settings.0, "ksql.properties.overrides.denylist");
         review_overrides(origin, overrides, denylist.unwrap_or_default())
     }
@@ -388,7 +373,12 @@ impl Engine {
     }
 
     /// Returns the timeout of a statement, or else the value of a setting.
-    fn timeout_ms(&self, timeout: Option<text::Span>, session: &Session, setting: &str) -> i64 {
+    pub(crate) fn timeout_ms(
+        &self,
+        timeout: Option<text::Span>,
+        session: &Session,
+        setting: &str,
+    ) -> i64 {
         timeout
             .map(text::Span::milliseconds)
             .or_else(|| self.number(session, setting))
@@ -419,6 +409,92 @@ impl Engine {
             rebuild.error = error;
         }
     }
+
+    pub(crate) fn planner<'a>(&'a self, settings: &'a Settings) -> Planner<'a> {
+        Planner {
+            catalogue: &self.catalogue,
+            functions: self.functions(),
+            settings,
+        }
+    }
+
+    /// Returns the number of persistent queries in a state.
+    pub fn count_of(&self, state: QueryState) -> usize {
+        self.queries
+            .values()
+            .filter(|query| query.state == state)
+            .count()
+    }
+
+    /// Returns the streams and tables that a query reads, also through views.
+    pub(crate) fn sources_behind(&self, query: &Query) -> Vec<String> {
+        self.catalogue
+            .without_views(query)
+            .as_ref()
+            .unwrap_or(query)
+            .sources()
+    }
+
+    /// Returns the persistent query with this id.
+    pub(crate) fn query(&self, id: &str) -> Option<&PersistentQuery> {
+        self.queries.get(id)
+    }
+
+    pub(crate) fn has_query(&self, id: &str) -> bool {
+        self.queries.contains_key(id)
+    }
+
+    /// Whether this is the id of a command that has failed.
+    pub(crate) fn is_broken(&self, id: &str) -> bool {
+        self.broken.contains_key(id)
+    }
+
+    /// Whether a query has ever read the first topic and written the second.
+    pub(crate) fn has_copied(&self, topics: &(String, String)) -> bool {
+        self.copied.contains(topics)
+    }
+
+    /// Returns the settings without those of any session or query.
+    pub(crate) fn server_settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// Returns the number in the id of the next query.
+    pub(crate) fn next_number(&self) -> u64 {
+        self.next_number
+    }
+
+    /// Returns a seed for `UUID()` and `RANDOM()` that no other statement gets.
+    pub(crate) fn take_seed(&self) -> u64 {
+        self.next_seed.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Returns the command for a statement, with the settings that it is replayed with.
+    pub(crate) fn command(
+        &self,
+        statement: &str,
+        session: &Session,
+        plan: Option<Plan>,
+    ) -> Command {
+        // Everybody who reads the topic sees this, so the server's passwords are no part of it.
+        let mut original_properties = to_json_map(&self.settings.0);
+        original_properties.retain(|name, _| settings::is_public(name));
+        let marks = [
+            stored_settings::REVIEWED,
+            stored_settings::HAS_COLLECT_LIMITS,
+            stored_settings::CLOSES_SESSIONS,
+            stored_settings::AWAITS_ALL_SOURCES,
+            stored_settings::KEEPS_HISTORIES,
+        ];
+        original_properties.extend(marks.map(|mark| (mark.to_owned(), "true".into())));
+        Command {
+            statement: statement.to_owned(),
+            streams_properties: to_json_map(&session.properties),
+            original_properties,
+            plan,
+            version: Some(VERSION),
+        }
+    }
 }
 
 /// Returns settings that came as JSON, with each number or boolean as its text.
@@ -434,12 +510,9 @@ pub(crate) fn to_text(settings: &Map<String, Value>) -> BTreeMap<String, String>
         .collect_map()
 }
 
-fn to_json_map(settings: &BTreeMap<String, String>) -> Map<String, Value> {
+pub(crate) fn to_json_map(settings: &BTreeMap<String, String>) -> Map<String, Value> {
     settings
         .iter()
         .map(|(name, value)| (name.clone(), Value::from(value.as_str())))
         .collect()
 }
-
-#[cfg(test)]
-mod tests;

@@ -48,8 +48,8 @@ pub use self::{BoxFuture as Later, ClusterError as Problem, TopicRecord as Recei
 use crate::{
     context::{environment::Environment, session_review::log_notice},
     engine::Session,
-    ksql::reading::transient::SelectOptions,
-    request::{dialect::Dialect, entities::render},
+    ksql::{entities::render, reading::transient::SelectOptions},
+    request::dialect::Dialect,
     rights::access::Access,
     text::SourceNames,
     topology::Host,

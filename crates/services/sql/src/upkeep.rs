@@ -11,19 +11,23 @@ mod table_return;
 mod topic_deadlines;
 mod view_topics;
 
-use crate::{adhoc::queries::AdHocQueries, context::erasure::Deadline};
+use crate::{context::erasure::Deadline, running::Relations};
 use problems::Problems;
 use std::sync::Arc;
 
 /// Starts the jobs, which end with the server.
-pub(crate) fn start(adhoc: &Arc<AdHocQueries>, problems: &Arc<Problems>) {
-    job::spawn(table_checks::TableChecks::default(), adhoc, problems);
-    job::spawn(table_return::TableReturn::default(), adhoc, problems);
-    job::spawn(view_topics::ViewTopics::default(), adhoc, problems);
+pub(crate) fn start(relations: &Arc<Relations>, problems: &Arc<Problems>) {
+    job::spawn(table_checks::TableChecks::default(), relations, problems);
+    job::spawn(table_return::TableReturn::default(), relations, problems);
+    job::spawn(view_topics::ViewTopics::default(), relations, problems);
 
-    if let Some(deadline) = Deadline::of(&adhoc.environment) {
-        job::spawn(topic_deadlines::TopicDeadlines(deadline), adhoc, problems);
-        job::spawn(dropped_views::DroppedViews(deadline), adhoc, problems);
-        job::spawn(local_erasure::LocalErasure(deadline), adhoc, problems);
+    if let Some(deadline) = Deadline::of(&relations.service.environment) {
+        job::spawn(
+            topic_deadlines::TopicDeadlines(deadline),
+            relations,
+            problems,
+        );
+        job::spawn(dropped_views::DroppedViews(deadline), relations, problems);
+        job::spawn(local_erasure::LocalErasure(deadline), relations, problems);
     }
 }

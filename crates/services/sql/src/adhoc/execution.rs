@@ -15,8 +15,8 @@ mod views;
 use super::{
     control::{Control, error_of},
     limits::{MAX_READ, MEMORY, TIMEOUT},
-    queries::AdHocQueries,
     rights_watch::RightsWatch,
+    runner::QueryRunner,
     sessions::SessionEntry,
     tables::{Origin, SourceTable, SourceTables},
     topic_ends::{TopicEnds, offset_count},
@@ -62,7 +62,7 @@ const RESAMPLING_TIME: Duration = Duration::from_secs(1);
 const SAMPLING_TIME: Duration = Duration::from_secs(5);
 
 pub(crate) struct Execution {
-    adhoc: Arc<AdHocQueries>,
+    runner: Arc<QueryRunner>,
     access: Access,
     pub(crate) engine: Arc<Engine>,
     pub(super) session: Arc<Session>,
@@ -93,7 +93,7 @@ struct Admission {
 
 impl Execution {
     pub(crate) fn new(
-        adhoc: Arc<AdHocQueries>,
+        runner: Arc<QueryRunner>,
         access: Access,
         session: Arc<Session>,
         control: Arc<Control>,
@@ -101,16 +101,16 @@ impl Execution {
         let ready = async {
             // A user who was deleted loses open connections, too.
             access.require(Vec::new()).await?;
-            adhoc.commands.ready().await?;
-            adhoc.services.row_memory.of_caller(&access).await
+            runner.service.commands.ready().await?;
+            runner.service.services.row_memory.of_caller(&access).await
         };
         let row_memory = control
             .wait(ready)?
             .map_err(|failure| error_of(&access, &failure))?;
 
         Ok(Self {
-            engine: adhoc.engine.current(),
-            adhoc,
+            engine: runner.service.engine.current(),
+            runner,
             access,
             session,
             control,
@@ -130,7 +130,7 @@ impl Execution {
     /// Fails if the query must end. Otherwise returns how long it has run.
     fn check(&self) -> Result<Duration> {
         let elapsed = self.control.check()?;
-        let timeout = self.adhoc.limits.timeout;
+        let timeout = self.runner.limits.timeout;
         if elapsed >= timeout {
             let message = format!(
                 "the query has run for {} ms, which is the limit of {TIMEOUT}",
@@ -202,7 +202,7 @@ impl Execution {
     }
 
     pub(super) fn count_read(&self, bytes: u64) -> Result<()> {
-        let shared = &self.adhoc;
+        let shared = &self.runner;
         shared.counters.read_bytes.fetch_add(bytes, Relaxed);
         let mut progress = self.progress.lock();
         progress.bytes_read += bytes;
@@ -231,7 +231,7 @@ impl Execution {
     /// Finds a stream, table or view, or else a topic. What the caller may not see does not exist.
     fn resolve(&self, name: &str) -> Result<Option<Arc<SourceTable>>> {
         let find = |engine: &Arc<Engine>| {
-            let tables = self.adhoc.adhoc_tables.of(engine);
+            let tables = self.runner.topics.of(engine);
             tables
                 .get(name)
                 .or_else(|| tables.values().find(|it| it.source.name == name))
@@ -247,11 +247,11 @@ impl Execution {
         let mut found = find(&self.engine);
         if found.is_none() {
             self.wait(pin!(
-                self.adhoc
+                self.runner
                     .ksql
                     .provide_log_stream(&format!("FROM {}", quoted(name)))
             ))?;
-            let latest = self.adhoc.engine.current();
+            let latest = self.runner.service.engine.current();
             // This transaction has dropped or renamed a view that others still see.
             if latest.objects().relation(PUBLIC, name).is_some() {
                 return Ok(None);
@@ -290,7 +290,7 @@ impl Execution {
         if self.access.caller.principal().is_none() {
             return Ok(());
         }
-        let cluster = &self.adhoc.environment.cluster;
+        let cluster = &self.runner.service.environment.cluster;
         let topics = self.wait(pin!(async { Ok(cluster.topics().await?) }))?;
         match topic_named(name, &topics) {
             Some(topic) => self.has_or_audit(&[Read.on_topic(topic)]).map(drop),
@@ -300,8 +300,8 @@ impl Execution {
 
     fn bare_topic(&self, name: &str) -> Result<Option<Arc<SourceTable>>> {
         let look_up = self
-            .adhoc
-            .adhoc_tables
+            .runner
+            .topics
             .topic_table(&self.access, name, TopicName::Bare);
         match self.wait(pin!(look_up))? {
             Some(found) if self.is_of_dropped_table(&found.source.topic)? => Ok(None),
@@ -336,7 +336,7 @@ impl Execution {
     /// Counts a statement that reads these tables, and checks that its caller may.
     fn admit_tables(&self, tables: &[&Table]) -> Result<()> {
         *self.control.progress.lock() = Arc::downgrade(&self.progress);
-        self.adhoc.counters.queries.fetch_add(1, Relaxed);
+        self.runner.counters.queries.fetch_add(1, Relaxed);
         if !tables.is_empty() {
             self.require_setting("ksql.pull.queries.enable")?;
             let mut sources = self.views.sources();
@@ -386,7 +386,8 @@ impl Execution {
         self.access.require(rights).await?;
 
         let permits = self
-            .adhoc
+            .runner
+            .service
             .user_limits
             .admit(&self.access, Activity::PullQuery)
             .await?;
@@ -397,7 +398,7 @@ impl Execution {
         {
             if source.kind == SourceKind::Stream && !ends.contains_key(&source.topic) {
                 let found = Box::pin(TopicEnds::look_up(
-                    &*self.adhoc.environment.cluster,
+                    &*self.runner.service.environment.cluster,
                     &source.topic,
                 ))
                 .await?;
@@ -407,7 +408,7 @@ impl Execution {
 
         Ok(Admission {
             ends,
-            rights: RightsWatch::start(&self.adhoc.rights_watches, &self.access),
+            rights: self.runner.watch_rights(&self.access),
             _permits: permits,
         })
     }
@@ -495,8 +496,8 @@ impl Database for Execution {
         }
 
         let look_up = self
-            .adhoc
-            .adhoc_tables
+            .runner
+            .topics
             .topic_table(&self.access, name, TopicName::Qualified);
         let Some(found) = self.wait(pin!(look_up))? else {
             return self.audit_hidden_topic(name).map(|()| None);
@@ -509,14 +510,14 @@ impl Database for Execution {
     fn listed_topic(&self, name: &str) -> Result<Option<Arc<Table>>> {
         let elapsed = self.check()?;
         if elapsed > RESAMPLING_TIME
-            && let Some(table) = self.adhoc.adhoc_tables.cached_topic(name)
+            && let Some(table) = self.runner.topics.cached_topic(name)
         {
             return Ok(Some(table));
         }
 
         let look_up = self
-            .adhoc
-            .adhoc_tables
+            .runner
+            .topics
             .topic_table(&self.access, name, TopicName::Qualified);
         let time = SAMPLING_TIME.saturating_sub(elapsed);
         let found = self.wait_for_catalog("the columns of some topics", time, pin!(look_up))?;
@@ -524,7 +525,7 @@ impl Database for Execution {
     }
 
     fn topics(&self) -> Result<Vec<postgres_wire::Relation>> {
-        let list = self.adhoc.adhoc_tables.topic_relations(&self.access);
+        let list = self.runner.topics.topic_relations(&self.access);
         let found = self.wait_for_catalog("the topics", SAMPLING_TIME, pin!(list))?;
         Ok(found.unwrap_or_default())
     }
@@ -540,7 +541,7 @@ impl Database for Execution {
     }
 
     fn relations(&self) -> Result<Vec<postgres_wire::Relation>> {
-        let tables = self.adhoc.adhoc_tables.of(&self.engine);
+        let tables = self.runner.topics.of(&self.engine);
         let rights = tables
             .values()
             .flat_map(|table| [Describe, Read, Write].map(|it| table.rights(it)).concat());
@@ -614,13 +615,13 @@ impl Database for Execution {
     }
 
     fn sessions(&self) -> Result<Vec<Arc<SessionState>>> {
-        let sessions = self.wait(pin!(self.adhoc.sessions.visible_sessions(&self.access)))?;
+        let sessions = self.wait(pin!(self.runner.sessions.visible_sessions(&self.access)))?;
         Ok(sessions.iter().map(|it| Arc::clone(&it.state)).collect())
     }
 
     fn progress(&self) -> Result<Vec<(i32, QueryProgress)>> {
         let mut all = Vec::new();
-        for session in self.wait(pin!(self.adhoc.sessions.visible_sessions(&self.access)))? {
+        for session in self.wait(pin!(self.runner.sessions.visible_sessions(&self.access)))? {
             let progress = session.control.progress.lock().upgrade();
             all.extend(progress.map(|it| (session.state.process_id, *it.lock())));
         }
@@ -635,7 +636,7 @@ impl Database for Execution {
                 "only the PostgreSQL port can end a session",
             ));
         }
-        self.wait(pin!(self.adhoc.sessions.signal_session(
+        self.wait(pin!(self.runner.sessions.signal_session(
             &self.access,
             process_id,
             signal
@@ -645,9 +646,9 @@ impl Database for Execution {
     fn options(&self) -> Options {
         Options {
             zone: Zone::utc(),
-            now_micros: self.adhoc.environment.now().saturating_mul(1000),
+            now_micros: self.runner.service.environment.now().saturating_mul(1000),
             seed: random_seed(),
-            max_memory_bytes: self.adhoc.limits.max_memory_bytes,
+            max_memory_bytes: self.runner.limits.max_memory_bytes,
             memory_setting: MEMORY,
         }
     }
@@ -716,7 +717,7 @@ impl Database for Execution {
     }
 
     fn spill_space(&self) -> Option<Arc<dyn SpillSpace>> {
-        self.adhoc.limits.spill.for_query(&self.progress)
+        self.runner.limits.spill.for_query(&self.progress)
     }
 
     fn end_offset(&self, table: &Table, column: usize) -> Option<i64> {
@@ -734,7 +735,10 @@ impl Database for Execution {
         let Some(stream) = self.stream_of(table) else {
             return Ok(None);
         };
-        let count = offset_count(&*self.adhoc.environment.cluster, &stream.source.topic);
+        let count = offset_count(
+            &*self.runner.service.environment.cluster,
+            &stream.source.topic,
+        );
         self.control
             .wait_checking(Box::pin(count), &|| self.check())
     }

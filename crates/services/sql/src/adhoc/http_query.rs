@@ -3,7 +3,7 @@ use super::{
     control::Control,
     execution::Execution,
     limits::{MAX_THREADS, MEMORY},
-    queries::AdHocQueries,
+    runner::QueryRunner,
     sessions::SessionEntry,
 };
 use crate::{
@@ -31,13 +31,14 @@ pub(crate) enum AdHocPurpose {
 
 /// Starts the thread of a query, and returns its columns and rows once it is planned.
 pub(crate) async fn start_adhoc(
-    adhoc: &Arc<AdHocQueries>,
+    runner: &Arc<QueryRunner>,
     access: &Access,
     statement: &str,
     session: &Session,
     purpose: AdHocPurpose,
 ) -> Result<Reply<(Vec<Column>, mpsc::Receiver<Item>)>> {
-    let text = adhoc
+    let text = runner
+        .service
         .engine
         .current()
         .substitute(statement, session)
@@ -47,17 +48,17 @@ pub(crate) async fn start_adhoc(
     let (started, start) = oneshot::channel();
     let watched = sender.downgrade();
     let control = Control::new(
-        &adhoc.limits,
+        &runner.limits,
         Box::new(move || watched.upgrade().is_none_or(|it| it.is_closed())),
     );
     let query = HttpQuery {
-        adhoc: Arc::clone(adhoc),
+        runner: Arc::clone(runner),
         access: access.clone(),
         session: Arc::new(session.clone()),
         control: Arc::clone(&control),
         sender,
     };
-    spawn_limited(adhoc, &control, move || query.run(&text, purpose, started))?;
+    spawn_limited(runner, &control, move || query.run(&text, purpose, started))?;
 
     let columns = start.await.map_err(|_| internal_error())??;
     Ok(Reply::new((columns, items), control.warnings.clone()))
@@ -65,11 +66,11 @@ pub(crate) async fn start_adhoc(
 
 /// Starts the thread of a statement that came over HTTP, unless too many run.
 pub(crate) fn spawn_limited(
-    adhoc: &AdHocQueries,
+    runner: &QueryRunner,
     control: &Control,
     work: impl FnOnce() + Send + 'static,
 ) -> Result<()> {
-    let permit = Arc::clone(&adhoc.limits.http_threads)
+    let permit = Arc::clone(&runner.limits.http_threads)
         .try_acquire_owned()
         .map_err(|_| {
             Error::new(
@@ -91,7 +92,7 @@ pub(crate) fn spawn_limited(
 }
 
 struct HttpQuery {
-    adhoc: Arc<AdHocQueries>,
+    runner: Arc<QueryRunner>,
     access: Access,
     session: Arc<Session>,
     control: Arc<Control>,
@@ -124,7 +125,7 @@ impl HttpQuery {
 
     fn open(&self, text: &str, purpose: AdHocPurpose) -> Result<(Vec<Column>, Option<Cursor>)> {
         let mut execution = Execution::new(
-            Arc::clone(&self.adhoc),
+            Arc::clone(&self.runner),
             self.access.clone(),
             Arc::clone(&self.session),
             Arc::clone(&self.control),
@@ -135,7 +136,7 @@ impl HttpQuery {
         }
 
         let user = self.access.user_name();
-        let now_micros = self.adhoc.environment.now().saturating_mul(1000);
+        let now_micros = self.runner.service.environment.now().saturating_mul(1000);
         // Clients expect a positive number, so it has 31 random bits.
         let process_id = (random_seed() >> 33) as i32;
         let state = Arc::new(SessionState::new(
@@ -144,9 +145,9 @@ impl HttpQuery {
             process_id,
             now_micros,
         ));
-        state.set_max_connections(self.adhoc.limits.max_connections);
+        state.set_max_connections(self.runner.limits.max_connections);
         state.start_query(text, now_micros);
-        execution.http_session = Some(self.adhoc.sessions.add(SessionEntry {
+        execution.http_session = Some(self.runner.sessions.add(SessionEntry {
             state: Arc::clone(&state),
             principal: self.access.caller.principal(),
             control: Arc::clone(&self.control),
@@ -182,7 +183,7 @@ impl HttpQuery {
             };
             let bytes = memory_of_row(&row);
 
-            if bytes > self.adhoc.limits.max_memory_bytes {
+            if bytes > self.runner.limits.max_memory_bytes {
                 return Err(Error::new(
                     SqlState::OUT_OF_MEMORY,
                     format!("a row is larger than {MEMORY}"),

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     catalogue::{Format, PSEUDO_COLUMNS, Schema, Source, WINDOW_BOUNDS},
-    context::environment::Environment,
+    context::{environment::Environment, ksql_planning::KsqlPlanning},
     engine::{Engine, Session},
     relations::inference::{Inference, TopicName, topic_named},
     request::failure::Failure,
@@ -179,13 +179,19 @@ impl SourceTable {
     }
 
     /// Returns `None` for a view that no pull query can read.
-    fn of_view(name: &str, oid: u32, view: &str, engine: &Engine) -> Option<Self> {
+    fn of_view(
+        name: &str,
+        oid: u32,
+        view: &str,
+        engine: &Engine,
+        planning: &dyn KsqlPlanning,
+    ) -> Option<Self> {
         let Statement::Query(query) = text::parse(&select_all(view)).ok()?.pop()?.statement else {
             return None;
         };
         let query = engine.catalogue().without_views(&query).ok()?;
-        let selection = engine
-            .select_without_key(&query, &Session::default())
+        let selection = planning
+            .select_without_key(engine, &query, &Session::default())
             .ok()?;
         let first = Source::clone(engine.catalogue().source(selection.plan.sources.first()?)?);
         let table = Table {
@@ -269,7 +275,11 @@ pub(super) struct TableCache {
 }
 
 impl TableCache {
-    pub(super) fn of(&self, engine: &Arc<Engine>) -> Arc<SourceTables> {
+    pub(super) fn of(
+        &self,
+        engine: &Arc<Engine>,
+        planning: &dyn KsqlPlanning,
+    ) -> Arc<SourceTables> {
         let mut cached = self.sources.lock();
         if cached.0.as_ptr() != Arc::as_ptr(engine) {
             let mut names: Vec<&str> = engine
@@ -302,7 +312,7 @@ impl TableCache {
 
                 let table = match source {
                     Some(source) => Some(SourceTable::new(&shown, oid, source)),
-                    None => SourceTable::of_view(&shown, oid, name, engine),
+                    None => SourceTable::of_view(&shown, oid, name, engine, planning),
                 };
                 let Some(mut table) = table else { continue };
                 if let Some(schema) = schema {
@@ -336,7 +346,7 @@ impl AdHocTables {
 
     /// Returns the declared streams, tables and views of an engine.
     pub(super) fn of(&self, engine: &Arc<Engine>) -> Arc<SourceTables> {
-        self.cache.of(engine)
+        self.cache.of(engine, self.inference.planning)
     }
 
     /// Returns the topics that the caller may read, apart from internal ones, without columns.

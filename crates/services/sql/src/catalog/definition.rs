@@ -365,3 +365,16 @@ pub(crate) struct WantedView {
     pub needed: Vec<web::Right>,
     pub dropped_at_ms: Option<i64>,
 }
+
+/// Returns the application id of a generation, which also names its group.
+pub(crate) fn application_id(service_prefix: &str, view: &Definition) -> String {
+    format!(
+        "{}{}",
+        view_prefix(service_prefix, &view.id),
+        view.generation
+    )
+}
+
+pub(crate) fn view_prefix(service_prefix: &str, id: &str) -> String {
+    format!("{service_prefix}view.{id}.")
+}

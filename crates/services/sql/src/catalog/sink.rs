@@ -138,3 +138,6 @@ impl Objects {
             .filter(move |view| view.definition().is_some_and(|it| it.topic == topic))
     }
 }
+
+/// The setting of a topic that says how long it keeps records.
+pub(crate) const RETENTION: &str = "retention.ms";

@@ -1,10 +1,7 @@
 //! The questions that materialized views and sources ask about topics.
 use crate::{
-    catalog::definition::Extent,
-    cluster::{
-        interface::explain,
-        kafka::{buffered_reader, offsets, partitions_of},
-    },
+    catalog::{definition::Extent, errors::system_error},
+    cluster::kafka::{buffered_reader, offsets, partitions_of},
 };
 use base::CollectOrdered;
 use client::{
@@ -12,8 +9,7 @@ use client::{
     admin::{IsolationLevel, OffsetSpec},
     consumer::{End, Start},
 };
-use postgres_wire::codes;
-use query::{Error, Result, SqlState};
+use query::{Result, SqlState};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep};
 
@@ -21,12 +17,6 @@ pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
 /// PostgreSQL's `object_not_in_prerequisite_state`.
 pub(crate) const NOT_READY: SqlState = SqlState("55000");
-
-/// Returns the error for a failure of the cluster or the disk.
-pub(crate) fn system_error(error: impl Into<streams::BoxError>) -> Error {
-    let error: streams::BoxError = error.into();
-    Error::new(codes::SYSTEM_ERROR, explain(&*error))
-}
 
 /// Sleeps between two looks at the brokers, and the longer, the longer the wait has been.
 pub(crate) async fn pause(began: Instant) {

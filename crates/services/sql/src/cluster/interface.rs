@@ -1,5 +1,8 @@
 //! What the server needs of a Kafka cluster.
-use crate::engine::{Insertion, NewTopic, Topics};
+use crate::{
+    catalog::errors::explain,
+    engine::{Insertion, NewTopic, Topics},
+};
 use std::{fmt, pin::Pin, sync::Arc};
 use streams::InputRecord;
 use tokio::sync::mpsc;
@@ -136,13 +139,4 @@ pub trait Cluster: fmt::Debug + Send + Sync + 'static {
     /// Begins to read a topic in steps.
     fn replay<'a>(&'a self, topic: &'a str)
     -> BoxFuture<'a, Result<Box<dyn Replay>, ClusterError>>;
-}
-
-/// Returns the text of an error with all its causes.
-pub(crate) fn explain(error: &(dyn std::error::Error + 'static)) -> String {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    causes
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(": ")
 }

@@ -7,9 +7,10 @@ use super::{
 use crate::{
     catalog::{
         connectors::ManagedConnector,
+        errors::system_error,
         relation::{Relation, RelationKind},
     },
-    cluster::{brokers::system_error, topic_settings::FlushedTopics},
+    cluster::topic_settings::FlushedTopics,
     commands::log::CommandLog,
     context::{environment::Environment, shared_engine::SharedEngine},
     engine::Engine,

@@ -306,43 +306,6 @@ fn refused(status: u16, response: &Value) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::StatementResponse;
-    use tokio::{
-        io::{AsyncReadExt, AsyncWriteExt},
-        net::TcpListener,
-    };
-
-    /// Runs a statement against a worker that sends one response. Returns the request line, and the result.
-    async fn run(
-        statement: &str,
-        status: &str,
-        response: Value,
-    ) -> (String, Result<Value, Failure>) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let worker = Worker::new(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
-        let head = format!("HTTP/1.1 {status}\r\n\r\n");
-        let received = tokio::spawn(async move {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            let mut request = vec![0; 4096];
-            let length = stream.read(&mut request).await.unwrap();
-            stream
-                .write_all((head + &response.to_string()).as_bytes())
-                .await
-                .unwrap();
-            String::from_utf8_lossy(&request[..length])
-                .lines()
-                .next()
-                .unwrap_or_default()
-                .to_owned()
-        });
-
-        let parsed = crate::text::parse(statement).unwrap().remove(0);
-        let result = worker.run(&parsed.statement).await;
-        let result = result.map(|response| {
-            crate::request::entities::render(&StatementResponse::new(statement, response))
-        });
-        (received.await.unwrap(), result)
-    }
 
     #[test]
     fn connect_is_trusted_by_the_trust_store_of_the_port_unless_it_has_its_own_settings() {
@@ -377,50 +340,5 @@ mod tests {
             status["tasks"][0]["state"] == "FAILED" && !status.to_string().contains("pay"),
             "{status}"
         );
-    }
-
-    #[tokio::test]
-    async fn statements_become_requests() {
-        let create = "CREATE SOURCE CONNECTOR files WITH ('connector.class'='FileStreamSource', 'tasks.max'=1);";
-        let (received, response) = run(
-            create,
-            "201 Created",
-            json!({ "name": "FILES", "type": "source" }),
-        )
-        .await;
-        assert_eq!(
-            (received.as_str(), &response.unwrap()["info"]["name"]),
-            ("POST /connectors HTTP/1.1", &json!("FILES"))
-        );
-
-        let (received, response) =
-            run("DROP CONNECTOR `a b`;", "204 No Content", Value::Null).await;
-        assert_eq!(received, "DELETE /connectors/a%20b HTTP/1.1");
-        assert_eq!(response.unwrap()["connectorName"], "a b");
-
-        let status = json!({ "type": "sink", "connector": { "state": "RUNNING" }, "tasks": [{ "state": "RUNNING" }] });
-        let all = json!({ "out": { "status": status, "info": { "config": { "connector.class": "FileStreamSink" } } } });
-        let (_, response) = run("SHOW SINK CONNECTORS;", "200 OK", all.clone()).await;
-        assert_eq!(
-            response.unwrap()["connectors"][0]["state"],
-            "RUNNING (1/1 tasks RUNNING)"
-        );
-
-        let (_, response) = run("SHOW SOURCE CONNECTORS;", "200 OK", all).await;
-        assert_eq!(response.unwrap()["connectors"], json!([]));
-    }
-
-    #[tokio::test]
-    async fn a_missing_connector_is_an_error_unless_the_statement_allows_it() {
-        let missing = || json!({ "error_code": 404, "message": "Connector A not found" });
-        let (_, response) = run("DROP CONNECTOR a;", "404 Not Found", missing()).await;
-        assert!(
-            response
-                .unwrap_err()
-                .message
-                .contains("Connector A not found")
-        );
-        let (_, response) = run("DROP CONNECTOR IF EXISTS a;", "404 Not Found", missing()).await;
-        assert_eq!(response.unwrap()["@type"], "warning_entity");
     }
 }

@@ -11,7 +11,7 @@ mod views;
 
 use super::{
     PlannedChange, Report, Request, Verb,
-    file::{digest, located, refuse_search_path, undefined_variable, zone_of},
+    file::{digest, located, refuse_search_path, undefined_variable},
     steps::{Action, Step},
 };
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
         relation::{Relation, RelationId},
     },
     engine::{Engine, Session, Topics},
-    request::dialect::Dialect,
+    request::{dialect::Dialect, script::zone_of},
     statements::{
         editor::Editor,
         routing::{PostgresStatement, Route, Router, ViewRequest},
@@ -179,7 +179,7 @@ impl<'a> Planner<'a> {
 
         let topics = client
             .control
-            .wait(client.adhoc.environment.cluster.topics())?;
+            .wait(client.service.environment.cluster.topics())?;
         let keeps_history = request
             .keep_history
             .then(|| (KEEP_HISTORY.to_owned(), true.to_string()));
@@ -247,6 +247,7 @@ impl<'a> Planner<'a> {
 
     fn route<'t>(&self, piece: &'t str) -> Result<Route<'t>> {
         let router = Router::for_http(
+            self.client.planning(),
             &self.engine,
             &self.client.session,
             Dialect::Auto,
@@ -274,8 +275,10 @@ impl<'a> Planner<'a> {
             .is_some_and(|it| it.name().is_some_and(|name| self.engine.is_declared(name)));
         exists
             || self
-                .engine
+                .client
+                .planning()
                 .prepare(
+                    &self.engine,
                     parsed,
                     &mut Session::clone(&self.client.session),
                     &self.topics,
@@ -357,7 +360,7 @@ impl<'a> Planner<'a> {
     fn finish(mut self) -> Plan {
         self.record_first();
 
-        let is_headless = self.client.adhoc.commands.file.get().is_some();
+        let is_headless = self.client.has_file();
         let deployment = Deployment {
             privileges: self.stored.privileges.clone(),
             members: std::mem::take(&mut self.members),

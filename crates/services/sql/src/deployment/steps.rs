@@ -118,7 +118,9 @@ fn take(session: &mut ViewSession<'_>, action: &Action) -> Result<()> {
         Action::AwaitRebuilds(sink) => await_rebuilds(client, sink),
         Action::Configure(connector) => {
             // Connect comes first. After a crash, the catalog then still differs from the file.
-            client.control.wait(client.adhoc.connectors.publish())??;
+            client
+                .control
+                .wait(client.relations.connectors.publish())??;
             client.control.wait(reach(client, connector)?.update())??;
             edit(session, |objects| {
                 objects
@@ -174,7 +176,7 @@ fn commit(session: &mut ViewSession<'_>, report: &mut Report) -> Result<()> {
 
 fn await_rebuilds(client: &Client, sink: &str) -> Result<()> {
     loop {
-        let engine = client.adhoc.engine.current();
+        let engine = client.engine();
         let Some(rebuild) = engine.rebuilds().find(|it| it.new.sink == sink) else {
             return Ok(());
         };

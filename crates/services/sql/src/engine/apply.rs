@@ -235,7 +235,7 @@ impl Engine {
         };
         self.catalogue.start_query(&plan.query_id, usage);
         self.copied
-            .extend(super::warnings::copies(&plan.physical_plan));
+            .extend(super::flows::copies(&plan.physical_plan));
 
         let running = PersistentQuery {
             statement: command.statement.clone(),
@@ -434,7 +434,7 @@ impl Engine {
         })
     }
 
-    pub(super) fn chosen(&self, selection: &QuerySelection) -> Result<Vec<String>> {
+    pub(crate) fn chosen(&self, selection: &QuerySelection) -> Result<Vec<String>> {
         match selection {
             QuerySelection::All => Ok(self.queries.keys().cloned().collect()),
             QuerySelection::Id(id) if self.queries.contains_key(self.present_id(id)) => {

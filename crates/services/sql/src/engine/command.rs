@@ -99,7 +99,7 @@ pub const VERSION: i32 = 11;
 pub struct CommandId(pub String);
 
 impl CommandId {
-    pub(super) fn new(kind: &str, entity: &str, action: &str) -> Self {
+    pub(crate) fn new(kind: &str, entity: &str, action: &str) -> Self {
         Self(format!("{kind}/{entity}/{action}"))
     }
 

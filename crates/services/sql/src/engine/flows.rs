@@ -89,3 +89,14 @@ pub(crate) fn sink_topic(plan: &Step) -> Option<&str> {
         _ => None,
     }
 }
+
+/// Returns each topic that a plan reads, with the topic that it writes.
+pub(crate) fn copies(plan: &Step) -> Vec<(String, String)> {
+    let (Step::StreamSink(sink) | Step::TableSink(sink)) = plan else {
+        return Vec::new();
+    };
+    let sources = plan.topics().into_iter();
+    sources
+        .map(|source| (source.to_owned(), sink.topic_name.clone()))
+        .collect()
+}

@@ -44,7 +44,7 @@ impl Engine {
         self
     }
 
-    pub(super) fn list_functions(&self) -> Response {
+    pub(crate) fn list_functions(&self) -> Response {
         if !self.objects.functions.is_empty() {
             return Response::FunctionTable(Arc::new(self.listed_functions()));
         }
@@ -59,7 +59,7 @@ impl Engine {
         Response::FunctionTable(Arc::clone(&self.functions.table))
     }
 
-    pub(super) fn describe_function(&self, name: &str) -> Result<Response> {
+    pub(crate) fn describe_function(&self, name: &str) -> Result<Response> {
         if self.is_postgres_function(name) {
             return self
                 .listed_functions()
@@ -74,7 +74,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn prepare_function(&self, text: &str, session: &Session) -> Result<Outcome> {
+    pub(crate) fn prepare_function(&self, text: &str, session: &Session) -> Result<Outcome> {
         let mut statement = FunctionStatement::parse_all(text)?
             .pop()
             .ok_or_else(|| Error::new("there is no statement"))?;

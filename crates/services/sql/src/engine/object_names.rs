@@ -198,7 +198,7 @@ impl Engine {
     }
 
     /// Refuses a command of ksqlDB's dialect that would break a view of PostgreSQL's.
-    pub(super) fn check_beside_objects(&self, command: &Command) -> Result<()> {
+    pub(crate) fn check_beside_objects(&self, command: &Command) -> Result<()> {
         if self.objects.relations.is_empty() {
             return Ok(());
         }

@@ -82,7 +82,7 @@ impl Command {
         serde_json::from_str(&self.stored(REBUILD)?).ok()
     }
 
-    pub(super) fn set_rebuild_request(&mut self, request: &Request) {
+    pub(crate) fn set_rebuild_request(&mut self, request: &Request) {
         self.store(REBUILD, json!(request).to_string());
     }
 }
@@ -274,7 +274,7 @@ impl Engine {
         actions
     }
 
-    pub(super) fn check_cancel(&self, id: &str) -> Result<()> {
+    pub(crate) fn check_cancel(&self, id: &str) -> Result<()> {
         match self.rebuilds.get(id).map(|rebuild| &rebuild.phase) {
             None => Err(Error::new(format!("The query {id} is not being rebuilt."))),
             Some(Phase::Swapping(_)) => Err(Error::new(format!(
@@ -313,7 +313,7 @@ impl Engine {
         Some(Action::Stop(id))
     }
 
-    pub(super) fn check_no_rebuild(&self, id: &str) -> Result<()> {
+    pub(crate) fn check_no_rebuild(&self, id: &str) -> Result<()> {
         if !self.rebuilds.contains_key(id) {
             return Ok(());
         }
@@ -325,7 +325,7 @@ impl Engine {
     }
 
     /// Refuses a plan that a rebuild would undo or outdate.
-    pub(super) fn check_beside_rebuilds(&self, plan: &Plan) -> Result<()> {
+    pub(crate) fn check_beside_rebuilds(&self, plan: &Plan) -> Result<()> {
         for (id, Rebuild { request, new, .. }) in &self.rebuilds {
             if plan.created().is_some_and(|it| it.source_name == new.sink) {
                 self.check_no_rebuild(id)?;
@@ -363,7 +363,7 @@ impl Engine {
     }
 
     /// Returns the part of a query's status that needs no other server.
-    pub(super) fn known_status(&self, id: &str) -> QueryStatus {
+    pub(crate) fn known_status(&self, id: &str) -> QueryStatus {
         let rebuild = self.rebuilds.get(id).map(|it| RebuildStatus {
             query_id: it.new.query_id.clone(),
             phase: it.phase.name(),

@@ -1,5 +1,5 @@
 //! The typed results of statements. A protocol, such as [`rest`](crate::rest), renders them.
-use super::{CommandId, ExternalRequest, Insertion, QueryState, Status, TopicInfo, Topics, Write};
+use super::{CommandId, ExternalRequest, QueryState, Status, TopicInfo, Topics, Write};
 use crate::{
     catalogue::{Schema, Source, WindowInfo},
     functions::Function,
@@ -351,4 +351,17 @@ pub struct RebuildStatus {
     pub backlog: Option<i64>,
     /// Why the rebuild does not go on at present.
     pub error: Option<String>,
+}
+
+/// A record for a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Insertion {
+    /// The name of the topic.
+    pub topic: String,
+    /// Milliseconds since 1970.
+    pub timestamp: i64,
+    /// The serialized key.
+    pub key: Option<Vec<u8>>,
+    /// The serialized value; `None` is a tombstone.
+    pub value: Option<Vec<u8>>,
 }

@@ -299,7 +299,7 @@ pub(crate) fn find<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
 }
 
 /// Sets values, and removes their other spellings, so that the new values win.
-pub(super) fn override_with(settings: &mut Settings, overrides: &Settings) {
+pub(crate) fn override_with(settings: &mut Settings, overrides: &Settings) {
     settings.retain(|key, _| !overrides.keys().any(|new| canonical(new) == canonical(key)));
     settings.extend(overrides.clone());
 }
@@ -314,7 +314,7 @@ pub(super) fn is_query_setting(key: &str) -> bool {
 }
 
 /// Whether anybody may see the value of a setting. An unknown one can be a password.
-pub(super) fn is_public(key: &str) -> bool {
+pub(crate) fn is_public(key: &str) -> bool {
     SETTINGS
         .iter()
         .any(|setting| setting.name == canonical(key))

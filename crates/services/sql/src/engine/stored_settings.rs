@@ -22,7 +22,7 @@ pub(super) const REVIEWED: &str = "mainstem.settings.reviewed";
 pub(super) const HAS_COLLECT_LIMITS: &str = "mainstem.collect.limits";
 
 /// An entry among them in a command of a version that obeys [`REOPENS_SESSIONS`]. Earlier ones always reopened them.
-pub(super) const CLOSES_SESSIONS: &str = "mainstem.closes.sessions";
+pub(crate) const CLOSES_SESSIONS: &str = "mainstem.closes.sessions";
 
 /// An entry among them, and among the query's settings, if its windows wait for the slowest source topic by default.
 pub(crate) const AWAITS_ALL_SOURCES: &str = "mainstem.awaits.all.sources";

@@ -34,7 +34,7 @@ impl Engine {
 
     /// Plans a statement. If that fails, the columns that queries have copied from the event time
     /// of their sources count as event times, too.
-    pub(super) fn with_event_times(
+    pub(crate) fn with_event_times(
         &self,
         settings: &Settings,
         plan: &dyn Fn(Planner<'_>) -> Result<Option<Plan>>,
@@ -76,7 +76,7 @@ impl Engine {
     }
 
     /// Stores which topics a query joins FOR SYSTEM_TIME AS OF PROCTIME().
-    pub(super) fn note_current_tables(&self, statement: &Statement, command: &mut Command) {
+    pub(crate) fn note_current_tables(&self, statement: &Statement, command: &mut Command) {
         let query = match statement {
             Statement::CreateAs(create) => self.catalogue.without_views(&create.query),
             Statement::InsertInto { query, .. } => self.catalogue.without_views(query),
@@ -91,7 +91,7 @@ impl Engine {
     }
 
     /// Returns the queries whose tables a plan reads in a temporal join.
-    pub(super) fn version_writers(&self, reader: &QueryPlan) -> Vec<&QueryPlan> {
+    pub(crate) fn version_writers(&self, reader: &QueryPlan) -> Vec<&QueryPlan> {
         let is_temporal = |step: &&Step| {
             step.operator()
                 .is_some_and(|(it, _)| matches!(it.kind, OperatorKind::TemporalJoin(_)))
@@ -141,7 +141,7 @@ impl Engine {
 }
 
 /// Returns LATENESS and IDLE_TIMEOUT of a statement, if it has either.
-pub(super) fn declared_timing(statement: &str) -> Option<DeclaredTiming> {
+pub(crate) fn declared_timing(statement: &str) -> Option<DeclaredTiming> {
     let Statement::CreateSource(create) = text::parse(statement).ok()?.pop()?.statement else {
         return None;
     };

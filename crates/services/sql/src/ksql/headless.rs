@@ -15,7 +15,8 @@ use super::{
 use crate::{
     cluster::kafka::await_brokers,
     context::{environment::Environment, session_review::log_notice, shared_engine::SharedEngine},
-    engine::{Outcome, Response, Session, Write, with_clause_notices},
+    engine::{Outcome, Response, Session, Write},
+    ksql::planner::{KsqlPlanner, with_clause_notices},
     request::{
         failure::Failure,
         statement::{parse_statement, split_script},
@@ -150,7 +151,7 @@ impl HeadlessScript {
         {
             tracing::warn!("{}: {risk}", write.id);
         }
-        for warning in engine.warnings(&write) {
+        for warning in KsqlPlanner::new(&engine).warnings(&write) {
             tracing::warn!("{}: {warning}", write.id);
         }
 

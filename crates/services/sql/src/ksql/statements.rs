@@ -8,5 +8,7 @@ pub(crate) mod external;
 pub(crate) mod inserts;
 pub(crate) mod log_stream;
 mod names;
+mod releases;
+mod risks;
 pub(crate) mod validation;
 pub(crate) mod writer;

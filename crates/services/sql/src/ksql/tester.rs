@@ -8,12 +8,14 @@ mod json;
 mod post;
 mod queries;
 mod records;
+mod row_assertion;
 mod script;
 
 pub(crate) use assertions::Judge;
 pub use compare::equal;
 pub use json::{Case, cases, definition, register_schemas};
 pub use records::record;
+pub(crate) use row_assertion::RowAssertion;
 pub(crate) use script::expanded;
 pub use script::{ScriptTest, script_tests};
 pub use sql_topology::format::parse_exactly;
@@ -23,6 +25,7 @@ use crate::{
     engine::{
         Engine, ExternalRequest, Insertion, Outcome, Progress, Session, TopicInfo, Topics, Write,
     },
+    ksql::planner::KsqlPlanner,
     registry::register,
     text::{self, Error, ParsedStatement, Statement},
 };
@@ -122,8 +125,7 @@ impl Bench {
     pub fn run(&mut self, parsed: &ParsedStatement) -> Result<()> {
         match &parsed.statement {
             Statement::Query(query) => {
-                return self
-                    .engine
+                return KsqlPlanner::new(&self.engine)
                     .select(query, &self.session)
                     .map(drop)
                     .map_err(|refusal| refusal.error);
@@ -144,9 +146,8 @@ impl Bench {
         }
 
         self.engine.number_next_query(self.number);
-        let outcome = self
-            .engine
-            .prepare(parsed, &mut self.session, &self.topics, NOW);
+        let outcome =
+            KsqlPlanner::new(&self.engine).prepare(parsed, &mut self.session, &self.topics, NOW);
         match outcome.map_err(|error| Error::new(error.to_string()))? {
             Outcome::Write(write) => self.execute(*write),
             Outcome::Insert(record) => self.insert(record),

@@ -92,7 +92,7 @@ fn start_connection(server: &Server, stream: TcpStream, clients: &Arc<Clients>) 
 
     let socket = Arc::clone(transport.socket());
     let control = Control::new(
-        &server.components.adhoc.limits,
+        server.components.adhoc.limits(),
         Box::new(move || socket.is_closed()),
     );
     let registration = clients.register(transport.socket(), &control)?;

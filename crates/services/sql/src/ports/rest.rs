@@ -20,6 +20,7 @@ mod webhooks;
 use crate::{
     engine::{Session, check_name, to_text},
     ksql::{
+        entities::render,
         persistent::{
             peers::PAGES_ROUTE,
             status::{QUERIES_PATH, STATUS_PATH},
@@ -28,7 +29,6 @@ use crate::{
     },
     request::{
         dialect::Dialect,
-        entities::render,
         failure::{Failure, FailureKind},
         reply::{catch_panic, with_hint},
     },
@@ -61,18 +61,6 @@ const MAX_BODY_BYTES: usize = 16 << 20;
 const MAX_ROW_BYTES: usize = 1 << 20;
 /// Acknowledgements that wait for a client.
 const MAX_PENDING_ACKS: usize = 100;
-
-impl IntoResponse for Failure {
-    fn into_response(self) -> Response {
-        let status = StatusCode::from_u16(self.kind.http_status())
-            .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let json = Json(self.to_json());
-        if self.kind == FailureKind::NotReady {
-            return (status, [(header::RETRY_AFTER, "10")], json).into_response();
-        }
-        (status, json).into_response()
-    }
-}
 
 pub(crate) type RestResult<T> = Result<T, Failure>;
 

@@ -6,7 +6,10 @@ mod field_type;
 mod json;
 mod registered;
 
-use crate::{catalog::source::RecordFormat, cluster::brokers::system_error, format::Topic};
+use crate::{
+    catalog::{errors::system_error, source::RecordFormat},
+    format::Topic,
+};
 use field_type::FieldType;
 use json::{JsonEncoder, JsonStyle};
 use query::{Column, Error, SqlState, Type, Value, Zone, algebra::canonical_number};

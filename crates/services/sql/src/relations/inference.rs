@@ -14,7 +14,7 @@ use crate::{
         interface::{ClusterError, Read, StartAt},
         kafka::{buffered_reader, partitions_of, received},
     },
-    context::{environment::Environment, shared_engine::SharedEngine},
+    context::{environment::Environment, ksql_planning::KsqlPlanning, shared_engine::SharedEngine},
     engine::{Engine, Outcome, Session, StatementError, Topics},
     format::SAMPLED,
     plan::DdlCommand,
@@ -67,6 +67,7 @@ impl Declarations {
     /// Returns a copy of the engine with the streams that a query lacks.
     pub(crate) fn engine_for(
         &self,
+        planning: &dyn KsqlPlanning,
         query: &Query,
         text: &str,
         engine: &Engine,
@@ -76,11 +77,18 @@ impl Declarations {
             return Ok(engine.clone());
         }
         let names = unknown_sources(query, engine);
-        self.engine_with(&names, &Spellings::of(query, text), engine, topics)
+        self.engine_with(
+            planning,
+            &names,
+            &Spellings::of(query, text),
+            engine,
+            topics,
+        )
     }
 
     fn engine_with(
         &self,
+        planning: &dyn KsqlPlanning,
         names: &[String],
         spellings: &Spellings,
         engine: &Engine,
@@ -99,8 +107,8 @@ impl Declarations {
                     }
                 }
 
-                let outcome = copy
-                    .prepare(&parsed, &mut Session::default(), topics, 0)
+                let outcome = planning
+                    .prepare(&copy, &parsed, &mut Session::default(), topics, 0)
                     .map_err(Error::from)?;
                 let Outcome::Write(mut write) = outcome else {
                     continue;
@@ -187,6 +195,7 @@ pub(crate) struct Inference {
     pub environment: Arc<Environment>,
     pub engine: Arc<SharedEngine>,
     pub user_limits: Arc<UserLimits>,
+    pub planning: &'static dyn KsqlPlanning,
 }
 
 impl Inference {
@@ -218,10 +227,11 @@ impl Inference {
 
         let query = query.clone();
         let text = piece.to_owned();
+        let planning = self.planning;
         let engine = self
             .user_limits
             .compute(access, move || {
-                declarations.engine_for(&query, &text, &engine, &topics)
+                declarations.engine_for(planning, &query, &text, &engine, &topics)
             })
             .await?;
 
@@ -255,10 +265,11 @@ impl Inference {
         let declarations = Declarations([(name.clone(), declaration)].into());
         let names = [name.clone()];
         let topics = topics.clone();
+        let planning = self.planning;
         let engine = self
             .user_limits
             .compute(access, move || {
-                declarations.engine_with(&names, &Spellings::default(), &engine, &topics)
+                declarations.engine_with(planning, &names, &Spellings::default(), &engine, &topics)
             })
             .await?
             .map_err(Failure::bad_request)?;

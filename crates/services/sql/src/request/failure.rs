@@ -1,7 +1,12 @@
 //! Why a request failed, in the terms of ksqlDB's REST API.
 use super::reply::StatementResponse;
 use crate::{cluster::interface::ClusterError, engine::StatementError, text::Error};
-use serde_json::Value;
+use axum::{
+    Json,
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use serde_json::{Value, json};
 use std::fmt::Display;
 use web::Denial;
 
@@ -108,6 +113,23 @@ impl Failure {
     pub fn statement(text: &str, error: &Error) -> Self {
         Self::new(FailureKind::BadStatement, error.to_string()).in_statement(text)
     }
+
+    /// Returns the body of ksqlDB's error response.
+    pub fn to_json(&self) -> Value {
+        let code = self.kind.code();
+        match &self.statement {
+            Some(statement) => json!({
+                "@type": "statement_error",
+                "error_code": code,
+                "message": self.message,
+                "statementText": statement,
+                "entities": self.entities,
+            }),
+            None => {
+                json!({ "@type": "generic_error", "error_code": code, "message": self.message })
+            }
+        }
+    }
 }
 
 impl From<ClusterError> for Failure {
@@ -174,5 +196,28 @@ impl From<Denial> for Failure {
             FailureKind::BadRequest
         };
         Self::new(kind, denial.to_string())
+    }
+}
+
+impl From<wasm::Error> for Failure {
+    fn from(error: wasm::Error) -> Self {
+        let kind = match error {
+            wasm::Error::Invalid(_) => FailureKind::BadRequest,
+            wasm::Error::NotFound(_) => FailureKind::NotFound,
+            _ => FailureKind::ServerError,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        let status = StatusCode::from_u16(self.kind.http_status())
+            .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let json = Json(self.to_json());
+        if self.kind == FailureKind::NotReady {
+            return (status, [(header::RETRY_AFTER, "10")], json).into_response();
+        }
+        (status, json).into_response()
     }
 }

@@ -6,6 +6,7 @@
 //! sources end. The results before such a checkpoint are deleted when it is older than the brokers'
 //! default retention, and the sources no longer have the records before it.
 use crate::{
+    catalog::sink::RETENTION,
     cluster::{
         interface::{Cluster as _, ClusterError},
         kafka::{KafkaCluster, committed_reader, offsets, partitions_of},
@@ -21,7 +22,6 @@ use client::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-pub(crate) const RETENTION: &str = "retention.ms";
 /// A thousand years. It is not -1, because whoever sets that wants to keep all results.
 pub(crate) const LEFT_TO_QUERY: &str = "31536000000000";
 /// Kafka's default, for brokers that do not tell theirs.

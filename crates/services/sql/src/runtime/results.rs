@@ -5,7 +5,8 @@ use super::{
     row_memory::{Reservation, RowMemory},
 };
 use crate::{
-    cluster::interface::{ClusterError, explain},
+    catalog::errors::explain,
+    cluster::interface::ClusterError,
     eval::{OVER_BUDGET, memory_of},
     plan::Sorting,
     request::reply::Item,

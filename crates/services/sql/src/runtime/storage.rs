@@ -6,7 +6,7 @@ mod replaceable;
 
 pub(crate) use replaceable::Replaceable;
 
-use crate::{cluster::interface::explain, context::blocking::blocking};
+use crate::{catalog::errors::explain, context::blocking::blocking};
 use base::CollectOrdered;
 use host::files::{FileSystem, OsFileSystem};
 use parking_lot::Mutex;

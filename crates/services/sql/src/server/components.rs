@@ -3,11 +3,7 @@ use super::{
     entrance::Entrance, follower::CommandFollower, info::ServerInfo, metrics::MetricsPage,
 };
 use crate::{
-    adhoc::{
-        limits::AdHocLimits, metrics::Counters, queries::AdHocQueries, rights_watch::DelayedTasks,
-        sessions::Sessions, tables::AdHocTables, view_source,
-    },
-    cluster::shared_readers::SharedReaders,
+    adhoc::{limits::AdHocLimits, runner::QueryRunner, view_source},
     commands::{log::CommandLog, new_features::FeatureChecks},
     connectors::service::ManagedConnectors,
     context::{
@@ -21,7 +17,10 @@ use crate::{
             applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
             statistics::Statistics, status::ServiceStatus,
         },
-        reading::{metrics::PullMetrics, transient::TransientQueries},
+        planner::Planning,
+        reading::{
+            metrics::PullMetrics, shared_readers::SharedReaders, transient::TransientQueries,
+        },
         statements::{
             assertions::Assertions, deletion::Deletions, executor::Executor,
             external::ExternalRequests, inserts::Inserts, log_stream::LogStream,
@@ -31,7 +30,9 @@ use crate::{
     },
     relations::{inference::Inference, sources::service::Sources, tables::journals::StoredTables},
     rights::user_limits::UserLimits,
+    running::Relations,
     runtime::{member::ServiceMember, selects::Selects, services::Services},
+    service::Service,
     upkeep::problems::Problems,
     views::{context::ViewContext, service::MaterializedViews},
 };
@@ -49,6 +50,7 @@ pub(crate) struct Components {
     pub status: Arc<ServiceStatus>,
     pub inference: Arc<Inference>,
     pub materialized: Arc<MaterializedViews>,
+    pub sources: Arc<Sources>,
     pub commands: Arc<CommandLog>,
     pub follower: Arc<CommandFollower>,
     pub validator: Arc<Validator>,
@@ -58,7 +60,7 @@ pub(crate) struct Components {
     /// Set on a headless server that stores its catalog.
     pub rollout: Option<super::background::BackgroundTask>,
     pub selects: Arc<Selects>,
-    pub adhoc: Arc<AdHocQueries>,
+    pub adhoc: Arc<QueryRunner>,
     pub entrance: Entrance,
     pub info: ServerInfo,
     pub metrics: MetricsPage,
@@ -124,6 +126,7 @@ impl Components {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
             user_limits: Arc::clone(&user_limits),
+            planning: &Planning,
         });
 
         let sources = Arc::new(Sources::new(&environment, &services.storage));
@@ -185,7 +188,6 @@ impl Components {
             inference: Arc::clone(&inference),
         });
         let features = Arc::new(FeatureChecks {
-            environment: Arc::clone(&environment),
             member: Arc::clone(&member),
         });
         let writer = CommandWriter {
@@ -270,9 +272,8 @@ impl Components {
             readers: SharedReaders::new(Arc::clone(&environment.cluster)),
         });
 
-        // Ad-hoc queries.
-        let adhoc_tables = AdHocTables::new(&environment, &inference);
-        let adhoc = Arc::new(AdHocQueries {
+        // Ad-hoc queries, and the statements of PostgreSQL's dialect.
+        let service = Arc::new(Service {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
             services: Arc::clone(&services),
@@ -280,22 +281,21 @@ impl Components {
             user_limits: Arc::clone(&user_limits),
             commands: Arc::clone(&commands),
             features,
-            ksql: Box::new(Bridge {
-                executor: Arc::clone(&executor),
-                log_stream: Arc::clone(&log_stream),
-                tables,
-                transient: Arc::clone(&transient),
-            }),
-            adhoc_tables,
-            materialized: Arc::clone(&materialized),
-            sources,
-            stored,
-            connectors: connectors.start(),
-            limits,
-            counters: Counters::default(),
-            sessions: Sessions::default(),
-            rights_watches: DelayedTasks::default(),
         });
+        let relations = Arc::new(Relations {
+            service,
+            views: Arc::clone(&materialized),
+            tables: stored,
+            sources: Arc::clone(&sources),
+            connectors: connectors.start(),
+        });
+        let bridge = Box::new(Bridge {
+            executor: Arc::clone(&executor),
+            log_stream: Arc::clone(&log_stream),
+            tables,
+            transient: Arc::clone(&transient),
+        });
+        let adhoc = Arc::new(QueryRunner::new(&relations, &inference, bridge, limits));
 
         // What the ports call.
         let entrance = Entrance {
@@ -335,6 +335,7 @@ impl Components {
             status,
             inference,
             materialized,
+            sources,
             commands,
             follower,
             validator,

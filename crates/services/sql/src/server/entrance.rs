@@ -11,12 +11,13 @@ use crate::{
         control::Control,
         execution::Execution,
         http_query::{AdHocPurpose, schema_of, start_adhoc},
-        queries::AdHocQueries,
+        runner::QueryRunner,
     },
     commands::log::CommandLog,
     context::{session_review::SessionReview, shared_engine::SharedEngine},
     engine::{Engine, Session},
     ksql::{
+        planner::{KsqlPlanner, Planning},
         reading::transient::{SelectOptions, TransientQueries},
         statements::{executor::Executor, log_stream::LogStream},
     },
@@ -55,7 +56,7 @@ pub(crate) struct Entrance {
     pub log_stream: Arc<LogStream>,
     pub selects: Arc<Selects>,
     pub transient: Arc<TransientQueries>,
-    pub adhoc: Arc<AdHocQueries>,
+    pub adhoc: Arc<QueryRunner>,
     pub relation_readers: Arc<RelationReaders>,
     pub query_shapes: QueryShapes,
 }
@@ -102,7 +103,7 @@ impl Entrance {
         if dialect != Dialect::Ksql {
             let engine = self.engine.current();
             for statement in &mut responses {
-                engine.respell_stored_tables(&mut statement.response);
+                KsqlPlanner::new(&engine).respell_stored_tables(&mut statement.response);
             }
         }
         responses.into()
@@ -117,7 +118,13 @@ impl Entrance {
         dialect: Dialect,
     ) -> (usize, Result<Vec<StatementResponse>, ExecutionError>) {
         let engine = self.engine.current();
-        let router = Router::for_http(&engine, session, dialect, access.caller.principal());
+        let router = Router::for_http(
+            &Planning,
+            &engine,
+            session,
+            dialect,
+            access.caller.principal(),
+        );
         let outcome = match router.route_script(pieces) {
             Ok(ScriptRoute::Ksql(count)) => {
                 let responses = self.run_in_ksql(access, &pieces[..count], session).await;
@@ -186,7 +193,8 @@ impl Entrance {
         self.log_stream.provide_log_stream(ksql.text).await?;
 
         let statement = ksql.classified(&self.engine.current(), session)?;
-        let granted = granted_pull_query(&self.adhoc, access, &statement.parsed.statement).await?;
+        let granted =
+            granted_pull_query(self.adhoc.service(), access, &statement.parsed.statement).await?;
         let rows = self
             .transient
             .start(
@@ -198,7 +206,7 @@ impl Entrance {
             .await?;
         self.warn_of_dialect(&statement, &options.warnings);
         Ok(guarded(
-            &self.adhoc,
+            self.adhoc.relations(),
             &statement.parsed,
             Reader::HttpClient,
             Reply::new(rows, options.warnings.clone()),
@@ -217,7 +225,8 @@ impl Entrance {
         self.accept(session).await?;
         self.log_stream.provide_log_stream(statement.text).await?;
 
-        let granted = granted_pull_query(&self.adhoc, access, &statement.parsed.statement).await?;
+        let granted =
+            granted_pull_query(self.adhoc.service(), access, &statement.parsed.statement).await?;
         let access = granted.as_ref().unwrap_or(access);
         let rows = self
             .transient
@@ -225,7 +234,7 @@ impl Entrance {
             .await?;
         self.warn_of_dialect(statement, &warnings);
         Ok(guarded(
-            &self.adhoc,
+            self.adhoc.relations(),
             &statement.parsed,
             reader,
             Reply::new(rows, warnings),
@@ -243,7 +252,10 @@ impl Entrance {
         let engine = self.engine.current();
         let push_query = subscription.push_query() + ";";
         let push = classify(&engine, &push_query, session)?;
-        let Some(access) = subscription.granted_access(&self.adhoc, access).await? else {
+        let Some(access) = subscription
+            .granted_access(self.adhoc.service(), access)
+            .await?
+        else {
             return self
                 .subscribe(
                     access,
@@ -283,8 +295,12 @@ impl Entrance {
             );
         }
 
-        let rows =
-            subscription.while_granted(Arc::clone(&self.adhoc), access, present, changes.content);
+        let rows = subscription.while_granted(
+            Arc::clone(self.adhoc.service()),
+            access,
+            present,
+            changes.content,
+        );
         Ok(Reply {
             content: rows,
             ..changes
@@ -307,7 +323,13 @@ impl Entrance {
 
         let engine = self.engine.current();
         let dialect = options.dialect.unwrap_or(Dialect::Ksql);
-        let router = Router::for_http(&engine, session, dialect, access.caller.principal());
+        let router = Router::for_http(
+            &Planning,
+            &engine,
+            session,
+            dialect,
+            access.caller.principal(),
+        );
 
         match router.route(piece) {
             Ok(Route::Postgres(PostgresStatement::Definition(ViewRequest {

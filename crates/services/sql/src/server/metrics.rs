@@ -1,7 +1,7 @@
 //! The metrics of a server in Prometheus' text format: its own, and those of Streams for each
 //! persistent query.
 use crate::{
-    adhoc::queries::AdHocQueries,
+    adhoc::runner::QueryRunner,
     context::shared_engine::SharedEngine,
     engine::QueryState,
     ksql::{
@@ -30,7 +30,7 @@ pub(crate) struct MetricsPage {
     views: Arc<Views>,
     pull_metrics: Arc<PullMetrics>,
     selects: Arc<Selects>,
-    adhoc: Arc<AdHocQueries>,
+    adhoc: Arc<QueryRunner>,
     /// Earlier counts of the records that each query has read and written.
     recent_rows: Mutex<BTreeMap<String, [Recent<u64>; 2]>>,
 }
@@ -43,7 +43,7 @@ impl MetricsPage {
         views: &Arc<Views>,
         pull_metrics: &Arc<PullMetrics>,
         selects: &Arc<Selects>,
-        adhoc: &Arc<AdHocQueries>,
+        adhoc: &Arc<QueryRunner>,
     ) -> Self {
         Self {
             engine: Arc::clone(engine),
@@ -62,8 +62,8 @@ impl MetricsPage {
         let mut page = Encoder::default();
         self.encode_queries(&mut page);
         self.encode_as_ksqldb(&mut page);
-        self.adhoc.counters.encode(&mut page);
-        let refusals = &self.adhoc.sources.refusals;
+        self.adhoc.counters().encode(&mut page);
+        let refusals = &self.adhoc.relations().sources.refusals;
         refusals.encode(self.engine.current().objects(), &mut page);
         page.gauge(
             "mainstem_sql_transient_queries",

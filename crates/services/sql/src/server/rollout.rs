@@ -7,7 +7,9 @@ mod peers;
 
 use super::{background::BackgroundTask, components::Components};
 use crate::{
-    adhoc::queries::AdHocQueries,
+    adhoc::runner::QueryRunner,
+    commands::log::CommandLog,
+    context::shared_engine::SharedEngine,
     deployment::{HEADLESS, Report, Request, file::digest},
     engine::Session,
     request::{
@@ -42,7 +44,9 @@ const OUTAGES: [SqlState; 3] = [
 ];
 
 struct Applier {
-    adhoc: Arc<AdHocQueries>,
+    engine: Arc<SharedEngine>,
+    commands: Arc<CommandLog>,
+    adhoc: Arc<QueryRunner>,
     request: Request,
     digest: String,
     /// Is notified when the start has nothing more to wait for.
@@ -61,6 +65,8 @@ pub(super) async fn start(
 
     let settled = Arc::new(Notify::new());
     let applier = Applier {
+        engine: Arc::clone(&components.engine),
+        commands: Arc::clone(&components.commands),
         adhoc: Arc::clone(&components.adhoc),
         request: Request {
             name: HEADLESS.to_owned(),
@@ -97,7 +103,7 @@ pub(super) async fn start(
 impl Applier {
     async fn check(&self) -> Result<(), Failure> {
         while !self.is_applied() {
-            let offset = self.adhoc.engine.current().next_offset();
+            let offset = self.engine.current().next_offset();
             match self
                 .run(|session, request| session.plan_file(request))
                 .await
@@ -106,7 +112,7 @@ impl Applier {
                 Ok(()) => break,
                 Err(error) if OUTAGES.contains(&error.code()) => break,
                 // Another server applies the file just now.
-                Err(_) if offset != self.adhoc.engine.current().next_offset() => {}
+                Err(_) if offset != self.engine.current().next_offset() => {}
                 Err(error) => {
                     return Err(Failure::new(FailureKind::BadStatement, with_hint(&error)));
                 }
@@ -117,12 +123,7 @@ impl Applier {
 
     /// It never returns, because a server with another file can take over while this one is cut off.
     async fn keep_applied(&self, peers: &Peers) {
-        let file = self
-            .adhoc
-            .commands
-            .file
-            .get()
-            .expect("the server is headless");
+        let file = self.commands.file.get().expect("the server is headless");
         let mut last_standing = None;
         loop {
             let outcome = self.advance(peers, &mut last_standing).await;
@@ -169,7 +170,7 @@ impl Applier {
     }
 
     fn is_applied(&self) -> bool {
-        let engine = self.adhoc.engine.current();
+        let engine = self.engine.current();
         engine
             .objects()
             .deployments
@@ -178,7 +179,7 @@ impl Applier {
     }
 
     async fn run(&self, work: fn(&ViewSession<'_>, &Request) -> Result<Report>) -> Result<Report> {
-        let access = Access::unrestricted(&self.adhoc.engine).for_file();
+        let access = Access::unrestricted(&self.engine).for_file();
         let request = self.request.clone();
         let (report, _) = in_session(&self.adhoc, &access, &Session::default(), move |it| {
             work(it, &request)

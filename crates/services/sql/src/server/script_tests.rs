@@ -5,36 +5,25 @@ mod records;
 
 use super::Server;
 use crate::{
-    deployment::{
-        Request, TEST_INPUT,
-        file::{needs_catalog, refuse_search_path, zone_of},
-    },
+    deployment::{Request, TEST_INPUT, file::refuse_search_path},
     engine::Session,
-    ksql::tester::{self, ScriptTest, expanded, judge_error},
+    ksql::tester::{self, RowAssertion, ScriptTest, expanded, judge_error},
     request::{
         dialect::{DIALECT_SETTING, Dialect},
         failure::Failure,
         reply::Item,
+        script::zone_of,
         statement::is_adhoc_query,
     },
     statements::script::{failure, in_session},
 };
 use postgres_wire::{PUBLIC, WriteTarget};
-use query::{Token, TokenKind, quote_identifier, tokenize};
+use query::{Token, quote_identifier, tokenize};
 use records::Recording;
 use std::{collections::BTreeMap, path::Path};
 
 /// So many rows are shown when an assertion fails.
 const MAX_SHOWN_ROWS: usize = 20;
-
-impl ScriptTest {
-    /// Whether it has statements that only [`Server::run_test`] runs.
-    pub fn needs_server(&self, folder: &Path) -> bool {
-        expanded(&self.statements, folder, 0).is_ok_and(|all| {
-            needs_catalog(&all.join("\n")) || all.iter().any(|it| RowAssertion::parse(it).is_some())
-        })
-    }
-}
 
 impl Server {
     /// Runs a test on a server whose cluster is empty. The error says what is not as expected.
@@ -244,44 +233,5 @@ impl TestRun<'_> {
             }
         }
         Ok(texts)
-    }
-}
-
-/// `ASSERT ROWS (query) VALUES (row), ...` or `ASSERT NO ROWS (query)`.
-struct RowAssertion<'a> {
-    query: &'a str,
-    rows: Vec<&'a str>,
-}
-
-impl<'a> RowAssertion<'a> {
-    fn parse(statement: &'a str) -> Option<Self> {
-        // What is outside all parentheses, and the text within each outermost pair.
-        let mut outline = Vec::new();
-        let mut groups = Vec::new();
-        let mut starts = Vec::new();
-        for token in tokenize(statement).ok()? {
-            match (token.kind, token.text.as_str()) {
-                (TokenKind::Punctuation, "(") => starts.push(token.end),
-                (TokenKind::Punctuation, ")") => {
-                    let start = starts.pop()?;
-                    if starts.is_empty() {
-                        groups.push(&statement[start..token.start]);
-                        outline.push("()".to_owned());
-                    }
-                }
-                _ if starts.is_empty() => outline.push(token.text),
-                _ => {}
-            }
-        }
-
-        let (query, rows) = groups.split_first()?;
-        let expected = match rows.len() {
-            0 => "assert no rows () ;".to_owned(),
-            count => format!("assert rows () values {} ;", vec!["()"; count].join(" , ")),
-        };
-        (outline.join(" ") == expected).then(|| Self {
-            query,
-            rows: rows.to_vec(),
-        })
     }
 }

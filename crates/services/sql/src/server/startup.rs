@@ -4,10 +4,9 @@ use crate::{
     cluster::{interface::ClusterError, kafka::await_brokers},
     commands::log::ServiceFile,
     context::environment::Environment,
-    deployment::file::needs_catalog,
     engine::{NewTopic, find_setting},
     ksql::{headless::transition_topic, persistent::applications::Queries},
-    request::failure::Failure,
+    request::{failure::Failure, script::needs_catalog},
     views::releases::NEW_SERVICE_MARK,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -50,7 +49,7 @@ async fn follow_topic(
         tokio::spawn(Box::pin(
             crate::statements::database_sources::follow_sources(Arc::downgrade(&components.adhoc)),
         ));
-        crate::upkeep::start(&components.adhoc, &components.upkeep);
+        crate::upkeep::start(components.adhoc.relations(), &components.upkeep);
         let follower = Arc::downgrade(&components.follower);
         tokio::spawn(Box::pin(crate::server::grant_expiry::watch_grantees(
             follower.clone(),

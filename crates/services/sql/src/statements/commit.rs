@@ -47,7 +47,7 @@ pub(super) fn commit_below_readers(
     client: &Client,
     mut edits: Vec<Edit>,
 ) -> Result<Vec<RelationId>> {
-    let committed = client.adhoc.engine.current();
+    let committed = client.engine();
     let mut scope = client.scope(&edits)?;
     provide_source_topics(&scope, committed.objects(), &edits)?;
 
@@ -63,9 +63,8 @@ pub(super) fn commit_below_readers(
             .get(&view.id)
             .is_some_and(|old| old.query == view.query);
         let make = |new| -> Result<(Definition, Vec<String>)> {
-            let (definition, warnings) = client
-                .control
-                .wait(client.adhoc.materialized.define(new))??;
+            let (definition, warnings) =
+                client.control.wait(client.relations.views.define(new))??;
             held_warnings.extend(warnings);
             Ok((definition, Vec::new()))
         };
@@ -103,7 +102,7 @@ pub(super) fn commit_below_readers(
     connectors::release_changed(client, &changed)?;
 
     edits.iter_mut().for_each(Edit::keep_permanent);
-    let write = objects::commit(&client.adhoc.engine, &client.adhoc.commands, &edits);
+    let write = objects::commit(&client.service.engine, &client.service.commands, &edits);
     client
         .control
         .wait(write)
@@ -134,7 +133,9 @@ pub(super) fn commit_below_readers(
 
 /// A crash after this leaves at most an empty topic, which the repeated statement takes.
 fn provide_source_topics(scope: &Scope<'_>, committed: &Objects, edits: &[Edit]) -> Result<()> {
-    let Client { adhoc, control, .. } = scope.client;
+    let Client {
+        relations, control, ..
+    } = scope.client;
     for (view, source) in scope
         .objects()
         .sources()
@@ -142,7 +143,7 @@ fn provide_source_topics(scope: &Scope<'_>, committed: &Objects, edits: &[Edit])
     {
         check_topic_stays(view, edits)?;
         if source.webhook().is_some() || scope.client.access.applies_file {
-            control.wait(adhoc.sources.provide_topic(&source.rows))??;
+            control.wait(relations.sources.provide_topic(&source.rows))??;
         }
     }
     Ok(())
@@ -170,7 +171,7 @@ fn start_index_builds(client: &Client, committed: &Objects, edited: &Objects) {
             None => !view.notes.indexes.is_empty(),
         };
         if has_other_indexes && let Some(definition) = view.definition() {
-            client.adhoc.materialized.update_indexes(definition);
+            client.relations.views.update_indexes(definition);
         }
     }
 }
@@ -344,15 +345,17 @@ fn require_time_features(client: &Client, view: &Relation, compiled: &CompiledVi
     };
 
     // The servers of a headless service have shown that they can read its file.
-    if client.adhoc.commands.file.get().is_some() {
+    if client.has_file() {
         return Ok(());
     }
     client.require_release(feature)
 }
 
 fn reason_for_earlier_plan(client: &Client) -> Result<Option<String>> {
-    let Client { adhoc, control, .. } = client;
-    if control.wait(Box::pin(adhoc.materialized.may_have_unknown_releases()))?? {
+    let Client {
+        relations, control, ..
+    } = client;
+    if control.wait(Box::pin(relations.views.may_have_unknown_releases()))?? {
         return Ok(Some(format!(
             "another server may still run that. Views get cheaper plans once any view has run \
              for {JOIN_SECONDS} seconds, and all servers are upgraded"
@@ -410,10 +413,7 @@ fn default_topic(objects: &Objects, view: &Relation) -> String {
 /// The same for a view with retention, which takes no topic over.
 fn unused_topic(scope: &Scope<'_>, view: &Relation) -> Result<String> {
     let client = scope.client;
-    let listed = client
-        .control
-        .wait(client.adhoc.environment.cluster.topics())?;
-    let topics = listed.map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
+    let topics = client.topics()?;
 
     let (attempt, topic) = topic_names(scope.objects(), &view.schema, &view.name)
         .enumerate()
@@ -473,7 +473,7 @@ fn check_limit(scope: &Scope<'_>, view: &Relation) -> Result<()> {
     {
         let room = scope
             .client
-            .adhoc
+            .service
             .user_limits
             .check_room(engine, &owner, None);
         room.map_err(|failure| {
@@ -494,14 +494,19 @@ fn check_limit(scope: &Scope<'_>, view: &Relation) -> Result<()> {
 
 /// Waits until a view equals its query. A replacement that fails is given up.
 pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
-    let Client { adhoc, control, .. } = client;
+    let Client {
+        relations,
+        service,
+        control,
+        ..
+    } = client;
     let next = view.replacement().map(|it| &it.definition);
     if upward_rebuilds::waits_for_lower_view(client, view) {
         return Ok(());
     }
 
     if let Some(next) = next {
-        let built = control.wait(adhoc.materialized.until_ready(next))?;
+        let built = control.wait(relations.views.until_ready(next))?;
         let ending = match &built {
             Ok(_) => Ending::Swap,
             Err(error) if error.code() == codes::NOT_IN_PREREQUISITE_STATE => Ending::Cancel,
@@ -509,8 +514,8 @@ pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
             Err(_) => return built.map(drop),
         };
         control.wait(view_swaps::end(
-            &adhoc.engine,
-            &adhoc.commands,
+            &service.engine,
+            &service.commands,
             built.as_ref().unwrap_or(next),
             ending,
         ))??;
@@ -524,18 +529,18 @@ pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
     if let Some(text) = view.latest_query().option("retention") {
         let retention_ms = parse_retention_ms(text)?;
         control.wait(
-            adhoc
-                .materialized
+            relations
+                .views
                 .set_retention(&definition.topic, retention_ms),
         )??;
     }
-    control.wait(adhoc.materialized.wait(definition, Goal::Published))??;
+    control.wait(relations.views.wait(definition, Goal::Published))??;
 
     // A table keeps its errors for ever, while a view heals when its rows are corrected.
     if definition.is_frozen {
-        control.wait(adhoc.materialized.snapshot(definition, &Vec::new()))??;
+        control.wait(relations.views.snapshot(definition, &Vec::new()))??;
     } else if let count @ 1.. = control
-        .wait(adhoc.materialized.status(definition))?
+        .wait(relations.views.status(definition))?
         .failing_rows
     {
         let rows = if count == 1 { "row" } else { "rows" };

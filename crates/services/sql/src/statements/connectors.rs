@@ -40,7 +40,7 @@ pub(crate) fn reach<'a>(
     connector: &'a ManagedConnector,
 ) -> Result<ConnectorClient<'a>> {
     client
-        .adhoc
+        .relations
         .connectors
         .client(connector, Some(&client.access.caller))
 }
@@ -56,7 +56,9 @@ pub(super) fn ask(
     table: Option<String>,
 ) -> Result<Vec<TableComparison>> {
     if !connector.is_source() {
-        client.control.wait(client.adhoc.connectors.publish())??;
+        client
+            .control
+            .wait(client.relations.connectors.publish())??;
     }
     let request = TableRequest { action, table };
     client
@@ -122,7 +124,9 @@ pub(super) fn start_created(client: &Client, changes: &[ConnectorChange]) -> Res
 }
 
 fn start(client: &Client, connector: &ManagedConnector) -> Result<()> {
-    client.control.wait(client.adhoc.connectors.publish())??;
+    client
+        .control
+        .wait(client.relations.connectors.publish())??;
     client.control.wait(reach(client, connector)?.provide())?
 }
 
@@ -350,9 +354,7 @@ pub(crate) fn require_operator(scope: &Scope<'_>, connector: &ManagedConnector) 
 
     if scope
         .client
-        .adhoc
-        .engine
-        .current()
+        .engine()
         .objects()
         .connectors
         .contains_key(&connector.id)
@@ -480,16 +482,16 @@ fn number(known: Option<u64>) -> String {
 pub(super) fn follow(client: &Client, source: &ManagedConnector) -> Result<()> {
     client
         .control
-        .wait(Box::pin(client.adhoc.connectors.follow_source(source.id)))?
+        .wait(Box::pin(
+            client.relations.connectors.follow_source(source.id),
+        ))?
         .map(drop)
 }
 
 /// Waits for all tables that the catalog's entry of a source chooses.
 pub(crate) fn flush_source(client: &Client, source: &ManagedConnector) -> Result<()> {
     let latest = client
-        .adhoc
-        .engine
-        .current()
+        .engine()
         .objects()
         .connectors
         .get(&source.id)
@@ -514,7 +516,7 @@ pub(super) fn flush_scope(
     }
 
     client
-        .adhoc
+        .relations
         .connectors
         .sources
         .halted

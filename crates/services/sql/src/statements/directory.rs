@@ -7,13 +7,11 @@ use super::{
     scope::{Client, Scope},
     view_status::owner,
 };
-use crate::{
-    catalog::{
-        connectors::ManagedConnector,
-        relation::{Relation, RelationKind},
-        sink::KAFKA,
-    },
-    views::context::{application_id, view_prefix},
+use crate::catalog::{
+    connectors::ManagedConnector,
+    definition::{application_id, view_prefix},
+    relation::{Relation, RelationKind},
+    sink::KAFKA,
 };
 use connect_api::managed::TableStatus;
 use query::{Result, definition::Name};
@@ -216,7 +214,7 @@ impl Entry {
     }
 
     fn add_generations(&mut self, scope: &Scope<'_>, relation: &Relation) {
-        let Some(applications) = scope.client.adhoc.member.applications() else {
+        let Some(applications) = scope.client.service.member.applications() else {
             return;
         };
         let service = applications.prefix();

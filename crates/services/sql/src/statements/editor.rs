@@ -209,10 +209,7 @@ impl<'a> Editor<'a> {
         if client.access.caller.is_unrestricted() {
             return Ok(());
         }
-        let topics = client
-            .control
-            .wait(client.adhoc.environment.cluster.topics())?;
-        let topics = topics.map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
+        let topics = client.topics()?;
         let hidden =
             topic_named(name, &topics).or_else(|| topic_named(&name.to_ascii_uppercase(), &topics));
         self.scope.execution.require(Vec::from_iter(

@@ -11,8 +11,8 @@ use crate::{
     connectors::clause::PLACEHOLDER,
     request::statement::terminated,
 };
-use postgres_wire::{PUBLIC, codes};
-use query::{Error, Result, definition::Name};
+use postgres_wire::PUBLIC;
+use query::{Result, definition::Name};
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -139,10 +139,7 @@ fn relations(scope: &Scope<'_>, is_wanted: impl Fn(&Relation) -> bool) -> Result
     let client = scope.client;
     let objects = scope.objects();
     let roles = scope.execution.roles()?;
-    let topics = client
-        .control
-        .wait(client.adhoc.environment.cluster.topics())?
-        .map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
+    let topics = client.topics()?;
 
     let mut visible = Vec::from_iter(
         client
@@ -150,7 +147,7 @@ fn relations(scope: &Scope<'_>, is_wanted: impl Fn(&Relation) -> bool) -> Result
             .into_iter()
             .map(|it| it.name),
     );
-    visible.retain(|name| *name != client.adhoc.services.log.stream);
+    visible.retain(|name| *name != client.service.services.log.stream);
     let mut in_ksql = ksql::relations(scope.engine(), &visible, &topics);
 
     let mut in_postgres = Vec::new();

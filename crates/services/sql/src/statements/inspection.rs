@@ -235,7 +235,7 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
         RelationKind::Table(table) => properties.extend(table_details(table)),
         RelationKind::Source(source) => {
             properties.extend(source_details(source));
-            for refused in scope.client.adhoc.sources.refusals.of(view.id) {
+            for refused in scope.client.relations.sources.refusals.of(view.id) {
                 let text = format!(
                     "{} with the status {}: {}",
                     refused.count, refused.status, refused.reason
@@ -281,18 +281,10 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
         for (index, ..) in definition.timed_sources() {
             properties.push((
                 "late rows",
-                scope
-                    .client
-                    .adhoc
-                    .materialized
-                    .late_topic(definition, index),
+                scope.client.relations.views.late_topic(definition, index),
             ));
         }
-        let earlier = scope
-            .client
-            .adhoc
-            .materialized
-            .earlier_late_topics(definition);
+        let earlier = scope.client.relations.views.earlier_late_topics(definition);
         // During an outage, the state below says that the brokers do not respond.
         let listing = Box::pin(tokio::time::timeout(
             std::time::Duration::from_secs(2),

@@ -76,7 +76,7 @@ pub(super) fn add_view_status(
 
     if let Some(definition) = view.definition().filter(|_| view.emits()) {
         let client = scope.client;
-        let of_connector = client.adhoc.materialized.delivery_delay(definition);
+        let of_connector = client.relations.views.delivery_delay(definition);
         let of_query = status.delay_ms.max(0).unsigned_abs();
         let delay = client.control.wait(of_connector)?;
         whole.event_delay_ms = delay.map(|it| of_query.max(it.as_millis() as u64));
@@ -113,7 +113,7 @@ fn message(scope: &Scope<'_>, view: &Relation, status: ViewStatus) -> Result<Str
     let mut parts = Vec::from_iter(Some(own).filter(|it| !it.is_empty()));
     let upstream = scope
         .client
-        .adhoc
+        .relations
         .connectors
         .upstream_warnings(scope.objects(), view);
     if upstream.is_empty() || scope.execution.roles_as_owner(view)?.is_some() {

@@ -25,7 +25,7 @@ pub(super) fn list(scope: &Scope<'_>, view: &Relation) -> Result<Vec<Vec<String>
     };
 
     let client = scope.client;
-    let views = &client.adhoc.materialized;
+    let views = &client.relations.views;
     let owner = scope.execution.roles_as_owner(view)?;
     let mut rows = Vec::new();
     for (index, source, _) in definition.timed_sources() {
@@ -41,7 +41,7 @@ pub(super) fn list(scope: &Scope<'_>, view: &Relation) -> Result<Vec<Vec<String>
             client.warn("these are only the latest rows; DESCRIBE ... EXTENDED names their topics");
         }
 
-        let decoder = client.adhoc.sources.decoder(source)?;
+        let decoder = client.relations.sources.decoder(source)?;
         let kind = source.time_type();
         let text = |time: Option<i64>| time.map(|it| time_text(it, kind)).unwrap_or_default();
         for (origin, record) in late.records {

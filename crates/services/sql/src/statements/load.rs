@@ -174,14 +174,16 @@ impl ViewSession<'_> {
 
     /// Returns `None` if the table does not exist.
     fn writer_for(&self, file: &FileHeader) -> Result<Option<OwnedMutexGuard<Writer>>> {
-        let Client { adhoc, control, .. } = &self.client;
-        let engine = adhoc.engine.current();
+        let Client {
+            relations, control, ..
+        } = &self.client;
+        let engine = self.client.engine();
         let view = engine.objects().relation(&file.schema, &file.table);
         let Some(topics) = view.and_then(|it| it.table_topics()) else {
             return Ok(None);
         };
         control
-            .wait(adhoc.stored.writer(&topics.journal))?
+            .wait(relations.tables.writer(&topics.journal))?
             .map(Some)
     }
 }
@@ -196,7 +198,7 @@ fn difference(
     let codec = RowCodec::new(&stored(view).versions);
     let layout = rows::Layout::new(file, &codec)?;
     let workspace = Workspace {
-        hashes: scope.client.adhoc.stored.temporary_space()?,
+        hashes: scope.client.relations.tables.temporary_space()?,
         records: new_spool(scope)?,
         check_interrupt: &|| scope.execution.check_interrupt(),
     };

@@ -8,7 +8,7 @@ use super::{
     source_flush::{is_being_replaced, is_outdated, needs_rebuild, table_versions},
 };
 use crate::{
-    adhoc::queries::AdHocQueries,
+    adhoc::runner::QueryRunner,
     catalog::relation::{Relation, RelationId},
     connectors::source_state::Rebuild,
     engine::Session,
@@ -25,10 +25,10 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// The same for a view that goes on with narrower columns meanwhile, usually to keep its history.
 const WIDENING_INTERVAL: Duration = Duration::from_secs(3600);
 
-pub(super) fn start_rebuilds(adhoc: &Arc<AdHocQueries>) {
-    let engine = adhoc.engine.current();
+pub(super) fn start_rebuilds(runner: &Arc<QueryRunner>) {
+    let engine = runner.service().engine.current();
     let objects = engine.objects();
-    let mut rebuilds = adhoc.connectors.sources.rebuilds.lock();
+    let mut rebuilds = runner.relations().connectors.sources.rebuilds.lock();
     rebuilds.retain(
         |id, rebuild| match (&rebuild.outcome, objects.relations.get(id)) {
             (None, _) => true,
@@ -69,16 +69,16 @@ pub(super) fn start_rebuilds(adhoc: &Arc<AdHocQueries>) {
                     outcome: None,
                 },
             );
-            tokio::spawn(Box::pin(rebuild(Arc::clone(adhoc), Arc::clone(view))));
+            tokio::spawn(Box::pin(rebuild(Arc::clone(runner), Arc::clone(view))));
         }
     }
 }
 
 /// The view keeps its owner and its inputs, and runs only while that owner may read them.
-async fn rebuild(adhoc: Arc<AdHocQueries>, view: Arc<Relation>) {
+async fn rebuild(runner: Arc<QueryRunner>, view: Arc<Relation>) {
     let id = view.id;
-    let access = Access::unrestricted(&adhoc.engine);
-    let outcome = in_session(&adhoc, &access, &Session::default(), move |it| {
+    let access = Access::unrestricted(&runner.service().engine);
+    let outcome = in_session(&runner, &access, &Session::default(), move |it| {
         replace(&it.client, id)
     })
     .await;
@@ -90,7 +90,14 @@ async fn rebuild(adhoc: Arc<AdHocQueries>, view: Arc<Relation>) {
             view.full_name()
         ),
     }
-    if let Some(rebuild) = adhoc.connectors.sources.rebuilds.lock().get_mut(&id) {
+    if let Some(rebuild) = runner
+        .relations()
+        .connectors
+        .sources
+        .rebuilds
+        .lock()
+        .get_mut(&id)
+    {
         rebuild.outcome = Some((Instant::now(), outcome.map(drop)));
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn list(scope: &Scope<'_>, view: &Relation) -> Result<Vec<Vec<String>
         .require(to_read_sources(scope.engine(), definition, owner))?;
 
     let rejected = client.control.wait(Box::pin(
-        client.adhoc.materialized.rejected_records(definition),
+        client.relations.views.rejected_records(definition),
     ))??;
     if rejected.is_cut {
         client.warn("these are only the latest rows; a dead_letter_topic gets all bad records");

@@ -65,7 +65,7 @@ impl Undo {
     }
 
     fn restore(&self, session: &ViewSession<'_>) -> Result<()> {
-        if Meaning::of(&self.name, &session.client.adhoc.engine.current()) != self.after {
+        if Meaning::of(&self.name, &session.client.engine()) != self.after {
             return Err(Error::new(
                 codes::SERIALIZATION_FAILURE,
                 "it has been changed again",

@@ -5,6 +5,7 @@
 use super::subscription::ViewSubscription;
 use crate::{
     catalog::relation::Relation,
+    context::ksql_planning::KsqlPlanning,
     engine::{Engine, Session, Topics},
     request::{
         dialect::Dialect,
@@ -80,6 +81,7 @@ impl ViewRequest {
 
 /// What the meaning of a statement depends on.
 pub(crate) struct Router<'a> {
+    pub planning: &'a dyn KsqlPlanning,
     pub engine: &'a Engine,
     pub session: &'a Session,
     pub search_path: Vec<String>,
@@ -90,12 +92,14 @@ pub(crate) struct Router<'a> {
 
 impl<'a> Router<'a> {
     pub(crate) fn for_http(
+        planning: &'a dyn KsqlPlanning,
         engine: &'a Engine,
         session: &'a Session,
         dialect: Dialect,
         principal: Option<String>,
     ) -> Self {
         Self {
+            planning,
             engine,
             session,
             search_path: vec![PUBLIC.to_owned()],
@@ -297,6 +301,7 @@ impl<'a> Router<'a> {
         let mut session = self.session.clone();
         for (index, piece) in pieces.iter().enumerate() {
             let router = Router {
+                planning: self.planning,
                 engine: self.engine,
                 session: &session,
                 search_path: self.search_path.clone(),
@@ -315,9 +320,13 @@ impl<'a> Router<'a> {
                 && let Ok(statement) = ksql.classified(self.engine, &session)
                 && statement.kind == StatementKind::Session
             {
-                let _ = self
-                    .engine
-                    .prepare(&statement.parsed, &mut session, &Topics::new(), 0);
+                let _ = self.planning.prepare(
+                    self.engine,
+                    &statement.parsed,
+                    &mut session,
+                    &Topics::new(),
+                    0,
+                );
             }
         }
         Ok(ScriptRoute::Ksql(pieces.len()))
@@ -339,8 +348,14 @@ impl<'a> Router<'a> {
     }
 
     fn is_valid_in_ksql(&self, parsed: &ParsedStatement) -> bool {
-        self.engine
-            .prepare(parsed, &mut self.session.clone(), &Topics::new(), 0)
+        self.planning
+            .prepare(
+                self.engine,
+                parsed,
+                &mut self.session.clone(),
+                &Topics::new(),
+                0,
+            )
             .is_ok()
     }
 

@@ -3,23 +3,28 @@ use crate::{
     adhoc::{
         control::{Control, error_of},
         execution::{Execution, planning::CompiledView},
-        queries::AdHocQueries,
+        runner::QueryRunner,
     },
     catalog::{objects::Objects, relation::Relation},
     connectors::worker::Worker,
-    engine::{Engine, Session, object_changes::Edit},
+    context::ksql_planning::KsqlPlanning,
+    engine::{Engine, Session, Topics, object_changes::Edit},
     request::failure::Failure,
     rights::access::Access,
+    running::Relations,
+    service::Service,
     views::options::ViewOptions,
 };
-use postgres_wire::{Context, Database, SessionState};
+use postgres_wire::{Context, Database, SessionState, codes};
 use query::{Error, Result, SqlState, definition::Name};
 use std::sync::Arc;
 
 /// Who runs statements, and on which thread.
 #[derive(Clone)]
 pub(crate) struct Client {
-    pub adhoc: Arc<AdHocQueries>,
+    pub service: Arc<Service>,
+    pub relations: Arc<Relations>,
+    pub runner: Arc<QueryRunner>,
     pub access: Access,
     pub session: Arc<Session>,
     pub control: Arc<Control>,
@@ -27,6 +32,50 @@ pub(crate) struct Client {
 }
 
 impl Client {
+    pub(crate) fn new(
+        runner: &Arc<QueryRunner>,
+        access: Access,
+        session: Arc<Session>,
+        control: Arc<Control>,
+        state: Arc<SessionState>,
+    ) -> Self {
+        Self {
+            service: Arc::clone(runner.service()),
+            relations: Arc::clone(runner.relations()),
+            runner: Arc::clone(runner),
+            access,
+            session,
+            control,
+            state,
+        }
+    }
+
+    /// Returns the committed catalog, without the edits of the client's transaction.
+    pub(crate) fn engine(&self) -> Arc<Engine> {
+        self.service.engine.current()
+    }
+
+    pub(crate) fn planning(&self) -> &'static dyn KsqlPlanning {
+        self.runner.planning()
+    }
+
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.service.environment.now()
+    }
+
+    /// Whether the server takes its catalog from a file.
+    pub(crate) fn has_file(&self) -> bool {
+        self.service.commands.file.get().is_some()
+    }
+
+    /// Lists all topics, whether or not the caller may see them.
+    pub(crate) fn topics(&self) -> Result<Topics> {
+        let listed = self
+            .control
+            .wait(self.service.environment.cluster.topics())?;
+        listed.map_err(|error| Error::new(codes::SYSTEM_ERROR, error))
+    }
+
     /// Blocks until some work has ended, or the statement is cancelled.
     pub(crate) fn wait<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T> {
         let outcome = self.control.wait(Box::pin(work))?;
@@ -35,27 +84,26 @@ impl Client {
 
     /// Refuses a feature of this release while another server runs an earlier one.
     pub(crate) fn require_release(&self, feature: &str) -> Result<()> {
-        self.wait(self.adhoc.features.require_events(&self.access, feature))
+        self.wait(self.service.features.require_events(&self.access, feature))
     }
 
     /// Returns the Connect worker, with the caller's login.
     pub(crate) fn worker(&self) -> Result<Worker> {
-        let Self { adhoc, access, .. } = self;
-        Worker::configured(&adhoc.environment, &adhoc.engine, Some(&access.caller))
+        let Self {
+            service, access, ..
+        } = self;
+        Worker::configured(&service.environment, &service.engine, Some(&access.caller))
             .map_err(|failure| error_of(access, &failure))
     }
 
     /// Returns the present catalog with the edits of a transaction.
     pub(crate) fn scope(&self, edits: &[Edit]) -> Result<Scope<'_>> {
-        self.scope_of(
-            self.control
-                .own_engine(self.adhoc.engine.current(), edits)?,
-        )
+        self.scope_of(self.control.own_engine(self.engine(), edits)?)
     }
 
     pub(crate) fn scope_of(&self, engine: Arc<Engine>) -> Result<Scope<'_>> {
         let mut execution = Execution::new(
-            Arc::clone(&self.adhoc),
+            Arc::clone(&self.runner),
             self.access.clone(),
             Arc::clone(&self.session),
             Arc::clone(&self.control),

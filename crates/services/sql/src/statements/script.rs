@@ -1,7 +1,7 @@
 //! Runs a statement of PostgreSQL's dialect for an HTTP client, as a transaction of its own.
 use super::{routing::PostgresStatement, scope::Client, session::ViewSession};
 use crate::{
-    adhoc::{control::Control, http_query::spawn_limited, queries::AdHocQueries},
+    adhoc::{control::Control, http_query::spawn_limited, runner::QueryRunner},
     engine::{Response, Session},
     request::{
         failure::{Failure, FailureKind},
@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 
 /// Returns `None` if the statement is ksqlDB's after all.
 pub(crate) async fn run(
-    adhoc: &Arc<AdHocQueries>,
+    runner: &Arc<QueryRunner>,
     access: &Access,
     session: &Session,
     statement: PostgresStatement,
@@ -32,7 +32,7 @@ pub(crate) async fn run(
             .and_then(|response| views.commit().map(|()| response)),
         PostgresStatement::Write { verb, text } => write(views, *verb, text).map(Some),
     };
-    let (response, control) = in_session(adhoc, access, session, work).await?;
+    let (response, control) = in_session(runner, access, session, work).await?;
     if !control.temporary_views.lock().is_empty() {
         return Err(Error::new(
             SqlState::FEATURE_NOT_SUPPORTED,
@@ -47,7 +47,7 @@ pub(crate) async fn run(
 
 /// Does some work on a thread and in a session of its own, which end if the client leaves.
 pub(crate) async fn in_session<T: Send + 'static>(
-    adhoc: &Arc<AdHocQueries>,
+    runner: &Arc<QueryRunner>,
     access: &Access,
     session: &Session,
     work: impl FnOnce(&mut ViewSession<'_>) -> Result<T> + Send + 'static,
@@ -55,21 +55,21 @@ pub(crate) async fn in_session<T: Send + 'static>(
     let (sender, mut outcomes) = mpsc::channel(1);
     let watched = sender.downgrade();
     let control = Control::new(
-        &adhoc.limits,
+        runner.limits(),
         Box::new(move || watched.upgrade().is_none_or(|it| it.is_closed())),
     );
 
     let user = access.user_name();
     let state = SessionState::new(user.as_deref().unwrap_or(DATABASE), DATABASE, 0, 0);
-    let client = Client {
-        adhoc: Arc::clone(adhoc),
-        access: access.clone(),
-        session: Arc::new(session.clone()),
-        control: Arc::clone(&control),
-        state: Arc::new(state),
-    };
+    let client = Client::new(
+        runner,
+        access.clone(),
+        Arc::new(session.clone()),
+        Arc::clone(&control),
+        Arc::new(state),
+    );
 
-    spawn_limited(adhoc, &control, move || {
+    spawn_limited(runner, &control, move || {
         let mut views = ViewSession {
             client,
             edits: &mut Vec::new(),

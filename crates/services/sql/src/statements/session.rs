@@ -134,21 +134,25 @@ impl ViewSession<'_> {
 
     /// Fails unless all servers can apply a command about schemas and views.
     pub(crate) fn check_servers(&self) -> Result<()> {
-        let Client { adhoc, access, .. } = &self.client;
-        if adhoc.commands.topic().is_none()
-            || adhoc.commands.check_takes_statements(access).is_err()
+        let Client {
+            service, access, ..
+        } = &self.client;
+        if service.commands.topic().is_none()
+            || service.commands.check_takes_statements(access).is_err()
         {
             return Err(Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 "this server runs a file of statements, and takes no others",
             ));
         }
-        self.client.wait(adhoc.features.require_views(access))
+        self.client.wait(service.features.require_views(access))
     }
 
     pub(crate) fn check_servers_have_tables(&self) -> Result<()> {
-        let Client { adhoc, access, .. } = &self.client;
-        self.client.wait(adhoc.features.require_tables(access))
+        let Client {
+            service, access, ..
+        } = &self.client;
+        self.client.wait(service.features.require_tables(access))
     }
 
     fn flush(&self, name: Option<&Name>) -> Result<()> {
@@ -195,9 +199,9 @@ impl ViewSession<'_> {
                 let flushed = self
                     .client
                     .control
-                    .wait(self.client.adhoc.materialized.flush(definition))?;
+                    .wait(self.client.relations.views.flush(definition))?;
                 first_error = first_error.or(flushed.err());
-                let look = self.client.adhoc.materialized.deletion_warning(definition);
+                let look = self.client.relations.views.deletion_warning(definition);
                 if let Some(warning) = self.client.control.wait(look)? {
                     self.client.warn(format!("{}: {warning}", view.full_name()));
                 }

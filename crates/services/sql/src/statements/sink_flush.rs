@@ -54,7 +54,7 @@ pub(super) fn await_tables(client: &Client, sink: &ManagedConnector) -> Result<(
 }
 
 fn await_events(client: &Client, sink: &ManagedConnector, view: &Definition) -> Result<()> {
-    let views = &client.adhoc.materialized;
+    let views = &client.relations.views;
     let written = client
         .control
         .wait(Box::pin(views.written_events(view)))??;

@@ -108,12 +108,7 @@ pub(super) fn may_inherit_parts(
 fn check_appendable(scope: &Scope<'_>, topic: &str) -> Result<()> {
     check_topic(topic).map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
     let client = scope.client;
-    let topics = client
-        .control
-        .wait(client.adhoc.environment.cluster.topics())?;
-    let exists = topics
-        .map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?
-        .contains_key(topic);
+    let exists = client.topics()?.contains_key(topic);
 
     let mut rights = vec![Operation::Write.on_topic(topic)];
     rights.extend((!exists).then(|| Operation::Create.on_topic(topic)));

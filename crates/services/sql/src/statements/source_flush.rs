@@ -40,14 +40,14 @@ pub(super) fn await_created(client: &Client, changes: &[ConnectorChange]) -> Res
             client.warn(warning);
         }
 
-        let engine = client.adhoc.engine.current();
+        let engine = client.engine();
         for (view, table) in engine
             .objects()
             .stored_tables()
             .filter(|(it, _)| it.schema == source.schema)
         {
             let error = table.captured.iter().flat_map(|it| it.error.clone());
-            for warning in error.chain(client.adhoc.connectors.table_warnings(source, view)) {
+            for warning in error.chain(client.relations.connectors.table_warnings(source, view)) {
                 client.warn(warning);
             }
         }
@@ -62,13 +62,17 @@ pub(super) fn await_dropped(
     before: &Objects,
     changes: &[ConnectorChange],
 ) -> Result<()> {
-    let Client { adhoc, control, .. } = client;
+    let Client {
+        relations, control, ..
+    } = client;
     let dropped = changes
         .iter()
         .filter(|it| it.after.is_none())
         .flat_map(|it| &it.before);
     for source in dropped.filter(|it| it.is_source()) {
-        let Some(journal) = control.wait(Box::pin(adhoc.connectors.await_removal(source)))?? else {
+        let Some(journal) =
+            control.wait(Box::pin(relations.connectors.await_removal(source)))??
+        else {
             continue;
         };
 
@@ -79,8 +83,9 @@ pub(super) fn await_dropped(
                  IF EXISTS {name}; SELECT pg_drop_replication_slot('{name}');"
             ));
         }
-        let lookups =
-            control.wait(Box::pin(adhoc.connectors.find_lookup_topic(&journal.name)))??;
+        let lookups = control.wait(Box::pin(
+            relations.connectors.find_lookup_topic(&journal.name),
+        ))??;
         let tables = before
             .relations
             .values()
@@ -90,7 +95,7 @@ pub(super) fn await_dropped(
             .chain(&lookups)
             .chain([&journal])
         {
-            control.wait(Box::pin(adhoc.stored.delete_topic(topic)))??;
+            control.wait(Box::pin(relations.tables.delete_topic(topic)))??;
         }
     }
     Ok(())
@@ -142,7 +147,7 @@ pub(super) fn flush(client: &Client, only: Option<&Relation>) -> Result<()> {
 /// Waits until the servers have rebuilt those of some views that are outdated, or have given up.
 pub(super) fn await_rebuilds(client: &Client, views: &[RelationId]) -> Result<()> {
     loop {
-        let engine = client.adhoc.engine.current();
+        let engine = client.engine();
         if !views
             .iter()
             .any(|id| awaits_rebuild(client, engine.objects(), *id))
@@ -162,7 +167,7 @@ fn awaits_rebuild(client: &Client, objects: &Objects, id: RelationId) -> bool {
         return false;
     };
 
-    match client.adhoc.connectors.sources.rebuilds.lock().get(&id) {
+    match client.relations.connectors.sources.rebuilds.lock().get(&id) {
         Some(Rebuild {
             tables,
             outcome: Some((_, Err(error))),

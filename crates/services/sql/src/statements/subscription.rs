@@ -4,7 +4,6 @@
 //! has rows which the view no longer shows, and a grant does not give those. So a grantee gets the
 //! present rows, and then the changes.
 use crate::{
-    adhoc::queries::AdHocQueries,
     catalog::relation::Relation,
     engine::{Engine, Session},
     request::{
@@ -13,6 +12,7 @@ use crate::{
     },
     rights::{access::Access, roles::Roles},
     runtime::selects::MAX_BUFFERED_ROWS,
+    service::Service,
     text::{Statement, quoted},
 };
 use std::{sync::Arc, time::Duration};
@@ -74,11 +74,11 @@ impl ViewSubscription {
     /// Returns the caller's access with the view's topic, if only a grant lets them read that.
     pub(crate) async fn granted_access(
         &self,
-        adhoc: &AdHocQueries,
+        service: &Service,
         access: &Access,
     ) -> Result<Option<Access>, Failure> {
         let topic = self.view.topic().unwrap_or_default();
-        if access.may_read_topic(topic).await? || !self.is_granted(adhoc, access).await? {
+        if access.may_read_topic(topic).await? || !self.is_granted(service, access).await? {
             return Ok(None);
         }
         Ok(Some(access.with_granted_topic(topic)))
@@ -87,7 +87,7 @@ impl ViewSubscription {
     /// Returns the present rows and then the changes, which end when the grant does.
     pub(crate) fn while_granted(
         self,
-        adhoc: Arc<AdHocQueries>,
+        service: Arc<Service>,
         access: Access,
         present: Option<Rows>,
         mut changes: Rows,
@@ -100,7 +100,7 @@ impl ViewSubscription {
             let work = async {
                 tokio::select! {
                     () = forward(sources, &sender) => None,
-                    reason = self.until_revoked(&adhoc, &access) => Some(Item::Failed(reason)),
+                    reason = self.until_revoked(&service, &access) => Some(Item::Failed(reason)),
                 }
             };
             send_items(&sender, work).await;
@@ -108,9 +108,9 @@ impl ViewSubscription {
         changes
     }
 
-    async fn is_granted(&self, adhoc: &AdHocQueries, access: &Access) -> Result<bool, Failure> {
-        let owners = adhoc.member.applications().map(|it| it.owners());
-        let engine = adhoc.engine.current();
+    async fn is_granted(&self, service: &Service, access: &Access) -> Result<bool, Failure> {
+        let owners = service.member.applications().map(|it| it.owners());
+        let engine = service.engine.current();
         let roles = Roles::of(&access.caller, owners, &engine).await?;
         Ok(engine
             .objects()
@@ -123,10 +123,10 @@ impl ViewSubscription {
             }))
     }
 
-    async fn until_revoked(&self, adhoc: &AdHocQueries, access: &Access) -> String {
+    async fn until_revoked(&self, service: &Service, access: &Access) -> String {
         loop {
             sleep(GRANT_CHECK_INTERVAL).await;
-            match self.is_granted(adhoc, access).await {
+            match self.is_granted(service, access).await {
                 Ok(true) => {}
                 Ok(false) => return format!("the view {} is no longer granted", self.view.name),
                 Err(failure) => return failure.message,
@@ -138,7 +138,7 @@ impl ViewSubscription {
 /// Returns the access for a pull query of ksqlDB's dialect on one materialized view, if only a
 /// grant allows that. A push query could ask for rows that the view no longer has.
 pub(crate) async fn granted_pull_query(
-    adhoc: &AdHocQueries,
+    service: &Service,
     access: &Access,
     statement: &Statement,
 ) -> Result<Option<Access>, Failure> {
@@ -153,7 +153,7 @@ pub(crate) async fn granted_pull_query(
         _ => return Ok(None),
     };
 
-    let engine = adhoc.engine.current();
+    let engine = service.engine.current();
     let names = engine.sources_behind(query);
     let view = match &names[..] {
         [name] if query.sources() == names => engine.postgres_view(name),
@@ -163,7 +163,7 @@ pub(crate) async fn granted_pull_query(
         .filter(|it| it.definition().is_some() && !it.emits() && !it.privileges.grantees.is_empty())
     {
         Some(view) => {
-            Box::pin(ViewSubscription::new(view, true).granted_access(adhoc, access)).await
+            Box::pin(ViewSubscription::new(view, true).granted_access(service, access)).await
         }
         None => Ok(None),
     }

@@ -95,12 +95,13 @@ fn release_for_views(scope: &Scope<'_>, touched: &[(&Relation, &StoredTable)]) -
         return Ok(());
     }
 
-    let Client { adhoc, control, .. } = scope.client;
+    let client = scope.client;
     let dropped = touched
         .iter()
         .filter(|(it, _)| !relations.contains_key(&it.id));
     for (_, topics) in dropped.filter_map(|(it, _)| it.written_table()) {
-        control.wait(Box::pin(adhoc.stored.release_if_empty(&topics.rows)))??;
+        let release = client.relations.tables.release_if_empty(&topics.rows);
+        client.control.wait(Box::pin(release))??;
     }
     Ok(())
 }
@@ -130,7 +131,9 @@ fn create_topics(
 }
 
 fn topics_for(scope: &Scope<'_>, view: &Relation) -> Result<TableTopics> {
-    let Client { adhoc, control, .. } = scope.client;
+    let Client {
+        relations, control, ..
+    } = scope.client;
     let is_reserved = |topic: &str| {
         scope.objects().by_topic(topic).is_some()
             || scope.objects().dropped.contains_key(topic)
@@ -152,12 +155,12 @@ fn topics_for(scope: &Scope<'_>, view: &Relation) -> Result<TableTopics> {
             Operation::Write.on_topic(&topic),
         ])?;
 
-        let journal = control.wait(Box::pin(adhoc.stored.provide_journal(&view.schema)))??;
+        let journal = control.wait(Box::pin(relations.tables.provide_journal(&view.schema)))??;
         let mut found = control.wait(Box::pin(
-            adhoc.stored.create_topic(&topic, Some(&journal.name)),
+            relations.tables.create_topic(&topic, Some(&journal.name)),
         ))??;
         if found.is_none() && scope.client.access.applies_file {
-            found = control.wait(Box::pin(adhoc.stored.abandoned_topic(&topic)))??;
+            found = control.wait(Box::pin(relations.tables.abandoned_topic(&topic)))??;
         }
         if let Some(rows) = found {
             if attempt > 0 {
@@ -196,7 +199,9 @@ fn write_journals(
 }
 
 fn write_journal(client: &Client, journal: &TopicIdentity, commit: &Commit) -> Result<()> {
-    let mut writer = client.control.wait(client.adhoc.stored.writer(journal))??;
+    let mut writer = client
+        .control
+        .wait(client.relations.tables.writer(journal))??;
     commit_rows(client, &mut writer, commit)
 }
 
@@ -210,7 +215,7 @@ fn follow_catalog(client: &Client, earlier: &StoredTable) {
     else {
         return;
     };
-    let engine = client.adhoc.engine.current();
+    let engine = client.engine();
 
     let outcome = match engine
         .objects()
@@ -242,15 +247,17 @@ fn follow_catalog(client: &Client, earlier: &StoredTable) {
 
 fn remove(client: &Client, objects: &Objects, table: &TableId, topics: &TableTopics) -> Result<()> {
     // After this, no transaction writes the topic. The topic also goes if the journal is lost.
-    let Client { adhoc, control, .. } = client;
-    let mut writer = control.wait(adhoc.stored.writer(&topics.journal))??;
+    let Client {
+        relations, control, ..
+    } = client;
+    let mut writer = control.wait(relations.tables.writer(&topics.journal))??;
     let last_state = control.wait(Box::pin(writer.drop_table(table)))?;
     drop(writer);
 
     // A materialized view of the same transaction can have adopted the topic, if it was empty.
     let leader_epoch = match objects.by_topic(&topics.rows.name) {
         Some(_) => None,
-        None => control.wait(Box::pin(adhoc.stored.delete_topic(&topics.rows)))??,
+        None => control.wait(Box::pin(relations.tables.delete_topic(&topics.rows)))??,
     };
 
     // With this entry, the table comes back if its topic does.

@@ -55,8 +55,8 @@ fn refresh(scope: &Scope<'_>, relation: &Relation, time_ms: Option<i64>) -> Resu
     let client = scope.client;
     let mut writer = client
         .control
-        .wait(client.adhoc.stored.writer(&topics.journal))??;
-    let mut inspector = Inspector::new(client.adhoc.sources.cluster()?, &topics.journal);
+        .wait(client.relations.tables.writer(&topics.journal))??;
+    let mut inspector = Inspector::new(client.relations.sources.cluster()?, &topics.journal);
     let plan = async {
         match time_ms {
             Some(time_ms) => {
@@ -123,7 +123,7 @@ fn check_losses_are_known(scope: &Scope<'_>, relation: &Relation, rewrite: &Rewr
 }
 
 fn past_time_ms(scope: &Scope<'_>, text: &str) -> Result<i64> {
-    let now_ms = scope.client.adhoc.environment.now();
+    let now_ms = scope.client.now_ms();
     match Value::parse(text, Type::TimestampTz, &scope.context.options().zone)? {
         Value::Timestamp(micros) if micros / 1000 <= now_ms => Ok(micros / 1000),
         _ => {

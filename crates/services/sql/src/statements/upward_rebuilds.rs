@@ -59,7 +59,7 @@ pub(super) fn note_layout(
     readers.retain(|it| !it.is_plain() || swaps_columns);
 
     // A reader that this transaction creates is planned afterwards.
-    let committed = scope.client.adhoc.engine.current();
+    let committed = scope.client.engine();
     let known = |it: &Arc<Relation>| committed.objects().relations.get(&it.id).cloned();
     let readers = Vec::from_iter(readers.iter().filter_map(known));
 
@@ -147,7 +147,7 @@ fn for_other_owner<T>(client: &Client, plan: impl FnOnce(&Client) -> Result<T>) 
     let take_warnings = || Vec::from_iter(std::iter::from_fn(|| client.control.warnings.pop()));
     let own_warnings = take_warnings();
     let outcome = plan(&Client {
-        access: Access::unrestricted(&client.adhoc.engine),
+        access: Access::unrestricted(&client.service.engine),
         ..client.clone()
     });
     take_warnings();
@@ -212,8 +212,10 @@ pub(super) fn forecast(
         .and_then(|it| it.definition());
     new.previous = running.cloned().map(Arc::new);
 
-    let Client { adhoc, control, .. } = client;
-    match control.wait(Box::pin(adhoc.materialized.forecast(new)))?? {
+    let Client {
+        relations, control, ..
+    } = client;
+    match control.wait(Box::pin(relations.views.forecast(new)))?? {
         (_, Forecast::Rebuild { loss: Some(loss) }) => {
             let message = format!(
                 "{} would have to be rebuilt too, but {loss}",
@@ -232,7 +234,7 @@ pub(super) fn forecast(
 
 /// Whether a new generation cannot run yet, because it or a view below it pauses.
 pub(super) fn waits_for_lower_view(client: &Client, view: &Relation) -> bool {
-    let engine = client.adhoc.engine.current();
+    let engine = client.engine();
     let objects = engine.objects();
     let mut below = objects
         .with_inputs(vec![view])
@@ -253,14 +255,19 @@ pub(super) fn waits_for_lower_view(client: &Client, view: &Relation) -> bool {
 
 /// Waits until the servers have rebuilt these views, and those have published their rows.
 pub(super) fn await_readers(client: &Client, readers: &[RelationId]) -> Result<()> {
-    let Client { adhoc, control, .. } = client;
+    let Client {
+        relations,
+        service,
+        control,
+        ..
+    } = client;
     source_flush::await_rebuilds(client, readers)?;
 
-    let engine = adhoc.engine.current();
+    let engine = service.engine.current();
     let objects = engine.objects();
     for view in readers.iter().filter_map(|id| objects.relations.get(id)) {
         if let Some(definition) = view.definition().filter(|_| !objects.is_paused(view)) {
-            control.wait(adhoc.materialized.wait(definition, Goal::Published))??;
+            control.wait(relations.views.wait(definition, Goal::Published))??;
         }
     }
     Ok(())

@@ -16,7 +16,7 @@ pub(super) fn status(
     let client = scope.client;
     let mut status = client
         .control
-        .wait(client.adhoc.materialized.status(definition))?;
+        .wait(client.relations.views.status(definition))?;
 
     let owner = scope.execution.roles_as_owner(view)?;
     let rights = to_read_sources(scope.engine(), definition, owner);

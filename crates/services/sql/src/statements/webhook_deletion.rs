@@ -46,7 +46,7 @@ pub(super) fn run(
     let read = Vec::from_iter(write.read_tables().iter().map(|it| &**it));
     execution.open_for_writing(&[], &read)?;
 
-    let sources = &client.adhoc.sources;
+    let sources = &client.relations.sources;
     let environment = Arc::clone(context) as Arc<dyn Environment>;
     let mut tombstones = Tombstones {
         scope,
@@ -86,7 +86,7 @@ impl TargetRows for Tombstones<'_> {
             .execution
             .reserve_for_changes(size_of::<InputRecord>() + key.len())?;
         self.records.push(InputRecord {
-            timestamp: self.scope.client.adhoc.environment.now(),
+            timestamp: self.scope.client.now_ms(),
             key: Some(key),
             ..InputRecord::default()
         });

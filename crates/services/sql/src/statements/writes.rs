@@ -96,7 +96,9 @@ fn write_and_commit(client: &Client, request: &WriteRequest<'_, '_>) -> Result<W
         let journal = &topics
             .expect("only a transaction block has new tables")
             .journal;
-        let mut writer = client.control.wait(client.adhoc.stored.writer(journal))??;
+        let mut writer = client
+            .control
+            .wait(client.relations.tables.writer(journal))??;
 
         match planned.run_and_commit(request, &mut writer) {
             Err(error)

@@ -5,7 +5,8 @@ use super::{
     relation::{Change, OldRow, Rows, Snapshot},
 };
 use crate::{
-    cluster::{brokers::system_error, range::RangeReader},
+    catalog::errors::system_error,
+    cluster::range::RangeReader,
     relations::sources::{copy::has_tombstones, decoder::BadRecords},
 };
 use futures_util::TryFutureExt;
@@ -71,15 +72,21 @@ impl ChangeReader<'_> {
 
         let count = self.read_records(&earlier.ends, old_rows)?;
 
-        let adhoc = &self.follower.adhoc;
-        let age_ms = adhoc.environment.now() - earlier.time_ms;
+        let runner = &self.follower.runner;
+        let age_ms = runner.service().environment.now() - earlier.time_ms;
         if count == snapshot.moment.records - earlier.records
-            || !snapshot.rows.may_be_compacted(age_ms, &adhoc.environment)
+            || !snapshot
+                .rows
+                .may_be_compacted(age_ms, &runner.service().environment)
         {
             return Ok(Coverage::Complete);
         }
 
-        let look_up = has_tombstones(adhoc.sources.cluster()?, &snapshot.topic, age_ms);
+        let look_up = has_tombstones(
+            runner.relations().sources.cluster()?,
+            &snapshot.topic,
+            age_ms,
+        );
         if !self.follower.wait(look_up)? {
             return Err(cannot_continue(
                 "compaction may have removed later deletions",
@@ -98,7 +105,7 @@ impl ChangeReader<'_> {
             ..
         } = self.snapshot;
         let open = RangeReader::open(
-            follower.adhoc.sources.cluster()?,
+            follower.runner.relations().sources.cluster()?,
             topic,
             starts,
             &moment.ends,

@@ -3,7 +3,7 @@ use super::{
     moment::Moment,
     relation::{Change, OldRow, short_hash},
 };
-use crate::{catalog::relation::Relation, cluster::brokers::system_error};
+use crate::catalog::{errors::system_error, relation::Relation};
 use postgres_wire::Context;
 use query::{
     Result, Value,

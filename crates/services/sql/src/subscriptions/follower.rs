@@ -1,8 +1,7 @@
 //! What a thread needs to read a relation, for one subscriber or for all. It checks no rights.
 use crate::{
-    adhoc::{control::Control, queries::AdHocQueries},
-    catalog::relation::Relation,
-    cluster::brokers::system_error,
+    adhoc::{control::Control, runner::QueryRunner},
+    catalog::{errors::system_error, relation::Relation},
     relations::sources::{copy::row_definition, decoder::SourceDecoder},
 };
 use postgres_wire::codes;
@@ -31,7 +30,7 @@ pub(super) trait Audience: Send + Sync {
 
 /// Its methods block the thread of `control`.
 pub(super) struct Follower {
-    pub adhoc: Arc<AdHocQueries>,
+    pub runner: Arc<QueryRunner>,
     pub control: Arc<Control>,
     /// As it was at the start.
     pub view: Arc<Relation>,
@@ -44,15 +43,17 @@ pub(super) struct Follower {
 
 impl Follower {
     pub(super) fn new(
-        adhoc: &Arc<AdHocQueries>,
+        runner: &Arc<QueryRunner>,
         view: &Arc<Relation>,
         audience: Arc<dyn Audience>,
     ) -> Result<Self> {
-        let decoder = view.source().map(|it| adhoc.sources.decoder(&it.rows));
+        let decoder = view
+            .source()
+            .map(|it| runner.relations().sources.decoder(&it.rows));
         let watched = Arc::clone(&audience);
         Ok(Self {
-            adhoc: Arc::clone(adhoc),
-            control: Control::new(&adhoc.limits, Box::new(move || watched.has_left())),
+            runner: Arc::clone(runner),
+            control: Control::new(runner.limits(), Box::new(move || watched.has_left())),
             view: Arc::clone(view),
             width: visible_columns(view).len(),
             decoder: decoder.transpose()?.map(Arc::new),
@@ -62,7 +63,7 @@ impl Follower {
 
     /// Returns the relation as it is now, unless its definition has changed.
     pub(super) fn current_view(&self) -> Result<Arc<Relation>> {
-        let engine = self.adhoc.engine.current();
+        let engine = self.runner.service().engine.current();
         match engine.objects().relations.get(&self.view.id) {
             None => Err(dropped(&self.view)),
             Some(view) if has_same_rows(view, &self.view) => Ok(Arc::clone(view)),
@@ -73,7 +74,7 @@ impl Follower {
     /// Fails if the thread must end, and lets others compute.
     pub(super) fn check(&self) -> Result<()> {
         // This also fails on a server that has outlived a restore of its cluster.
-        let catalog = self.adhoc.commands.check_command_reader();
+        let catalog = self.runner.service().commands.check_command_reader();
         catalog.map_err(|failure| system_error(failure.message))?;
 
         self.control.take_turn(&|| self.control.check())

@@ -6,13 +6,13 @@
 //! A query whose rows may still be right, such as a lookup of another key, only gets a warning.
 use super::follower::{changed, dropped};
 use crate::{
-    adhoc::queries::AdHocQueries,
     catalog::{definition::Definition, relation::Relation},
     cluster::brokers::{NOT_READY, until_stable},
     request::{
         dialect::words_of,
         reply::{Item, Reply, Rows, Warnings, send_items},
     },
+    running::Relations,
     runtime::{
         results::{LARGE_ROW_BYTES, memory_of_row},
         selects::MAX_BUFFERED_ROWS,
@@ -50,7 +50,7 @@ pub(crate) enum Reader {
 }
 
 struct Guard {
-    adhoc: Arc<AdHocQueries>,
+    relations: Arc<Relations>,
     /// As they were at the start.
     views: Vec<Arc<Relation>>,
     /// Those of the query, which tell the columns that it may read.
@@ -71,12 +71,12 @@ struct Findings {
 
 /// Leaves the rows of any other statement as they are.
 pub(crate) fn guarded(
-    adhoc: &Arc<AdHocQueries>,
+    relations: &Arc<Relations>,
     statement: &ParsedStatement,
     reader: Reader,
     mut reply: Reply<Rows>,
 ) -> Reply<Rows> {
-    let engine = adhoc.engine.current();
+    let engine = relations.service.engine.current();
     let query = match &statement.statement {
         Statement::Query(query) if !engine.objects().relations.is_empty() => query,
         _ => return reply,
@@ -100,7 +100,7 @@ pub(crate) fn guarded(
     let guard = Guard {
         is_strict: reader == Reader::Subscriber || (is_pulled && reads_all),
         lacks_final_item: reader == Reader::HttpClient && is_pulled,
-        adhoc: Arc::clone(adhoc),
+        relations: Arc::clone(relations),
         views,
         words: words_of(&statement.text),
         warnings: reply.warnings.clone(),
@@ -214,7 +214,7 @@ impl Guard {
     }
 
     async fn warnings_of(&self, view: &Definition) -> Result<Vec<String>> {
-        let views = &self.adhoc.materialized;
+        let views = &self.relations.views;
         if !self.is_strict {
             let slow = |_| Error::new(NOT_READY, "the view is still being built or read");
             let snapshot = timeout(LOOK_TIMEOUT, views.snapshot(view, &Vec::new())).await;
@@ -223,7 +223,7 @@ impl Guard {
 
         // A transaction can be visible in the topic a moment before it is in the log.
         let log = views.result_log(view);
-        let cluster = self.adhoc.sources.cluster()?;
+        let cluster = self.relations.sources.cluster()?;
         timeout(MARKER_TIMEOUT, until_stable(cluster, &[&log]))
             .await
             .unwrap_or(Ok(()))?;
@@ -233,7 +233,7 @@ impl Guard {
 
     /// Returns the view that has the topic now. Tools drop a view and create it again at once.
     fn current(&self, known: &Relation) -> Result<Arc<Relation>> {
-        let engine = self.adhoc.engine.current();
+        let engine = self.relations.service.engine.current();
         let present = known.topic().and_then(|it| engine.objects().by_topic(it));
         present.cloned().ok_or_else(|| dropped(known))
     }

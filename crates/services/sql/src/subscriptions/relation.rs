@@ -7,10 +7,10 @@ use crate::{
     adhoc::control::skipped_warning,
     catalog::{
         definition::Definition,
+        errors::system_error,
         relation::Relation,
         stored_table::{StoredTable, TableTopics},
     },
-    cluster::brokers::system_error,
     connectors::upstream::HIDDEN_WARNING,
     context::{environment::Environment, erasure::Deadline},
     relations::sources::{
@@ -100,7 +100,7 @@ impl Snapshot {
     /// Returns the latest one.
     pub(super) fn take(follower: &Follower) -> Result<Arc<Self>> {
         let view = follower.current_view()?;
-        let time_ms = follower.adhoc.environment.now();
+        let time_ms = follower.runner.service().environment.now();
 
         let mut snapshot = match (
             view.stored().zip(view.table_topics()),
@@ -113,13 +113,14 @@ impl Snapshot {
             _ => unreachable!("the router admits only relations with a topic"),
         };
 
-        let cluster = follower.adhoc.sources.cluster()?;
+        let cluster = follower.runner.relations().sources.cluster()?;
         snapshot.moment.leader_epoch = follower.wait(leader_epoch(cluster, &snapshot.topic))?;
         snapshot.moment.time_ms = time_ms;
 
-        let engine = follower.adhoc.engine.current();
+        let engine = follower.runner.service().engine.current();
         let upstream = follower
-            .adhoc
+            .runner
+            .relations()
             .connectors
             .upstream_warnings(engine.objects(), &view);
         if !upstream.is_empty() {
@@ -143,7 +144,13 @@ impl Snapshot {
     ) -> Result<Self> {
         let codec = Arc::new(RowCodec::new(&table.versions));
         let wanted = BTreeMap::from([(table.id.clone(), codec)]);
-        let mut found = follower.wait(follower.adhoc.stored.snapshots(&topics.journal, &wanted))?;
+        let mut found = follower.wait(
+            follower
+                .runner
+                .relations()
+                .tables
+                .snapshots(&topics.journal, &wanted),
+        )?;
         let rows = found.remove(&table.id).expect("each table has a snapshot");
 
         // A new column changes all rows, and writes no record.
@@ -172,7 +179,7 @@ impl Snapshot {
     }
 
     fn of_view(follower: &Follower, view: &Definition) -> Result<Self> {
-        let views = &follower.adhoc.materialized;
+        let views = &follower.runner.relations().views;
         let found = follower.wait(views.snapshot(view, &Vec::new()))?;
         Ok(Self {
             moment: moment(
@@ -197,7 +204,13 @@ impl Snapshot {
             extent,
             keyed_rows,
             bad_records,
-        } = follower.wait(follower.adhoc.sources.snapshot(view.id, decoder, &indexes))?;
+        } = follower.wait(
+            follower
+                .runner
+                .relations()
+                .sources
+                .snapshot(view.id, decoder, &indexes),
+        )?;
 
         let mut moment = moment(&format!("{} {}", extent.topic_id, view.id), extent.ends);
         moment.definition = Some(short_hash(&row_definition(decoder.source())));

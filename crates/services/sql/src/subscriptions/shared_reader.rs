@@ -10,7 +10,7 @@ use super::{
     start_queue::StartQueue,
 };
 use crate::{
-    catalog::relation::Relation, cluster::brokers::system_error,
+    catalog::{errors::system_error, relation::Relation},
     relations::sources::decoder::BadRecords,
 };
 use parking_lot::Mutex;
@@ -53,7 +53,7 @@ impl RelationReaders {
             inboxes: Mutex::new(vec![Arc::downgrade(inbox)]),
         });
         let audience = Arc::clone(&members) as Arc<dyn Audience>;
-        let follower = Follower::new(&subscriber.adhoc, &subscriber.view, audience)?;
+        let follower = Follower::new(&subscriber.runner, &subscriber.view, audience)?;
         running.push(Arc::clone(&members));
         drop(running);
 

@@ -9,9 +9,8 @@ use super::{
     subscriber::{Outlet, Subscriber},
 };
 use crate::{
-    adhoc::{control::error_of, queries::AdHocQueries},
-    catalog::relation::Relation,
-    cluster::brokers::system_error,
+    adhoc::{control::error_of, runner::QueryRunner},
+    catalog::{errors::system_error, relation::Relation},
     request::{
         dialect::words_of,
         reply::{RowOrder, Warnings},
@@ -61,12 +60,16 @@ pub(crate) fn describe(
 
 /// Checks the caller's rights and limits, and starts the thread of a subscription.
 pub(crate) async fn subscribe(
-    adhoc: &Arc<AdHocQueries>,
+    runner: &Arc<QueryRunner>,
     readers: &Arc<RelationReaders>,
     access: &Access,
     request: Request,
 ) -> Result<Subscription> {
-    let admitted = adhoc.user_limits.admit(access, Activity::PushQuery).await;
+    let admitted = runner
+        .service()
+        .user_limits
+        .admit(access, Activity::PushQuery)
+        .await;
     let permit = admitted.map_err(|failure| error_of(access, &failure))?;
     let start_permit = readers.starts.acquire(request.view.id).await;
 
@@ -77,7 +80,7 @@ pub(crate) async fn subscribe(
     });
     let subscriber = Subscriber {
         follower: Follower::new(
-            adhoc,
+            runner,
             &request.view,
             Arc::clone(&outlet) as Arc<dyn Audience>,
         )?,
@@ -154,7 +157,8 @@ fn begin(subscriber: &Subscriber, request: &Request) -> Result<Beginning> {
     if let Some(decoder) = &follower.decoder {
         let findings = decoder.findings().get();
         let expiry = follower
-            .adhoc
+            .runner
+            .relations()
             .sources
             .expiry_warning(decoder.source(), &findings);
         if let Some(warning) = follower.wait(expiry)? {

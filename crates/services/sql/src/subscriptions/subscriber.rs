@@ -44,7 +44,7 @@ impl Subscriber {
     pub(super) fn execution(&self) -> Result<Execution> {
         self.follower.control.start_statement(None);
         Execution::new(
-            Arc::clone(&self.follower.adhoc),
+            Arc::clone(&self.follower.runner),
             self.access.clone(),
             Arc::default(),
             Arc::clone(&self.follower.control),

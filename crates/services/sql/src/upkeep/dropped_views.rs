@@ -1,12 +1,12 @@
 //! Deletes the results of dropped views, which no later deletion would reach.
 use super::{job::Job, problems::Problem};
 use crate::{
-    adhoc::queries::AdHocQueries,
-    catalog::{definition::Definition, relation::Relation},
-    cluster::brokers::{system_error, topic_id},
+    catalog::{definition::Definition, errors::system_error, relation::Relation},
+    cluster::brokers::topic_id,
     commands::objects,
     context::erasure::Deadline,
     engine::{Engine, object_changes::Edit},
+    running::Relations,
 };
 use client::Admin;
 use query::Result;
@@ -18,23 +18,33 @@ pub(super) struct DroppedViews(pub Deadline);
 impl Job for DroppedViews {
     const PURPOSE: &'static str = "delete the results of dropped views";
 
-    fn interval_ms(&self, _: &AdHocQueries) -> i64 {
+    fn interval_ms(&self, _: &Relations) -> i64 {
         self.0.interval_ms().min(MAX_INTERVAL_MS)
     }
 
-    async fn round(&mut self, adhoc: &AdHocQueries) -> Result<Vec<Problem>> {
-        let expired_ms = adhoc.environment.now() - self.0.retention_ms();
-        let topics = Vec::from_iter(adhoc.engine.current().objects().dropped.keys().cloned());
+    async fn round(&mut self, relations: &Relations) -> Result<Vec<Problem>> {
+        let expired_ms = relations.service.environment.now() - self.0.retention_ms();
+        let topics = Vec::from_iter(
+            relations
+                .service
+                .engine
+                .current()
+                .objects()
+                .dropped
+                .keys()
+                .cloned(),
+        );
 
         let mut problems = Vec::new();
         for topic in topics {
             // Each deletion takes time, in which a view can be created again.
-            let engine = adhoc.engine.current();
+            let engine = relations.service.engine.current();
             if let Some((view, dropped_at_ms)) = engine.objects().dropped.get(&topic)
                 && *dropped_at_ms <= expired_ms
                 && let Some(definition) = view.definition()
             {
-                problems.extend(Box::pin(delete_results(adhoc, &engine, view, definition)).await?);
+                problems
+                    .extend(Box::pin(delete_results(relations, &engine, view, definition)).await?);
             }
         }
         Ok(problems)
@@ -42,18 +52,18 @@ impl Job for DroppedViews {
 }
 
 async fn delete_results(
-    adhoc: &AdHocQueries,
+    relations: &Relations,
     engine: &Engine,
     view: &Relation,
     definition: &Definition,
 ) -> Result<Option<Problem>> {
-    let cluster = adhoc.sources.cluster()?;
+    let cluster = relations.sources.cluster()?;
     let topic = &definition.topic;
     let has_topic = topic_id(cluster, topic).await?.as_ref() == Some(&definition.topic_id);
 
     if !has_topic {
         // The name may be somebody else's by now, so only the result log goes.
-        let log = adhoc.materialized.result_log(definition);
+        let log = relations.views.result_log(definition);
         if topic_id(cluster, &log).await?.as_ref() == Some(&definition.result_log_id) {
             Admin::new(cluster)
                 .delete_topic(&log)
@@ -78,7 +88,12 @@ async fn delete_results(
     let summary = format!("-- The results of {} have expired", view.full_name());
     let mut edit = Edit::new(&summary, engine.objects(), engine.objects());
     edit.deleted_topic = Some(topic.clone());
-    objects::commit(&adhoc.engine, &adhoc.commands, &[edit]).await?;
+    objects::commit(
+        &relations.service.engine,
+        &relations.service.commands,
+        &[edit],
+    )
+    .await?;
     tracing::info!(
         "deleted the topic {topic} of the dropped view {}",
         view.full_name()

@@ -1,6 +1,6 @@
 //! Runs one job of the upkeep in rounds.
 use super::problems::{Problem, Problems};
-use crate::adhoc::queries::AdHocQueries;
+use crate::running::Relations;
 use query::Result;
 use std::{
     sync::{Arc, Weak},
@@ -19,20 +19,21 @@ pub(super) trait Job: Send + 'static {
     const PURPOSE: &'static str;
 
     /// Returns the time between the starts of two rounds.
-    fn interval_ms(&self, adhoc: &AdHocQueries) -> i64;
+    fn interval_ms(&self, relations: &Relations) -> i64;
 
-    fn round(&mut self, adhoc: &AdHocQueries) -> impl Future<Output = Result<Vec<Problem>>> + Send;
+    fn round(&mut self, relations: &Relations)
+    -> impl Future<Output = Result<Vec<Problem>>> + Send;
 }
 
-pub(super) fn spawn(job: impl Job, adhoc: &Arc<AdHocQueries>, problems: &Arc<Problems>) {
+pub(super) fn spawn(job: impl Job, relations: &Arc<Relations>, problems: &Arc<Problems>) {
     tokio::spawn(Box::pin(repeat(
         job,
-        Arc::downgrade(adhoc),
+        Arc::downgrade(relations),
         Arc::clone(problems),
     )));
 }
 
-async fn repeat<J: Job>(mut job: J, adhoc: Weak<AdHocQueries>, problems: Arc<Problems>) {
+async fn repeat<J: Job>(mut job: J, relations: Weak<Relations>, problems: Arc<Problems>) {
     let mut last_start: Option<Instant> = None;
     let mut max_interval_ms = i64::MAX;
     let mut has_failed = false;
@@ -41,17 +42,18 @@ async fn repeat<J: Job>(mut job: J, adhoc: Weak<AdHocQueries>, problems: Arc<Pro
         let remaining = last_start.map(|it| interval.saturating_sub(it.elapsed()));
         sleep(remaining.unwrap_or_default().clamp(MIN_PAUSE, MAX_PAUSE)).await;
 
-        let Some(adhoc) = adhoc.upgrade() else {
+        let Some(relations) = relations.upgrade() else {
             return;
         };
-        let interval_ms = job.interval_ms(&adhoc).min(max_interval_ms);
+        let interval_ms = job.interval_ms(&relations).min(max_interval_ms);
         interval = Duration::from_millis(interval_ms.unsigned_abs());
-        if !adhoc.connectors.is_active() || last_start.is_some_and(|it| it.elapsed() < interval) {
+        if !relations.connectors.is_active() || last_start.is_some_and(|it| it.elapsed() < interval)
+        {
             continue;
         }
 
         last_start = Some(Instant::now());
-        let outcome = Box::pin(job.round(&adhoc)).await;
+        let outcome = Box::pin(job.round(&relations)).await;
         let is_done = outcome.as_ref().is_ok_and(Vec::is_empty);
         max_interval_ms = if is_done { i64::MAX } else { RETRY_MS };
 

@@ -4,8 +4,10 @@
 //! date, and then has the files written again without what was deleted.
 use super::{job::Job, problems::Problem};
 use crate::{
-    adhoc::queries::AdHocQueries, catalog::relation::Relation, cluster::brokers::system_error,
-    context::erasure::Deadline, relations::tables::journals::namespace,
+    catalog::{errors::system_error, relation::Relation},
+    context::erasure::Deadline,
+    relations::tables::journals::namespace,
+    running::Relations,
 };
 use query::Result;
 use std::{sync::Arc, thread, time::Duration};
@@ -19,20 +21,36 @@ pub(super) struct LocalErasure(pub Deadline);
 impl Job for LocalErasure {
     const PURPOSE: &'static str = "remove deleted rows from its state folder";
 
-    fn interval_ms(&self, _: &AdHocQueries) -> i64 {
+    fn interval_ms(&self, _: &Relations) -> i64 {
         self.0.interval_ms()
     }
 
-    async fn round(&mut self, adhoc: &AdHocQueries) -> Result<Vec<Problem>> {
-        let ids = Vec::from_iter(adhoc.engine.current().objects().relations.keys().copied());
+    async fn round(&mut self, relations: &Relations) -> Result<Vec<Problem>> {
+        let ids = Vec::from_iter(
+            relations
+                .service
+                .engine
+                .current()
+                .objects()
+                .relations
+                .keys()
+                .copied(),
+        );
 
         let mut problems = Vec::new();
         for id in ids {
-            let Some(relation) = adhoc.engine.current().objects().relations.get(&id).cloned()
+            let Some(relation) = relations
+                .service
+                .engine
+                .current()
+                .objects()
+                .relations
+                .get(&id)
+                .cloned()
             else {
                 continue;
             };
-            let updated = timeout(COPY_TIMEOUT, Box::pin(update_copy(adhoc, &relation))).await;
+            let updated = timeout(COPY_TIMEOUT, Box::pin(update_copy(relations, &relation))).await;
             if let Err(error) = updated.map_err(system_error).flatten() {
                 // The error can quote a row.
                 tracing::warn!(
@@ -49,7 +67,7 @@ impl Job for LocalErasure {
         }
 
         // A runtime that stops would wait for one of its own threads.
-        let storage = Arc::clone(&adhoc.services.storage);
+        let storage = Arc::clone(&relations.service.services.storage);
         let (sender, outcome) = oneshot::channel();
         thread::Builder::new()
             .name("purge".to_owned())
@@ -60,20 +78,27 @@ impl Job for LocalErasure {
     }
 }
 
-async fn update_copy(adhoc: &AdHocQueries, relation: &Relation) -> Result<()> {
+async fn update_copy(relations: &Relations, relation: &Relation) -> Result<()> {
     if let Some(view) = relation.definition() {
-        return adhoc.materialized.update_copy(view).await;
+        return relations.views.update_copy(view).await;
     }
 
     if let Some((table, topics)) = relation.stored().zip(relation.table_topics())
-        && adhoc.services.storage.has(&namespace(&table.id))
+        && relations
+            .service
+            .services
+            .storage
+            .has(&namespace(&table.id))
     {
-        return adhoc.stored.update_copy(table, &topics.journal).await;
+        return relations.tables.update_copy(table, &topics.journal).await;
     }
 
     // The copy of a source also has deleted keys and a bad record, so the next query fills it anew.
     if let Some(source) = relation.source() {
-        adhoc.sources.clear_copy(relation.id, &source.rows).await?;
+        relations
+            .sources
+            .clear_copy(relation.id, &source.rows)
+            .await?;
     }
     Ok(())
 }

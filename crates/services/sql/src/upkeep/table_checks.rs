@@ -3,12 +3,12 @@
 //! The connector of a database source does the last two for its own tables.
 use super::{job::Job, problems::Problem};
 use crate::{
-    adhoc::queries::AdHocQueries,
     catalog::{
         relation::Relation,
         stored_table::{StoredTable, TableTopics},
     },
     context::erasure::Deadline,
+    running::Relations,
 };
 use bytes::Bytes;
 use client::Cluster;
@@ -35,15 +35,16 @@ pub(super) struct TableChecks {
 impl Job for TableChecks {
     const PURPOSE: &'static str = "check its tables";
 
-    fn interval_ms(&self, adhoc: &AdHocQueries) -> i64 {
-        adhoc
+    fn interval_ms(&self, relations: &Relations) -> i64 {
+        relations
+            .service
             .environment
             .within_deadline(INTERVAL_MS, Deadline::interval_ms)
     }
 
-    async fn round(&mut self, adhoc: &AdHocQueries) -> Result<Vec<Problem>> {
-        let cluster = adhoc.sources.cluster()?;
-        let engine = adhoc.engine.current();
+    async fn round(&mut self, relations: &Relations) -> Result<Vec<Problem>> {
+        let cluster = relations.sources.cluster()?;
+        let engine = relations.service.engine.current();
         let mut by_journal = BTreeMap::<_, Vec<_>>::new();
         for (relation, stored) in engine.objects().stored_tables() {
             if let Some(topics) = &stored.topics {
@@ -65,20 +66,20 @@ impl Job for TableChecks {
                 reservation: Reservation::default(),
                 tables: BTreeMap::new(),
             });
-            let checked = Box::pin(check.run(adhoc, &tables, &mut problems)).await;
+            let checked = Box::pin(check.run(relations, &tables, &mut problems)).await;
             outcome = outcome.and(checked);
             self.journals.insert(journal.clone(), check);
         }
 
-        let now_ms = adhoc.environment.now();
+        let now_ms = relations.service.environment.now();
         let checks = self.journals.values().flat_map(|it| &it.tables);
-        *adhoc.stored.with_strays.lock() = checks
+        *relations.tables.with_strays.lock() = checks
             .filter(|(_, check)| check.has_recent_stray(now_ms))
             .map(|(id, _)| id.clone())
             .collect();
 
         // A table can have been dropped meanwhile.
-        let engine = adhoc.engine.current();
+        let engine = relations.service.engine.current();
         problems.retain(|it| {
             it.topic
                 .iter()
@@ -121,7 +122,7 @@ struct JournalCheck {
 impl JournalCheck {
     async fn run(
         &mut self,
-        adhoc: &AdHocQueries,
+        relations: &Relations,
         tables: &[Table<'_>],
         problems: &mut Vec<Problem>,
     ) -> Result<()> {
@@ -137,8 +138,10 @@ impl JournalCheck {
             }
 
             let mut check = earlier.remove(id).unwrap_or_default();
-            match Box::pin(check.run(adhoc, table, &mut self.inspector)).await {
-                Ok(()) => problems.extend(check.stray_warning(table, adhoc.environment.now())),
+            match Box::pin(check.run(relations, table, &mut self.inspector)).await {
+                Ok(()) => {
+                    problems.extend(check.stray_warning(table, relations.service.environment.now()))
+                }
                 Err(error) if error.code() == codes::NOT_IN_PREREQUISITE_STATE => {
                     problems.push(table.broken(&error));
                 }
@@ -149,7 +152,7 @@ impl JournalCheck {
 
         let journal = &tables[0].topics.journal;
         self.reservation
-            .renew(adhoc.sources.cluster()?, journal, journal)
+            .renew(relations.sources.cluster()?, journal, journal)
             .await;
         outcome
     }
@@ -183,21 +186,25 @@ struct TableCheck {
 impl TableCheck {
     async fn run(
         &mut self,
-        adhoc: &AdHocQueries,
+        relations: &Relations,
         table: &Table<'_>,
         inspector: &mut Inspector,
     ) -> Result<()> {
         let TableTopics { rows, journal } = table.topics;
         self.reservation
-            .renew(adhoc.sources.cluster()?, rows, journal)
+            .renew(relations.sources.cluster()?, rows, journal)
             .await;
         if !table.relation.is_captured() {
-            Box::pin(self.mend(adhoc, table, inspector)).await?;
+            Box::pin(self.mend(relations, table, inspector)).await?;
         }
 
-        let has_failed = adhoc.stored.failed_reads.lock().contains(&table.stored.id);
+        let has_failed = relations
+            .tables
+            .failed_reads
+            .lock()
+            .contains(&table.stored.id);
         if has_failed {
-            let read = adhoc.stored.update_copy(table.stored, journal);
+            let read = relations.tables.update_copy(table.stored, journal);
             return timeout(READ_TIMEOUT, read).await.unwrap_or(Ok(()));
         }
         Ok(())
@@ -205,7 +212,7 @@ impl TableCheck {
 
     async fn mend(
         &mut self,
-        adhoc: &AdHocQueries,
+        relations: &Relations,
         table: &Table<'_>,
         inspector: &mut Inspector,
     ) -> Result<()> {
@@ -217,19 +224,22 @@ impl TableCheck {
             return Err(table::Error::Loss(Loss::Shortened(topic.name.clone())).into());
         }
 
-        let mut survey = Survey::new(adhoc.sources.cluster()?, topic, versions);
+        let mut survey = Survey::new(relations.sources.cluster()?, topic, versions);
         let mut checked_end = self.checked_end;
         if self.lost_state.take().is_some() || !self.reservation.is_in_force {
             let found = survey.mark_strays(&mut checked_end).await?;
             self.last_stray_ms = found.or(self.last_stray_ms);
         }
         let outdated_version = versions.last_with_dropped_column();
-        if outdated_version > self.purged_version && Deadline::of(&adhoc.environment).is_some() {
+        if outdated_version > self.purged_version
+            && Deadline::of(&relations.service.environment).is_some()
+        {
             survey.mark_dropped_columns();
         }
 
         if survey.has_marks() {
-            self.write_marked(adhoc, table, inspector, survey).await?;
+            self.write_marked(relations, table, inspector, survey)
+                .await?;
         }
         self.checked_end = checked_end;
         self.purged_version = outdated_version;
@@ -239,7 +249,7 @@ impl TableCheck {
     /// Commits one page at a time, so that statements can write in between.
     async fn write_marked(
         &mut self,
-        adhoc: &AdHocQueries,
+        relations: &Relations,
         table: &Table<'_>,
         inspector: &mut Inspector,
         mut survey: Survey,
@@ -251,7 +261,7 @@ impl TableCheck {
 
         let mut cursor = Bytes::new();
         loop {
-            let mut writer = adhoc.stored.writer(&table.topics.journal).await?;
+            let mut writer = relations.tables.writer(&table.topics.journal).await?;
             let state = inspector.state(id).await?;
             if let Err(error) = survey.read_state(&state).await {
                 self.lost_state = matches!(error, table::Error::Loss(_)).then_some(state);

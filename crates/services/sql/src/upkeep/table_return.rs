@@ -4,11 +4,12 @@
 //! table, the journal gets it first, so the next round can finish after a crash.
 use super::{job::Job, problems::Problem};
 use crate::{
-    adhoc::queries::AdHocQueries,
-    catalog::{objects::Objects, relation::Relation, stored_table::StoredTable},
-    cluster::brokers::system_error,
+    catalog::{
+        errors::system_error, objects::Objects, relation::Relation, stored_table::StoredTable,
+    },
     commands::objects,
     engine::object_changes::Edit,
+    running::Relations,
 };
 use client::{Admin, Topic, restores::highest_epoch};
 use query::Result;
@@ -28,9 +29,9 @@ pub(super) struct TableReturn {
 impl Job for TableReturn {
     const PURPOSE: &'static str = "look for tables that undo has brought back";
 
-    fn interval_ms(&self, adhoc: &AdHocQueries) -> i64 {
-        let engine = adhoc.engine.current();
-        let since_ms = adhoc.environment.now() - RECENT_MS;
+    fn interval_ms(&self, relations: &Relations) -> i64 {
+        let engine = relations.service.engine.current();
+        let since_ms = relations.service.environment.now() - RECENT_MS;
         let mut dropped = engine.objects().dropped_tables.values();
         if dropped.any(|(_, time_ms)| *time_ms > since_ms) {
             RECENT_INTERVAL_MS
@@ -39,18 +40,18 @@ impl Job for TableReturn {
         }
     }
 
-    async fn round(&mut self, adhoc: &AdHocQueries) -> Result<Vec<Problem>> {
-        let engine = adhoc.engine.current();
+    async fn round(&mut self, relations: &Relations) -> Result<Vec<Problem>> {
+        let engine = relations.service.engine.current();
         let dropped = &engine.objects().dropped_tables;
         let mut problems = Vec::new();
         if dropped.is_empty() {
             return Ok(problems);
         }
 
-        let admin = Admin::new(adhoc.sources.cluster()?);
+        let admin = Admin::new(relations.sources.cluster()?);
         for topic in admin.list_topics().await.map_err(system_error)? {
             if let Some((relation, _)) = dropped.get(&log_id::of(&topic))
-                && let Err(error) = Box::pin(self.bring_back(adhoc, relation, &topic)).await
+                && let Err(error) = Box::pin(self.bring_back(relations, relation, &topic)).await
             {
                 problems.push(Problem::of(
                     relation,
@@ -70,14 +71,14 @@ impl Job for TableReturn {
 impl TableReturn {
     async fn bring_back(
         &mut self,
-        adhoc: &AdHocQueries,
+        relations: &Relations,
         relation: &Relation,
         topic: &Topic,
     ) -> Result<()> {
         let Some((table, topics)) = relation.written_table() else {
             return Ok(());
         };
-        let cluster = adhoc.sources.cluster()?;
+        let cluster = relations.sources.cluster()?;
         let inspector = self
             .journals
             .entry(topics.journal.clone())
@@ -86,8 +87,8 @@ impl TableReturn {
             return Ok(());
         };
 
-        let mut writer = adhoc.stored.writer(&topics.journal).await?;
-        let engine = adhoc.engine.current();
+        let mut writer = relations.tables.writer(&topics.journal).await?;
+        let engine = relations.service.engine.current();
         let last_drop = engine.objects().dropped_tables.get(&topics.rows.id);
         if last_drop.is_none_or(|(_, time_ms)| *time_ms != dropped.dropped_at_ms)
             || highest_epoch(topic) <= dropped.leader_epoch
@@ -112,7 +113,12 @@ impl TableReturn {
         Box::pin(writer.commit(&commit)).await?;
         drop(writer);
 
-        objects::commit(&adhoc.engine, &adhoc.commands, &edits).await?;
+        objects::commit(
+            &relations.service.engine,
+            &relations.service.commands,
+            &edits,
+        )
+        .await?;
         tracing::info!("the topic {} is back, and so is its table", topic.name);
         Ok(())
     }

@@ -1,8 +1,10 @@
 //! Lowers the times in the settings of SQL's topics to what the deadline for deletions allows.
 use super::{job::Job, problems::Problem};
 use crate::{
-    adhoc::queries::AdHocQueries, catalog::objects::Objects, cluster::brokers::system_error,
-    context::erasure::Deadline, views::event_time::is_kept_topic,
+    catalog::{errors::system_error, objects::Objects},
+    context::erasure::Deadline,
+    running::Relations,
+    views::event_time::is_kept_topic,
 };
 use client::{
     Admin, ErrorCode,
@@ -18,17 +20,17 @@ pub(super) struct TopicDeadlines(pub Deadline);
 impl Job for TopicDeadlines {
     const PURPOSE: &'static str = "give its topics the deadline for deletions";
 
-    fn interval_ms(&self, _: &AdHocQueries) -> i64 {
+    fn interval_ms(&self, _: &Relations) -> i64 {
         self.0.interval_ms().min(MAX_INTERVAL_MS)
     }
 
-    async fn round(&mut self, adhoc: &AdHocQueries) -> Result<Vec<Problem>> {
-        let Some(applications) = adhoc.member.applications() else {
+    async fn round(&mut self, relations: &Relations) -> Result<Vec<Problem>> {
+        let Some(applications) = relations.service.member.applications() else {
             return Ok(Vec::new());
         };
         let admin = Admin::new(applications.cluster());
         let internal_prefix = format!("{}view.", applications.prefix());
-        let written = written_topics(adhoc.engine.current().objects());
+        let written = written_topics(relations.service.engine.current().objects());
 
         let mut topics = Vec::new();
         for topic in admin.list_topics().await.map_err(system_error)? {

@@ -3,9 +3,9 @@
 //! A view writes only in transactions, so any other record is a stray one.
 use super::{job::Job, problems::Problem, table_checks::STRAY_WARNING_MS};
 use crate::{
-    adhoc::queries::AdHocQueries,
-    catalog::{objects::Objects, relation::Relation},
-    cluster::brokers::{Offsets, system_error},
+    catalog::{errors::system_error, objects::Objects, relation::Relation},
+    cluster::brokers::Offsets,
+    running::Relations,
 };
 use client::{
     Admin, Cluster, Topic, TopicPartition,
@@ -60,8 +60,8 @@ impl ViewTopics {
 impl Job for ViewTopics {
     const PURPOSE: &'static str = "check the topics of its views";
 
-    fn interval_ms(&self, adhoc: &AdHocQueries) -> i64 {
-        let engine = adhoc.engine.current();
+    fn interval_ms(&self, relations: &Relations) -> i64 {
+        let engine = relations.service.engine.current();
         let views = views_by_topic(engine.objects());
         if !views.keys().eq(self.checks.keys()) {
             // A view was created or dropped.
@@ -70,8 +70,8 @@ impl Job for ViewTopics {
         INTERVAL_MS
     }
 
-    async fn round(&mut self, adhoc: &AdHocQueries) -> Result<Vec<Problem>> {
-        let engine = adhoc.engine.current();
+    async fn round(&mut self, relations: &Relations) -> Result<Vec<Problem>> {
+        let engine = relations.service.engine.current();
         let views = views_by_topic(engine.objects());
         let created = views.keys().filter(|it| !self.checks.contains_key(it));
         let dropped = self.checks.keys().filter(|it| !views.contains_key(it));
@@ -84,7 +84,7 @@ impl Job for ViewTopics {
             return Ok(Vec::new());
         }
 
-        let admin = Admin::new(adhoc.sources.cluster()?);
+        let admin = Admin::new(relations.sources.cluster()?);
         let mut present = Vec::new();
         for topic in Box::pin(self.due_topics(&admin, &changed)).await? {
             let identity = identity_of(&topic);
@@ -108,7 +108,7 @@ impl Job for ViewTopics {
 
         let mut problems = Vec::new();
         for (identity, check) in &self.checks {
-            if check.last_stray_ms > Some(adhoc.environment.now() - STRAY_WARNING_MS) {
+            if check.last_stray_ms > Some(relations.service.environment.now() - STRAY_WARNING_MS) {
                 problems.push(stray_warning(views[identity], &identity.name));
             }
         }

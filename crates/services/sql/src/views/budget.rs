@@ -14,9 +14,10 @@ use crate::{
     catalog::{
         budgets::{self, Budgets},
         definition::{Definition, ViewRole, WantedView},
+        errors::system_error,
         objects::Objects,
     },
-    cluster::brokers::{extent, system_error, topic_id},
+    cluster::brokers::{extent, topic_id},
     context::blocking::blocking,
     engine::{Engine, Session},
 };

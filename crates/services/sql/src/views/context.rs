@@ -8,8 +8,10 @@ use super::{
     tick_relay::TickRelay,
 };
 use crate::{
-    catalog::definition::{Definition, RecordSource, ViewRole, WantedView},
-    cluster::brokers::system_error,
+    catalog::{
+        definition::{Definition, RecordSource, ViewRole, WantedView, application_id, view_prefix},
+        errors::system_error,
+    },
     context::{environment::Environment, erasure::Deadline, shared_engine::SharedEngine},
     engine::Engine,
     runtime::{
@@ -180,17 +182,4 @@ pub(super) fn input_topics(view: &Definition) -> Vec<&str> {
         Some(trunk) => vec![&trunk.topic],
         None => view.extents.iter().map(|it| it.topic.as_str()).collect(),
     }
-}
-
-/// Returns the application id of a generation, which also names its group.
-pub(crate) fn application_id(service_prefix: &str, view: &Definition) -> String {
-    format!(
-        "{}{}",
-        view_prefix(service_prefix, &view.id),
-        view.generation
-    )
-}
-
-pub(crate) fn view_prefix(service_prefix: &str, id: &str) -> String {
-    format!("{service_prefix}view.{id}.")
 }

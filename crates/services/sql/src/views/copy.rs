@@ -24,7 +24,8 @@ pub(crate) use table::copy::IndexList;
 pub(crate) use watch::LaterEpochs;
 
 use crate::{
-    catalog::definition::Definition, cluster::brokers::system_error, context::blocking::blocking,
+    catalog::{definition::Definition, errors::system_error},
+    context::blocking::blocking,
     runtime::storage::Replaceable,
 };
 use client::{Cluster, TopicPartition};

@@ -24,11 +24,12 @@ use super::{
 use crate::{
     catalog::{
         definition::{Definition, Extent, Membership, ViewSource},
+        errors::system_error,
         history::History,
         sink::{Handover, SinkOutput},
     },
     cluster::{
-        brokers::{NOT_READY, extent, system_error, topic_id, until_known},
+        brokers::{NOT_READY, extent, topic_id, until_known},
         topic_settings::topic_settings,
     },
     engine::{NewTopic, find_setting},

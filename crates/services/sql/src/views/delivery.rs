@@ -1,8 +1,8 @@
 //! Follows how far the connector of a sink has delivered the events of its topic.
 use super::{context::ViewContext, progress::Progress};
 use crate::{
-    catalog::definition::Definition,
-    cluster::brokers::{Offsets, ends, has_unread_records, system_error},
+    catalog::{definition::Definition, errors::system_error},
+    cluster::brokers::{Offsets, ends, has_unread_records},
 };
 use client::admin::IsolationLevel;
 use parking_lot::Mutex;

@@ -1,6 +1,9 @@
 //! Pure: finds the topics to which queries and views have carried the records of one topic.
-use super::{context::view_prefix, family::trunks_and_views};
-use crate::engine::{DEAD_LETTER_TOPIC, Engine, find_setting, flows::sink_topic};
+use super::family::trunks_and_views;
+use crate::{
+    catalog::definition::view_prefix,
+    engine::{DEAD_LETTER_TOPIC, Engine, find_setting, flows::sink_topic},
+};
 use query::definition::Kind;
 use std::collections::BTreeMap;
 

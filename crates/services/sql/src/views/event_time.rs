@@ -5,8 +5,8 @@ use super::{
     source_writers::TopicWriters,
 };
 use crate::{
-    catalog::{definition::Definition, source::RecordFormat},
-    cluster::brokers::{ends, system_error, until_known},
+    catalog::{definition::Definition, errors::system_error, source::RecordFormat},
+    cluster::brokers::{ends, until_known},
     engine::{NewTopic, find_setting},
 };
 use client::{Cluster, admin::IsolationLevel};

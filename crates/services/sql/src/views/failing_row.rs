@@ -1,6 +1,6 @@
 //! Adds the values of a failing row to the error that a view's reader gets.
 use super::{copy::error_of, service::MaterializedViews};
-use crate::{catalog::definition::Definition, cluster::brokers::system_error};
+use crate::catalog::{definition::Definition, errors::system_error};
 use query::{Error, Result};
 use sql_topology::view::results::{DetailedFailure, FAILURE};
 use streams::backend::Order;

@@ -7,8 +7,10 @@
 //! Each member keeps its own application. So it can lag, fail or move without the others.
 use super::state_reuse::SourceColumns;
 use crate::{
-    catalog::definition::{Definition, TableInput, ViewRole, ViewSource, WantedView},
-    cluster::brokers::system_error,
+    catalog::{
+        definition::{Definition, TableInput, ViewRole, ViewSource, WantedView},
+        errors::system_error,
+    },
     engine::Engine,
 };
 use incremental::{BranchColumns, SharedPart, Source, ViewPlan};

@@ -8,13 +8,11 @@ use super::{
 use crate::{
     catalog::{
         definition::{Definition, Membership, TrunkStart},
+        errors::system_error,
         objects::Objects,
         relation::Relation,
     },
-    cluster::{
-        brokers::{extent, system_error},
-        topic_settings::visible_settings,
-    },
+    cluster::{brokers::extent, topic_settings::visible_settings},
     engine::NewTopic,
     rights::access::Access,
     runtime::member::earlier_release,

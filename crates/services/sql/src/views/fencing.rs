@@ -9,8 +9,8 @@ use super::{
     progress::Progress,
 };
 use crate::{
-    catalog::definition::Definition,
-    cluster::brokers::{NOT_READY, extent, pause, system_error, until_stable},
+    catalog::{definition::Definition, errors::system_error},
+    cluster::brokers::{NOT_READY, extent, pause, until_stable},
 };
 use client::ErrorCode;
 use query::{Error, Result};

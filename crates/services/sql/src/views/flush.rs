@@ -8,9 +8,12 @@ use super::{
     source_writers::WriterDirectory,
 };
 use crate::{
-    catalog::definition::{Definition, ViewRole},
+    catalog::{
+        definition::{Definition, ViewRole},
+        errors::system_error,
+    },
     cluster::{
-        brokers::{NOT_READY, ends, lag, pause, system_error, until_stable},
+        brokers::{NOT_READY, ends, lag, pause, until_stable},
         interface::BoxFuture,
     },
     engine::{QueryState, flows::sink_topic},

@@ -16,8 +16,11 @@ use super::{
     trimming::keep_trimming,
 };
 use crate::{
-    catalog::definition::{Definition, ViewRole, WantedView},
-    cluster::brokers::{NOT_READY, Offsets, pause, system_error},
+    catalog::{
+        definition::{Definition, ViewRole, WantedView},
+        errors::system_error,
+    },
+    cluster::brokers::{NOT_READY, Offsets, pause},
     runtime::outage::RegistryWait,
 };
 use parking_lot::Mutex;

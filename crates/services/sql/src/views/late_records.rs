@@ -6,9 +6,9 @@ use super::{
     service::MaterializedViews,
 };
 use crate::{
-    catalog::definition::Definition,
+    catalog::{definition::Definition, errors::system_error},
     cluster::{
-        brokers::{extent, system_error, topic_id, until_stable},
+        brokers::{extent, topic_id, until_stable},
         range::RangeReader,
     },
 };

@@ -11,8 +11,10 @@ use super::{
     topic_source::TopicDecoder,
 };
 use crate::{
-    catalog::definition::{Definition, RecordSource, ViewSource, WantedView},
-    cluster::brokers::system_error,
+    catalog::{
+        definition::{Definition, RecordSource, ViewSource, WantedView},
+        errors::system_error,
+    },
     context::erasure::Deadline,
     engine::streams_settings,
     relations::sources::decoder::SourceDecoder,

@@ -1,5 +1,5 @@
 //! Lets the lookups of all views and sinks share their requests to the source of a database.
-use crate::cluster::brokers::{NOT_READY, system_error};
+use crate::{catalog::errors::system_error, cluster::brokers::NOT_READY};
 use client::Cluster;
 use query::{Error, Result};
 use std::{

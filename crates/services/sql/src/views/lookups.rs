@@ -8,9 +8,9 @@ use super::{
 use crate::{
     catalog::{
         definition::{Definition, ViewSource},
+        errors::system_error,
         objects::Objects,
     },
-    cluster::brokers::system_error,
     context::shared_engine::SharedEngine,
 };
 use query::Result;

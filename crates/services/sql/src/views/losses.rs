@@ -4,9 +4,12 @@
 //! again at each start, until somebody replaces the view.
 use super::{context::ViewContext, progress::Progress};
 use crate::{
-    catalog::definition::{Definition, Membership},
+    catalog::{
+        definition::{Definition, Membership},
+        errors::system_error,
+    },
     cluster::{
-        brokers::{NOT_READY, extent, system_error, topic_id},
+        brokers::{NOT_READY, extent, topic_id},
         topic_settings::visible_settings,
     },
     relations::sources::service::expires,

@@ -2,8 +2,8 @@
 //! one of them, again after each restart, and could not say where it came from.
 use super::context::{MAX_RECORD_BYTES, ViewContext};
 use crate::{
-    catalog::definition::Definition,
-    cluster::{brokers::system_error, topic_settings::visible_settings},
+    catalog::{definition::Definition, errors::system_error},
+    cluster::topic_settings::visible_settings,
     engine::streams_settings,
 };
 use query::Result;

@@ -1,8 +1,8 @@
 //! Finds out from the committed offsets how far a generation is, wherever its workers run.
 use super::context::ViewContext;
 use crate::{
-    catalog::definition::Definition,
-    cluster::brokers::{Offsets, system_error},
+    catalog::{definition::Definition, errors::system_error},
+    cluster::brokers::Offsets,
 };
 use client::admin::GroupOffsets;
 use query::Result;

@@ -5,8 +5,8 @@ use super::{
     event_time::{new_kept_topic, rejected_topic},
 };
 use crate::{
-    catalog::definition::Definition,
-    cluster::brokers::{system_error, until_known},
+    catalog::{definition::Definition, errors::system_error},
+    cluster::brokers::until_known,
     context::blocking::blocking,
 };
 use sql_topology::view::RejectionJob;

@@ -3,7 +3,7 @@
 //! Servers meet only in the groups of what they run. So before the first view of an upgraded
 //! service, a new server cannot ask the others which plans they read.
 use super::service::MaterializedViews;
-use crate::cluster::{brokers::system_error, topic_settings::visible_settings};
+use crate::{catalog::errors::system_error, cluster::topic_settings::visible_settings};
 use query::Result;
 use streams::Status;
 

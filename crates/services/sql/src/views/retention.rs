@@ -1,88 +1,21 @@
 //! Materialized views with the option `retention`. Each is a sink and a source over one topic.
-use super::{
-    options::{SinkOptions, ViewOptions},
-    progress::Progress,
-    service::MaterializedViews,
-};
+use super::{progress::Progress, relation_options::settings_for, service::MaterializedViews};
 use crate::{
     catalog::{
         definition::Definition,
+        errors::system_error,
         relation::Relation,
-        sink::ValueEncoding,
+        sink::RETENTION,
         source::{DeclaredSource, Envelope, RecordFormat, SourceWriter, TopicSource},
         watermark::SourceWatermark,
     },
-    cluster::{
-        brokers::{extent, system_error},
-        topic_settings::topic_settings,
-    },
-    runtime::result_retention::RETENTION,
+    cluster::{brokers::extent, topic_settings::topic_settings},
 };
 use client::admin::{ConfigChange, Resource};
 use incremental::{ViewPlan, WatermarkRules};
 use postgres_wire::codes;
-use query::{Error, Result, SqlState};
-use std::collections::BTreeMap;
+use query::{Error, Result};
 use table::{Description, TableColumn};
-
-/// The options that are about a stored result.
-const UNUSABLE_OPTIONS: [&str; 5] = [
-    "family",
-    "format",
-    "key_format",
-    "skip_records",
-    "value_format",
-];
-
-/// Brokers delete whole segments. Some services allow no shorter ones.
-const MIN_SEGMENT_MS: i64 = 600_000;
-const MAX_SEGMENT_MS: i64 = 7 * 86_400_000;
-
-/// Adds the sink that a view with `retention` is.
-pub(super) fn with_sink(
-    mut options: ViewOptions,
-    view: &Relation,
-    retention_ms: i64,
-) -> Result<ViewOptions> {
-    let invalid = |message: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, message);
-    let has = |name: &str| view.query.option(name).is_some();
-    if !view.is_materialized_view() {
-        return Err(invalid(
-            "only a materialized view has the option retention".to_owned(),
-        ));
-    }
-    if let Some(name) = UNUSABLE_OPTIONS.into_iter().find(|it| has(it)) {
-        return Err(
-            invalid(format!("a view with retention has no option {name}"))
-                .with_hint("For a topic in another format, use CREATE SINK ... INTO KAFKA."),
-        );
-    }
-
-    options.skips_errors |= !has("on_error");
-    let workers = has("partitions").then_some(options.partitions);
-    options.sink = Some(SinkOptions {
-        envelope: Some(Envelope::Append),
-        encoding: ValueEncoding::TableRows,
-        partitions: workers.map(u32::cast_signed),
-        workers,
-        topic_settings: settings_for(retention_ms),
-        ..SinkOptions::default()
-    });
-    Ok(options)
-}
-
-fn settings_for(retention_ms: i64) -> BTreeMap<String, String> {
-    let segment_ms = (retention_ms / 4).clamp(MIN_SEGMENT_MS, MAX_SEGMENT_MS);
-    [
-        (RETENTION, retention_ms.to_string()),
-        ("retention.bytes", "-1".to_owned()),
-        ("segment.ms", segment_ms.to_string()),
-        ("cleanup.policy", "delete".to_owned()),
-        ("message.timestamp.type", "CreateTime".to_owned()),
-    ]
-    .map(|(name, value)| (name.to_owned(), value))
-    .into()
-}
 
 /// Returns the source that its readers see.
 pub(super) fn source_over(topic: &str, plan: &ViewPlan) -> DeclaredSource {

@@ -8,8 +8,8 @@ use super::{
     fencing::delete_topic,
 };
 use crate::{
-    catalog::definition::Definition,
-    cluster::brokers::{system_error, topic_id, until_stable},
+    catalog::{definition::Definition, errors::system_error},
+    cluster::brokers::{topic_id, until_stable},
     context::blocking::blocking,
 };
 use bytes::Bytes;

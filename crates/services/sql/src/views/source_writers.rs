@@ -1,5 +1,5 @@
 //! Tells the workers of a view when the queries and views before a source have caught up.
-use crate::cluster::{brokers::system_error, interface::BoxFuture};
+use crate::{catalog::errors::system_error, cluster::interface::BoxFuture};
 use incremental::WatermarkRules;
 use query::Result;
 use sql_topology::view::{SettledTime, SourceWriters};

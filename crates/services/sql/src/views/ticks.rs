@@ -3,8 +3,9 @@
 //! The first reader that has to wait for two views creates it. Only new records matter.
 use super::{context::ViewContext, fencing::delete_topics};
 use crate::{
+    catalog::errors::system_error,
     cluster::{
-        brokers::{system_error, topic_id, until_known},
+        brokers::{topic_id, until_known},
         interface::{Read, StartAt},
     },
     engine::{Insertion, NewTopic, find_setting},

@@ -1,7 +1,8 @@
 //! Deletes the records of a trunk's log that no branch needs. Any server may do that.
 use super::{context::ViewContext, progress::Progress};
 use crate::{
-    catalog::definition::Definition, cluster::brokers::system_error, context::erasure::Deadline,
+    catalog::{definition::Definition, errors::system_error},
+    context::erasure::Deadline,
 };
 use client::{
     TopicPartition,

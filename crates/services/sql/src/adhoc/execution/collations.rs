@@ -62,7 +62,7 @@ impl Execution {
         let Some(definition) = view.definition().filter(|_| has_sources) else {
             return Ok(None);
         };
-        let cache = &self.adhoc.connectors.sources.collations;
+        let cache = &self.runner.relations.connectors.sources.collations;
         let offset = self.engine.next_offset();
         let key = (offset, view.id, definition.marker_generation());
         if let Some(known) = cache.lock().get(&key) {

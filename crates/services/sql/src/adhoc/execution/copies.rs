@@ -68,7 +68,7 @@ impl RelationIndex {
         }
 
         let execution = &self.execution;
-        let open_space = || execution.adhoc.stored.temporary_space();
+        let open_space = || execution.runner.relations.tables.temporary_space();
         let rows = execution.rows_of(&self.view)?;
         let reader = rows.by_index(&self.index, &open_space, &|| execution.check().map(drop))?;
         Ok(self.reader.get_or_init(|| reader))

@@ -65,7 +65,7 @@ impl Execution {
         let mut moments = Coverage::default();
         for (journal, tables) in meeting {
             let offset = self.stored_rows(&tables[0]).snapshot().moment_offset();
-            let read = Box::pin(self.adhoc.materialized.table_ends_at(journal, offset));
+            let read = Box::pin(self.runner.relations.views.table_ends_at(journal, offset));
             let ends = self.control.wait_checking(read, &|| self.check())??;
             moments.set_moment(&journal.id, offset + 1, ends);
         }
@@ -104,7 +104,7 @@ impl Execution {
         offset: i64,
         tables: &[StoredTable],
     ) -> Result<Option<Vec<Draft>>> {
-        let cluster = self.adhoc.sources.cluster()?;
+        let cluster = self.runner.relations.sources.cluster()?;
         let Some(moment) = Moment::at(cluster, journal, offset).await? else {
             return Ok(None);
         };

@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed};
 impl Execution {
     pub(super) fn warn_of_origins(&self, targets: &[Target]) -> Result<()> {
         let objects = self.engine.objects();
-        let connectors = &self.adhoc.connectors;
+        let connectors = &self.runner.relations.connectors;
         let views = objects.with_inputs(
             targets
                 .iter()
@@ -24,7 +24,13 @@ impl Execution {
         for view in views.values() {
             warnings.extend(connectors.own_warnings(objects, view));
             if let Some(table) = view.stored()
-                && self.adhoc.stored.with_strays.lock().contains(&table.id)
+                && self
+                    .runner
+                    .relations
+                    .tables
+                    .with_strays
+                    .lock()
+                    .contains(&table.id)
             {
                 warnings.insert(format!(
                     "the table {} ignores records that another producer has written to its topic; \

@@ -104,7 +104,7 @@ impl Execution {
             return Some([table.name.clone()].into());
         }
 
-        let declared = self.adhoc.adhoc_tables.of(&self.engine);
+        let declared = self.runner.topics.of(&self.engine);
         let found = declared.values().find(|it| it.table.oid == table.oid)?;
         let target = Target::Declared(found.source.name.clone());
         Some(self.engine.topics_of(&target).into_iter().collect())

@@ -195,7 +195,7 @@ impl RecordScan {
 
     /// Returns whether to read one more chunk ahead, and reserves its memory if so.
     fn reserve_chunk(&mut self) -> bool {
-        let limits = &self.execution.adhoc.limits;
+        let limits = &self.execution.runner.limits;
         // Each thread has a chunk to work on, and one that waits for it.
         let useful_chunks = 2 * (limits.max_scan_workers as u64 + 1);
         let max_chunks = useful_chunks.min(self.counted_bytes / RAMP_UP_BYTES);
@@ -229,7 +229,7 @@ impl RecordScan {
 
     /// Starts a worker if one is free. The query can do without.
     fn start_worker(&self) -> Result<()> {
-        let permits = Arc::clone(&self.execution.adhoc.limits.scan_workers);
+        let permits = Arc::clone(&self.execution.runner.limits.scan_workers);
         let Ok(permit) = permits.try_acquire_owned() else {
             return Ok(());
         };
@@ -281,7 +281,7 @@ impl RecordScan {
     /// Counts a record that cannot be read, or fails.
     fn skip(&self, reason: &str) -> Result<()> {
         let Execution {
-            adhoc,
+            runner,
             engine,
             session,
             control,
@@ -298,7 +298,7 @@ impl RecordScan {
             );
         }
 
-        adhoc.counters.skipped_records.fetch_add(1, Relaxed);
+        runner.counters.skipped_records.fetch_add(1, Relaxed);
         control.count_skipped(1, &|| reason.to_owned());
         Ok(())
     }
@@ -321,13 +321,13 @@ fn decoder(
         })
     };
 
-    let registry = execution.adhoc.environment.host.registry.as_ref();
+    let registry = execution.runner.service.environment.host.registry.as_ref();
     RecordDecoder::new(table, request, registry, RegistryWait::new(may_wait, drop))
 }
 
 fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution) -> Result<Input> {
     let Execution {
-        adhoc,
+        runner,
         access,
         engine,
         session,
@@ -341,7 +341,7 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
             execution.require_setting("ksql.query.pull.table.scan.enabled")?;
         }
 
-        let read = adhoc.ksql.read_table(TableRequest {
+        let read = runner.ksql.read_table(TableRequest {
             access,
             engine,
             session,
@@ -364,7 +364,7 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
     }
 
     execution.require_setting("ksql.query.pull.stream.enabled")?;
-    let cluster = &adhoc.environment.cluster;
+    let cluster = &runner.service.environment.cluster;
     let Some(client) = cluster.client() else {
         return Ok(Input::Reader(
             cluster.read(vec![source.topic.clone()], StartAt::Beginning),

@@ -2,11 +2,10 @@
 use super::Execution;
 use crate::{
     adhoc::batch::record_bytes,
-    catalog::{definition::ViewSource, relation::RelationId, source::TopicSource},
-    cluster::{
-        brokers::system_error,
-        range::{BUFFER_BYTES, RangeReader},
+    catalog::{
+        definition::ViewSource, errors::system_error, relation::RelationId, source::TopicSource,
     },
+    cluster::range::{BUFFER_BYTES, RangeReader},
     engine::starts_at_latest,
     relations::sources::{decoder::SourceDecoder, sample_check, service::SourceSnapshot},
     runtime::{row_memory::Reservation, source_findings::Findings},
@@ -38,13 +37,18 @@ impl Execution {
         self.access.caller.audit_read(&source.topic);
         self.require_setting("ksql.query.pull.stream.enabled")?;
 
-        let decoder = self.adhoc.sources.decoder(source)?.reading(columns);
+        let decoder = self
+            .runner
+            .relations
+            .sources
+            .decoder(source)?
+            .reading(columns);
         let extent = self.source_snapshot(id, source)?.extent;
 
         let mut buffer = Reservation::default();
         self.reserve(&mut buffer, BUFFER_BYTES)?;
         let open = RangeReader::open(
-            self.adhoc.sources.cluster()?,
+            self.runner.relations.sources.cluster()?,
             &extent.topic,
             &extent.starts,
             &extent.ends,
@@ -83,7 +87,10 @@ impl Execution {
                 self.require_raw_parts(source, &read.columns)?;
                 let feature = "rowkey, rowheaders and rowvalue of a source";
                 self.wait(pin!(
-                    self.adhoc.features.require_events(&self.access, feature)
+                    self.runner
+                        .service
+                        .features
+                        .require_events(&self.access, feature)
                 ))?;
             }
         }
@@ -104,13 +111,13 @@ impl Execution {
     /// Compares a source with a sample of its topic. It gives the warnings that every reader gets,
     /// and returns those that quote records.
     pub(crate) fn check_sample(&self, source: &TopicSource) -> Result<Vec<String>> {
-        let sources = &self.adhoc.sources;
+        let sources = &self.runner.relations.sources;
         if !self.wait_for(sources.has_topic(source))?? {
             return Ok(Vec::new());
         }
 
         let decoder = sources.decoder(source)?;
-        let sample = self.wait_for(self.adhoc.adhoc_tables.inference.sample(&source.topic))?;
+        let sample = self.wait_for(self.runner.topics.inference.sample(&source.topic))?;
         let checked = sample.map_err(system_error).and_then(|(records, _)| {
             let warnings = sample_check::check(&decoder, &records)?;
             if !records.is_empty() {
@@ -132,7 +139,7 @@ impl Execution {
 
     /// Gives only the warnings of a reader, from a sample that may be a minute old.
     pub(super) fn warn_from_sample(&self, source: &TopicSource) -> Result<()> {
-        match self.adhoc.sources.recent_sample(source) {
+        match self.runner.relations.sources.recent_sample(source) {
             Some(findings) => self.warn_of_source(source, &findings),
             None => self.check_sample(source).map(drop),
         }
@@ -140,9 +147,12 @@ impl Execution {
 
     pub(crate) fn warn_of_source(&self, source: &TopicSource, findings: &Findings) -> Result<()> {
         self.warn_of_findings(source, findings);
-        if let Some(warning) =
-            self.wait_for(self.adhoc.sources.expiry_warning(source, findings))??
-        {
+        if let Some(warning) = self.wait_for(
+            self.runner
+                .relations
+                .sources
+                .expiry_warning(source, findings),
+        )?? {
             self.control.warnings.push(warning);
         }
         Ok(())
@@ -150,7 +160,7 @@ impl Execution {
 
     /// Tells the reader of a view what its workers have noticed. It may have no right to the source.
     pub(super) fn warn_of_running_findings(&self, source: &TopicSource) -> Result<()> {
-        let findings = self.adhoc.services.source_findings.of(source);
+        let findings = self.runner.service.services.source_findings.of(source);
         if findings.is_empty() {
             return Ok(());
         }
@@ -180,11 +190,16 @@ impl Execution {
         }
 
         // Only committed indexes count, so that sessions do not undo each other's builds.
-        let engine = self.adhoc.engine.current();
+        let engine = self.runner.service.engine.current();
         let committed = engine.objects().relations.get(&id);
         let indexes = committed.map_or(Vec::new(), |it| it.secondary_indexes());
-        let decoder = self.adhoc.sources.decoder(source)?;
-        let snapshot = self.wait_for(self.adhoc.sources.snapshot(id, &decoder, &indexes))??;
+        let decoder = self.runner.relations.sources.decoder(source)?;
+        let snapshot = self.wait_for(
+            self.runner
+                .relations
+                .sources
+                .snapshot(id, &decoder, &indexes),
+        )??;
 
         self.warn_of_source(source, &decoder.findings().get())?;
         let bad_records = &snapshot.bad_records;
@@ -237,7 +252,7 @@ impl Scan for AppendScan {
                     Ok(None) => {}
                     Err(error) => {
                         execution
-                            .adhoc
+                            .runner
                             .counters
                             .skipped_records
                             .fetch_add(1, Relaxed);

@@ -31,9 +31,10 @@ impl Execution {
             return Ok(false);
         }
 
-        let id = self
-            .control
-            .wait(Box::pin(topic_id(self.adhoc.sources.cluster()?, topic)))??;
+        let id = self.control.wait(Box::pin(topic_id(
+            self.runner.relations.sources.cluster()?,
+            topic,
+        )))??;
         Ok(id.is_some_and(|id| {
             dropped
                 .keys()
@@ -73,7 +74,7 @@ impl Execution {
         }
 
         for (journal, tables) in wanted {
-            let read = self.adhoc.stored.snapshots(journal, &tables);
+            let read = self.runner.relations.tables.snapshots(journal, &tables);
             for (id, snapshot) in self.control.wait_checking(read, &|| self.check())?? {
                 self.control
                     .tables
@@ -118,7 +119,7 @@ impl Execution {
 
         let memory = &mut self.control.tables.lock().memory;
         let total = memory.bytes + bytes;
-        if total > self.adhoc.limits.max_memory_bytes {
+        if total > self.runner.limits.max_memory_bytes {
             let message = format!("the rows that this transaction changes exceed {MEMORY}");
             return Err(Error::new(SqlState::OUT_OF_MEMORY, message)
                 .with_hint("Commit fewer rows at a time, or raise the setting."));

@@ -30,7 +30,7 @@ impl ViewScan {
     pub(super) fn open(table: Arc<SourceTable>, execution: Arc<Execution>) -> Result<Self> {
         let text = select_all(&table.source.name);
         let slot = InlineSlot::default();
-        let start = execution.adhoc.ksql.select_view(
+        let start = execution.runner.ksql.select_view(
             &execution.access,
             &text,
             &execution.session,
@@ -89,7 +89,7 @@ impl ViewScan {
                 )
             };
             self.execution
-                .adhoc
+                .runner
                 .counters
                 .skipped_records
                 .fetch_add(count, Relaxed);

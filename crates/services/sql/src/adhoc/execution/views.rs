@@ -62,7 +62,7 @@ impl ViewReads {
 impl Execution {
     /// Returns the reader of the cluster's ACLs, if there is a cluster.
     pub(crate) fn owners(&self) -> Option<&Owners> {
-        Some(self.adhoc.member.applications()?.owners())
+        Some(self.runner.service.member.applications()?.owners())
     }
 
     pub(crate) fn roles(&self) -> Result<&Roles> {
@@ -186,11 +186,9 @@ impl Execution {
             return Ok(Some(Arc::clone(&known.table)));
         }
 
-        let server = Access::unrestricted(&self.adhoc.engine);
+        let server = Access::unrestricted(&self.runner.service.engine);
         let topic = |name: &str, naming| {
-            self.wait(pin!(
-                self.adhoc.adhoc_tables.topic_table(&server, name, naming)
-            ))
+            self.wait(pin!(self.runner.topics.topic_table(&server, name, naming)))
         };
         let found = match target {
             Target::View(_) => None,
@@ -213,7 +211,7 @@ impl Execution {
     }
 
     fn declared(&self, name: &str) -> Option<Arc<SourceTable>> {
-        let tables = self.adhoc.adhoc_tables.of(&self.engine);
+        let tables = self.runner.topics.of(&self.engine);
         tables.values().find(|it| it.source.name == name).cloned()
     }
 
@@ -247,7 +245,7 @@ impl Execution {
             return Ok(error);
         }
 
-        let lookup = Box::pin(self.adhoc.materialized.detailed_error(view));
+        let lookup = Box::pin(self.runner.relations.views.detailed_error(view));
         Ok(self.control.wait(lookup)??.unwrap_or(error))
     }
 
@@ -280,7 +278,7 @@ impl Execution {
 
         let meeting = std::mem::take(&mut *self.views.meeting_tables.lock());
         let earliest = self.moments_of(&meeting)?;
-        let take = self.adhoc.materialized.snapshots(&reads, &earliest);
+        let take = self.runner.relations.views.snapshots(&reads, &earliest);
         let taken = self.control.wait_checking(take, &|| self.check())?;
         self.advance_tables(&meeting, &earliest, &taken)?;
 
@@ -302,7 +300,7 @@ impl Execution {
         self.await_own_writes(view.id, definition)?;
         for warning in self
             .control
-            .wait(Box::pin(self.adhoc.materialized.gaps_in(view)))?
+            .wait(Box::pin(self.runner.relations.views.gaps_in(view)))?
         {
             self.control.warnings.push(warning);
         }
@@ -310,7 +308,7 @@ impl Execution {
     }
 
     fn await_own_writes(&self, id: RelationId, definition: &Definition) -> Result<()> {
-        let views = &self.adhoc.materialized;
+        let views = &self.runner.relations.views;
         let flushed = &self.control.flushed_views;
         if flushed
             .lock()

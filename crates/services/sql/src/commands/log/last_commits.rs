@@ -4,9 +4,9 @@
 //! its group after that commit, so the brokers know whether any server still runs it.
 use super::CommandLog;
 use crate::{
-    catalog::definition::ViewRole,
+    catalog::definition::{ViewRole, application_id},
     runtime::applications::{ApplicationHost, DEFAULT_SESSION_TIMEOUT, REBUILT},
-    views::{context::application_id, family::trunks_and_views},
+    views::family::trunks_and_views,
 };
 use client::{
     Admin,

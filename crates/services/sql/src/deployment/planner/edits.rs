@@ -178,7 +178,7 @@ impl Planner<'_> {
             warnings.extend(running_warnings(engine, &new.plan, &new.sources));
 
             let control = &self.client.control;
-            let views = &self.client.adhoc.materialized;
+            let views = &self.client.relations.views;
             let compaction = control.wait(Box::pin(views.compaction_warning(&new)))??;
             let (definition, forecast) = control.wait(Box::pin(views.forecast(new)))??;
             warnings.extend(compaction.filter(|_| forecast == Forecast::Rebuild { loss: None }));

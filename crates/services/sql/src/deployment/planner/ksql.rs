@@ -2,9 +2,11 @@
 use super::{Action, Planner, Verb, no_declaration};
 use crate::{
     catalog::deployments::Removal,
-    deployment::file::with_variables,
     engine::{Outcome, PersistentQuery, Response, Session, TopicInfo, Write},
-    request::statement::{parse_ksql, parse_statement, terminated},
+    request::{
+        script::with_variables,
+        statement::{parse_ksql, parse_statement, terminated},
+    },
     rights::{
         read_only::check_writable,
         required,
@@ -38,10 +40,10 @@ impl Planner<'_> {
             | Statement::UnsetProperty(_)
             | Statement::Define { .. }
             | Statement::Undefine(_) => {
+                let planning = self.client.planning();
                 let session = Arc::make_mut(&mut self.client.session);
-                if let Outcome::Response(Response::Warning(warning)) = self
-                    .engine
-                    .prepare(&parsed, session, &self.topics, 0)
+                if let Outcome::Response(Response::Warning(warning)) = planning
+                    .prepare(&self.engine, &parsed, session, &self.topics, 0)
                     .map_err(refused)?
                 {
                     self.plan.report.warn(warning);
@@ -330,7 +332,7 @@ impl Planner<'_> {
             let write = self.prepare(&self.parse(&statement(clause))?)?;
             Ok(write.and_then(|it| {
                 self.client
-                    .wait(self.client.adhoc.ksql.check_rebuild(&it))
+                    .wait(self.client.runner.ksql().check_rebuild(&it))
                     .err()
             }))
         };
@@ -433,7 +435,7 @@ impl Planner<'_> {
         if engine.is_enabled(&Session::default(), "mainstem.sql.protect.schemas") {
             for id in schema_ids(statement) {
                 client.wait(require_schema(
-                    &client.adhoc.environment,
+                    &client.service.environment,
                     &client.access,
                     id,
                 ))?;
@@ -441,8 +443,10 @@ impl Planner<'_> {
         }
 
         engine.check_readable(statement).map_err(refused)?;
-        let outcome = engine
+        let outcome = client
+            .planning()
             .prepare(
+                engine,
                 parsed,
                 &mut Session::clone(&client.session),
                 &self.topics,

@@ -146,9 +146,10 @@ impl Planner<'_> {
     fn loss_of(&self, view: &Relation) -> Result<Option<String>> {
         match view.definition() {
             _ if view.keyword() == Kind::Table => Ok(Some("its rows are deleted".to_owned())),
-            Some(running) => self.client.control.wait(Box::pin(
-                self.client.adhoc.materialized.sole_history(running),
-            ))?,
+            Some(running) => self
+                .client
+                .control
+                .wait(Box::pin(self.client.relations.views.sole_history(running)))?,
             None => Ok(None),
         }
     }

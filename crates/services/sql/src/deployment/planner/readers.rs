@@ -10,8 +10,9 @@ use crate::{
         deployments::Successor,
         relation::{Input, Relation, RelationId},
     },
-    deployment::file::{is_same_sql, zone_of},
+    deployment::file::is_same_sql,
     engine::Engine,
+    request::script::zone_of,
     statements::{
         editor::Editor,
         export::names::present_text,

@@ -1,9 +1,9 @@
 //! Rebuilds on a headless server, whose file has only the new text of a query.
-use super::{Handover, Phase, Request, TRANSITION, Transition};
+use super::{Phase, Request, TRANSITION, Transition};
 use crate::{
     engine::{Command, Engine, Result, settings, stored_settings},
     plan::{Plan, QueryPlan},
-    text::{Error, quoted},
+    text::Error,
 };
 use std::sync::Arc;
 
@@ -17,20 +17,6 @@ impl Command {
 }
 
 impl Engine {
-    /// Says why the other queries of the file keep this one from taking over.
-    pub(crate) fn obstacle_in_file(&self, id: &str, handover: Handover) -> Option<String> {
-        let query = self.queries.get(id)?;
-        if handover != Handover::NewTopic {
-            return self.shared_table(query);
-        }
-        let users = self.users_of(&query.plan);
-        Some(format!(
-            "{} uses the old topic of {}",
-            users.first()?.query_id,
-            quoted(&query.plan.sink)
-        ))
-    }
-
     /// Puts an old query back in the place of one that the file has created, and begins the rebuild
     /// from one into the other. The commands that end its phases follow, from offset 0 on.
     pub(crate) fn rewind_to_rebuild(

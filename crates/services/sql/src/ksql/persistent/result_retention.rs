@@ -1,11 +1,12 @@
 //! Applies [`ResultRetention`] to the streams that persistent queries write.
 use super::retention::CHECK_INTERVAL;
 use crate::{
+    catalog::sink::RETENTION,
     cluster::{interface::ClusterError, topic_settings::topic_settings},
     engine::{RESULT_RETENTION, Write, find_setting, flows::sink_topic},
     plan::{QueryPlan, Step},
     rights::owner::OwnerRights,
-    runtime::result_retention::{LEFT_TO_QUERY, RETENTION, ResultRetention, protect_topic},
+    runtime::result_retention::{LEFT_TO_QUERY, ResultRetention, protect_topic},
     topology::Host,
 };
 use client::Cluster;
@@ -97,38 +98,44 @@ pub(crate) fn stream_topics(plan: &Step) -> Vec<String> {
     streams.map(str::to_owned).collect()
 }
 
-impl ResultRetention {
-    /// Returns `None` if the brokers remove the results of this query.
-    pub(crate) fn of(
-        prefix: &str,
-        query: &QueryPlan,
-        settings: &BTreeMap<String, String>,
-    ) -> Option<Self> {
-        Some(Self {
-            retention_ms: settings.get(RESULT_RETENTION)?.parse().ok()?,
-            checkpoint_topic: format!("{prefix}{}-checkpoints", query.query_id),
-            replicas: find_setting(settings, "ksql.internal.topic.replicas")
-                .and_then(|it| it.parse().ok()),
-            sink: sink_topic(&query.physical_plan)?.to_owned(),
-            sources: stream_topics(&query.physical_plan),
-        })
-    }
+/// Returns `None` if the brokers remove the results of this query.
+pub(crate) fn retention_of(
+    prefix: &str,
+    query: &QueryPlan,
+    settings: &BTreeMap<String, String>,
+) -> Option<ResultRetention> {
+    Some(ResultRetention {
+        retention_ms: settings.get(RESULT_RETENTION)?.parse().ok()?,
+        checkpoint_topic: format!("{prefix}{}-checkpoints", query.query_id),
+        replicas: find_setting(settings, "ksql.internal.topic.replicas")
+            .and_then(|it| it.parse().ok()),
+        sink: sink_topic(&query.physical_plan)?.to_owned(),
+        sources: stream_topics(&query.physical_plan),
+    })
+}
 
-    /// Never returns.
-    pub(crate) async fn run(&self, cluster: &Cluster, rights: &OwnerRights, host: &Host) {
-        loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
-            // Whoever creates a topic chooses its retention, and this takes the place of that.
-            let checked = match rights
-                .check_again(&[web::Operation::Create.on_topic(&self.sink)])
-                .await
-            {
-                Ok(()) => Box::pin(self.check(cluster, (host.now)())).await,
-                Err(reason) => Err(ClusterError(reason)),
-            };
-            if let Err(error) = checked {
-                tracing::warn!("old results in {} were not removed: {error}", self.sink);
-            }
+/// Removes old results from time to time, and never returns.
+pub(crate) async fn enforce_retention(
+    retention: &ResultRetention,
+    cluster: &Cluster,
+    rights: &OwnerRights,
+    host: &Host,
+) {
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        // Whoever creates a topic chooses its retention, and this takes the place of that.
+        let checked = match rights
+            .check_again(&[web::Operation::Create.on_topic(&retention.sink)])
+            .await
+        {
+            Ok(()) => Box::pin(retention.check(cluster, (host.now)())).await,
+            Err(reason) => Err(ClusterError(reason)),
+        };
+        if let Err(error) = checked {
+            tracing::warn!(
+                "old results in {} were not removed: {error}",
+                retention.sink
+            );
         }
     }
 }

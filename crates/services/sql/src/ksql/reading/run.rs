@@ -2,13 +2,13 @@
 //! wants rows.
 use super::{watermarks::TransientWatermarks, workers::TimeSlice};
 use crate::{
-    cluster::{
-        interface::{Read, Reader, TopicRecord},
-        ordered::WatermarkGate,
-        shared_readers::SharedRecord,
-    },
+    cluster::interface::{Read, Reader, TopicRecord},
     engine::Scope,
-    ksql::{runner::Runner, tables::reader::TableRead},
+    ksql::{
+        reading::{ordered::WatermarkGate, shared_readers::SharedRecord},
+        runner::Runner,
+        tables::reader::TableRead,
+    },
     runtime::{
         results::{Results, Stop, memory_of_row},
         row_memory::{Reservation, RowMemory},

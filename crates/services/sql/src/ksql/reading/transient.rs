@@ -3,16 +3,20 @@ mod query;
 
 use super::{metrics::PullMetrics, print, workers};
 use crate::{
-    cluster::{
-        interface::StartAt,
-        ordered::{self, Extent, Input},
-        shared_readers::SharedReaders,
-    },
+    cluster::interface::StartAt,
     context::{
         environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
     },
     engine::Session,
-    ksql::{persistent::applications::Queries, tables::reader::TableReader},
+    ksql::{
+        persistent::applications::Queries,
+        planner::KsqlPlanner,
+        reading::{
+            ordered::{self, Extent, Input},
+            shared_readers::SharedReaders,
+        },
+        tables::reader::TableReader,
+    },
     relations::inference::Inference,
     request::{
         dialect::Dialect,
@@ -167,7 +171,7 @@ impl TransientQueries {
             fails_on_gap,
             ..Input::stream(&print.topic, from)
         };
-        let buffer_bytes = self.engine.current().push_buffer_bytes();
+        let buffer_bytes = KsqlPlanner::new(&self.engine.current()).push_buffer_bytes();
         let reader =
             ordered::read(cluster, vec![input], Extent::Endless, buffer_bytes, None).await?;
 

@@ -1,11 +1,11 @@
 //! Brings the watermarks of persistent queries to a push query or pull query that reads their
 //! results.
 use crate::{
-    cluster::ordered::WatermarkGate,
     context::environment::Environment,
     engine::{WATERMARK_MODE, find_setting},
     ksql::{
         persistent::applications::Queries,
+        reading::ordered::WatermarkGate,
         watermarks::{before_windows, sorts_by_time},
     },
     plan::{JoinType, Step},

@@ -1,6 +1,7 @@
 //! Tries statements on a copy of the engine, so that a mistake is found before anything changes.
 use crate::{
     engine::{Engine, Outcome, Session, StatementError, TopicInfo, Topics, Write, is_exactly_once},
+    ksql::planner::{KsqlPlanner, Planning},
     plan::Sorting,
     registry::unregistered,
     relations::inference::Declarations,
@@ -94,9 +95,14 @@ impl DryRun {
             Statement::Query(query) => {
                 let sorting = Sorting::of(query)?;
                 let query = sorting.as_ref().map_or(query, Sorting::query);
-                return self
-                    .declarations
-                    .engine_for(query, &parsed.text, &self.engine, &self.topics)?
+                let engine = self.declarations.engine_for(
+                    &Planning,
+                    query,
+                    &parsed.text,
+                    &self.engine,
+                    &self.topics,
+                )?;
+                return KsqlPlanner::new(&engine)
                     .select_without_key(query, &self.session)
                     .map(|_| false)
                     .map_err(|refusal| refusal.error.into());
@@ -122,9 +128,12 @@ impl DryRun {
             other => self.declarations.check_declared(other, &self.engine)?,
         }
 
-        let outcome = self
-            .engine
-            .prepare(parsed, &mut self.session, &self.topics, self.now)?;
+        let outcome = KsqlPlanner::new(&self.engine).prepare(
+            parsed,
+            &mut self.session,
+            &self.topics,
+            self.now,
+        )?;
         check_writable(&outcome, &self.engine)?;
         self.rights.extend(required::of_outcome(
             &self.engine,
@@ -166,7 +175,7 @@ impl DryRun {
     fn apply(&mut self, text: &str, write: &Write) -> Result<(), StatementError> {
         // The file of a headless server is not checked, because its queries may have run before.
         if let Some(query) = write.query() {
-            self.engine.check_memory(&query.physical_plan)?;
+            KsqlPlanner::new(&self.engine).check_memory(&query.physical_plan)?;
         }
 
         if let (Some(registry), Some(plan)) = (self.engine.registry(), &write.command.plan) {

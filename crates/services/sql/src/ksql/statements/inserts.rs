@@ -1,7 +1,8 @@
 //! Writes the rows that clients insert.
 use crate::{
     context::{environment::Environment, shared_engine::SharedEngine},
-    engine::{Insertion, row_from_json},
+    engine::Insertion,
+    ksql::planner::row_from_json,
     request::failure::Failure,
     rights::{
         access::Access,

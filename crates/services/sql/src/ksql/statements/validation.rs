@@ -3,7 +3,7 @@ use super::dry_run::DryRun;
 use crate::{
     context::{environment::Environment, shared_engine::SharedEngine},
     engine::{Engine, Outcome, Session, StatementError, Topics},
-    ksql::persistent::guarantee::Guarantees,
+    ksql::{persistent::guarantee::Guarantees, planner::KsqlPlanner},
     relations::inference::Inference,
     request::{
         failure::{ExecutionError, Failure},
@@ -120,7 +120,12 @@ impl Validator {
                 .require(required::before_preparing(&engine, &parsed.statement))
                 .await?;
         }
-        let prepare = move || (engine.prepare(&parsed, &mut own, &topics, now), own);
+        let prepare = move || {
+            (
+                KsqlPlanner::new(&engine).prepare(&parsed, &mut own, &topics, now),
+                own,
+            )
+        };
         let (outcome, changed) = self.user_limits.compute(access, prepare).await?;
         *session = changed;
         Ok(outcome)

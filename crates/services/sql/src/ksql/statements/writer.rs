@@ -1,14 +1,15 @@
 //! Completes a planned command with what only a running server knows, and writes it.
-use super::names::claim_name;
+use super::{
+    names::claim_name,
+    releases::{check_releases, fit_releases},
+    risks::{compaction_risks, envelope_risk, retention_risk},
+};
 use crate::{
-    commands::{
-        log::CommandLog,
-        new_features::{FeatureChecks, envelope_risk, retention_risk},
-    },
+    commands::{log::CommandLog, new_features::FeatureChecks},
     context::{
         environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
     },
-    engine::{Session, Write, with_clause_notices},
+    engine::{Session, Write},
     ksql::{
         persistent::{
             guarantee::Guarantees,
@@ -16,6 +17,7 @@ use crate::{
             result_retention::{expiry_risk, protect_results},
             start_offsets::fix_start_offsets,
         },
+        planner::{KsqlPlanner, with_clause_notices},
         rebuilds::check_rebuild,
     },
     registry::message_notices,
@@ -66,14 +68,17 @@ impl CommandWriter {
             creates_sink,
         } = command;
         self.commands.check_takes_statements(access)?;
-        Box::pin(self.features.check_releases(access, text, &write)).await?;
-        Box::pin(
-            self.features
-                .fit_releases(access, &self.engine.current(), text, &mut write),
-        )
+        Box::pin(check_releases(&self.features, access, text, &write)).await?;
+        Box::pin(fit_releases(
+            &self.features,
+            access,
+            &self.engine.current(),
+            text,
+            &mut write,
+        ))
         .await?;
 
-        let mut risks = Box::pin(self.features.compaction_risks(&write)).await;
+        let mut risks = Box::pin(compaction_risks(&self.environment, &write)).await;
         risks.extend(
             Box::pin(claim_name(
                 &self.environment,
@@ -112,7 +117,7 @@ impl CommandWriter {
         .await?;
 
         risks.extend(Box::pin(check_rebuild(&self.guarantees, text, &write)).await?);
-        risks.extend(self.engine.current().warnings(&write));
+        risks.extend(KsqlPlanner::new(&self.engine.current()).warnings(&write));
         if let Some(client) = self.environment.cluster.client() {
             Box::pin(protect_results(client, &mut write)).await?;
             risks.extend(Box::pin(expiry_risk(client, &write)).await);

@@ -15,8 +15,9 @@ mod follower;
 mod layout;
 
 use crate::{
+    catalog::errors::explain,
     catalogue::{Catalogue, Source},
-    cluster::interface::{Cluster, explain},
+    cluster::interface::Cluster,
     context::blocking::blocking,
     engine::{KeyFilter, KeySpan},
     runtime::{observer::Observer, services::Services},

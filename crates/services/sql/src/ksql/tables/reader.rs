@@ -6,13 +6,16 @@
 //! table's topic stands in.
 use super::cache::{Purpose, ViewRead, Views};
 use crate::{
+    catalog::errors::explain,
     catalogue::Source,
-    cluster::interface::explain,
     context::environment::Environment,
     engine::{Engine, KeyFilter, KeySpan, Session},
-    ksql::persistent::{
-        applications::{Phase, Queries},
-        peers::Peers,
+    ksql::{
+        persistent::{
+            applications::{Phase, Queries},
+            peers::Peers,
+        },
+        planner::KsqlPlanner,
     },
     request::failure::{Failure, FailureKind},
     rights::{access::Access, credentials::PeerCredentials},
@@ -108,7 +111,7 @@ impl TableReader {
                         return view(Purpose::OnlyCopy).await;
                     }
 
-                    let max_lag = engine.max_standby_lag(session);
+                    let max_lag = KsqlPlanner::new(engine).max_standby_lag(session);
                     let peers = Peers::new(&self.environment, credentials);
                     match StoreRead::open(&instance, table, keys, max_lag, limit, peers).await {
                         Ok(read) => return Ok(TableRead::Store(Box::new(read))),

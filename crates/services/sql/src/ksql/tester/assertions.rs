@@ -5,9 +5,10 @@ use super::{
 };
 use crate::{
     catalogue::{Catalogue, Source, WindowInfo, WindowKind},
-    engine::{Engine, ExternalRequest, Session, insertion},
+    engine::{Engine, ExternalRequest, Session},
     eval::{Scope, Scratch, compile, parse_timestamp},
     functions::Functions,
+    ksql::planner::insertion,
     plan::{DdlCommand, Planner, TypeText},
     registry::with_columns,
     text::{CreateSource, Error, Expression, InsertValues, ParsedStatement, Statement, quoted},

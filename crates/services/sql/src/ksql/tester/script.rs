@@ -4,8 +4,11 @@
 //! fail. A file without them is one test.
 //!
 //! The columns `WINDOWSTART` and `WINDOWEND` of an assertion say which window a row is in.
-use super::{Bench, Failure, judge_error, statements};
-use crate::text::{self, Error, InsertValues, ParsedStatement, Statement};
+use super::{Bench, Failure, RowAssertion, judge_error, statements};
+use crate::{
+    request::script::needs_catalog,
+    text::{self, Error, InsertValues, ParsedStatement, Statement},
+};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -90,6 +93,13 @@ impl ScriptTest {
         self.error
             .as_ref()
             .map_or(Ok(()), |expected| judge_error(result, expected))
+    }
+
+    /// Whether it has statements that only `Server::run_test` runs.
+    pub fn needs_server(&self, folder: &Path) -> bool {
+        expanded(&self.statements, folder, 0).is_ok_and(|all| {
+            needs_catalog(&all.join("\n")) || all.iter().any(|it| RowAssertion::parse(it).is_some())
+        })
     }
 }
 

@@ -201,7 +201,7 @@ impl Clients {
         self.server
             .components
             .adhoc
-            .counters
+            .counters()
             .connections
             .store(count_sessions(all) as u64, Relaxed);
         self.changes.notify_one();

@@ -116,7 +116,7 @@ impl ServerBackend {
             if let length @ 1.. = self.transport.receive(buffer, timeout)? {
                 return Ok(length);
             }
-            if since.elapsed() >= self.server.components.adhoc.limits.timeout {
+            if since.elapsed() >= self.server.components.adhoc.limits().timeout {
                 connection.expire_cursors(&Error::new(
                     SqlState::QUERY_CANCELED,
                     format!("the cursor was idle for longer than {TIMEOUT}"),
@@ -231,8 +231,8 @@ impl Backend for ServerBackend {
 
     fn register(&mut self, session: &Arc<SessionState>) {
         let adhoc = &self.server.components.adhoc;
-        session.set_max_connections(adhoc.limits.max_connections);
-        self.entry = Some(adhoc.sessions.add(SessionEntry {
+        session.set_max_connections(adhoc.limits().max_connections);
+        self.entry = Some(adhoc.sessions().add(SessionEntry {
             state: Arc::clone(session),
             principal: self.principal.clone(),
             control: Arc::clone(&self.control),
@@ -356,6 +356,6 @@ impl Backend for ServerBackend {
     }
 
     fn count_error(&mut self, error: &Error) {
-        self.server.components.adhoc.counters.count_error(error);
+        self.server.components.adhoc.counters().count_error(error);
     }
 }

@@ -1,7 +1,8 @@
 //! The responses of the engine as rows of text. Their columns follow from the statement alone.
 use crate::{
     engine::Response,
-    request::{entities::render, reply::StatementResponse},
+    ksql::entities::render,
+    request::reply::StatementResponse,
     text::{ColumnRole, Description, Expression, InsertedRows, Listing, Statement, ViewStatement},
 };
 use query::{Column, Type, Value};

@@ -9,6 +9,7 @@ use crate::{
     catalogue::Schema,
     cluster::interface::BoxFuture,
     engine::{Response, Selection, Session, StatementError},
+    ksql::planner::{KsqlPlanner, Planning},
     relations::inference::unknown_sources,
     request::{
         dialect::{Dialect, reads_records},
@@ -65,6 +66,7 @@ impl EngineCall<'_> {
         let is_declared = |name: &str| engine.catalogue().source(&name.to_uppercase()).is_some();
 
         let router = Router {
+            planning: &Planning,
             engine: &engine,
             session: self.session,
             search_path: Vec::new(),
@@ -271,7 +273,7 @@ impl EngineCall<'_> {
         } else {
             SqlState::UNDEFINED_TABLE
         };
-        engine
+        KsqlPlanner::new(&engine)
             .select_without_key(query, session)
             .map_err(|refusal| located(code, &refusal.error, text))
     }
@@ -309,7 +311,7 @@ impl EngineCall<'_> {
         default_columns: Vec<Column>,
     ) -> Rows {
         let Server { components, access } = &self.server;
-        let rights = RightsWatch::start(&components.adhoc.rights_watches, access);
+        let rights = components.adhoc.watch_rights(access);
         self.add_warnings(&reply.warnings);
 
         let rows = reply.content;

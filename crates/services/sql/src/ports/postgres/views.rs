@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     engine::{Engine, Response, object_changes::Edit},
+    ksql::planner::Planning,
     request::statement::KsqlText,
     statements::{
         inspection,
@@ -118,13 +119,13 @@ impl StatementCall<'_> {
 
     pub(super) fn views(&mut self) -> ViewSession<'_> {
         let server = &self.ksql.server;
-        let client = Client {
-            adhoc: Arc::clone(&server.components.adhoc),
-            access: server.access.clone(),
-            session: Arc::clone(self.ksql.session),
-            control: Arc::clone(self.ksql.control),
-            state: Arc::clone(&self.state),
-        };
+        let client = Client::new(
+            &server.components.adhoc,
+            server.access.clone(),
+            Arc::clone(self.ksql.session),
+            Arc::clone(self.ksql.control),
+            Arc::clone(&self.state),
+        );
         ViewSession {
             client,
             edits: self.edits,
@@ -146,7 +147,8 @@ impl StatementCall<'_> {
         };
 
         let mut server = self.ksql.server.clone();
-        let granted = subscription.granted_access(&server.components.adhoc, &server.access);
+        let granted =
+            subscription.granted_access(server.components.adhoc.service(), &server.access);
         if let Some(access) = self.ksql.wait(Box::pin(granted))? {
             server.access = access;
         }
@@ -221,6 +223,7 @@ impl StatementCall<'_> {
 
     fn router<'e>(&'e self, engine: &'e Engine) -> Router<'e> {
         Router {
+            planning: &Planning,
             engine,
             session: self.ksql.session,
             search_path: self.state.search_path(),

@@ -1,8 +1,5 @@
 //! Adds, lists and removes WebAssembly modules. The routes check the caller's rights.
-use crate::{
-    request::failure::{Failure, FailureKind},
-    server::Server,
-};
+use crate::{request::failure::Failure, server::Server};
 use axum::{Json, body::Bytes, extract::Path};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -23,17 +20,6 @@ fn library(server: &Server) -> Result<Arc<wasm::Library>, Failure> {
         .library()
         .cloned()
         .ok_or_else(|| Failure::bad_request("Modules need a Kafka cluster."))
-}
-
-impl From<wasm::Error> for Failure {
-    fn from(error: wasm::Error) -> Self {
-        let kind = match error {
-            wasm::Error::Invalid(_) => FailureKind::BadRequest,
-            wasm::Error::NotFound(_) => FailureKind::NotFound,
-            _ => FailureKind::ServerError,
-        };
-        Self::new(kind, error.to_string())
-    }
 }
 
 async fn list(server: Server) -> Result<Json<Value>, Failure> {

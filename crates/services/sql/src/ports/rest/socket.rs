@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     engine::Session,
-    ksql::reading::transient::SelectOptions,
-    request::{entities::fields, failure::Failure, reply::Item},
+    ksql::{entities::fields, reading::transient::SelectOptions},
+    request::{failure::Failure, reply::Item},
     server::Server,
 };
 use axum::{

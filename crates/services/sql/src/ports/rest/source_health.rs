@@ -5,14 +5,14 @@ use web::Operation;
 
 /// Lists the sources with refusals or warnings, if the caller may describe their topics.
 pub(super) async fn list(server: &Server) -> Result<Value, Failure> {
-    let adhoc = &server.components.adhoc;
-    let engine = adhoc.engine.current();
+    let components = &server.components;
+    let engine = components.engine.current();
 
     let mut entries = Vec::new();
     for (relation, source) in Vec::from_iter(engine.objects().sources()) {
         let topic = &source.rows.topic;
-        let refusals = adhoc.sources.refusals.of(relation.id);
-        let findings = adhoc.services.source_findings.of(&source.rows);
+        let refusals = components.sources.refusals.of(relation.id);
+        let findings = components.services.source_findings.of(&source.rows);
         if refusals.is_empty() && findings.is_empty() {
             continue;
         }

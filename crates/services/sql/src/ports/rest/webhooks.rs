@@ -151,7 +151,7 @@ pub(super) async fn receive(
 
     let reason = error.reason();
     let response = error.into_response();
-    let refusals = &components.adhoc.sources.refusals;
+    let refusals = &components.sources.refusals;
     refusals.forget_dropped(components.engine.current().objects());
     refusals.add(
         view,
@@ -234,7 +234,7 @@ impl Delivery<'_> {
             return Err(Error::TopicTaken);
         }
 
-        let sources = &components.adhoc.sources;
+        let sources = &components.sources;
         let records = blocking(|| {
             let json = self.json()?;
             let headers = harmless(&self.headers, self.webhook.proof.as_ref());

@@ -7,8 +7,10 @@ use super::{
     hidden_rows::{HiddenRows, KeyVersion},
 };
 use crate::{
-    catalog::{definition::Extent, relation::RelationId, source::TopicSource},
-    cluster::{brokers::system_error, range::RangeReader, topic_settings::visible_settings},
+    catalog::{
+        definition::Extent, errors::system_error, relation::RelationId, source::TopicSource,
+    },
+    cluster::{range::RangeReader, topic_settings::visible_settings},
     runtime::source_findings::Findings,
 };
 use bytes::{Buf, BufMut, Bytes};

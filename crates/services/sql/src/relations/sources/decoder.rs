@@ -8,9 +8,12 @@ use super::{
     values::{Conventions, epoch_timestamp, misfit, parse_text, value_of},
 };
 use crate::{
-    catalog::source::{Envelope, RecordFormat, RecordPart, TopicSource},
+    catalog::{
+        errors::system_error,
+        source::{Envelope, RecordFormat, RecordPart, TopicSource},
+    },
     catalogue::{Format, FormatInfo},
-    cluster::brokers::{NOT_READY, system_error},
+    cluster::brokers::NOT_READY,
     format::{json::Json, schema_codec},
     relations::record_parts::{self, RawJson, json_string, printable},
     runtime::{outage::RegistryWait, source_findings::SharedFindings},

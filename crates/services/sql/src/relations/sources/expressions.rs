@@ -1,7 +1,7 @@
 //! Pure: compiles the generated columns of a source, and the check of a webhook.
 use crate::catalog::source::{GeneratedColumn, SourceExpression, TopicSource};
 use query::{
-    Column, Error, Options, Result, SqlState, Zone,
+    Column, Error, Options, Result, SqlState, Type, Zone,
     algebra::{Expression, RowEvaluator},
     definition::{CreateSource, SourceSystem},
 };
@@ -72,4 +72,36 @@ fn options(now_micros: i64) -> Options {
         max_memory_bytes: MAX_MEMORY_BYTES,
         memory_setting: "the fixed limit for the expressions of a source",
     }
+}
+
+/// What a `CHECK` can read. Stored checks have these positions.
+const CHECK_INPUTS: [(&str, Type); 5] = [
+    ("secret", Type::Bytea),
+    ("signature", Type::Text),
+    ("headers", Type::Jsonb),
+    ("body", Type::Text),
+    ("raw_body", Type::Bytea),
+];
+const SECRET_INPUT: usize = 0;
+/// The position of the key among the arguments of `verify_hmac`.
+const KEY_ARGUMENT: usize = 1;
+
+/// Compiles the `CHECK` of a webhook, which can only hand its secret to `verify_hmac`.
+pub(crate) fn compile_check(text: &str) -> Result<SourceExpression> {
+    let inputs = CHECK_INPUTS.map(|(name, kind)| Column::new(name, kind));
+    let check = compile(text, &inputs, &Column::new("CHECK", Type::Bool))?;
+
+    let expression = &check.compiled;
+    if !expression.columns().contains(&SECRET_INPUT)
+        || !expression.only_passes(SECRET_INPUT, "verify_hmac", KEY_ARGUMENT)
+    {
+        let message = "a CHECK must use secret as the key of verify_hmac, and nowhere else";
+        return Err(
+            Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_hint(
+                "Write verify_hmac(body, secret, 'sha256', ARRAY[signature]). The option \
+             secret_encoding decodes a key.",
+            ),
+        );
+    }
+    Ok(check)
 }

@@ -1,5 +1,5 @@
 //! Pure: the options after `FROM KAFKA` and `FROM WEBHOOK`.
-use super::{expressions::generated_columns, webhook::proof::compile_check};
+use super::expressions::{compile_check, generated_columns};
 use crate::catalog::{
     source::{
         DeclaredSource, Envelope, Proof, ProofMethod, RecordFormat, SecretEncoding, SourceStart,

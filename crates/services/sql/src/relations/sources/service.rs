@@ -7,11 +7,12 @@ use super::{
 use crate::{
     catalog::{
         definition::Extent,
+        errors::system_error,
         relation::RelationId,
         source::{SourceStart, TopicSource},
     },
     cluster::{
-        brokers::{NOT_READY, extent, system_error, topic_id, until_known},
+        brokers::{NOT_READY, extent, topic_id, until_known},
         first_offsets::first_offsets,
         topic_settings::{FlushedTopics, visible_settings},
     },

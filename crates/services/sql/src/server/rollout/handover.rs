@@ -1,13 +1,15 @@
 //! Moves the queries of a headless service into the catalog, when its file first needs one.
 use crate::{
     context::shared_engine::SharedEngine,
-    deployment::file::{needs_catalog, with_variables},
     engine::Engine,
     ksql::{
         headless::HeadlessScript, persistent::guarantee::Guarantees,
         statements::validation::Validator,
     },
-    request::failure::Failure,
+    request::{
+        failure::Failure,
+        script::{needs_catalog, with_variables},
+    },
     rights::access::Access,
     server::components::Components,
 };

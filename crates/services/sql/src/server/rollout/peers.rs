@@ -2,10 +2,8 @@
 //!
 //! Each is a member of one consumer group, with its start time and its file's digest as client id.
 use crate::{
-    cluster::{brokers::system_error, interface::ClusterError},
-    runtime::applications::ApplicationHost,
-    server::components::Components,
-    topology::random_seed,
+    catalog::errors::system_error, cluster::interface::ClusterError,
+    runtime::applications::ApplicationHost, server::components::Components, topology::random_seed,
 };
 use client::{
     Admin, Cluster, Consumer, ErrorCode,

@@ -1,13 +1,10 @@
 //! Runs ksqlDB's assertions, which compare one record after the other, on a temporary broker.
 use super::TestRun;
 use crate::{
-    cluster::{
-        brokers::{extent, system_error},
-        range::RangeReader,
-    },
-    deployment::file::with_variables,
+    catalog::errors::system_error,
+    cluster::{brokers::extent, range::RangeReader},
     ksql::tester::Judge,
-    request::failure::Failure,
+    request::{failure::Failure, script::with_variables},
     statements::script::failure,
     text::{self, ParsedStatement, Statement},
 };

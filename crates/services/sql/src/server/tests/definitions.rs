@@ -4,6 +4,7 @@ use crate::{
     catalog::relation::Relation,
     deployment::Request,
     engine::Session,
+    ksql::planner::Planning,
     request::dialect::Dialect,
     statements::{
         routing::{PostgresStatement, Route, Router},
@@ -112,7 +113,7 @@ fn a_plan_has_what_differs_from_the_catalog() {
 #[test]
 fn each_kind_is_stored_with_the_fields_of_earlier_releases() {
     with_catalog(|session| {
-        let engine = session.client.adhoc.engine.current();
+        let engine = session.client.engine();
         for (name, kind, field) in [
             ("orders", "table", Some("stored")),
             ("events", "source", Some("source")),
@@ -138,7 +139,8 @@ fn with_catalog(test: fn(&mut ViewSession<'_>)) {
     let broker = quick_broker();
     let node = Node::start(&broker);
     let adhoc = &node.server.components.adhoc;
-    node.block_on(adhoc.commands.ready()).unwrap();
+    node.block_on(node.server.components.commands.ready())
+        .unwrap();
 
     let work = move |session: &mut ViewSession<'_>| {
         session.apply_file(&request(FILE))?;
@@ -165,10 +167,16 @@ fn request(script: &str) -> Request {
 
 fn edit(session: &mut ViewSession<'_>, script: &str) -> Result<String> {
     session.edits.clear();
-    let before = session.client.adhoc.engine.current();
+    let before = session.client.engine();
     let mut after = Arc::clone(&before);
     for piece in text::split(script).statements {
-        let router = Router::for_http(&after, &session.client.session, Dialect::Postgres, None);
+        let router = Router::for_http(
+            &Planning,
+            &after,
+            &session.client.session,
+            Dialect::Postgres,
+            None,
+        );
         let Route::Postgres(PostgresStatement::Definition(request)) = router.route(piece)? else {
             panic!("{piece} is not for the editor");
         };

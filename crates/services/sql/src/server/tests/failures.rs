@@ -4,7 +4,7 @@ use super::{
     broker::{Node, quick_broker},
     *,
 };
-use crate::engine::Engine;
+use crate::{engine::Engine, ksql::planner::KsqlPlanner};
 use schema::registry::{Definition, Version};
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
@@ -446,7 +446,7 @@ fn no_command_lacks_its_reader_schema_because_of_an_outage() {
     let text = "CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, value_format='AVRO');";
     let parsed = crate::text::parse(text).unwrap().remove(0);
     let prepare = |engine: &Engine| {
-        engine
+        KsqlPlanner::new(&engine)
             .prepare(&parsed, &mut Session::default(), &Topics::new(), 0)
             .map(drop)
             .map_err(|error| error.to_string())

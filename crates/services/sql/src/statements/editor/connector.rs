@@ -322,7 +322,7 @@ impl Editor<'_> {
         // This transaction may have dropped the object whose connector still has the name.
         let client = self.scope.client;
         let remote = reach(client, &connector)?;
-        let committed = client.adhoc.engine.current();
+        let committed = client.engine();
         if committed
             .objects()
             .connectors

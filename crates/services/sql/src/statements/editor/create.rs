@@ -146,7 +146,7 @@ impl Editor<'_> {
     /// Whether retention will delete records of a source without a key.
     fn has_expiring_stream(&self, sources: &[ViewSource]) -> Result<bool> {
         let client = self.scope.client;
-        let Some(cluster) = client.adhoc.environment.cluster.client() else {
+        let Some(cluster) = client.service.environment.cluster.client() else {
             return Ok(false);
         };
 

@@ -201,7 +201,7 @@ impl Editor<'_> {
             return;
         }
 
-        let now_ms = self.scope.client.adhoc.environment.now();
+        let now_ms = self.scope.client.now_ms();
         for principal in privileges.grantees.difference(earlier) {
             privileges.granted_at_ms.insert(principal.clone(), now_ms);
         }

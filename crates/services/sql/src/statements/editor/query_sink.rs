@@ -16,7 +16,7 @@ use crate::{
     statements::connectors::{require_creator, require_owner},
     topology::random_seed,
     views::{
-        connector_feed::{Delivery, VIEW_OPTIONS},
+        feed_options::{Delivery, VIEW_OPTIONS},
         sink_options::plain_options,
     },
 };

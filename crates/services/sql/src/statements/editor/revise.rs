@@ -52,7 +52,7 @@ impl Editor<'_> {
     /// A source only reads its records. Writing them again could undo a row that arrives meanwhile.
     fn warn_of_kept_field(&self, source: &Relation, column: &str) {
         let client = self.scope.client;
-        if Deadline::of(&client.adhoc.environment).is_none() {
+        if Deadline::of(&client.service.environment).is_none() {
             return;
         }
 

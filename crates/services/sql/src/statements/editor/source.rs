@@ -103,7 +103,7 @@ impl Editor<'_> {
         let client = self.scope.client;
         let earlier = replaced.and_then(|it| it.start.as_ref());
         let fixed = client
-            .adhoc
+            .relations
             .sources
             .fix_start(&source.topic, start, earlier);
         client.control.wait(Box::pin(fixed))?
@@ -136,12 +136,12 @@ impl Editor<'_> {
 
         // The servers of a headless service have shown that they can read its file.
         if let Some(feature) = source.new_feature()
-            && client.adhoc.commands.file.get().is_none()
+            && !client.has_file()
         {
             client.require_release(feature)?;
         }
 
-        let sources = &client.adhoc.sources;
+        let sources = &client.relations.sources;
         sources.decoder(&source.rows)?;
         if client.control.wait(sources.has_topic(&source.rows))?? {
             Ok(())
@@ -170,7 +170,7 @@ impl Editor<'_> {
         }
 
         if let Some(proof) = &webhook.proof {
-            secrets::key_of(&self.scope.client.adhoc.environment, proof)
+            secrets::key_of(&self.scope.client.service.environment, proof)
                 .map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
         }
         Ok(())

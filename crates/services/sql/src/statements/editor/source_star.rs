@@ -84,7 +84,7 @@ impl Editor<'_> {
             .execution
             .require(vec![Operation::Read.on_topic(topic)])?;
 
-        let cluster = client.adhoc.sources.cluster()?;
+        let cluster = client.relations.sources.cluster()?;
         if client.control.wait(topic_id(cluster, topic))??.is_none() {
             let error = Error::new(
                 SqlState::UNDEFINED_OBJECT,
@@ -96,7 +96,7 @@ impl Editor<'_> {
         }
 
         client.access.caller.audit_read(topic);
-        client.wait(client.adhoc.adhoc_tables.topic_shape(&client.access, topic))
+        client.wait(client.runner.topics().topic_shape(&client.access, topic))
     }
 }
 

@@ -2,6 +2,7 @@ use super::*;
 use crate::{
     catalog::{objects::Privileges, relation::RelationKind, stored_table::StoredTable},
     engine::{Outcome, object_changes::Edit},
+    ksql::planner::Planning,
     request::dialect::DIALECT_SETTING,
 };
 
@@ -11,7 +12,7 @@ fn engine() -> Arc<Engine> {
     let stream =
         "CREATE STREAM clicks (id INT) WITH (kafka_topic='clicks', partitions=1, format='JSON');";
     let parsed = text::parse(stream).unwrap().remove(0);
-    match engine.prepare(&parsed, &mut Session::default(), &Topics::new(), 0) {
+    match Planning.prepare(&engine, &parsed, &mut Session::default(), &Topics::new(), 0) {
         Ok(Outcome::Write(write)) => engine.apply_next(&write),
         other => panic!("{other:?}"),
     };
@@ -41,7 +42,7 @@ fn routes(session: &Session, statement: &str) -> String {
     let routes = [Some(Dialect::Ksql), Some(Dialect::Auto), None].map(|dialect| {
         let router = Router {
             dialect,
-            ..Router::for_http(&engine, session, Dialect::Auto, None)
+            ..Router::for_http(&Planning, &engine, session, Dialect::Auto, None)
         };
         match router.route(statement) {
             Ok(Route::Ksql(_) | Route::Query(Dialect::Ksql, _)) => "ksql",
@@ -113,7 +114,7 @@ fn the_choice_of_a_session_counts_on_every_port() {
 fn a_script_is_ksqldbs_up_to_its_first_other_statement() {
     let engine = engine();
     let session = Session::default();
-    let router = Router::for_http(&engine, &session, Dialect::Auto, None);
+    let router = Router::for_http(&Planning, &engine, &session, Dialect::Auto, None);
 
     for (script, expected) in [
         ("", Some(0)),

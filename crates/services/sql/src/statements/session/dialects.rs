@@ -27,7 +27,7 @@ impl ViewSession<'_> {
         create: &CreateView,
         parsed: &ParsedStatement,
     ) -> Result<Option<Response>> {
-        let engine = self.client.adhoc.engine.current();
+        let engine = self.client.engine();
         let mut session = Session::clone(&self.client.session);
 
         let in_postgres = Change::CreateView(create.clone());
@@ -36,7 +36,11 @@ impl ViewSession<'_> {
         }
 
         let gets_both = request.dialect.is_none() && !engine.is_enabled(&session, PREFER_KSQL);
-        match engine.prepare(parsed, &mut session, &Topics::new(), 0) {
+        match self
+            .client
+            .planning()
+            .prepare(&engine, parsed, &mut session, &Topics::new(), 0)
+        {
             Ok(Outcome::Write(_)) if gets_both => {
                 match self.postgres_reading(&engine, create, parsed) {
                     Ok(view) => {
@@ -101,7 +105,10 @@ impl ViewSession<'_> {
 
         // A view that no pull query can read has no readers on this port so far.
         if let Ok(query) = engine.catalogue().without_views(&query)
-            && let Ok(selection) = engine.select_without_key(&query, &Session::default())
+            && let Ok(selection) =
+                self.client
+                    .planning()
+                    .select_without_key(engine, &query, &Session::default())
         {
             let (old, new) = (columns_of(&selection.schema), view.table().columns);
             if old.len() != new.len() || !old.iter().zip(&new).all(|(old, new)| is_alike(old, new))
@@ -142,8 +149,8 @@ impl ViewSession<'_> {
         session.properties.remove(DIALECT_SETTING);
 
         let running = client
-            .adhoc
-            .ksql
+            .runner
+            .ksql()
             .run(&client.access, statement, &mut session);
         for response in client.wait(running)? {
             for warning in response.warning_messages() {

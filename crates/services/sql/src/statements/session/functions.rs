@@ -24,12 +24,14 @@ impl ViewSession<'_> {
         create: &CreateFunction,
         parsed: &ParsedStatement,
     ) -> Result<Option<Response>> {
-        let engine = self.client.adhoc.engine.current();
+        let engine = self.client.engine();
         let mut session = Session::clone(&self.client.session);
         let is_postgres_session = request.dialect.is_none_or(|it| it == Dialect::Postgres);
 
-        if engine
-            .prepare(parsed, &mut session, &Topics::new(), 0)
+        if self
+            .client
+            .planning()
+            .prepare(&engine, parsed, &mut session, &Topics::new(), 0)
             .is_err()
         {
             return match self.change(&request.text, &Change::CreateFunction(create.clone())) {

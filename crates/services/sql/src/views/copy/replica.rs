@@ -1,10 +1,8 @@
 //! Reads a view's result log into the server's state, and remembers how far it has come.
 use super::{TOMBSTONE_RETENTION_MS, watch::Watchers};
 use crate::{
-    cluster::{
-        brokers::system_error,
-        kafka::{offsets, reader_with},
-    },
+    catalog::errors::system_error,
+    cluster::kafka::{offsets, reader_with},
     context::blocking::blocking,
     relations::sources::copy::has_tombstones,
 };
@@ -17,8 +15,10 @@ use client::{
 use incremental::{Coverage, CoveredTables};
 use query::Result;
 use serde::{Deserialize, Serialize};
-use sql_topology::view::CoveringMarker;
-use sql_topology::view::results::{FAILURE, LoggedRow, MARKER, Marker, ROW};
+use sql_topology::view::{
+    CoveringMarker,
+    results::{FAILURE, LoggedRow, MARKER, Marker, ROW},
+};
 use std::{
     sync::Arc,
     time::{Duration, Instant},

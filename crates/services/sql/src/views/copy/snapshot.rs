@@ -1,8 +1,11 @@
 //! What a statement reads of a materialized view.
 use super::replica::Position;
 use crate::{
-    catalog::definition::{Definition, ViewSource},
-    cluster::brokers::{NOT_READY, system_error},
+    catalog::{
+        definition::{Definition, ViewSource},
+        errors::system_error,
+    },
+    cluster::brokers::NOT_READY,
 };
 use incremental::{Coverage, Cut};
 use query::{Error, Result, SqlState};

@@ -4,11 +4,11 @@
 //! transactions. So the workers count their records, and an edit counts those that are left.
 use super::NewView;
 use crate::{
-    catalog::definition::{Definition, Extent},
-    cluster::{
-        brokers::{system_error, topic_id},
-        topic_settings::visible_settings,
+    catalog::{
+        definition::{Definition, Extent},
+        errors::system_error,
     },
+    cluster::{brokers::topic_id, topic_settings::visible_settings},
     views::{progress::Progress, service::MaterializedViews},
 };
 use client::TopicPartition;

@@ -1,13 +1,17 @@
 //! Defines a generation that emits events, and provides the topics for those and for dead letters.
 use super::{NewView, dry_run::sketch, history::deleted_records};
 use crate::{
-    catalog::definition::{Definition, Extent},
+    catalog::{
+        definition::{Definition, Extent},
+        errors::system_error,
+        sink::RETENTION,
+    },
     cluster::{
-        brokers::{NOT_READY, extent, system_error, topic_id},
+        brokers::{NOT_READY, extent, topic_id},
         topic_settings::visible_settings,
     },
     engine::NewTopic,
-    runtime::result_retention::{LEFT_TO_QUERY, RETENTION, may_keep_longer, protect_topic},
+    runtime::result_retention::{LEFT_TO_QUERY, may_keep_longer, protect_topic},
     topology::random_seed,
     views::{
         context::MAX_RECORD_BYTES,

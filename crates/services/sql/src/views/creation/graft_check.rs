@@ -1,6 +1,7 @@
 //! Tries a graft on the result that it replaces. A row that failed in it could never come back.
 use crate::{
-    catalog::definition::Definition, cluster::brokers::system_error, context::blocking::blocking,
+    catalog::{definition::Definition, errors::system_error},
+    context::blocking::blocking,
     views::service::MaterializedViews,
 };
 use incremental::{Screen, decode_row};

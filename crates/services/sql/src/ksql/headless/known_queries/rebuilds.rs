@@ -11,7 +11,7 @@ use crate::{
         rebuild::{Handover, Phase, Request},
         rebuilt_id,
     },
-    ksql::{persistent::guarantee::Guarantees, rebuilds::find_obstacle},
+    ksql::{persistent::guarantee::Guarantees, planner::KsqlPlanner, rebuilds::find_obstacle},
     plan::{DdlCommand, Plan, QueryPlan, upgraded},
     request::failure::Failure,
     text::{Error, SourceKind},
@@ -225,7 +225,8 @@ impl KnownQueries {
             };
 
             if !self.phases.contains_key(id)
-                && let Some(reason) = engine.obstacle_in_file(id, old.request.handover)
+                && let Some(reason) =
+                    KsqlPlanner::new(engine).obstacle_in_file(id, old.request.handover)
             {
                 return Err(refusal(&known.statement, &reason));
             }

@@ -2,8 +2,9 @@
 //! up to five minutes.
 use super::{QueryChange, Settings, Shared, configured, namespace, rules, staging_topic};
 use crate::{
+    catalog::errors::explain,
     cluster::{
-        interface::{Cluster as _, ClusterError, explain},
+        interface::{Cluster as _, ClusterError},
         kafka::KafkaCluster,
         topic_settings::visible_settings,
     },
@@ -16,6 +17,7 @@ use crate::{
     ksql::{
         persistent::{
             growth::has_large_results,
+            result_retention::{enforce_retention, retention_of},
             retention::WindowTopics,
             start_offsets,
             takeover::{Prepared, Takeover},
@@ -26,7 +28,7 @@ use crate::{
     rights::{owner::OwnerRights, required::of_running},
     runtime::{
         applications::Instance, failure_policy::FailurePolicy, observer::Observer,
-        outage::RegistryWait, result_retention::ResultRetention,
+        outage::RegistryWait,
     },
 };
 use client::Admin;
@@ -309,12 +311,10 @@ impl RunningQuery {
             tokio::time::sleep(CLEANUP_DELAY).await;
             shared.clean_up_rebuild(&self.plan.query_id, replaced).await;
         }
-        if let Some(retention) = ResultRetention::of(&shared.prefix, &self.plan, &self.settings)
+        if let Some(retention) = retention_of(&shared.prefix, &self.plan, &self.settings)
             && self.role.owns_sink()
         {
-            retention
-                .run(&shared.cluster, &self.rights, &shared.host)
-                .await;
+            enforce_retention(&retention, &shared.cluster, &self.rights, &shared.host).await;
         }
         std::future::pending::<()>().await;
     }

@@ -1,18 +1,18 @@
 //! Sets a push query or a pull query up: its topology, its state, and where its records come from.
 use super::{SelectOptions, TransientQueries};
 use crate::{
+    catalog::errors::explain,
     catalogue::{Format, Schema, Source},
-    cluster::{
-        interface::{BoxFuture, StartAt, explain},
-        ordered::{self, Extent, Input, WatermarkGate},
-    },
+    cluster::interface::{BoxFuture, StartAt},
     engine::{
         Engine, KeyFilter, Refusal, Scope, Selection, Session, aggregate_options, find_setting,
-        limit_of, row_of_no_input, starts_at_latest,
+        starts_at_latest,
     },
     functions::Functions,
     ksql::{
+        planner::{KsqlPlanner, limit_of, row_of_no_input},
         reading::{
+            ordered::{self, Extent, Input, WatermarkGate},
             run::{Produced, Records, Run, Steps},
             watermarks::watermarks_for,
             workers,
@@ -173,14 +173,16 @@ impl TransientQueries {
         let sorting = Sorting::of(query).map_err(|error| Failure::statement(piece, &error))?;
         let limit = limit_of(query).map_err(|error| Failure::statement(piece, &error))?;
         let query = sorting.as_ref().map_or(query, Sorting::query);
-        let selection = engine.select(query, session).map_err(|refusal| {
-            // A column may be missing only because the sample lacks it.
-            let mut failure = refused(piece, &refusal);
-            failure
-                .message
-                .extend(options.warnings.pop().map(|it| format!("\nNote: {it}")));
-            failure
-        })?;
+        let selection = KsqlPlanner::new(engine)
+            .select(query, session)
+            .map_err(|refusal| {
+                // A column may be missing only because the sample lacks it.
+                let mut failure = refused(piece, &refusal);
+                failure
+                    .message
+                    .extend(options.warnings.pop().map(|it| format!("\nNote: {it}")));
+                failure
+            })?;
         access.require(required::of_selection(&selection)).await?;
         let memory = self.services.row_memory.of_caller(access).await?;
 
@@ -566,7 +568,10 @@ impl TransientQueries {
         }
 
         let (extent, buffer_bytes) = if planned.is_push() {
-            (Extent::Endless, planned.engine.push_buffer_bytes())
+            (
+                Extent::Endless,
+                KsqlPlanner::new(&planned.engine).push_buffer_bytes(),
+            )
         } else {
             (Extent::UntilEnd, usize::MAX)
         };

@@ -5,9 +5,10 @@
 //! truncated, or may have lost deletions meanwhile.
 use super::layout;
 use crate::{
+    catalog::errors::explain,
     catalogue::Source,
     cluster::{
-        interface::{Cluster, ClusterError, Replay, TopicRecord, explain},
+        interface::{Cluster, ClusterError, Replay, TopicRecord},
         kafka::{committed_reader, high_watermarks, offsets, partitions_of, received},
         tombstones::tombstone_retention_ms,
         topic_settings::visible_settings,

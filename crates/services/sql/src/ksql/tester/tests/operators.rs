@@ -1,7 +1,7 @@
 //! OVER, the further joins and windows, views, and Debezium's events. The random test compares them with SQLite on ordered input.
 use crate::{
     engine::{Outcome, Response},
-    ksql::tester::Bench,
+    ksql::{planner::KsqlPlanner, tester::Bench},
     text::parse,
 };
 use std::collections::BTreeMap;
@@ -469,9 +469,7 @@ fn explain_says_what_bounds_the_state() {
     bench.must(&format!("{GRACE} {RETENTION}"));
     let parsed = parse(&format!("EXPLAIN CREATE STREAM o AS {FIRST};")).unwrap();
     let Ok(Outcome::Response(Response::QueryDescription(query))) =
-        bench
-            .engine
-            .prepare(&parsed[0], &mut bench.session, &bench.topics, 0)
+        KsqlPlanner::new(&bench.engine).prepare(&parsed[0], &mut bench.session, &bench.topics, 0)
     else {
         panic!("there is no description")
     };

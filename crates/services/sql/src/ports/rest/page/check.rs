@@ -1,7 +1,7 @@
 //! Pure: says for each statement of a text how to run it, or what is wrong with it and where.
 use crate::{
     engine::{Engine, Session},
-    ksql::statements::dry_run::DryRun,
+    ksql::{planner::Planning, statements::dry_run::DryRun},
     request::{dialect::Dialect, statement::is_adhoc_query},
     statements::routing::{Endpoint, PostgresStatement, Route, Router, ViewRequest, endpoint_of},
     text::{self, Emit, Error, ParsedStatement, Position, Statement},
@@ -102,8 +102,14 @@ pub(super) fn check(text: &str, principal: Option<&str>, dry_run: &mut DryRun) -
         start += text[start..].find(piece).unwrap_or_default();
 
         let principal = principal.map(str::to_owned);
-        let routed = Router::for_http(&dry_run.engine, &dry_run.session, Dialect::Auto, principal)
-            .route(&statement);
+        let routed = Router::for_http(
+            &Planning,
+            &dry_run.engine,
+            &dry_run.session,
+            Dialect::Auto,
+            principal,
+        )
+        .route(&statement);
         let is_postgres = matches!(routed, Ok(Route::Query(Dialect::Postgres, _)));
         let may_be_adhoc = is_postgres || matches!(routed, Ok(Route::Query(Dialect::Auto, _)));
 

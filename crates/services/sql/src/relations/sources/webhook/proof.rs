@@ -4,29 +4,14 @@
 //! the secret to `verify_hmac`. With any other function, its answers would spell the secret out.
 use crate::{
     catalog::source::{Proof, ProofMethod, SourceExpression},
-    relations::{
-        record_parts,
-        sources::expressions::{compile, evaluator},
-    },
+    relations::{record_parts, sources::expressions::evaluator},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
-use query::{Column, Error, Result, SqlState, Type, Value};
+use query::Value;
 use ring::hmac::{self, HMAC_SHA256, Key};
 use std::slice;
 use streams::Headers;
-
-/// What a `CHECK` can read. Stored checks have these positions.
-const INPUTS: [(&str, Type); 5] = [
-    ("secret", Type::Bytea),
-    ("signature", Type::Text),
-    ("headers", Type::Jsonb),
-    ("body", Type::Text),
-    ("raw_body", Type::Bytea),
-];
-const SECRET_INPUT: usize = 0;
-/// The position of the key among the arguments of `verify_hmac`.
-const KEY_ARGUMENT: usize = 1;
 
 /// What a proof is about.
 pub(crate) struct SignedRequest<'a> {
@@ -39,25 +24,6 @@ pub(crate) struct SignedRequest<'a> {
     /// Returns the body without gzip, unless that fails.
     pub content: &'a dyn Fn() -> Option<Bytes>,
     pub now_ms: i64,
-}
-
-pub(crate) fn compile_check(text: &str) -> Result<SourceExpression> {
-    let inputs = INPUTS.map(|(name, kind)| Column::new(name, kind));
-    let check = compile(text, &inputs, &Column::new("CHECK", Type::Bool))?;
-
-    let expression = &check.compiled;
-    if !expression.columns().contains(&SECRET_INPUT)
-        || !expression.only_passes(SECRET_INPUT, "verify_hmac", KEY_ARGUMENT)
-    {
-        let message = "a CHECK must use secret as the key of verify_hmac, and nowhere else";
-        return Err(
-            Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_hint(
-                "Write verify_hmac(body, secret, 'sha256', ARRAY[signature]). The option \
-             secret_encoding decodes a key.",
-            ),
-        );
-    }
-    Ok(check)
 }
 
 impl SignedRequest<'_> {

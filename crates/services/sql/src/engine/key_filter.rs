@@ -1,10 +1,9 @@
 //! Which keys of a table a pull query must read.
 //!
 //! The result may have too many keys, but never too few: the WHERE clause is applied to every row that is read.
-use super::is_column;
 use crate::{
     catalogue::Source,
-    engine::insert::fitted,
+    engine::conversion::fitted,
     eval::{Scope, Scratch, compile},
     functions::Functions,
     text::{Column, Comparison, Expression, SqlType},
@@ -385,6 +384,10 @@ fn has_one_form(kind: &SqlType) -> bool {
         SqlType::Struct(fields) => fields.iter().all(|field| has_one_form(&field.kind)),
         _ => true,
     }
+}
+
+pub(crate) fn is_column(expression: &Expression, wanted: &str) -> bool {
+    matches!(expression, Expression::Column { name, .. } if name == wanted)
 }
 
 #[cfg(test)]

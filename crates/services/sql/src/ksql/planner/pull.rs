@@ -1,11 +1,9 @@
 //! The rules for pull queries.
-mod keys;
 
-pub(crate) use keys::{KeyCondition, KeyFilter, KeySpan};
-
-use super::{Engine, Result, Session, insert::fitted};
+use super::{KsqlPlanner, Result};
 use crate::{
     catalogue::{Format, Schema, Source},
+    engine::{Engine, LookupKey, Session, conversion::fitted, is_column},
     eval::{Scope, Scratch, compile},
     format::Codec,
     functions::Functions,
@@ -82,13 +80,17 @@ fn check_source(query: &Query, source: &Source, is_enabled: &dyn Fn(&str) -> boo
     )
 }
 
-impl Engine {
+impl KsqlPlanner<'_> {
     /// Returns how many records a standby may lack to respond while the active task is away.
     pub(crate) fn max_standby_lag(&self, session: &Session) -> u64 {
-        if !self.is_enabled(session, "ksql.query.pull.enable.standby.reads") {
+        if !self
+            .engine
+            .is_enabled(session, "ksql.query.pull.enable.standby.reads")
+        {
             return 0;
         }
-        self.number(session, "ksql.query.pull.max.allowed.offset.lag")
+        self.engine
+            .number(session, "ksql.query.pull.max.allowed.offset.lag")
             .unwrap_or(u64::MAX)
     }
 }
@@ -205,30 +207,6 @@ fn check_lists(filter: &Expression, source: &Source) -> Result<()> {
     problem.map_or(Ok(()), |message| Err(Error::new(message)))
 }
 
-fn is_column(expression: &Expression, wanted: &str) -> bool {
-    matches!(expression, Expression::Column { name, .. } if name == wanted)
-}
-
-/// The key of all rows that a query wants.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LookupKey {
-    bytes: Vec<u8>,
-    /// How many bytes of a window stand behind it.
-    window: usize,
-}
-
-impl LookupKey {
-    /// The bytes of the key, without a window.
-    pub fn key(&self) -> &[u8] {
-        &self.bytes
-    }
-
-    /// Whether the key of a record is this one, in any window.
-    pub fn fits(&self, key: &[u8]) -> bool {
-        key.len() == self.bytes.len() + self.window && key.starts_with(&self.bytes)
-    }
-}
-
 /// The key that a condition names, if it is one whose bytes can be told. Then other records need not be looked at.
 pub(super) fn lookup_key(filter: &Expression, source: &Source) -> Option<LookupKey> {
     // Other formats can write the same key in several ways.
@@ -251,10 +229,8 @@ pub(super) fn lookup_key(filter: &Expression, source: &Source) -> Option<LookupK
     };
     let codec = Codec::new(info, &source.formats.key_features, vec![field]).ok()?;
     let window = source.window.map_or(0, |window| window.key_bytes());
-    Some(LookupKey {
-        bytes: codec.write(Some(&[value])).ok()??,
-        window,
-    })
+    let bytes = codec.write(Some(&[value])).ok()??;
+    Some(LookupKey::new(bytes, window))
 }
 
 /// The expression that a column must be equal to for the condition to hold.

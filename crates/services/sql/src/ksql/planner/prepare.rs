@@ -1,21 +1,20 @@
 //! Validates a statement, and decides what it does.
-use super::{
-    Command, CommandId, Engine, ExternalRequest, Origin, Outcome, Response, Session,
-    StatementError, Topics, VERSION, Write, insert::insertions_with, settings, stored_settings,
-    to_json_map, topics,
-};
+use super::{KsqlPlanner, insert::insertions_with, topics};
 use crate::{
+    engine::{
+        CommandId, ExternalRequest, Origin, Outcome, Response, Session, StatementError, Topics,
+        Write, settings,
+    },
     eval::Scratch,
-    plan::{DdlCommand, Plan, Planner, Settings, upgraded},
+    plan::{DdlCommand, Plan, upgraded},
     registry::{check_schema_ids, note_reader_schemas, with_columns},
     text::{CreateAs, CreateSource, Error, ParsedStatement, QuerySelection, Statement, quoted},
 };
 use config::policy::Notice;
-use std::sync::atomic::Ordering;
 
-impl Engine {
+impl KsqlPlanner<'_> {
     /// Validates a statement, and decides what it does. Only the session changes. `now_ms` is the time for rows that are inserted without one.
-    pub fn prepare(
+    pub(crate) fn prepare(
         &self,
         parsed: &ParsedStatement,
         session: &mut Session,
@@ -24,7 +23,7 @@ impl Engine {
     ) -> std::result::Result<Outcome, StatementError> {
         let outcome = self.decide(parsed, session, topics, now_ms)?;
         if let Outcome::Write(write) = &outcome {
-            self.check_beside_objects(&write.command)?;
+            self.engine.check_beside_objects(&write.command)?;
         }
         Ok(outcome)
     }
@@ -37,17 +36,17 @@ impl Engine {
         now_ms: i64,
     ) -> std::result::Result<Outcome, StatementError> {
         let inferred;
-        let parsed = match &self.registry {
+        let parsed = match self.engine.registry() {
             None => parsed,
             Some(registry) => {
-                inferred = with_columns(parsed, &self.settings_for(session), registry)?;
+                inferred = with_columns(parsed, &self.engine.settings_for(session), registry)?;
                 &inferred
             }
         };
 
         let text = parsed.text.as_str();
         let write = |id: CommandId| {
-            let command = self.command(text, session, None);
+            let command = self.engine.command(text, session, None);
             Ok(Outcome::Write(Box::new(Write {
                 id,
                 command,
@@ -57,7 +56,7 @@ impl Engine {
         };
 
         if parsed.statement.as_function_text().is_some() {
-            return Ok(self.prepare_function(text, session)?);
+            return Ok(self.engine.prepare_function(text, session)?);
         }
         if let Some(statement) = parsed.statement.as_view() {
             return Ok(self.prepare_view(&statement, text, session)?);
@@ -68,7 +67,8 @@ impl Engine {
             return Ok(Outcome::Write(Box::new(write)));
         }
         if let Some((id, _)) = parsed.statement.as_owner_change() {
-            self.chosen(&QuerySelection::Id(id.to_owned()))
+            self.engine
+                .chosen(&QuerySelection::Id(id.to_owned()))
                 .map_err(StatementError::NotFound)?;
             return write(CommandId::new("cluster", id, "alter"));
         }
@@ -83,23 +83,30 @@ impl Engine {
             Statement::ExplainQuery(id) => self.explain_query(id).map(Outcome::Response),
             Statement::Terminate(selection) => {
                 let is_broken =
-                    matches!(selection, QuerySelection::Id(id) if self.broken.contains_key(id));
+                    matches!(selection, QuerySelection::Id(id) if self.engine.is_broken(id));
                 if !is_broken {
-                    self.chosen(selection).map_err(StatementError::NotFound)?;
+                    self.engine
+                        .chosen(selection)
+                        .map_err(StatementError::NotFound)?;
                 }
                 write(selected(selection, "terminate"))
             }
             Statement::Pause(selection) => {
-                self.chosen(selection).map_err(StatementError::NotFound)?;
+                self.engine
+                    .chosen(selection)
+                    .map_err(StatementError::NotFound)?;
                 write(selected(selection, "pause"))
             }
             Statement::Resume(selection) => {
-                self.chosen(selection).map_err(StatementError::NotFound)?;
+                self.engine
+                    .chosen(selection)
+                    .map_err(StatementError::NotFound)?;
                 write(selected(selection, "resume"))
             }
             Statement::AlterSystem { name, value } => {
                 let setting = [(name.clone(), value.clone())].into();
                 match self
+                    .engine
                     .review(Origin::AlterSystem, &setting)
                     .map_err(StatementError::Setting)?
                     .first()
@@ -111,6 +118,7 @@ impl Engine {
             Statement::SetProperty { name, value } => {
                 let setting = [(name.clone(), value.clone())].into();
                 let notices = self
+                    .engine
                     .review(Origin::Session, &setting)
                     .map_err(StatementError::Setting)?;
                 settings::override_with(&mut session.properties, &setting);
@@ -141,18 +149,18 @@ impl Engine {
                 Ok(Outcome::Response(Response::Warning(warning)))
             }
             Statement::InsertValues(insert) => {
-                self.check_inserts()?;
-                let settings = self.settings_for(session);
-                self.planner(&settings).plan(parsed, 0)?;
-                let source = self.catalogue.source(&insert.target);
+                self.engine.check_inserts()?;
+                let settings = self.engine.settings_for(session);
+                self.engine.planner(&settings).plan(parsed, 0)?;
+                let source = self.engine.catalogue().source(&insert.target);
                 let source = source.ok_or_else(|| Error::new("the source does not exist"))?;
-                let scratch = Scratch::new(now_ms, self.next_seed.fetch_add(1, Ordering::Relaxed));
+                let scratch = Scratch::new(now_ms, self.engine.take_seed());
                 let records = insertions_with(
                     source,
                     insert,
-                    self.functions(),
+                    self.engine.functions(),
                     scratch,
-                    self.registry.as_ref(),
+                    self.engine.registry(),
                 )?;
                 Ok(records
                     .try_into()
@@ -165,8 +173,11 @@ impl Engine {
                 timeout,
             } => {
                 let expected = topics::expected(properties)?;
-                let timeout_ms =
-                    self.timeout_ms(*timeout, session, "ksql.assert.topic.default.timeout.ms");
+                let timeout_ms = self.engine.timeout_ms(
+                    *timeout,
+                    session,
+                    "ksql.assert.topic.default.timeout.ms",
+                );
                 let exists = *exists;
                 let topic = topic.clone();
                 Ok(Outcome::External(ExternalRequest::AssertTopic {
@@ -184,8 +195,11 @@ impl Engine {
             } => {
                 let id = id.map(i32::try_from).transpose();
                 let id = id.map_err(|_| Error::new("the id of a schema is an INTEGER"))?;
-                let timeout_ms =
-                    self.timeout_ms(*timeout, session, "ksql.assert.schema.default.timeout.ms");
+                let timeout_ms = self.engine.timeout_ms(
+                    *timeout,
+                    session,
+                    "ksql.assert.schema.default.timeout.ms",
+                );
                 let exists = *exists;
                 let subject = subject.clone();
                 Ok(Outcome::External(ExternalRequest::AssertSchema {
@@ -200,48 +214,14 @@ impl Engine {
         }
     }
 
-    pub(super) fn planner<'a>(&'a self, settings: &'a Settings) -> Planner<'a> {
-        Planner {
-            catalogue: &self.catalogue,
-            functions: self.functions(),
-            settings,
-        }
-    }
-
-    pub(super) fn command(
-        &self,
-        statement: &str,
-        session: &Session,
-        plan: Option<Plan>,
-    ) -> Command {
-        // Everybody who reads the topic sees this, so the server's passwords are no part of it.
-        let mut original_properties = to_json_map(&self.settings.0);
-        original_properties.retain(|name, _| settings::is_public(name));
-        let marks = [
-            stored_settings::REVIEWED,
-            stored_settings::HAS_COLLECT_LIMITS,
-            stored_settings::CLOSES_SESSIONS,
-            stored_settings::AWAITS_ALL_SOURCES,
-            stored_settings::KEEPS_HISTORIES,
-        ];
-        original_properties.extend(marks.map(|mark| (mark.to_owned(), "true".into())));
-        Command {
-            statement: statement.to_owned(),
-            streams_properties: to_json_map(&session.properties),
-            original_properties,
-            plan,
-            version: Some(VERSION),
-        }
-    }
-
     /// Lets the query of CREATE OR REPLACE go on with the id, the offsets and the state of the one that it replaces.
     fn replace_query(&self, plan: &mut Plan) -> Result<(), Error> {
         let (Some(_), Some(query)) = (&plan.ddl_command, &mut plan.query_plan) else {
             return Ok(());
         };
         let writers: Vec<_> = self
-            .queries
-            .iter()
+            .engine
+            .queries()
             .filter(|(_, it)| it.plan.sink == query.sink)
             .collect();
 
@@ -250,10 +230,10 @@ impl Engine {
             [(id, old)] => {
                 query.physical_plan =
                     upgraded(&old.plan.physical_plan, query.physical_plan.clone())?;
-                query.query_id.clone_from(id);
+                id.clone_into(&mut query.query_id);
             }
             _ => {
-                let ids: Vec<&str> = writers.iter().map(|(id, _)| id.as_str()).collect();
+                let ids: Vec<&str> = writers.iter().map(|(id, _)| *id).collect();
                 return Err(Error::new(format!(
                     "REPLACE for sink {} is not supported because there are multiple queries writing into it: [{}]",
                     quoted(&query.sink),
@@ -266,14 +246,14 @@ impl Engine {
 
     /// Checks what the planner cannot, and adds the schemas by which fields are found.
     pub(super) fn complete(&self, plan: &mut Plan) -> Result<(), StatementError> {
-        let Some(registry) = &self.registry else {
+        let Some(registry) = self.engine.registry() else {
             return check_formats(plan);
         };
         check_schema_ids(plan, registry)?;
 
         match note_reader_schemas(plan, &**registry) {
             // A headless server must go on with the queries that it has, also during an outage.
-            Err(error) if self.is_headless => {
+            Err(error) if self.engine.is_headless => {
                 tracing::warn!("fields are found only by their names: {error}");
                 Ok(())
             }
@@ -290,31 +270,35 @@ impl Engine {
     ) -> std::result::Result<Outcome, StatementError> {
         let statement = &parsed.statement;
         let text = parsed.text.as_str();
-        let settings = self.settings_for(session);
-        let planned =
-            self.with_event_times(&settings, &|planner| planner.plan(parsed, self.next_number));
+        let settings = self.engine.settings_for(session);
+        let planned = self.engine.with_event_times(&settings, &|planner| {
+            planner.plan(parsed, self.engine.next_number())
+        });
         let Some(mut plan) = planned? else {
             return Ok(Outcome::Response(Response::Warning(unchanged(statement))));
         };
 
-        self.check_beside_rebuilds(&plan)?;
+        self.engine.check_beside_rebuilds(&plan)?;
         self.replace_query(&mut plan)?;
         if let Some(query) = &mut plan.query_plan {
             // The offsets of a QUERY_ID are those of its last rebuild.
-            query.query_id = self.present_id(&query.query_id).to_owned();
+            query.query_id = self.engine.present_id(&query.query_id).to_owned();
         }
         if let (Some(query), Statement::InsertInto { .. }) = (&plan.query_plan, statement)
             // A headless server has yet to give the query the id of its earlier runs.
-            && !(self.is_headless && query.query_id.starts_with("INSERTQUERY_"))
-            && self.queries.contains_key(&query.query_id)
+            && !(self.engine.is_headless && query.query_id.starts_with("INSERTQUERY_"))
+            && self.engine.has_query(&query.query_id)
         {
             return Err(StatementError::QueryIdInUse(query.query_id.clone()));
         }
 
-        let limit = self.number(&Session::default(), "ksql.query.persistent.active.limit");
+        let limit = self
+            .engine
+            .number(&Session::default(), "ksql.query.persistent.active.limit");
         if let (Some(query), Some(limit)) = (&plan.query_plan, limit)
-            && !self.queries.contains_key(&query.query_id)
-            && self.queries.len() + self.objects.running_views().count() >= limit
+            && !self.engine.has_query(&query.query_id)
+            && self.engine.queries().count() + self.engine.objects().running_views().count()
+                >= limit
         {
             return Err(StatementError::TooManyQueries(limit));
         }
@@ -330,21 +314,22 @@ impl Engine {
             return Err(Error::new("Query ID 'CLUSTER' cannot be used.").into());
         }
 
-        let creates = topics::needed(statement, &plan, &self.catalogue, topics)?;
+        let creates = topics::needed(statement, &plan, self.engine.catalogue(), topics)?;
         let deletes = match statement {
             Statement::DropSource {
                 delete_topic: true,
                 name,
                 ..
             } => {
-                let source = self.catalogue.source(name);
+                let source = self.engine.catalogue().source(name);
                 if source.is_some_and(|source| source.read_only) {
                     return Err(StatementError::ReadOnlySource(name.clone()));
                 }
 
                 let topic = source.map(|source| source.topic.clone());
                 let sharing = self
-                    .catalogue
+                    .engine
+                    .catalogue()
                     .sources()
                     .filter(|it| it.name != *name && Some(&it.topic) == topic.as_ref());
                 let others: Vec<&str> = sharing.map(|source| source.name.as_str()).collect();
@@ -362,8 +347,8 @@ impl Engine {
         };
 
         let id = command_id(&plan);
-        let mut command = self.command(text, session, Some(plan));
-        self.note_current_tables(statement, &mut command);
+        let mut command = self.engine.command(text, session, Some(plan));
+        self.engine.note_current_tables(statement, &mut command);
         Ok(Outcome::Write(Box::new(Write {
             id,
             command,

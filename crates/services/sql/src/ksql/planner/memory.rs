@@ -1,6 +1,7 @@
 //! What queries may take of `mainstem.sql.state.memory.bytes` outside their stores.
-use super::{Engine, Result, Session, find_setting};
+use super::{KsqlPlanner, Result};
 use crate::{
+    engine::{Session, find_setting},
     plan::Step,
     text::{Error, WindowShape, parse_window},
 };
@@ -11,10 +12,10 @@ const WINDOW_BYTES: i64 = 1000;
 /// The limit of a server that has not set a budget. Earlier releases ran statements beyond the default budget.
 const MAX_RECORD_BYTES: i64 = 2 << 30;
 
-impl Engine {
+impl KsqlPlanner<'_> {
     /// Refuses hopping windows of which one record changes more than fit into the budget. No commit divides a record.
     pub(crate) fn check_memory(&self, plan: &Step) -> Result<()> {
-        let budget = find_setting(&self.settings.0, BUDGET)
+        let budget = find_setting(&self.engine.server_settings().0, BUDGET)
             .and_then(|it| it.parse().ok())
             .unwrap_or(MAX_RECORD_BYTES);
         for step in plan.steps() {
@@ -37,7 +38,8 @@ impl Engine {
     /// Returns how many bytes of records a push query reads ahead of its client, in each of its buffers.
     pub(crate) fn push_buffer_bytes(&self) -> usize {
         let number = |name| {
-            self.number::<usize>(&Session::default(), name)
+            self.engine
+                .number::<usize>(&Session::default(), name)
                 .unwrap_or(1)
                 .max(1)
         };

@@ -1,14 +1,15 @@
 //! Shows a stored table in the lists of ksqlDB's dialect, which cannot read it.
-use super::{Engine, Response};
+use super::KsqlPlanner;
 use crate::{
     catalog::relation::Relation,
     catalogue::{Format, FormatInfo, Formats, Schema, Source},
+    engine::Response,
     text::{ColumnRole, SourceKind},
 };
 use postgres_wire::PUBLIC;
 use std::sync::Arc;
 
-impl Engine {
+impl KsqlPlanner<'_> {
     /// Spells the stored tables in the response to SHOW TABLES as their own dialect does.
     pub(crate) fn respell_stored_tables(&self, response: &mut Response) {
         let Response::Sources(SourceKind::Table, tables) = response else {
@@ -16,7 +17,7 @@ impl Engine {
         };
 
         for table in tables {
-            if let Some(view) = self.objects.by_topic(&table.topic)
+            if let Some(view) = self.engine.objects().by_topic(&table.topic)
                 && view.is_stored_table()
                 && view.ksql_name() == table.name
             {

@@ -2,10 +2,8 @@
 //!
 //! The reader never waits for anybody. Each follower has a position in a ring of the latest
 //! records; who is overtaken by the reader learns how many records it has missed.
-use super::{
-    interface::{Cluster, ClusterError, Read, StartAt, TopicRecord},
-    ordered::{self, Extent, Input},
-};
+use super::ordered::{self, Extent, Input};
+use crate::cluster::interface::{Cluster, ClusterError, Read, StartAt, TopicRecord};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::broadcast;

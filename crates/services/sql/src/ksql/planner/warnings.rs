@@ -1,19 +1,12 @@
 //! Warns of statements that are valid, and probably do not do what their author wants.
-use super::{Engine, START_OFFSETS, Write};
-use crate::{plan::Step, text::quoted_if_needed};
+use super::KsqlPlanner;
+use crate::{
+    engine::{START_OFFSETS, Write, flows::copies},
+    plan::Step,
+    text::quoted_if_needed,
+};
 
-/// Returns each topic that a plan reads, with the topic that it writes.
-pub(super) fn copies(plan: &Step) -> Vec<(String, String)> {
-    let (Step::StreamSink(sink) | Step::TableSink(sink)) = plan else {
-        return Vec::new();
-    };
-    let sources = plan.topics().into_iter();
-    sources
-        .map(|source| (source.to_owned(), sink.topic_name.clone()))
-        .collect()
-}
-
-impl Engine {
+impl KsqlPlanner<'_> {
     /// Returns the warnings about a command that is not applied yet.
     pub(crate) fn warnings(&self, write: &Write) -> Vec<String> {
         let Some(query) = write.query() else {
@@ -24,7 +17,7 @@ impl Engine {
         let mut warnings: Vec<String> = caveats.map(str::to_owned).collect();
         warnings.extend(self.repeated_history(write));
         warnings.extend(self.users_left_behind(write));
-        for writer in self.version_writers(query) {
+        for writer in self.engine.version_writers(query) {
             warnings.push(format!(
                 "The query of {} writes every version from now on. Until now it may have written \
                  only the last one of each commit, so older rows can miss theirs. To join a \
@@ -40,18 +33,18 @@ impl Engine {
         if write.creates.is_some()
             || write.command.rebuild_request().is_some()
             || write.command.stored(START_OFFSETS).is_some()
-            || self.queries.contains_key(&query.query_id)
+            || self.engine.has_query(&query.query_id)
         {
             return None;
         }
 
         // Running queries with other plans are the branches of a union.
         let is_repeated = |copy: &(String, String)| {
-            let plans = self.plans().map(|plan| &plan.physical_plan);
+            let plans = self.engine.plans().map(|plan| &plan.physical_plan);
             let running: Vec<&Step> = plans.filter(|plan| copies(plan).contains(copy)).collect();
             let as_stored = |plan: &Step| serde_json::to_string(plan).ok();
             let is_same = |plan: &&Step| as_stored(plan) == as_stored(&query.physical_plan);
-            self.copied.contains(copy) && (running.is_empty() || running.iter().any(is_same))
+            self.engine.has_copied(copy) && (running.is_empty() || running.iter().any(is_same))
         };
         let (source, sink) = copies(&query.physical_plan).into_iter().find(is_repeated)?;
         Some(format!(
@@ -67,7 +60,7 @@ impl Engine {
             return false;
         };
         let mut columns = new.schema.value();
-        let old = self.catalogue.source(&new.source_name);
+        let old = self.engine.catalogue().source(&new.source_name);
         old.is_some_and(|old| {
             old.schema
                 .value()
@@ -80,7 +73,9 @@ impl Engine {
             .created()
             .filter(|_| self.evolves_source(write))?
             .source_name;
-        self.plans().find(|plan| plan.sources.contains(name))?;
+        self.engine
+            .plans()
+            .find(|plan| plan.sources.contains(name))?;
         Some(format!(
             "The queries that read {} keep its old columns, and skip the records that do not fit \
              them. ALTER QUERY name REBUILD plans a query again.",

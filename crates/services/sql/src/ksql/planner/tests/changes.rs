@@ -2,6 +2,7 @@
 use super::{Server, server, topics};
 use crate::{
     engine::{Outcome, Session, Write},
+    ksql::planner::KsqlPlanner,
     plan::Step,
     text::parse,
 };
@@ -9,10 +10,7 @@ use crate::{
 #[track_caller]
 fn planned(server: &Server, text: &str) -> Write {
     let parsed = &parse(text).unwrap()[0];
-    match server
-        .engine
-        .prepare(parsed, &mut Session::default(), &topics(), 0)
-    {
+    match KsqlPlanner::new(&server.engine).prepare(parsed, &mut Session::default(), &topics(), 0) {
         Ok(Outcome::Write(write)) => *write,
         other => panic!("{text}: {other:?}"),
     }
@@ -45,8 +43,7 @@ fn a_query_id_outlives_rebuilds() {
 fn only_new_features_need_all_servers_upgraded() {
     let server = server();
     let is_new = |text: &str| {
-        server
-            .engine
+        KsqlPlanner::new(&server.engine)
             .newest_feature(&planned(&server, text))
             .is_some()
     };
@@ -68,7 +65,9 @@ fn a_group_that_can_be_null_is_a_warning() {
         let text = format!(
             "CREATE TABLE t AS SELECT {group}, COUNT(*) FROM orders {filter} GROUP BY {group};"
         );
-        server.engine.warnings(&planned(&server, &text)).concat()
+        KsqlPlanner::new(&server.engine)
+            .warnings(&planned(&server, &text))
+            .concat()
     };
 
     assert!(warnings("city", "").contains("group is NULL"));

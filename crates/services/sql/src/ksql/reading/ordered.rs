@@ -3,11 +3,13 @@
 //!
 //! A record waits while another partition has records on the broker that may come before it. So a
 //! query over a history sees what it would have seen at the time.
-use super::{
-    interface::{Cluster, ClusterError, READ_AHEAD, Read, Reader, StartAt, TopicRecord},
-    kafka::{offsets, partitions_of, reader_with, received},
+use crate::{
+    cluster::{
+        interface::{Cluster, ClusterError, READ_AHEAD, Read, Reader, StartAt, TopicRecord},
+        kafka::{offsets, partitions_of, reader_with, received},
+    },
+    topology::SourceReader,
 };
-use crate::topology::SourceReader;
 use base::{ColdSort, CollectOrdered};
 use client::{
     Consumer, TopicPartition,

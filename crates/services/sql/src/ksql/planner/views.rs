@@ -1,11 +1,12 @@
 //! CREATE VIEW, DROP VIEW and SHOW VIEWS. Their commands have no plan: each server reads the statement.
-use super::{CommandId, Engine, Outcome, Response, Result, Session, Write};
+use super::{KsqlPlanner, Result};
 use crate::{
+    engine::{CommandId, Outcome, Response, Session, Write},
     plan::Planner,
-    text::{Error, Query, ViewStatement, quoted},
+    text::{Error, ViewStatement, quoted},
 };
 
-impl Engine {
+impl KsqlPlanner<'_> {
     pub(super) fn prepare_view(
         &self,
         statement: &ViewStatement,
@@ -14,11 +15,13 @@ impl Engine {
     ) -> Result<Outcome> {
         let Some(name) = statement.name() else {
             let views = self
-                .catalogue
+                .engine
+                .catalogue()
                 .views()
                 .map(|(name, query)| (name.to_owned(), query.to_string()));
             let others = self
-                .objects
+                .engine
+                .objects()
                 .relations
                 .values()
                 .filter(|it| it.is_plain() && !it.is_in_both_dialects);
@@ -28,8 +31,8 @@ impl Engine {
             )));
         };
 
-        let mut catalogue = self.catalogue.clone();
-        let settings = self.settings_for(session);
+        let mut catalogue = self.engine.catalogue().clone();
+        let settings = self.engine.settings_for(session);
         let has_changed = catalogue.apply_view(statement)?;
         let (action, state) = if catalogue.view(name).is_some() {
             ("create", "already exists")
@@ -44,7 +47,7 @@ impl Engine {
             ))));
         }
 
-        let before = self.planner(&settings);
+        let before = self.engine.planner(&settings);
         let mut changed = Vec::from_iter(catalogue.view(name).map(|query| (name, query)));
         let mut checked = 0;
         while let Some(&(view, query)) = changed.get(checked) {
@@ -73,21 +76,12 @@ impl Engine {
         }
 
         let id = CommandId::new("view", &quoted(name), action);
-        let command = self.command(text, session, None);
+        let command = self.engine.command(text, session, None);
         Ok(Outcome::Write(Box::new(Write {
             id,
             command,
             creates: None,
             deletes: None,
         })))
-    }
-
-    /// Returns the streams and tables that a query reads, also through views.
-    pub(crate) fn sources_behind(&self, query: &Query) -> Vec<String> {
-        self.catalogue
-            .without_views(query)
-            .as_ref()
-            .unwrap_or(query)
-            .sources()
     }
 }

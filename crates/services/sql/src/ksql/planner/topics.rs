@@ -1,7 +1,8 @@
 //! The topic that a statement needs, and the properties of its WITH clause that have no effect.
-use super::{NewTopic, Result, TopicInfo, Topics, Write};
+use super::Result;
 use crate::{
     catalogue::{Catalogue, Format, SourceProperties},
+    engine::{NewTopic, TopicInfo, Topics, Write},
     plan::Plan,
     text::{Alteration, Error, Expression, Property, SourceKind, Statement},
 };

@@ -1,13 +1,13 @@
 //! Computes the results of SHOW, DESCRIBE and EXPLAIN.
-use super::{
-    Engine, ExternalRequest, Outcome, PersistentQuery, PropertyValue, QueryDescription, QueryState,
-    QueryStatus, QuerySummary, Response, Session, SourceDescription, StatementError, Topics,
-    settings::{SETTINGS, is_public},
-    table_listing::listed_table,
-    to_json_map,
-};
+use super::{KsqlPlanner, table_listing::listed_table};
 use crate::{
     catalogue::{Schema, Source},
+    engine::{
+        ExternalRequest, Outcome, PersistentQuery, PropertyValue, QueryDescription, QueryState,
+        QueryStatus, QuerySummary, Response, Session, SourceDescription, StatementError, Topics,
+        settings::{SETTINGS, is_public},
+        to_json_map,
+    },
     functions::Functions,
     plan::{Reads, Step},
     text::{
@@ -22,7 +22,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 type Result<T> = std::result::Result<T, StatementError>;
 
-impl Engine {
+impl KsqlPlanner<'_> {
     pub(super) fn list(&self, listing: Listing, session: &Session, topics: &Topics) -> Outcome {
         let sources = |kind: SourceKind, extended: bool| {
             if extended {
@@ -34,9 +34,9 @@ impl Engine {
             Listing::Streams { extended } => sources(SourceKind::Stream, extended),
             Listing::Tables { extended } => sources(SourceKind::Table, extended),
             Listing::Queries { extended: true } => Response::QueryDescriptions(
-                self.queries
-                    .values()
-                    .map(|it| self.describe_query(it))
+                self.engine
+                    .queries()
+                    .map(|(_, it)| self.describe_query(it))
                     .collect(),
             ),
             Listing::Queries { extended: false } => Response::Queries(self.list_queries()),
@@ -47,9 +47,10 @@ impl Engine {
                 Response::Topics { topics, extended }
             }
             Listing::Properties => Response::Properties(self.list_properties(session)),
-            Listing::Functions => self.list_functions(),
+            Listing::Functions => self.engine.list_functions(),
             Listing::Types => Response::Types(
-                self.catalogue
+                self.engine
+                    .catalogue()
                     .types()
                     .map(|(name, kind)| (name.to_owned(), kind.clone()))
                     .collect_map(),
@@ -65,8 +66,13 @@ impl Engine {
 
     pub(super) fn describe(&self, description: &Description, topics: &Topics) -> Result<Outcome> {
         Ok(Outcome::Response(match description {
-            Description::Source { name, .. } if let Some(query) = self.catalogue.view(name) => {
-                let plan = self.planner(&self.settings).view(query)?;
+            Description::Source { name, .. }
+                if let Some(query) = self.engine.catalogue().view(name) =>
+            {
+                let plan = self
+                    .engine
+                    .planner(self.engine.server_settings())
+                    .view(query)?;
                 let text = format!("CREATE VIEW {} AS {query};", quoted_if_needed(name));
                 Response::QueryDescription(Box::new(explanation(
                     text,
@@ -76,10 +82,10 @@ impl Engine {
                 )))
             }
             Description::Source { name, extended } => {
-                let Some(source) = self.catalogue.source(name) else {
+                let Some(source) = self.engine.catalogue().source(name) else {
                     let message = format!("Could not find STREAM/TABLE '{name}' in the Metastore");
                     return Err(StatementError::NotFound(
-                        Error::new(message).hint(self.catalogue.near(name)),
+                        Error::new(message).hint(self.engine.catalogue().near(name)),
                     ));
                 };
                 Response::SourceDescription(self.describe_source(source, *extended, topics))
@@ -87,6 +93,7 @@ impl Engine {
             Description::Streams { .. } => self.describe_sources(SourceKind::Stream, topics),
             Description::Tables { .. } => self.describe_sources(SourceKind::Table, topics),
             Description::Function(name) => self
+                .engine
                 .describe_function(name)
                 .map_err(StatementError::NotFound)?,
             Description::Connector(_) => {
@@ -97,8 +104,8 @@ impl Engine {
     }
 
     pub(super) fn explain_query(&self, id: &str) -> Result<Response> {
-        let Some(query) = self.queries.get(self.present_id(id)) else {
-            let near = nearest(id, self.queries.keys().map(String::as_str));
+        let Some(query) = self.engine.query(self.engine.present_id(id)) else {
+            let near = nearest(id, self.engine.queries().map(|(id, _)| id));
             let message = format!(
                 "Query with id:{id} does not exist, use SHOW QUERIES to view the full set of queries."
             );
@@ -116,8 +123,8 @@ impl Engine {
         text: &str,
         session: &Session,
     ) -> Result<Response> {
-        let settings = self.settings_for(session);
-        let planner = self.planner(&settings);
+        let settings = self.engine.settings_for(session);
+        let planner = self.engine.planner(&settings);
         let functions = Functions::built_in();
         let (schema, sources, sink, step, topology) = match statement {
             Statement::Query(query) => {
@@ -161,17 +168,9 @@ impl Engine {
         })))
     }
 
-    /// Returns the number of persistent queries in a state.
-    pub fn count_of(&self, state: QueryState) -> usize {
-        self.queries
-            .values()
-            .filter(|query| query.state == state)
-            .count()
-    }
-
     fn list_queries(&self) -> Vec<QuerySummary> {
-        let failed = self.broken.iter().map(|(id, command)| QuerySummary {
-            id: id.clone(),
+        let failed = self.engine.broken().map(|(id, command)| QuerySummary {
+            id: id.to_owned(),
             statement: command.statement.clone(),
             owner: None,
             sink: None,
@@ -180,9 +179,9 @@ impl Engine {
             status: QueryStatus::default(),
             error: Some(command.reason.clone()),
         });
-        self.queries
-            .values()
-            .map(|query| self.summarize(query))
+        self.engine
+            .queries()
+            .map(|(_, query)| self.summarize(query))
             .chain(failed)
             .collect()
     }
@@ -191,20 +190,21 @@ impl Engine {
         QuerySummary {
             id: query.plan.query_id.clone(),
             statement: query.statement.clone(),
-            owner: self.owner_of(&query.plan.query_id),
+            owner: self.engine.owner_of(&query.plan.query_id),
             sink: Some(query.plan.sink.clone()),
             sink_topic: self
-                .catalogue
+                .engine
+                .catalogue()
                 .source(&query.plan.sink)
                 .map(|source| source.topic.clone()),
             state: query.state,
-            status: self.known_status(&query.plan.query_id),
+            status: self.engine.known_status(&query.plan.query_id),
             error: query.error.clone(),
         }
     }
 
     fn describe_query(&self, query: &PersistentQuery) -> QueryDescription {
-        let sink = self.catalogue.source(&query.plan.sink);
+        let sink = self.engine.catalogue().source(&query.plan.sink);
         let topology = topology(
             &query.plan.physical_plan,
             Functions::built_in(),
@@ -213,7 +213,7 @@ impl Engine {
         QueryDescription {
             id: query.plan.query_id.clone(),
             statement: query.statement.clone(),
-            owner: self.owner_of(&query.plan.query_id),
+            owner: self.engine.owner_of(&query.plan.query_id),
             window: sink.and_then(|sink| sink.window),
             schema: sink.map(|sink| sink.schema.clone()),
             sources: query.plan.sources.clone(),
@@ -223,7 +223,7 @@ impl Engine {
             execution_plan: execution_plan(&query.plan.physical_plan),
             properties: query.properties.clone(),
             state: Some(query.state),
-            status: self.known_status(&query.plan.query_id),
+            status: self.engine.known_status(&query.plan.query_id),
             notices: Vec::new(),
             error: query.error.clone(),
         }
@@ -232,12 +232,14 @@ impl Engine {
     /// Returns the streams, or else the tables of both dialects.
     fn listed_sources(&self, kind: SourceKind) -> Vec<Arc<Source>> {
         let stored = self
-            .objects
+            .engine
+            .objects()
             .relations
             .values()
             .filter_map(|it| listed_table(it));
         let all = self
-            .catalogue
+            .engine
+            .catalogue()
             .sources()
             .cloned()
             .chain(stored.map(Arc::new));
@@ -263,19 +265,21 @@ impl Engine {
         topics: &Topics,
     ) -> SourceDescription {
         let readers = self
-            .queries
-            .values()
+            .engine
+            .queries()
+            .map(|(_, query)| query)
             .filter(|query| query.plan.sources.contains(&source.name));
         let writers = self
-            .queries
-            .values()
+            .engine
+            .queries()
+            .map(|(_, query)| query)
             .filter(|query| query.plan.sink == source.name);
         SourceDescription {
             source: Arc::clone(source),
             statement: self
-                .statements
-                .get(&source.name)
-                .cloned()
+                .engine
+                .statement_of(&source.name)
+                .map(str::to_owned)
                 .unwrap_or_default(),
             readers: readers.map(|query| self.summarize(query)).collect(),
             writers: writers.map(|query| self.summarize(query)).collect(),
@@ -289,7 +293,8 @@ impl Engine {
 
     fn list_properties(&self, session: &Session) -> Vec<PropertyValue> {
         let given = self
-            .settings
+            .engine
+            .server_settings()
             .0
             .keys()
             .chain(session.properties.keys())
@@ -301,7 +306,7 @@ impl Engine {
             .collect_set();
         let property = |name: &str| {
             let value = if is_public(name) {
-                self.setting(session, name)
+                self.engine.setting(session, name)
             } else {
                 Some("[hidden]")
             };

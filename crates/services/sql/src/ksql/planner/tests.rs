@@ -1,7 +1,12 @@
 mod changes;
 
-use super::*;
-use crate::text::parse;
+use super::{KsqlPlanner, with_clause_notices};
+use crate::{
+    engine::*,
+    ksql::entities::Reply,
+    text::{Statement, parse},
+};
+use serde_json::Value;
 
 const TOPICS: [&str; 2] = ["orders", "users"];
 
@@ -34,7 +39,8 @@ impl Server {
     fn run(&mut self, text: &str) -> std::result::Result<Value, String> {
         let mut answer = Value::Null;
         for parsed in parse(text).map_err(|error| error.to_string())? {
-            let reply = self.engine.ask(&parsed, &mut self.session, &topics(), 5);
+            let reply =
+                KsqlPlanner::new(&self.engine).ask(&parsed, &mut self.session, &topics(), 5);
             answer = match reply.map_err(|error| error.to_string())? {
                 Reply::Entity(entity) => entity,
                 Reply::Write(write) => {
@@ -213,8 +219,7 @@ fn topics_are_made_where_they_are_missing() {
 
     let statement =
         parse("CREATE TABLE n AS SELECT city, COUNT(*) AS n FROM orders GROUP BY city;").unwrap();
-    let reply = server
-        .engine
+    let reply = KsqlPlanner::new(&server.engine)
         .ask(&statement[0], &mut Session::default(), &topics(), 0)
         .unwrap();
     let Reply::Write(write) = reply else {
@@ -242,8 +247,7 @@ fn settings_and_variables_belong_to_the_session() {
         else {
             panic!("this is a query")
         };
-        server
-            .engine
+        KsqlPlanner::new(&server.engine)
             .select(&query, &server.session)
             .unwrap()
             .from_beginning
@@ -295,9 +299,8 @@ fn nobody_sees_the_servers_passwords() {
 fn inserts(values: &str, expected: std::result::Result<(&[u8], &str), &str>) {
     let server = server();
     let statement = parse(&format!("INSERT INTO orders {values};")).unwrap();
-    let reply = server
-        .engine
-        .ask(&statement[0], &mut Session::default(), &topics(), 5);
+    let reply =
+        KsqlPlanner::new(&server.engine).ask(&statement[0], &mut Session::default(), &topics(), 5);
     match (reply, expected) {
         (Ok(Reply::Insert(found)), Ok((key, value))) => {
             assert_eq!(found.key.unwrap_or_default(), key, "{values}");
@@ -341,11 +344,15 @@ fn inserted_values_become_records() {
 #[test]
 fn inserts_at_the_same_time_get_different_uuids() {
     let statement = parse("INSERT INTO orders (city) VALUES (UUID());").unwrap();
-    let insert =
-        |engine: &Engine| match engine.ask(&statement[0], &mut Session::default(), &topics(), 5) {
-            Ok(Reply::Insert(record)) => record.value,
-            other => panic!("{other:?}"),
-        };
+    let insert = |engine: &Engine| match KsqlPlanner::new(engine).ask(
+        &statement[0],
+        &mut Session::default(),
+        &topics(),
+        5,
+    ) {
+        Ok(Reply::Insert(record)) => record.value,
+        other => panic!("{other:?}"),
+    };
     let [one, other] = [100, 200].map(|seed| server().engine.with_seed(seed));
     assert_eq!(
         std::collections::BTreeSet::from([&one, &one, &other].map(insert)).len(),
@@ -382,7 +389,7 @@ fn selects(query: &str, scans: bool, expected: std::result::Result<(&str, Scope)
     let Statement::Query(parsed) = parse(query).unwrap().remove(0).statement else {
         panic!("{query}")
     };
-    let selection = server.engine.select(&parsed, &server.session);
+    let selection = KsqlPlanner::new(&server.engine).select(&parsed, &server.session);
     match (selection, expected) {
         (Ok(found), Ok((schema, scope))) => {
             assert_eq!(
@@ -488,7 +495,10 @@ fn a_query_for_one_key_needs_no_other_records() {
         let Statement::Query(parsed) = parse(query).unwrap().remove(0).statement else {
             panic!("{query}")
         };
-        server.engine.select(&parsed, &server.session).unwrap().key
+        KsqlPlanner::new(&server.engine)
+            .select(&parsed, &server.session)
+            .unwrap()
+            .key
     };
     let wanted = key("SELECT * FROM n WHERE n > 1 AND city = 'Bern';").unwrap();
     assert!(wanted.fits(b"Bern") && !wanted.fits(b"Berne") && !wanted.fits(b"Basel"));
@@ -541,7 +551,9 @@ fn the_servers_limits_hold() {
     else {
         panic!()
     };
-    let refusal = server.engine.select(&query, &server.session).unwrap_err();
+    let refusal = KsqlPlanner::new(&server.engine)
+        .select(&query, &server.session)
+        .unwrap_err();
     assert!(
         refusal
             .error
@@ -625,8 +637,7 @@ fn properties_of_a_with_clause_are_obeyed_or_refused() {
         "{create}, cleanup_policy='Compact', value_delimiter=';');"
     ))
     .unwrap();
-    let outcome = server
-        .engine
+    let outcome = KsqlPlanner::new(&server.engine)
         .prepare(&statement[0], &mut Session::default(), &topics(), 0)
         .unwrap();
     let Outcome::Write(write) = outcome else {
@@ -667,7 +678,7 @@ fn keys_of_data_format_2_keep_their_bytes() {
     let registry: std::sync::Arc<dyn schema::registry::Registry> =
         std::sync::Arc::new(schema::registry::Memory::default());
     let key = |server: &Server, name: &str| {
-        let source = server.engine.catalogue.source(name).unwrap();
+        let source = server.engine.catalogue().source(name).unwrap();
         let field = |it: &crate::text::Column| crate::text::Field {
             name: it.name.clone(),
             kind: it.kind.clone(),
@@ -717,8 +728,7 @@ fn keys_of_data_format_2_keep_their_bytes() {
 
         assert_eq!([key(&new, "A"), key(&new, "B")], [today, today]);
         assert_eq!([key(&old, "A"), key(&old, "B")], [earlier, earlier]);
-        let plan =
-            serde_json::to_string(&*old.engine.queries.values().next().unwrap().plan).unwrap();
+        let plan = serde_json::to_string(&*old.engine.queries().next().unwrap().1.plan).unwrap();
         assert_eq!(
             plan.matches(crate::catalogue::EARLIER_ENCODING).count(),
             2,
@@ -763,8 +773,7 @@ fn properties_without_effect_are_warnings() {
         ),
     ] {
         let parsed = &parse(&statement).unwrap()[0];
-        let outcome = server
-            .engine
+        let outcome = KsqlPlanner::new(&server.engine)
             .prepare(parsed, &mut Session::default(), &topics(), 0)
             .unwrap();
         let Outcome::Write(write) = outcome else {

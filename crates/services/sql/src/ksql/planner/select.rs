@@ -1,60 +1,22 @@
 //! Plans push queries and pull queries.
-use super::{Engine, LookupKey, Session, pull, starts_at_latest};
+use super::{KsqlPlanner, pull};
 use crate::{
-    catalogue::{Schema, Source},
-    plan::{Reads, TransientPlan},
+    catalogue::Source,
+    engine::{Refusal, Scope, Selection, Session, starts_at_latest},
+    plan::Reads,
     text::{ColumnRole, Emit, Error, Query, SourceKind},
 };
 
-/// The plan of a push query or pull query, and how to run it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Selection {
-    /// The steps that compute the rows.
-    pub plan: TransientPlan,
-    /// Key columns are marked in rows of tables.
-    pub schema: Schema,
-    /// Whether it is a push query, or which kind of pull query.
-    pub scope: Scope,
-    /// The maximum number of rows.
-    pub limit: Option<u64>,
-    /// The only key that is asked for.
-    pub key: Option<LookupKey>,
-    /// Where the query begins to read.
-    pub from_beginning: bool,
-    /// Whether one reader of the topic is enough for all such queries.
-    pub is_shared: bool,
-}
-
-/// Which rows a SELECT sees.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// Those that are there and all that come.
-    Changes,
-    /// What the topics hold now.
-    UntilEnd,
-    /// The latest row of each key.
-    Latest,
-}
-
-/// Why a SELECT has no rows.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
-    /// What is wrong with the query.
-    pub error: Error,
-    /// ksqlDB names the statement for pull queries only.
-    pub names_statement: bool,
-}
-
-impl Engine {
+impl KsqlPlanner<'_> {
     /// Plans a push query or pull query.
-    pub fn select(
+    pub(crate) fn select(
         &self,
         query: &Query,
         session: &Session,
     ) -> std::result::Result<Selection, Refusal> {
         let mut selection = self.select_without_key(query, session)?;
         if selection.scope != Scope::Changes && query.joins.is_empty() && query.window.is_none() {
-            let source = self.catalogue.source(&query.from.name);
+            let source = self.engine.catalogue().source(&query.from.name);
             selection.key = source
                 .zip(query.filter.as_ref())
                 .and_then(|(source, filter)| pull::lookup_key(filter, source));
@@ -73,8 +35,8 @@ impl Engine {
             error,
             names_statement: is_pull,
         };
-        let settings = self.settings_for(session);
-        let planner = self.planner(&settings);
+        let settings = self.engine.settings_for(session);
+        let planner = self.engine.planner(&settings);
         let limit = limit_of(query).map_err(refused)?;
 
         if !is_pull {
@@ -91,7 +53,8 @@ impl Engine {
                 source.kind == SourceKind::Stream || starts_at_latest(&settings.0).is_some()
             };
             let is_derived = self
-                .catalogue
+                .engine
+                .catalogue()
                 .source(&query.from.name)
                 .is_some_and(|it| it.derived && starts_now(it));
             return Ok(Selection {
@@ -105,10 +68,11 @@ impl Engine {
             });
         }
 
-        pull::check(self, query, session).map_err(refused)?;
+        pull::check(self.engine, query, session).map_err(refused)?;
         // Joins and windows need the history of a table.
         let source = self
-            .catalogue
+            .engine
+            .catalogue()
             .source(&query.from.name)
             .filter(|_| query.joins.is_empty() && query.window.is_none());
         let is_table = source.is_some_and(|source| source.kind == SourceKind::Table);

@@ -1,6 +1,11 @@
 //! Finds what a server of the previous plan version would ignore in a command, or fail at.
-use super::{Engine, Write, describe::inert_host, find_setting, times::declared_timing, to_text};
-use crate::{functions::Functions, plan::Step, topology::topology};
+use super::{KsqlPlanner, describe::inert_host};
+use crate::{
+    engine::{Write, find_setting, times::declared_timing, to_text},
+    functions::Functions,
+    plan::Step,
+    topology::topology,
+};
 
 const NEW_SETTINGS: [&str; 3] = [
     "mainstem.fail.on.lost.input",
@@ -8,7 +13,7 @@ const NEW_SETTINGS: [&str; 3] = [
     "mainstem.watermark.follow.sources",
 ];
 
-impl Engine {
+impl KsqlPlanner<'_> {
     /// Names the feature for which all servers must have the present plan version.
     pub(crate) fn newest_feature(&self, write: &Write) -> Option<&'static str> {
         if write.id.0.starts_with("query/") {

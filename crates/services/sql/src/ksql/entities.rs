@@ -1,20 +1,36 @@
 //! Renders typed responses and failures as ksqlDB's JSON entities.
-use super::{failure::Failure, reply::StatementResponse};
+use super::planner::KsqlPlanner;
 use crate::{
     catalogue::{Schema, Source, WindowInfo},
     engine::{
-        CommandId, ConnectorPlugin, ConnectorSummary, Engine, Outcome, PartitionOffsets,
-        PropertyValue, QueryDescription, QueryOffsets, QueryState, QuerySummary, Reply, Response,
-        Session, SourceDescription, Statistic, Status, TopicInfo, Topics,
+        CommandId, ConnectorPlugin, ConnectorSummary, ExternalRequest, Insertion, Outcome,
+        PartitionOffsets, PropertyValue, QueryDescription, QueryOffsets, QueryState, QuerySummary,
+        Response, Session, SourceDescription, Statistic, Status, TopicInfo, Topics, Write,
     },
     functions::{Form, Function, Parameter},
+    request::reply::StatementResponse,
     text::{ColumnRole, Error, Field, ParsedStatement, SourceKind, SqlType},
 };
 use serde_json::{Map, Value, json};
 
-impl Engine {
-    /// Like [`Engine::prepare`], but returns a response as ksqlDB's JSON.
-    pub fn ask(
+/// An [`Outcome`] whose response is rendered as JSON. `Engine::ask` returns it.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Reply {
+    /// As ksqlDB's REST API has it.
+    Entity(Value),
+    /// The statement changed the session, and has no response.
+    Nothing,
+    /// The statement must be written to the command topic.
+    Write(Box<Write>),
+    /// The statement produces this record.
+    Insert(Insertion),
+    /// The statement is about connectors or schemas, which other servers have.
+    Elsewhere(ExternalRequest),
+}
+
+impl KsqlPlanner<'_> {
+    /// Like [`KsqlPlanner::prepare`], but returns a response as ksqlDB's JSON.
+    pub(crate) fn ask(
         &self,
         parsed: &ParsedStatement,
         session: &mut Session,
@@ -47,25 +63,6 @@ impl Reply {
                 offset,
             },
         )
-    }
-}
-
-impl Failure {
-    /// Returns the body of ksqlDB's error response.
-    pub fn to_json(&self) -> Value {
-        let code = self.kind.code();
-        match &self.statement {
-            Some(statement) => json!({
-                "@type": "statement_error",
-                "error_code": code,
-                "message": self.message,
-                "statementText": statement,
-                "entities": self.entities,
-            }),
-            None => {
-                json!({ "@type": "generic_error", "error_code": code, "message": self.message })
-            }
-        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Lists the statements that move a result to a new topic, together with the queries that use it.
 use crate::{
-    engine::{Engine, QueryState, Topics, Write, rebuild::Handover},
+    engine::{QueryState, Topics, Write, rebuild::Handover},
+    ksql::planner::KsqlPlanner,
     plan::{QueryPlan, Step},
     text::{Expression, Property, RebuildClause, quoted_if_needed},
 };
@@ -8,10 +9,13 @@ use std::collections::BTreeSet;
 
 const TOPIC: &str = "KAFKA_TOPIC";
 
-impl Engine {
+impl KsqlPlanner<'_> {
     /// Returns the other queries that write the result of a query, and then those that read it.
-    pub(in crate::engine) fn users_of(&self, query: &QueryPlan) -> Vec<&QueryPlan> {
-        let others = self.plans().filter(|it| it.query_id != query.query_id);
+    pub(in crate::ksql::planner) fn users_of(&self, query: &QueryPlan) -> Vec<&QueryPlan> {
+        let others = self
+            .engine
+            .plans()
+            .filter(|it| it.query_id != query.query_id);
         let mut users: Vec<_> = others
             .filter(|it| it.sink == query.sink || it.sources.contains(&query.sink))
             .collect();
@@ -21,8 +25,8 @@ impl Engine {
 
     /// Whether a query shows that it makes no progress.
     pub(super) fn is_halted(&self, id: &str) -> bool {
-        self.queries
-            .get(id)
+        self.engine
+            .query(id)
             .is_some_and(|query| query.state != QueryState::Running)
     }
 
@@ -81,10 +85,10 @@ impl Engine {
     }
 
     /// Warns of the queries that stay with the old topic of a rebuild.
-    pub(in crate::engine) fn users_left_behind(&self, write: &Write) -> Option<String> {
+    pub(in crate::ksql::planner) fn users_left_behind(&self, write: &Write) -> Option<String> {
         write.created()?;
         let request = write.command.rebuild_request()?;
-        let users = self.users_of(&self.queries.get(&request.replaces)?.plan);
+        let users = self.users_of(&self.engine.query(&request.replaces)?.plan);
         let ids: Vec<&str> = users.iter().map(|it| it.query_id.as_str()).collect();
         (request.handover == Handover::NewTopic && !ids.is_empty()).then(|| {
             format!(
@@ -111,7 +115,7 @@ impl Engine {
         order: &mut Vec<&'a QueryPlan>,
     ) {
         for user in self.users_of(query).into_iter().rev() {
-            if !self.queries.contains_key(&user.query_id) || !seen.insert(&user.query_id) {
+            if !self.engine.has_query(&user.query_id) || !seen.insert(&user.query_id) {
                 continue;
             }
             // A stream cannot take its rows back, so it moves too.
@@ -123,7 +127,7 @@ impl Engine {
     }
 
     fn is_creator(&self, query: &QueryPlan) -> bool {
-        self.creating_query(&query.sink).as_ref() == Some(&query.query_id)
+        self.engine.creating_query(&query.sink).as_ref() == Some(&query.query_id)
     }
 
     fn creates_stream(&self, query: &QueryPlan) -> bool {
@@ -146,7 +150,7 @@ impl Engine {
             return clause;
         }
 
-        let sink = self.catalogue.source(&query.sink);
+        let sink = self.engine.catalogue().source(&query.sink);
         let present = sink.map_or(&query.sink, |sink| &sink.topic);
         let mut names = (2_u64..).map(|number| format!("{present}-{number}"));
         let free = names.find(|name| !topics.contains_key(name));
