@@ -17,7 +17,15 @@ mod rollout;
 mod script_tests;
 mod startup;
 
-pub use crate::{
+pub use ksql::{
+    persistent::{
+        applications::{Applications, Queries, QueryChange},
+        memory::MemoryCluster,
+    },
+    runner::Runner,
+};
+pub use sql_catalog::engine::{client_config, review_settings};
+pub use sql_runtime::{
     cluster::{
         interface::{
             BoxFuture, Cluster, ClusterError, CommandWrite, Read, Reader, Replay, StartAt,
@@ -26,37 +34,29 @@ pub use crate::{
         kafka::KafkaCluster,
     },
     context::environment::open_security,
-    engine::{client_config, review_settings},
-    ksql::{
-        persistent::{
-            applications::{Applications, Queries, QueryChange},
-            memory::MemoryCluster,
-        },
-        runner::Runner,
-    },
     request::{
         failure::{ExecutionError, Failure, FailureKind},
         reply::{Item, Rows, StatementResponse, Warnings},
         statement::is_adhoc_query,
     },
-    statements::routing::{Endpoint, endpoint_of},
 };
+pub use sql_statements::statements::routing::{Endpoint, endpoint_of};
 
 // Earlier names.
 pub use self::{BoxFuture as Later, ClusterError as Problem, TopicRecord as Received};
 
-use crate::{
-    context::{environment::Environment, session_review::log_notice},
-    engine::Session,
-    ksql::{entities::render, reading::transient::SelectOptions},
-    request::dialect::Dialect,
-    rights::access::Access,
-    text::SourceNames,
-    topology::Host,
-};
 use components::Components;
 use config::policy::Notice;
+use ksql::{entities::render, reading::transient::SelectOptions};
 use serde_json::Value;
+use sql_catalog::engine::Session;
+use sql_plan::text::SourceNames;
+use sql_runtime::{
+    context::{environment::Environment, session_review::log_notice},
+    request::dialect::Dialect,
+    rights::access::Access,
+};
+use sql_topology::topology::Host;
 use startup::{start_headless, start_interactive};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 

@@ -24,6 +24,11 @@ const LAYERED: &[&str] = &[
     "crates/app/cli/src/",
     "crates/connect/src/",
     "crates/services/sql/src/",
+    "crates/sql/ksql/src/",
+    "crates/sql/sql_catalog/src/",
+    "crates/sql/sql_relations/src/",
+    "crates/sql/sql_runtime/src/",
+    "crates/sql/sql_statements/src/",
     "crates/streams/src/",
 ];
 

@@ -104,14 +104,15 @@ pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String
 }
 
 /// Modules of shells and parts that make decisions only. The first line of such a module begins
-/// with `//! Pure:`.
+/// with `//! Pure:`. In `lib.rs`, that line counts for the whole crate.
 #[derive(Default)]
 pub(super) struct PureModules(Vec<String>);
 
 impl PureModules {
     pub(super) fn note(&mut self, path: &str, text: &str) {
         if text.starts_with("//! Pure:") {
-            self.0.extend(path.strip_suffix(".rs").map(str::to_owned));
+            let module = path.strip_suffix("/lib.rs").or(path.strip_suffix(".rs"));
+            self.0.extend(module.map(str::to_owned));
         }
     }
 

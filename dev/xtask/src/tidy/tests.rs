@@ -25,6 +25,8 @@ fn arrows_point_down() {
     check_arrow("records", "protocol", Some("lower layer"));
     check_arrow("group", "txn", Some("lower layer"));
     check_arrow("metadata", "storage", Some("lower layer"));
+    check_arrow("sql_statements", "ksql", Some("lower layer"));
+    check_arrow("sql_relations", "sql_statements", Some("lower layer"));
     check_arrow("sql", "storage", Some("through `client` only"));
     check_arrow("client", "metadata", Some("through `client` only"));
     check_arrow("broker", "testkit", Some("only tests"));
@@ -141,7 +143,9 @@ fn a_module_that_calls_itself_pure_is_held_to_it() {
     );
     pure.note("crates/connect/src/herder.rs", "//! Pure: who does what.");
     pure.note("crates/connect/src/worker.rs", "//! Runs the tasks.");
+    pure.note("crates/sql/sql_catalog/src/lib.rs", "//! Pure: all of it.");
     let count = |path: &str| sources::problems(path, "Instant::now()", &pure).len();
+    assert_eq!(count("crates/sql/sql_catalog/src/views/family.rs"), 1);
     assert_eq!(count("crates/connect/src/state.rs"), 1);
     assert_eq!(count("crates/connect/src/state/configs.rs"), 1);
     assert_eq!(count("crates/connect/src/state/tests.rs"), 0);

@@ -9,12 +9,10 @@ mod results;
 mod statements;
 mod views;
 
-use crate::{
-    adhoc::{control::Control, sessions::SHUTDOWN_TIMEOUT},
-    cluster::interface::BoxFuture,
-    server::Server,
-};
+use crate::server::Server;
 use clients::Clients;
+use sql_runtime::cluster::interface::BoxFuture;
+use sql_statements::adhoc::{control::Control, sessions::SHUTDOWN_TIMEOUT};
 use std::{io, net::Shutdown, sync::Arc, time::Duration};
 use tokio::{
     net::{TcpListener, TcpStream},

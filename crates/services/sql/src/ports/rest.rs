@@ -17,25 +17,7 @@ mod socket;
 mod source_health;
 mod webhooks;
 
-use crate::{
-    engine::{Session, check_name, to_text},
-    ksql::{
-        entities::render,
-        persistent::{
-            peers::PAGES_ROUTE,
-            status::{QUERIES_PATH, STATUS_PATH},
-        },
-        reading::transient::SelectOptions,
-    },
-    request::{
-        dialect::Dialect,
-        failure::{Failure, FailureKind},
-        reply::{catch_panic, with_hint},
-    },
-    rights::credentials::PeerCredentials,
-    server::Server,
-    statements::directory::{Detail, Directory},
-};
+use crate::server::Server;
 use axum::{
     Json,
     body::{Body, Bytes},
@@ -44,9 +26,27 @@ use axum::{
     middleware::{self, Next},
     response::{IntoResponse, Response},
 };
+use ksql::{
+    entities::render,
+    persistent::{
+        peers::PAGES_ROUTE,
+        status::{QUERIES_PATH, STATUS_PATH},
+    },
+    reading::transient::SelectOptions,
+};
 use rows::Form;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
+use sql_catalog::engine::{Session, check_name, to_text};
+use sql_runtime::{
+    request::{
+        dialect::Dialect,
+        failure::{Failure, FailureKind},
+        reply::{catch_panic, with_hint},
+    },
+    rights::credentials::PeerCredentials,
+};
+use sql_statements::statements::directory::{Detail, Directory};
 use std::convert::Infallible;
 use tokio::{net::TcpListener, sync::mpsc};
 use web::{BodyLines, Need, Operation, Routes};

@@ -2,41 +2,42 @@
 use super::{
     entrance::Entrance, follower::CommandFollower, info::ServerInfo, metrics::MetricsPage,
 };
-use crate::{
-    adhoc::{limits::AdHocLimits, runner::QueryRunner, view_source},
-    commands::{log::CommandLog, new_features::FeatureChecks},
+use ksql::{
+    bridge::Bridge,
+    headless::HeadlessScript,
+    persistent::{
+        applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
+        statistics::Statistics, status::ServiceStatus,
+    },
+    planner::Planning,
+    reading::{metrics::PullMetrics, shared_readers::SharedReaders, transient::TransientQueries},
+    statements::{
+        assertions::Assertions, deletion::Deletions, executor::Executor,
+        external::ExternalRequests, inserts::Inserts, log_stream::LogStream, validation::Validator,
+        writer::CommandWriter,
+    },
+    tables::{cache::Views, reader::TableReader},
+};
+use parking_lot::Mutex;
+use sql_catalog::engine::{Engine, find_setting};
+use sql_relations::{
     connectors::service::ManagedConnectors,
-    context::{
-        environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
-    },
-    engine::{Engine, find_setting},
-    ksql::{
-        bridge::Bridge,
-        headless::HeadlessScript,
-        persistent::{
-            applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
-            statistics::Statistics, status::ServiceStatus,
-        },
-        planner::Planning,
-        reading::{
-            metrics::PullMetrics, shared_readers::SharedReaders, transient::TransientQueries,
-        },
-        statements::{
-            assertions::Assertions, deletion::Deletions, executor::Executor,
-            external::ExternalRequests, inserts::Inserts, log_stream::LogStream,
-            validation::Validator, writer::CommandWriter,
-        },
-        tables::{cache::Views, reader::TableReader},
-    },
-    relations::{inference::Inference, sources::service::Sources, tables::journals::StoredTables},
-    rights::user_limits::UserLimits,
+    relations::{sources::service::Sources, tables::journals::StoredTables},
     running::Relations,
-    runtime::{member::ServiceMember, selects::Selects, services::Services},
-    service::Service,
     upkeep::problems::Problems,
     views::{context::ViewContext, service::MaterializedViews},
 };
-use parking_lot::Mutex;
+use sql_runtime::{
+    commands::{log::CommandLog, new_features::FeatureChecks},
+    context::{
+        environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
+    },
+    inference::Inference,
+    rights::user_limits::UserLimits,
+    runtime::{member::ServiceMember, selects::Selects, services::Services},
+    service::Service,
+};
+use sql_statements::adhoc::{limits::AdHocLimits, runner::QueryRunner, view_source};
 use std::sync::Arc;
 
 /// The parts that the ports and the public API call. No part knows this struct.
@@ -76,7 +77,7 @@ impl Components {
     ) -> Self {
         let engine = Engine::new(environment.settings.clone())
             .with_registry(environment.host.registry.clone())
-            .with_seed(crate::topology::random_seed())
+            .with_seed(sql_topology::topology::random_seed())
             .with_library(open_wasm_library(&environment));
         let services = Arc::new(Services::start(&environment, &engine).await);
         if let Some(applications) = queries.applications() {
@@ -147,7 +148,7 @@ impl Components {
                 services: Arc::clone(&services),
                 member: Arc::clone(&member),
                 command_topic: command_topic.clone(),
-                server_id: crate::topology::random_seed(),
+                server_id: sql_topology::topology::random_seed(),
                 open_decoder: view_source::decoder,
                 lookup_sources: Default::default(),
                 max_memory_bytes: limits.max_memory_bytes,

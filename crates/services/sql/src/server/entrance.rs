@@ -6,21 +6,20 @@ mod changes;
 mod dialect_note;
 mod explanation;
 
-use crate::{
-    adhoc::{
-        control::Control,
-        execution::Execution,
-        http_query::{AdHocPurpose, schema_of, start_adhoc},
-        runner::QueryRunner,
-    },
+use changes::as_push_query;
+use dialect_note::QueryShapes;
+use explanation::explanation;
+use ksql::{
+    planner::{KsqlPlanner, Planning},
+    reading::transient::{SelectOptions, TransientQueries},
+    statements::{executor::Executor, log_stream::LogStream},
+};
+use query::definition;
+use sql_catalog::engine::{Engine, Session};
+use sql_plan::text::Statement;
+use sql_runtime::{
     commands::log::CommandLog,
     context::{session_review::SessionReview, shared_engine::SharedEngine},
-    engine::{Engine, Session},
-    ksql::{
-        planner::{KsqlPlanner, Planning},
-        reading::transient::{SelectOptions, TransientQueries},
-        statements::{executor::Executor, log_stream::LogStream},
-    },
     request::{
         dialect::{DIALECT_SETTING, Dialect},
         failure::{ExecutionError, Failure, FailureKind},
@@ -29,6 +28,14 @@ use crate::{
     },
     rights::access::Access,
     runtime::selects::Selects,
+};
+use sql_statements::{
+    adhoc::{
+        control::Control,
+        execution::Execution,
+        http_query::{AdHocPurpose, schema_of, start_adhoc},
+        runner::QueryRunner,
+    },
     statements::{
         routing::{PostgresStatement, Route, Router, ScriptRoute, SubscriptionRoute, ViewRequest},
         script,
@@ -39,12 +46,7 @@ use crate::{
         shared_reader::RelationReaders,
         start::{Request, subscribe},
     },
-    text::Statement,
 };
-use changes::as_push_query;
-use dialect_note::QueryShapes;
-use explanation::explanation;
-use query::definition;
 use std::sync::Arc;
 
 /// Where the statements of both dialects enter the server, from every port.

@@ -1,19 +1,24 @@
 //! Follows the command topic, and starts and stops the queries that its commands name.
-use crate::{
-    catalogue::DeclaredTiming,
-    cluster::interface::{ClusterError, Read, Reader, TopicRecord},
-    commands::{log::CommandLog, reencryption::CommandSequence, view_swaps},
-    context::shared_engine::SharedEngine,
+use ksql::{
+    persistent::applications::{self, Queries, QueryChange},
+    rebuilds::Rebuilder,
+    tables::cache::{self, Views},
+};
+use sql_catalog::{
     engine::{Action, Engine},
-    ksql::{
-        persistent::applications::{self, Queries, QueryChange},
-        rebuilds::Rebuilder,
-        tables::cache::{self, Views},
-    },
-    relations::copy_namespaces,
-    relations::{sources::service::Sources, tables::journals::StoredTables},
-    runtime::{applications::ApplicationHost, services::Services},
+    views::family::trunks_and_views,
+};
+use sql_plan::catalogue::DeclaredTiming;
+use sql_relations::{
+    relations::{copy_namespaces, sources::service::Sources, tables::journals::StoredTables},
+    view_swaps,
     views::{self, service::MaterializedViews},
+};
+use sql_runtime::{
+    cluster::interface::{ClusterError, Read, Reader, TopicRecord},
+    commands::{log::CommandLog, reencryption::CommandSequence},
+    context::shared_engine::SharedEngine,
+    runtime::{applications::ApplicationHost, services::Services},
 };
 use std::sync::Arc;
 use streams::InputRecord;
@@ -145,7 +150,7 @@ impl CommandFollower {
             .catalogue()
             .sources()
             .map(|source| cache::namespace(source));
-        let generations = views::family::trunks_and_views(&engine)
+        let generations = trunks_and_views(&engine)
             .into_iter()
             .flat_map(|view| views::context::kept_namespaces(&view));
         self.services.storage.keep_only(
@@ -200,7 +205,7 @@ impl CommandFollower {
                     commands: Arc::clone(&self.commands),
                     storage: Arc::clone(&self.services.storage),
                 };
-                tokio::spawn(Box::pin(rebuilder.run()));
+                tokio::spawn(rebuilder.run());
             }
         }
     }

@@ -1,10 +1,8 @@
 //! Revokes the grants of deleted users, so that the next user of that name has none.
 use super::follower::CommandFollower;
-use crate::{
-    catalog::objects::Objects, commands::objects, engine::object_changes::Edit,
-    runtime::applications::ApplicationHost,
-};
 use query::Result;
+use sql_catalog::{catalog::objects::Objects, engine::object_changes::Edit};
+use sql_runtime::{commands::objects, runtime::applications::ApplicationHost};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Weak},

@@ -1,11 +1,11 @@
 //! What a server tells about itself and its catalogue.
-use crate::{
-    commands::log::CommandLog,
-    context::{environment::Environment, shared_engine::SharedEngine},
-    engine::{CommandId, Topics},
-};
 use serde::Serialize;
 use serde_json::{Value, json};
+use sql_catalog::engine::{CommandId, Topics};
+use sql_runtime::{
+    commands::log::CommandLog,
+    context::{environment::Environment, shared_engine::SharedEngine},
+};
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,

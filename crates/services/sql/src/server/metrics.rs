@@ -1,17 +1,17 @@
 //! The metrics of a server in Prometheus' text format: its own, and those of Streams for each
 //! persistent query.
-use crate::{
-    adhoc::runner::QueryRunner,
-    context::shared_engine::SharedEngine,
-    engine::QueryState,
-    ksql::{
-        persistent::applications::Queries,
-        reading::metrics::{PullMetrics, histogram},
-        tables::cache::Views,
-    },
-    runtime::{observer::Observer, selects::Selects, services::Services},
+use ksql::{
+    persistent::applications::Queries,
+    reading::metrics::{PullMetrics, histogram},
+    tables::cache::Views,
 };
 use parking_lot::Mutex;
+use sql_catalog::engine::QueryState;
+use sql_runtime::{
+    context::shared_engine::SharedEngine,
+    runtime::{observer::Observer, selects::Selects, services::Services},
+};
+use sql_statements::adhoc::runner::QueryRunner;
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use streams::Status;
 use telemetry::{Encoder, Kind, Recent};

@@ -6,22 +6,24 @@ mod handover;
 mod peers;
 
 use super::{background::BackgroundTask, components::Components};
-use crate::{
-    adhoc::runner::QueryRunner,
+use peers::{Peers, Standing};
+use postgres_wire::codes;
+use query::{Result, SqlState};
+use sql_catalog::engine::Session;
+use sql_runtime::{
     commands::log::CommandLog,
     context::shared_engine::SharedEngine,
-    deployment::{HEADLESS, Report, Request, file::digest},
-    engine::Session,
     request::{
         failure::{Failure, FailureKind},
         reply::with_hint,
     },
     rights::access::Access,
+};
+use sql_statements::{
+    adhoc::runner::QueryRunner,
+    deployment::{HEADLESS, Report, Request, file::digest},
     statements::{script::in_session, session::ViewSession},
 };
-use peers::{Peers, Standing};
-use postgres_wire::codes;
-use query::{Result, SqlState};
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,

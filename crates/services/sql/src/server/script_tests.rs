@@ -4,22 +4,22 @@
 mod records;
 
 use super::Server;
-use crate::{
-    deployment::{Request, TEST_INPUT, file::refuse_search_path},
-    engine::Session,
-    ksql::tester::{self, RowAssertion, ScriptTest, expanded, judge_error},
-    request::{
-        dialect::{DIALECT_SETTING, Dialect},
-        failure::Failure,
-        reply::Item,
-        script::zone_of,
-        statement::is_adhoc_query,
-    },
-    statements::script::{failure, in_session},
-};
+use ksql::tester::{self, RowAssertion, ScriptTest, expanded, judge_error};
 use postgres_wire::{PUBLIC, WriteTarget};
 use query::{Token, quote_identifier, tokenize};
 use records::Recording;
+use sql_catalog::engine::Session;
+use sql_runtime::request::{
+    dialect::{DIALECT_SETTING, Dialect},
+    failure::Failure,
+    reply::Item,
+    script::zone_of,
+    statement::is_adhoc_query,
+};
+use sql_statements::{
+    deployment::{Request, TEST_INPUT, file::refuse_search_path},
+    statements::script::{failure, in_session},
+};
 use std::{collections::BTreeMap, path::Path};
 
 /// So many rows are shown when an assertion fails.

@@ -1,13 +1,13 @@
 //! Starts a server, either on its command topic or on a file of statements.
 use super::{components::Components, rollout};
-use crate::{
+use ksql::{headless::transition_topic, persistent::applications::Queries};
+use sql_catalog::engine::{NewTopic, find_setting};
+use sql_relations::views::releases::NEW_SERVICE_MARK;
+use sql_runtime::{
     cluster::{interface::ClusterError, kafka::await_brokers},
     commands::log::ServiceFile,
     context::environment::Environment,
-    engine::{NewTopic, find_setting},
-    ksql::{headless::transition_topic, persistent::applications::Queries},
     request::{failure::Failure, script::needs_catalog},
-    views::releases::NEW_SERVICE_MARK,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
@@ -47,9 +47,11 @@ async fn follow_topic(
     tokio::spawn(Arc::clone(&components.follower).supervise_commands(reader));
     if let Some(client) = cluster.client() {
         tokio::spawn(Box::pin(
-            crate::statements::database_sources::follow_sources(Arc::downgrade(&components.adhoc)),
+            sql_statements::statements::database_sources::follow_sources(Arc::downgrade(
+                &components.adhoc,
+            )),
         ));
-        crate::upkeep::start(components.adhoc.relations(), &components.upkeep);
+        sql_relations::upkeep::start(components.adhoc.relations(), &components.upkeep);
         let follower = Arc::downgrade(&components.follower);
         tokio::spawn(Box::pin(crate::server::grant_expiry::watch_grantees(
             follower.clone(),
@@ -129,7 +131,7 @@ async fn has_commands(environment: &Environment, topic: &str) -> Result<bool, Fa
     let Some(client) = environment.cluster.client().filter(|_| exists) else {
         return Ok(false);
     };
-    let found = crate::cluster::brokers::extent(client, topic)
+    let found = sql_runtime::cluster::brokers::extent(client, topic)
         .await
         .map_err(Failure::internal)?;
     Ok(found.ends != [0])

@@ -10,18 +10,16 @@ mod tables;
 mod takeover;
 
 use super::*;
-use crate::{
-    engine::{Insertion, NewTopic, Response, StatementError, Topics, find_setting},
-    eval::LogEntry,
-    runtime::row_memory,
-    topology::ResultRow,
-};
 use parking_lot::Mutex;
 use schema::{
     data::Value as Data,
     registry::{self, Memory, Registry},
 };
 use serde_json::{Value, json};
+use sql_catalog::engine::{Insertion, NewTopic, Response, StatementError, Topics, find_setting};
+use sql_plan::eval::LogEntry;
+use sql_runtime::runtime::row_memory;
+use sql_topology::topology::ResultRow;
 use std::{sync::Barrier, time::Duration};
 use streams::InputRecord;
 use tokio::time::timeout;

@@ -411,7 +411,12 @@ const AREAS: &[Area] = &[
         covers: &[
             "crates/client",
             "crates/services/sql",
+            "crates/sql/ksql",
+            "crates/sql/sql_catalog",
             "crates/sql/sql_plan",
+            "crates/sql/sql_relations",
+            "crates/sql/sql_runtime",
+            "crates/sql/sql_statements",
             "crates/sql/sql_topology",
             "crates/streams",
         ],
@@ -554,6 +559,7 @@ mod tests {
     fn a_change_asks_for_the_whole_suites_of_its_folder() {
         for (suite, file, expected) in [
             ("tables", "crates/sql/table/src/lib.rs", true),
+            ("sql", "crates/sql/ksql/src/lib.rs", true),
             ("tables-quick", "crates/sql/table/src/lib.rs", false),
             ("chaos", "crates/sql/table/src/lib.rs", false),
             ("stalls", "crates/server/broker/src/lib.rs", false),

@@ -1,7 +1,7 @@
 //! Hands the rows of a subscription with moments to the thread of a connection.
-use crate::adhoc::control::Control;
 use postgres_wire::{Event, Subscription, internal_error};
 use query::{Result, Value};
+use sql_statements::adhoc::control::Control;
 use std::{fmt, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 

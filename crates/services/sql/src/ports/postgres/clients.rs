@@ -1,14 +1,12 @@
 //! The connections of the port: their limits, their cancel keys, and their end.
-use crate::{
-    adhoc::{control::Control, limits::MAX_CONNECTIONS},
-    engine::Session,
-    runtime::applications::ApplicationHost,
-    server::Server,
-};
+use crate::server::Server;
 use parking_lot::Mutex;
 use postgres_wire::{CancelKey, codes};
 use query::{Error, Result};
 use ring::rand::{SystemRandom, generate};
+use sql_catalog::engine::Session;
+use sql_runtime::runtime::applications::ApplicationHost;
+use sql_statements::adhoc::{control::Control, limits::MAX_CONNECTIONS};
 use std::{
     io,
     net::Shutdown,

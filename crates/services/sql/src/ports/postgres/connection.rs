@@ -4,24 +4,23 @@ use super::{
     statements::EngineCall,
     views::StatementCall,
 };
-use crate::{
-    adhoc::{
-        control::{Control, error_of},
-        limits::TIMEOUT,
-        sessions::SessionEntry,
-    },
-    engine::{Session, object_changes::Edit},
-    relations::tables::transaction::TableTransaction,
-    request::failure::Failure,
-    rights::access::Access,
-    server::Server,
-    statements::rollback::Undo,
-};
+use crate::server::Server;
 use postgres_wire::{
     Backend, CancelKey, Connection, Database, Description, Login, Next, Rows, SessionState,
     WriteDescription, WriteRequest, WriteTarget, codes,
 };
 use query::{Error, Result, SqlState, Type, write::WriteResult};
+use sql_catalog::engine::{Session, object_changes::Edit};
+use sql_relations::relations::tables::transaction::TableTransaction;
+use sql_runtime::{request::failure::Failure, rights::access::Access};
+use sql_statements::{
+    adhoc::{
+        control::{Control, error_of},
+        limits::TIMEOUT,
+        sessions::SessionEntry,
+    },
+    statements::rollback::Undo,
+};
 use std::{
     io::{self, ErrorKind},
     sync::{Arc, atomic::Ordering::Relaxed},

@@ -1,16 +1,17 @@
 //! Describes and runs the statements of ksqlDB's dialect, subscriptions among them.
 use super::results;
-use crate::{
-    adhoc::{
-        control::{Control, error_of},
-        rights_watch::RightsWatch,
-        tables::columns_of,
-    },
+use crate::server::Server;
+use ksql::planner::{KsqlPlanner, Planning};
+use postgres_wire::{Description, Event, Rows, Subscription, codes};
+use query::{Column, Error, Result, SqlState, Type, Value};
+use sql_catalog::engine::{Response, Selection, Session, StatementError};
+use sql_plan::{
     catalogue::Schema,
+    text::{self, Query, Statement},
+};
+use sql_runtime::{
     cluster::interface::BoxFuture,
-    engine::{Response, Selection, Session, StatementError},
-    ksql::planner::{KsqlPlanner, Planning},
-    relations::inference::unknown_sources,
+    inference::unknown_sources,
     request::{
         dialect::{Dialect, reads_records},
         failure::{ExecutionError, Failure, FailureKind},
@@ -18,13 +19,16 @@ use crate::{
         statement::{ClassifiedStatement, KsqlText, StatementKind, offset_of},
     },
     rights::required,
-    server::Server,
+};
+use sql_statements::{
+    adhoc::{
+        control::{Control, error_of},
+        rights_watch::RightsWatch,
+        tables::columns_of,
+    },
     statements::routing::Router,
     subscriptions::guard::Reader,
-    text::{self, Query, Statement},
 };
-use postgres_wire::{Description, Event, Rows, Subscription, codes};
-use query::{Column, Error, Result, SqlState, Type, Value};
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 use tokio::{sync::mpsc::error::TryRecvError, time::timeout};
 
@@ -180,7 +184,7 @@ impl EngineCall<'_> {
                     self.notices.push(Error::new(codes::WARNING, message));
                 }
                 Response::Command { status, .. }
-                    if status.status == crate::engine::Progress::Error =>
+                    if status.status == sql_catalog::engine::Progress::Error =>
                 {
                     return Err(Error::new(codes::INVALID_STATEMENT, &status.message));
                 }
@@ -306,7 +310,7 @@ impl EngineCall<'_> {
     /// Hands the rows of a push query to the connection. Those of PRINT have `default_columns`.
     pub(super) fn follow(
         &mut self,
-        reply: Reply<crate::server::Rows>,
+        reply: Reply<sql_runtime::request::reply::Rows>,
         is_table: bool,
         default_columns: Vec<Column>,
     ) -> Rows {
@@ -357,7 +361,7 @@ fn located(code: SqlState, cause: &text::Error, text: &str) -> Error {
 
 /// A push query or PRINT.
 struct PushQuery {
-    rows: crate::server::Rows,
+    rows: sql_runtime::request::reply::Rows,
     is_table: bool,
     control: Arc<Control>,
     rights: RightsWatch,

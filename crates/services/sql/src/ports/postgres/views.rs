@@ -4,10 +4,16 @@ use super::{
     results,
     statements::{EngineCall, with_semicolon},
 };
-use crate::{
-    engine::{Engine, Response, object_changes::Edit},
-    ksql::planner::Planning,
-    request::statement::KsqlText,
+use ksql::planner::Planning;
+use postgres_wire::{Description, Rows, SessionState, WriteTarget};
+use query::{
+    Column, Error, Result, SqlState, Type,
+    definition::{Statement, Subscribe},
+};
+use sql_catalog::engine::{Engine, Response, object_changes::Edit};
+use sql_plan::text::ParsedStatement;
+use sql_runtime::request::statement::KsqlText;
+use sql_statements::{
     statements::{
         inspection,
         rollback::Undo,
@@ -16,12 +22,6 @@ use crate::{
         session::{MAX_STATEMENTS, ViewSession},
     },
     subscriptions::start,
-    text::ParsedStatement,
-};
-use postgres_wire::{Description, Rows, SessionState, WriteTarget};
-use query::{
-    Column, Error, Result, SqlState, Type,
-    definition::{Statement, Subscribe},
 };
 use std::sync::Arc;
 

@@ -1,19 +1,18 @@
 //! The routes for `mainstem acl who`, `user delete` and `security secrets reencrypt`.
 use super::{RestResult, body};
-use crate::{
-    catalog::relation::Relation,
+use crate::server::{Server, grant_expiry::expire_grants};
+use axum::{Json, body::Bytes, http::HeaderMap};
+use ksql::persistent::applications::Applications;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use sql_catalog::{catalog::relation::Relation, engine::Engine};
+use sql_relations::views::derived_topics::copies_of;
+use sql_runtime::{
     commands::reencryption::encrypt_again,
-    engine::Engine,
-    ksql::persistent::applications::Applications,
     request::failure::Failure,
     rights::{reads::topics_behind, roles::Roles},
     runtime::applications::ApplicationHost,
-    server::{Server, grant_expiry::expire_grants},
-    views::derived_topics::copies_of,
 };
-use axum::{Json, body::Bytes, http::HeaderMap};
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use web::{Denial, Need, Operation, Owner, Routes};
 
@@ -156,8 +155,7 @@ async fn expire(server: Server) -> RestResult<Json<Value>> {
 
 async fn reencrypt(server: Server) -> RestResult<Json<Value>> {
     let components = &server.components;
-    let (key, count) =
-        Box::pin(encrypt_again(&components.environment, &components.commands)).await?;
+    let (key, count) = encrypt_again(&components.environment, &components.commands).await?;
     Ok(Json(json!({ "key": key.to_string(), "statements": count })))
 }
 

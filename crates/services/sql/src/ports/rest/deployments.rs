@@ -1,12 +1,12 @@
 //! The routes of `mainstem sql plan`, `apply` and `export`.
 use super::{RestResult, body, load::in_session};
-use crate::{
+use crate::server::Server;
+use axum::{Json, body::Bytes, http::HeaderMap};
+use sql_runtime::request::failure::Failure;
+use sql_statements::{
     deployment::{HEADLESS, Report, Request},
-    request::failure::Failure,
-    server::Server,
     statements::export::Export,
 };
-use axum::{Json, body::Bytes, http::HeaderMap};
 use web::{Need, Operation, Routes};
 
 pub(super) fn add_routes(routes: Routes<Server>) -> Routes<Server> {

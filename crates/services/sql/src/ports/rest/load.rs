@@ -1,21 +1,19 @@
 //! The routes with which `mainstem load --table` and the console write a file to a table.
 use super::{RestResult, check_type};
-use crate::{
-    engine::Session,
-    server::Server,
-    statements::{
-        load::{
-            LoadResponse,
-            upload::{Lines, Upload},
-        },
-        script,
-        session::ViewSession,
-    },
-};
+use crate::server::Server;
 use axum::{Json, extract::Path, http::HeaderMap};
 use futures_util::future::join;
 use query::definition::Name;
 use serde_json::Value;
+use sql_catalog::engine::Session;
+use sql_statements::statements::{
+    load::{
+        LoadResponse,
+        upload::{Lines, Upload},
+    },
+    script,
+    session::ViewSession,
+};
 use std::time::Duration;
 use tokio::{sync::mpsc, time::timeout};
 use web::{BodyError, BodyLines, Need, Routes};

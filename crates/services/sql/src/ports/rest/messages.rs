@@ -1,6 +1,6 @@
 //! Merges the items of a query with its warnings, so that all warnings come before the last item.
 
-use crate::request::reply::{Item, Rows, Warnings};
+use sql_runtime::request::reply::{Item, Rows, Warnings};
 use tokio::sync::mpsc::error::TryRecvError;
 
 pub(super) enum Message {

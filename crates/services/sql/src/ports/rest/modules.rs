@@ -1,7 +1,8 @@
 //! Adds, lists and removes WebAssembly modules. The routes check the caller's rights.
-use crate::{request::failure::Failure, server::Server};
+use crate::server::Server;
 use axum::{Json, body::Bytes, extract::Path};
 use serde_json::{Value, json};
+use sql_runtime::request::failure::Failure;
 use std::sync::Arc;
 use web::{Need, Operation, Routes};
 

@@ -9,10 +9,12 @@ mod files;
 pub(crate) use files::home;
 
 use super::{RestResult, Statements, body};
-use crate::{functions::Functions, request::statement::KsqlText, server::Server, text};
+use crate::server::Server;
 use axum::{Json, body::Bytes, http::HeaderMap};
 use check::CheckResult;
 use serde_json::{Value, json};
+use sql_plan::{functions::Functions, text};
+use sql_runtime::request::statement::KsqlText;
 use std::{collections::BTreeSet, sync::Arc};
 use web::{Need, Routes};
 

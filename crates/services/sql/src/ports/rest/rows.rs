@@ -1,14 +1,14 @@
 //! Writes rows into the body of a response as they come.
 use super::messages::{Message, Messages};
-use crate::{
-    catalogue::Schema,
-    format::json::{Dates, write, write_text},
-    request::reply::{Item, LateFailure, Reply, Rows},
-    topology::ResultRow,
-};
 use axum::body::{Body, Bytes};
 use futures_util::{StreamExt as _, stream};
 use serde_json::json;
+use sql_plan::catalogue::Schema;
+use sql_runtime::request::reply::{Item, LateFailure, Reply, Rows};
+use sql_topology::{
+    format::json::{Dates, write, write_text},
+    topology::ResultRow,
+};
 use std::convert::Infallible;
 use tokio::sync::mpsc::error::TryRecvError;
 

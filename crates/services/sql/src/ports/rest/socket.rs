@@ -5,12 +5,7 @@ use super::{
     messages::{self, Messages},
     rows, select_options,
 };
-use crate::{
-    engine::Session,
-    ksql::{entities::fields, reading::transient::SelectOptions},
-    request::{failure::Failure, reply::Item},
-    server::Server,
-};
+use crate::server::Server;
 use axum::{
     extract::{
         Query,
@@ -19,7 +14,10 @@ use axum::{
     http::HeaderMap,
     response::Response,
 };
+use ksql::{entities::fields, reading::transient::SelectOptions};
 use serde::Deserialize;
+use sql_catalog::engine::Session;
+use sql_runtime::request::{failure::Failure, reply::Item};
 
 /// Maximum length of the reason in a close frame (RFC 6455).
 const MAX_REASON_BYTES: usize = 123;

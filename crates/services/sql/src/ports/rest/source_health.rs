@@ -1,6 +1,7 @@
 //! The field `sources` of `GET /views`, from which the health view learns of their problems.
-use crate::{request::failure::Failure, server::Server};
+use crate::server::Server;
 use serde_json::{Value, json};
+use sql_runtime::request::failure::Failure;
 use web::Operation;
 
 /// Lists the sources with refusals or warnings, if the caller may describe their topics.

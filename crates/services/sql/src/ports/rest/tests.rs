@@ -1,8 +1,7 @@
 use super::*;
-use crate::{
-    server::{MemoryCluster, Parts},
-    topology::Host,
-};
+use crate::server::Parts;
+use ksql::persistent::memory::MemoryCluster;
+use sql_topology::topology::Host;
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},

@@ -1,24 +1,6 @@
 //! `POST /sources/NAME`, which writes the rows of a source `FROM WEBHOOK`.
 use super::{check_type, refusal};
-use crate::{
-    catalog::{
-        relation::Relation,
-        source::{Proof, TopicSource, Webhook},
-    },
-    context::blocking::blocking,
-    relations::sources::{
-        secrets,
-        webhook::{
-            body::{GzipError, decompressed, form_as_json, is_form},
-            headers::{checkable, harmless},
-            proof::SignedRequest,
-            records_of,
-        },
-    },
-    request::failure::Failure,
-    runtime::applications::ApplicationHost,
-    server::Server,
-};
+use crate::server::Server;
 use axum::{
     Json,
     body::Bytes,
@@ -28,6 +10,22 @@ use axum::{
 };
 use postgres_wire::PUBLIC;
 use serde_json::json;
+use sql_catalog::catalog::{
+    relation::Relation,
+    source::{Proof, TopicSource, Webhook},
+};
+use sql_relations::relations::sources::{
+    secrets,
+    webhook::{
+        body::{GzipError, decompressed, form_as_json, is_form},
+        headers::{checkable, harmless},
+        proof::SignedRequest,
+        records_of,
+    },
+};
+use sql_runtime::{
+    context::blocking::blocking, request::failure::Failure, runtime::applications::ApplicationHost,
+};
 use std::{sync::OnceLock, time::Duration};
 use tokio::time::timeout;
 use web::{Judgement, Operation};

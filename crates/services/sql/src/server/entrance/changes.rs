@@ -1,19 +1,21 @@
 //! Gives a subscription with moments the form of a push query, for HTTP clients.
-use crate::{
-    adhoc::http_query::{cell, schema_of},
-    ksql::reading::transient::SelectOptions,
+use ksql::reading::transient::SelectOptions;
+use postgres_wire::internal_error;
+use query::{Column, Result, Value, Zone};
+use schema::data::Value as Datum;
+use sql_runtime::{
     request::reply::{Item, Reply, Rows},
     rights::access::Access,
     runtime::{
         results::{LARGE_ROW_BYTES, memory_of_row},
         selects::{MAX_BUFFERED_ROWS, Selects},
     },
-    subscriptions::start::Subscription,
-    topology::ResultRow,
 };
-use postgres_wire::internal_error;
-use query::{Column, Result, Value, Zone};
-use schema::data::Value as Datum;
+use sql_statements::{
+    adhoc::http_query::{cell, schema_of},
+    subscriptions::start::Subscription,
+};
+use sql_topology::topology::ResultRow;
 use tokio::{runtime::Handle, sync::mpsc};
 
 type Convert = fn(&Value, &Column, &Zone) -> Result<Datum>;

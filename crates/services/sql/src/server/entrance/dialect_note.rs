@@ -1,12 +1,12 @@
 //! Tells a person which dialect `auto` has chosen, if there was a choice.
 use super::Entrance;
-use crate::{
-    adhoc::http_query::{AdHocPurpose, start_adhoc},
-    engine::Session,
+use parking_lot::Mutex;
+use sql_catalog::engine::Session;
+use sql_runtime::{
     request::dialect::{Dialect, names_postgres_relation, words_of},
     rights::access::Access,
 };
-use parking_lot::Mutex;
+use sql_statements::adhoc::http_query::{AdHocPurpose, start_adhoc};
 use std::{
     collections::HashMap,
     hash::{DefaultHasher, Hash, Hasher},

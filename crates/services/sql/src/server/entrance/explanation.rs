@@ -1,10 +1,8 @@
 //! Chooses the message for a query that both dialects refuse.
-use crate::{
-    engine::{Engine, Session},
-    request::{reply::with_hint, statement::offset_of},
-    text,
-};
 use query::{Error, SqlState, tokenize};
+use sql_catalog::engine::{Engine, Session};
+use sql_plan::text;
+use sql_runtime::request::{reply::with_hint, statement::offset_of};
 
 /// Returns the message for a query that both dialects refuse, or `None` if the engine's says all.
 ///

@@ -1,17 +1,16 @@
 //! Moves the queries of a headless service into the catalog, when its file first needs one.
-use crate::{
+use crate::server::components::Components;
+use ksql::{
+    headless::HeadlessScript, persistent::guarantee::Guarantees, statements::validation::Validator,
+};
+use sql_catalog::engine::Engine;
+use sql_runtime::{
     context::shared_engine::SharedEngine,
-    engine::Engine,
-    ksql::{
-        headless::HeadlessScript, persistent::guarantee::Guarantees,
-        statements::validation::Validator,
-    },
     request::{
         failure::Failure,
         script::{needs_catalog, with_variables},
     },
     rights::access::Access,
-    server::components::Components,
 };
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::time::Instant;
@@ -67,13 +66,14 @@ pub(super) async fn take_over(
             {
                 break;
             }
-            Box::pin(commands.write(
-                &access,
-                &write.command.statement,
-                write.clone(),
-                present.next_offset(),
-            ))
-            .await?;
+            commands
+                .write(
+                    &access,
+                    &write.command.statement,
+                    write.clone(),
+                    present.next_offset(),
+                )
+                .await?;
         }
     }
     Ok(())

@@ -1,14 +1,14 @@
 //! Tells which files the live servers of a headless service have.
 //!
 //! Each is a member of one consumer group, with its start time and its file's digest as client id.
-use crate::{
-    catalog::errors::system_error, cluster::interface::ClusterError,
-    runtime::applications::ApplicationHost, server::components::Components, topology::random_seed,
-};
+use crate::server::components::Components;
 use client::{
     Admin, Cluster, Consumer, ErrorCode,
     consumer::{Config, GroupProtocol},
 };
+use sql_catalog::catalog::errors::system_error;
+use sql_runtime::{cluster::interface::ClusterError, runtime::applications::ApplicationHost};
+use sql_topology::topology::random_seed;
 use std::time::Duration;
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,15 +1,15 @@
 //! Runs ksqlDB's assertions, which compare one record after the other, on a temporary broker.
 use super::TestRun;
-use crate::{
-    catalog::errors::system_error,
-    cluster::{brokers::extent, range::RangeReader},
-    ksql::tester::Judge,
-    request::{failure::Failure, script::with_variables},
-    statements::script::failure,
-    text::{self, ParsedStatement, Statement},
-};
 use client::Cluster;
+use ksql::tester::Judge;
 use schema::registry::Memory;
+use sql_catalog::catalog::errors::system_error;
+use sql_plan::text::{self, ParsedStatement, Statement};
+use sql_runtime::{
+    cluster::{brokers::extent, range::RangeReader},
+    request::{failure::Failure, script::with_variables},
+};
+use sql_statements::statements::script::failure;
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,

@@ -1,19 +1,18 @@
 //! What the editor and the planner of deployments decide. No case commits, so they share a catalog.
 use super::broker::{Node, quick_broker};
-use crate::{
-    catalog::relation::Relation,
+use ksql::planner::Planning;
+use query::Result;
+use sql_catalog::{catalog::relation::Relation, engine::Session};
+use sql_plan::text;
+use sql_runtime::request::dialect::Dialect;
+use sql_statements::{
     deployment::Request,
-    engine::Session,
-    ksql::planner::Planning,
-    request::dialect::Dialect,
     statements::{
         routing::{PostgresStatement, Route, Router},
         script::in_session,
         session::ViewSession,
     },
-    text,
 };
-use query::Result;
 use std::sync::Arc;
 
 /// It has one relation of each kind.

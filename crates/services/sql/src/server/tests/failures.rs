@@ -4,8 +4,9 @@ use super::{
     broker::{Node, quick_broker},
     *,
 };
-use crate::{engine::Engine, ksql::planner::KsqlPlanner};
+use ksql::planner::KsqlPlanner;
 use schema::registry::{Definition, Version};
+use sql_catalog::engine::Engine;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 /// A registry that fails when it is told to.
@@ -388,7 +389,7 @@ fn a_query_writes_with_the_schema_of_a_strict_subject() {
         registry
             .register(
                 &format!("{name}-value"),
-                &crate::ksql::tester::definition(&schema, &format.into()),
+                &ksql::tester::definition(&schema, &format.into()),
             )
             .unwrap();
         node.must(&format!(
@@ -444,7 +445,7 @@ fn no_command_lacks_its_reader_schema_because_of_an_outage() {
     let registry = Arc::new(Flaky::default());
     let mut engine = Engine::new([].into()).with_registry(Some(registry.clone()));
     let text = "CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, value_format='AVRO');";
-    let parsed = crate::text::parse(text).unwrap().remove(0);
+    let parsed = sql_plan::text::parse(text).unwrap().remove(0);
     let prepare = |engine: &Engine| {
         KsqlPlanner::new(&engine)
             .prepare(&parsed, &mut Session::default(), &Topics::new(), 0)

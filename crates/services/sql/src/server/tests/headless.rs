@@ -3,11 +3,11 @@ use super::{
     broker::{Node, quick_broker},
     *,
 };
-use crate::engine::{KEEPS_HISTORIES, RESULT_RETENTION};
 use client::admin::{
     AclBinding, AclOperation, AclPermission, AclResourceType, ConfigChange, PatternType, Resource,
     ResourcePattern,
 };
+use sql_catalog::engine::{KEEPS_HISTORIES, RESULT_RETENTION};
 use testkit::TestBroker;
 
 const PLANS: &str = "_confluent-ksql-default__headless_queries";
@@ -208,7 +208,7 @@ async fn only_a_join_without_earlier_state_waits_for_all_sources() {
         let parts = parts(&cluster);
         for id in with_state {
             let name = format!("_confluent-ksql-default_query_{id}-store-changelog");
-            let topic = crate::engine::NewTopic {
+            let topic = sql_catalog::engine::NewTopic {
                 name,
                 partitions: 1,
                 replicas: None,
@@ -226,7 +226,7 @@ async fn only_a_join_without_earlier_state_waits_for_all_sources() {
         let waits = |id: &&str| {
             engine
                 .settings_of(id)
-                .contains_key(crate::engine::AWAITS_ALL_SOURCES)
+                .contains_key(sql_catalog::engine::AWAITS_ALL_SOURCES)
         };
         assert_eq!(
             engine

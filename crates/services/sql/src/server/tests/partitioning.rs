@@ -1,7 +1,7 @@
 //! Joins and groups over topics whose producers partition keys in different ways.
 use super::{broker::Node, *};
-use crate::{cluster::kafka, runtime::applications::Instance};
 use client::{Admin, Partitioner, Producer, producer};
+use sql_runtime::{cluster::kafka, runtime::applications::Instance};
 use testkit::TestBroker;
 
 /// librdkafka's default, and so kcat's.

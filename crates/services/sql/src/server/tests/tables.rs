@@ -4,7 +4,7 @@ use super::{
     broker::{Node, quick_broker},
     *,
 };
-use crate::rights::credentials::PeerCredentials;
+use sql_runtime::rights::credentials::PeerCredentials;
 
 const TOTALS: &str =
     "CREATE TABLE totals AS SELECT k, SUM(n) AS total FROM sales GROUP BY k HAVING SUM(n) <> 7;";

@@ -1,13 +1,13 @@
 //! Pure: says for each statement of a text how to run it, or what is wrong with it and where.
-use crate::{
-    engine::{Engine, Session},
-    ksql::{planner::Planning, statements::dry_run::DryRun},
-    request::{dialect::Dialect, statement::is_adhoc_query},
-    statements::routing::{Endpoint, PostgresStatement, Route, Router, ViewRequest, endpoint_of},
-    text::{self, Emit, Error, ParsedStatement, Position, Statement},
-};
+use ksql::{planner::Planning, statements::dry_run::DryRun};
 use query::definition::{self, Change};
 use serde::Serialize;
+use sql_catalog::engine::{Engine, Session};
+use sql_plan::text::{self, Emit, Error, ParsedStatement, Position, Statement};
+use sql_runtime::request::{dialect::Dialect, statement::is_adhoc_query};
+use sql_statements::statements::routing::{
+    Endpoint, PostgresStatement, Route, Router, ViewRequest, endpoint_of,
+};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Maximum number of ad-hoc queries in a text. Each keeps a copy of the engine.

@@ -1,10 +1,9 @@
 use super::*;
-use crate::{
-    engine::Session,
-    server::{MemoryCluster, Parts},
-    topology::Host,
-};
+use crate::server::Parts;
 use axum::http::{HeaderName, StatusCode, header};
+use ksql::persistent::memory::MemoryCluster;
+use sql_catalog::engine::Session;
+use sql_topology::topology::Host;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// A server that has a stream `ORDERS`.

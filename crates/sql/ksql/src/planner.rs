@@ -1,0 +1,68 @@
+//! Pure: validates and plans the statements of ksqlDB's dialect.
+//!
+//! [`KsqlPlanner::prepare`] returns a typed response, or the command that must go into the command
+//! topic, or why the statement is rejected. [`KsqlPlanner::select`] plans a push query or pull query.
+mod alteration;
+mod describe;
+mod insert;
+mod memory;
+mod prepare;
+mod pull;
+mod releases;
+mod select;
+mod table_listing;
+mod topics;
+mod views;
+mod warnings;
+
+pub use insert::{insertion, insertions, row_from_json};
+pub(crate) use pull::row_of_no_input;
+pub(crate) use select::limit_of;
+pub(crate) use topics::with_clause_notices;
+
+use sql_catalog::engine::{Engine, Outcome, Refusal, Selection, Session, StatementError, Topics};
+use sql_plan::text::{Error, ParsedStatement, Query};
+use sql_runtime::context::ksql_planning::KsqlPlanning;
+
+type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Plans statements against one state of the catalog, which it never changes.
+#[derive(Clone, Copy, Debug)]
+pub struct KsqlPlanner<'a> {
+    engine: &'a Engine,
+}
+
+impl<'a> KsqlPlanner<'a> {
+    pub fn new(engine: &'a Engine) -> Self {
+        Self { engine }
+    }
+}
+
+/// Lends the planner to the code that must not depend on this dialect.
+#[derive(Debug)]
+pub struct Planning;
+
+impl KsqlPlanning for Planning {
+    fn prepare(
+        &self,
+        engine: &Engine,
+        statement: &ParsedStatement,
+        session: &mut Session,
+        topics: &Topics,
+        now_ms: i64,
+    ) -> Result<Outcome, StatementError> {
+        KsqlPlanner::new(engine).prepare(statement, session, topics, now_ms)
+    }
+
+    fn select_without_key(
+        &self,
+        engine: &Engine,
+        query: &Query,
+        session: &Session,
+    ) -> Result<Selection, Refusal> {
+        KsqlPlanner::new(engine).select_without_key(query, session)
+    }
+}
+
+#[cfg(test)]
+mod tests;

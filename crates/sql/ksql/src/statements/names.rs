@@ -1,0 +1,77 @@
+//! Checks that the caller may take a name in ksqlDB's dialect, and stores who has taken it.
+use crate::persistent::ownership::QueryOwners;
+use postgres_wire::PUBLIC;
+use sql_catalog::engine::{CREATOR, HIDES_TOPIC, Session, Write};
+use sql_plan::text::Statement;
+use sql_runtime::{
+    context::environment::Environment,
+    inference::topic_named,
+    request::failure::Failure,
+    rights::{access::Access, required::schema_of_function, roles::Roles},
+    runtime::applications::ApplicationHost,
+};
+use web::Operation;
+
+const PROTECTS_NAMES: &str = "mainstem.sql.protect.names";
+
+/// Returns a warning if the name hides a topic of somebody else.
+pub(super) async fn claim_name(
+    environment: &Environment,
+    queries: &QueryOwners,
+    access: &Access,
+    statement: &Statement,
+    write: &mut Write,
+) -> Result<Option<String>, Failure> {
+    let Some(principal) = access.caller.principal() else {
+        return Ok(None);
+    };
+    let engine = queries.engine.current();
+    let name = engine.new_name(&write.command);
+
+    let is_public_restricted = engine.objects().built_in_schemas.contains_key(PUBLIC);
+    let schema = name.as_ref().and_then(|name| {
+        engine
+            .objects()
+            .schema_of(name)
+            .or(is_public_restricted.then_some(PUBLIC))
+    });
+    if let Some(schema) = schema.or_else(|| schema_of_function(&engine, statement)) {
+        let owners = queries.queries.applications().map(|it| it.owners());
+        if !Roles::of(&access.caller, owners, &engine)
+            .await?
+            .may_create_in(engine.objects(), schema)
+        {
+            return Err(Failure::bad_request(format!(
+                "permission denied for schema {schema}\nIts owner can GRANT CREATE ON SCHEMA."
+            )));
+        }
+    }
+
+    let Some(name) = name else {
+        return Ok(None);
+    };
+    write.command.store(CREATOR, principal);
+
+    let topics = environment.cluster.topics().await?;
+    let hidden =
+        topic_named(&name, &topics).or_else(|| topic_named(&name.to_ascii_uppercase(), &topics));
+    let Some(topic) =
+        hidden.filter(|topic| write.created().is_none_or(|it| it.topic_name != **topic))
+    else {
+        return Ok(None);
+    };
+
+    let rights = vec![Operation::Write.on_topic(topic)];
+    if engine.is_enabled(&Session::default(), PROTECTS_NAMES) {
+        return access.require(rights).await.map(|()| None);
+    }
+    if access.has_all(&rights).await? {
+        return Ok(None);
+    }
+
+    write.command.store(HIDES_TOPIC, topic.clone());
+    Ok(Some(format!(
+        "{name} is also the name of a topic that you may not write. In the ad-hoc queries of its \
+         readers, it still means that topic. Choose another name, or a schema."
+    )))
+}

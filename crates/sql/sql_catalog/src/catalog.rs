@@ -1,0 +1,22 @@
+//! Pure: the objects of PostgreSQL's dialect, as commands store them.
+//!
+//! `objects` has the schemas and relations, the sinks and database sources, the functions and the
+//! deployments. Earlier releases have written these types as JSON, so a new field needs a default.
+
+pub mod budgets;
+pub mod captured;
+pub mod connectors;
+pub mod definition;
+pub mod deployments;
+pub(crate) mod drift;
+pub mod errors;
+pub mod functions;
+pub mod history;
+pub mod indexes;
+pub mod objects;
+pub(crate) mod pauses;
+pub mod relation;
+pub mod sink;
+pub mod source;
+pub mod stored_table;
+pub mod watermark;

@@ -1,0 +1,380 @@
+//! What a command stores about a materialized view, so that it runs without being planned again.
+use super::{
+    history::History,
+    relation::Relation,
+    sink::SinkOutput,
+    source::{DeclaredSource, TopicSource},
+    stored_table::TableTopics,
+};
+use incremental::ViewPlan;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use sql_plan::{
+    catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
+    text::{ColumnRole, SourceKind},
+};
+use sql_topology::view::PublicLayout;
+use std::sync::Arc;
+use table::{TableId, TopicIdentity, Versions};
+
+/// One generation of a materialized view. A rebuild makes the next one.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Definition {
+    /// The same for all generations that share a result log.
+    pub id: String,
+    pub generation: u64,
+    /// The generation since which equal rows have equal records in the topic.
+    pub layout: u64,
+    /// The last layout that did not [extend](Self::extends) the one before. Earlier readers pause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compatible_since: Option<u64>,
+    #[serde(default, skip_serializing_if = "History::is_empty")]
+    pub history: History,
+    #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
+    pub plan: ViewPlan,
+    /// One for each source of the plan.
+    pub sources: Vec<ViewSource>,
+    /// What the topic of each source had when this generation was defined.
+    pub extents: Vec<Extent>,
+    pub topic: String,
+    pub topic_id: String,
+    /// It is empty for a plan that emits, which has no result log.
+    pub result_log_id: String,
+    pub formats: Formats,
+    /// Whether it stops after its backfill.
+    pub is_frozen: bool,
+    pub skips_errors: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped_records: Vec<String>,
+    /// Set once it was changed in place.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<Box<Revision>>,
+    pub max_state_bytes: Option<i64>,
+    /// If set, its workers run the branch of this in the place of its plan.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub family: Option<Box<Membership>>,
+    /// If set, its topic has the records of a sink, and `formats` means nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub output: Option<Box<SinkOutput>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dead_letter_topic: Option<String>,
+    /// If set, its topic is only for the connector of this name, and is deleted with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connector: Option<String>,
+    /// How readers see the topic of a view with `retention`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retained: Option<Box<DeclaredSource>>,
+}
+
+/// How a generation shares the work on its tables with other views.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Membership {
+    /// The same for all members. Its topic is its log.
+    pub trunk: Definition,
+    /// Whose views may join, in the stored form. The trunk has their rights until one is handed over.
+    pub owner: Option<String>,
+    #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
+    pub branch: ViewPlan,
+    pub start: TrunkStart,
+    /// Where the log ended when this generation was defined.
+    pub backfill_end: i64,
+}
+
+impl Relation {
+    /// Returns that of its generation and that of its replacement, as far as they have one.
+    pub fn families(&self) -> impl Iterator<Item = &Membership> {
+        self.definitions().filter_map(|it| it.family.as_deref())
+    }
+
+    /// A family has one owner. So the commit defines a member again that has got another one.
+    pub fn leave_foreign_family(&mut self) {
+        if self.families().any(|it| it.owner != self.privileges.owner) {
+            self.plan_again();
+        }
+    }
+}
+
+/// From where a branch looks for a snapshot: the end of its trunk's log at some time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TrunkStart {
+    pub offset: i64,
+    pub listed_ms: i64,
+}
+
+/// The latest change of a generation that has kept its state.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Revision {
+    /// It lies between the number of its generation and that of the next.
+    pub number: u64,
+    /// What the workers run until all know the change, without a revision of its own. It has the
+    /// number in its markers as its generation.
+    pub earlier: Definition,
+}
+
+impl Definition {
+    pub fn is_same_generation(&self, other: &Self) -> bool {
+        self.id == other.id && self.generation == other.generation
+    }
+
+    /// Returns the number in the markers of its rows.
+    pub fn marker_generation(&self) -> u64 {
+        self.revision
+            .as_ref()
+            .map_or(self.generation, |it| it.number)
+    }
+
+    /// Returns its topic as a table of ksqlDB's dialect, in which names need no quotes either.
+    pub(crate) fn public_table(&self, name: &str) -> Source {
+        let layout = PublicLayout::of(&self.plan);
+        let mut schema = Schema::default();
+        for (fields, role) in [
+            (layout.key_fields(), ColumnRole::Key),
+            (layout.value_fields(), ColumnRole::Value),
+        ] {
+            for field in fields {
+                schema.push(self.unfolded(&field.name), field.kind, role.clone());
+            }
+        }
+
+        Source {
+            name: name.to_owned(),
+            kind: SourceKind::Table,
+            schema,
+            topic: self.topic.clone(),
+            formats: self.formats.clone(),
+            window: None,
+            timestamp: None,
+            read_only: true,
+            derived: true,
+        }
+    }
+
+    fn unfolded(&self, name: &str) -> String {
+        let upper = name.to_ascii_uppercase();
+        let has_twin =
+            |other: &query::Column| other.name != name && other.name.eq_ignore_ascii_case(name);
+        let stays = name.bytes().any(|byte| byte.is_ascii_uppercase())
+            || is_system_column(&upper)
+            || self.plan.columns().iter().any(has_twin);
+        if stays { name.to_owned() } else { upper }
+    }
+
+    /// Returns the trunk of its family, if it has one.
+    pub fn trunk(&self) -> Option<&Self> {
+        Some(&self.family.as_ref()?.trunk)
+    }
+
+    /// Returns the topics whose rights its sources have.
+    pub fn source_topics(&self) -> Vec<&str> {
+        self.sources.iter().map(ViewSource::topic).collect()
+    }
+
+    /// Returns the topics that its owner must be allowed to write.
+    pub fn written_topics(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(self.topic.as_str()).chain(self.dead_letter_topic.as_deref())
+    }
+
+    /// Returns the journal of each source that is a stored table.
+    pub fn journals(&self) -> impl Iterator<Item = &TopicIdentity> {
+        self.sources.iter().filter_map(|source| match source {
+            ViewSource::Table(table) => Some(&table.topics.journal),
+            ViewSource::Topic(_) | ViewSource::Records(_) | ViewSource::View { .. } => None,
+        })
+    }
+
+    /// Whether the views that read an earlier generation can go on with this one.
+    pub fn extends(&self, earlier: &Self) -> bool {
+        let (new, old) = (self.plan.columns(), earlier.plan.columns());
+        let is_same = |(new, old): (&query::Column, &query::Column)| {
+            (&new.name, new.kind, new.modifier) == (&old.name, old.kind, old.modifier)
+        };
+        let keeps_key = earlier.plan.key().is_none() || earlier.plan.key() == self.plan.key();
+        self.id == earlier.id
+            && keeps_key
+            && new.len() >= old.len()
+            && new.iter().zip(old).all(is_same)
+    }
+}
+
+fn write_plan<S: Serializer>(plan: &ViewPlan, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&plan.to_stored())
+}
+
+fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ViewPlan, D::Error> {
+    ViewPlan::from_stored(&String::deserialize(deserializer)?).map_err(de::Error::custom)
+}
+
+/// The identity of a topic, and the offsets of each partition at one moment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Extent {
+    pub topic: String,
+    pub topic_id: String,
+    pub starts: Vec<i64>,
+    pub ends: Vec<i64>,
+}
+
+/// What a materialized view reads.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ViewSource {
+    Records(Box<RecordSource>),
+    Table(Box<TableInput>),
+    /// A relation of `CREATE SOURCE`.
+    Topic(Box<TopicSource>),
+    /// Another materialized view, with these fields of its definition.
+    View {
+        id: String,
+        generation: u64,
+        layout: u64,
+        topic: String,
+    },
+}
+
+impl ViewSource {
+    pub fn of_view(upstream: &Definition) -> Self {
+        Self::View {
+            id: upstream.id.clone(),
+            generation: upstream.marker_generation(),
+            layout: upstream.layout,
+            topic: upstream.topic.clone(),
+        }
+    }
+
+    /// Whether other producers replace and delete its rows by key, in any partition.
+    pub fn is_keyed_topic(&self) -> bool {
+        match self {
+            Self::Records(source) => source.kind == RecordKind::Table,
+            Self::Topic(source) => source.is_keyed(),
+            Self::Table(_) | Self::View { .. } => false,
+        }
+    }
+
+    pub fn is_append_only(&self) -> bool {
+        matches!(self, Self::Records(_) | Self::Topic(_)) && !self.is_keyed_topic()
+    }
+
+    pub fn topic(&self) -> &str {
+        match self {
+            Self::Records(source) => &source.topic,
+            Self::Topic(source) => &source.topic,
+            Self::Table(table) => &table.topics.rows.name,
+            Self::View { topic, .. } => topic,
+        }
+    }
+}
+
+/// A stored table, with the versions that it had when the view was planned.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct TableInput {
+    pub id: TableId,
+    pub versions: Versions,
+    pub topics: TableTopics,
+    /// In a trunk: the columns whose changes and unreadable values concern only their readers.
+    #[serde(
+        default,
+        rename = "optionalColumns",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub optional_columns: Vec<usize>,
+    /// Its entry in the catalog, if a source writes it. Any of its columns can change then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub captured: Option<super::relation::RelationId>,
+}
+
+/// A stream, a table or a topic, with the columns that it had when the view was planned.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RecordSource {
+    pub kind: RecordKind,
+    pub topic: String,
+    pub schema: Schema,
+    pub formats: Formats,
+    pub window: Option<WindowInfo>,
+    pub timestamp: Option<TimestampColumn>,
+    /// One for each column in PostgreSQL's dialect.
+    pub fields: Vec<StoredField>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RecordKind {
+    Stream,
+    Table,
+    /// A topic under its bare name.
+    InferredStream,
+    /// A table of the schema `topics`.
+    Topic,
+}
+
+/// Where a column is in a record.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StoredField {
+    /// Its index in the processing schema, if the scanner reads it.
+    pub index: Option<usize>,
+    pub is_time: bool,
+    pub is_json: bool,
+    pub part: Option<StoredPart>,
+}
+
+/// The part of a record that a column of an undeclared topic has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum StoredPart {
+    Member(String),
+    /// The index of a value column, and its default in a JSON object.
+    Decoded(usize, String),
+    Key(usize),
+    Value,
+    Headers,
+    Time,
+    Partition,
+    Offset,
+    IsDeleted,
+}
+
+/// What a generation is to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ViewRole {
+    Publishing,
+    /// It is built beside the generation that it will replace.
+    Building,
+    /// It was dropped, and keeps its state for a while.
+    Suspended,
+}
+
+/// A generation that the catalog has.
+#[derive(Clone, Debug, PartialEq)]
+pub struct WantedView {
+    /// With its schema.
+    pub name: String,
+    pub definition: Arc<Definition>,
+    pub role: ViewRole,
+    /// A materialized view or a sink.
+    pub kind: query::definition::Kind,
+    /// Whether it must stop emitting, because its replacement goes on from there.
+    pub is_draining: bool,
+    /// Whether it must stop reading, because a view below it has got other columns.
+    pub is_paused: bool,
+    /// In its stored form.
+    pub owner: Option<String>,
+    /// It runs only while its owner has these rights.
+    pub needed: Vec<web::Right>,
+    pub dropped_at_ms: Option<i64>,
+}
+
+/// Returns the application id of a generation, which also names its group.
+pub fn application_id(service_prefix: &str, view: &Definition) -> String {
+    format!(
+        "{}{}",
+        view_prefix(service_prefix, &view.id),
+        view.generation
+    )
+}
+
+pub fn view_prefix(service_prefix: &str, id: &str) -> String {
+    format!("{service_prefix}view.{id}.")
+}

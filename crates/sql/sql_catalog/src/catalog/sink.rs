@@ -1,0 +1,140 @@
+//! What a command stores about a sink that runs a query.
+//!
+//! The query belongs to an *unlisted view*: a relation that no statement can name or read. So a sink
+//! gets its owner, its dependencies, its workers and its status as a materialized view does.
+use super::{
+    objects::Objects,
+    relation::{Generations, Relation, RelationKind},
+    source::RecordFormat,
+};
+use postgres_wire::table_oid;
+use query::definition::Name;
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The word after `INTO` of a sink that writes a topic.
+pub const KAFKA: &str = "kafka";
+
+/// The sink to which an unlisted view belongs.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SinkView {
+    pub name: String,
+    /// The word after `INTO`.
+    pub system: String,
+    /// They are stored as those of any other relation.
+    #[serde(skip)]
+    pub generations: Generations,
+}
+
+impl SinkView {
+    /// Returns the name of its relation. It leaves the sink's name free for a source or a topic.
+    pub fn relation_name(sink: &str) -> String {
+        format!("sink:{:08x}", table_oid(sink, 0))
+    }
+}
+
+/// How the rows of a generation become the records of a sink.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SinkOutput {
+    pub layout: RecordLayout,
+    /// Whether an event keeps the key and the headers of its record, which no grant opens.
+    pub inherits_parts: bool,
+    /// The number of partitions that the topic had at first.
+    pub partitions: i32,
+    /// Set if the sink removes old records itself, in the place of the brokers.
+    pub retention_ms: Option<i64>,
+    /// It is filled when this generation takes the place of the one before.
+    pub handover: Handover,
+}
+
+/// The formats of a record, and the columns that its other parts come from.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RecordLayout {
+    pub encoding: ValueEncoding,
+    pub key_format: RecordFormat,
+    /// Without columns, an event keeps its key, and an upsert has that of the plan.
+    pub key: Vec<usize>,
+    pub timestamp: Option<usize>,
+    pub headers: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ValueEncoding {
+    Format(RecordFormat),
+    /// The format of stored tables, which keeps all types.
+    TableRows,
+    /// The same with the types in a header, and without a key. See [`table::events`].
+    #[serde(rename_all = "camelCase")]
+    ConnectorRows {
+        /// Whether a row is rejected unless it fits the columns of Parquet.
+        is_columnar: bool,
+    },
+}
+
+/// How far earlier generations have emitted the events of each topic.
+pub type Handover = BTreeMap<String, EmittedPrefix>;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EmittedPrefix {
+    pub topic_id: String,
+    /// The next offset of each partition.
+    pub offsets: Vec<i64>,
+    pub watermark_micros: Option<i64>,
+}
+
+impl Relation {
+    pub fn sink(&self) -> Option<&SinkView> {
+        let RelationKind::Sink(sink) = &self.kind else {
+            return None;
+        };
+        Some(sink)
+    }
+
+    pub fn is_unlisted(&self) -> bool {
+        self.sink().is_some()
+    }
+
+    /// Whether it is a whole sink, which has no connector.
+    pub fn is_kafka_sink(&self) -> bool {
+        self.sink().is_some_and(|it| it.system == KAFKA)
+    }
+
+    /// Whether it is the part of a sink whose rows a connector delivers.
+    pub fn feeds_connector(&self) -> bool {
+        self.is_unlisted() && !self.is_kafka_sink()
+    }
+
+    /// Whether its workers append events to a topic, and keep no result.
+    pub fn emits(&self) -> bool {
+        self.definition().is_some_and(|it| it.plan.emits())
+    }
+}
+
+impl Objects {
+    pub(crate) fn sink_views(&self) -> impl Iterator<Item = &Arc<Relation>> {
+        self.relations.values().filter(|it| it.is_unlisted())
+    }
+
+    pub fn find_sink_view(&self, name: &Name, path: &[String]) -> Option<&Arc<Relation>> {
+        let path = name.schema.as_ref().map_or(path, std::slice::from_ref);
+        let has_name = |view: &Relation| view.sink().is_some_and(|it| it.name == name.name);
+        path.iter().find_map(|schema| {
+            self.sink_views()
+                .find(|it| it.schema == *schema && has_name(it))
+        })
+    }
+
+    /// Returns the views and sinks whose workers write their results to a topic.
+    pub fn writers_of<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a Arc<Relation>> {
+        self.relations
+            .values()
+            .filter(move |view| view.definition().is_some_and(|it| it.topic == topic))
+    }
+}
+
+/// The setting of a topic that says how long it keeps records.
+pub const RETENTION: &str = "retention.ms";

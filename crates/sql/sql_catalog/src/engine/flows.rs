@@ -1,0 +1,103 @@
+//! Keeps the events of a sink from coming back to it, where they would circle without end.
+use super::Engine;
+use crate::catalog::definition::Definition;
+use query::{Error, Result, SqlState};
+use sql_plan::plan::Step;
+use std::collections::BTreeSet;
+
+impl Engine {
+    /// Fails if a sink, or a view with dead letters, reads what it writes.
+    pub(super) fn check_flows(&self, view: &Definition) -> Result<()> {
+        if view.is_frozen
+            || (self.objects.sink_views().next().is_none() && view.dead_letter_topic.is_none())
+        {
+            return Ok(());
+        }
+        view.written_topics()
+            .try_for_each(|topic| self.check_no_way_back(view.source_topics(), topic))
+    }
+
+    /// Fails if the records of `target` reach one of the sources, through any sinks, views or queries.
+    pub fn check_no_way_back(&self, sources: Vec<&str>, target: &str) -> Result<()> {
+        if self.with_upstream(sources).contains(target) {
+            return Err(cycle(target));
+        }
+        Ok(())
+    }
+
+    /// Fails if a persistent query closes a cycle through a sink or through dead letters. Other
+    /// cycles are allowed in ksqlDB's dialect.
+    pub fn check_query_flow(&self, plan: &Step) -> Result<()> {
+        let Some(target) = sink_topic(plan) else {
+            return Ok(());
+        };
+        let upstream = self.with_upstream(plan.topics());
+        if !upstream.contains(target) {
+            return Ok(());
+        }
+
+        let is_on_cycle = |view: &Definition| {
+            let of_sink = view.output.as_ref().map(|_| &view.topic);
+            let mut written = of_sink.into_iter().chain(&view.dead_letter_topic);
+            written.any(|it| upstream.contains(it.as_str()))
+                && self.with_upstream(view.source_topics()).contains(target)
+        };
+        let relations = self.objects.relations.values();
+        if relations.flat_map(|it| it.definitions()).any(is_on_cycle) {
+            return Err(cycle(target));
+        }
+        Ok(())
+    }
+
+    /// Returns some topics, and all whose records reach them.
+    fn with_upstream<'a>(&'a self, mut topics: Vec<&'a str>) -> BTreeSet<&'a str> {
+        let mut seen = BTreeSet::new();
+        while let Some(topic) = topics.pop() {
+            if seen.insert(topic) {
+                topics.extend(self.inputs_of_writers(topic));
+            }
+        }
+        seen
+    }
+
+    fn inputs_of_writers(&self, topic: &str) -> Vec<&str> {
+        let views = self
+            .objects
+            .relations
+            .values()
+            .flat_map(|it| it.definitions())
+            .filter(|it| !it.is_frozen && it.written_topics().any(|written| written == topic));
+        let queries = self
+            .queries()
+            .map(|(_, query)| &query.plan.physical_plan)
+            .filter(|plan| sink_topic(plan) == Some(topic));
+        views
+            .flat_map(Definition::source_topics)
+            .chain(queries.flat_map(|plan| plan.topics()))
+            .collect()
+    }
+}
+
+fn cycle(topic: &str) -> Error {
+    let message = format!("the records of the topic {topic} would come back to it in a cycle");
+    Error::new(SqlState::INVALID_RECURSION, message).with_hint("Write another topic.")
+}
+
+/// Returns the topic that a persistent query writes.
+pub fn sink_topic(plan: &Step) -> Option<&str> {
+    match plan {
+        Step::StreamSink(sink) | Step::TableSink(sink) => Some(&sink.topic_name),
+        _ => None,
+    }
+}
+
+/// Returns each topic that a plan reads, with the topic that it writes.
+pub fn copies(plan: &Step) -> Vec<(String, String)> {
+    let (Step::StreamSink(sink) | Step::TableSink(sink)) = plan else {
+        return Vec::new();
+    };
+    let sources = plan.topics().into_iter();
+    sources
+        .map(|source| (source.to_owned(), sink.topic_name.clone()))
+        .collect()
+}

@@ -1,0 +1,248 @@
+//! Validates and applies CREATE FUNCTION, CREATE AGGREGATE and DROP FUNCTION.
+//!
+//! Their commands have no plan. Their statement has all types written out, and the hash of its module.
+use super::{
+    Command, CommandId, Engine, Outcome, Response, Result, Session, Write, ownership::OWNER,
+};
+use crate::catalog::definition::ViewRole;
+use sql_plan::{
+    functions::Functions,
+    plan::Planner,
+    text::{Definition, Error, FunctionStatement},
+};
+use std::sync::Arc;
+
+/// The functions of an engine, and where their modules are.
+#[derive(Clone, Debug)]
+pub(super) struct UserFunctions {
+    table: Arc<Functions>,
+    library: Option<Arc<wasm::Library>>,
+}
+
+impl Default for UserFunctions {
+    fn default() -> Self {
+        wasm::install();
+        Self {
+            table: Arc::new(Functions::over_built_in()),
+            library: None,
+        }
+    }
+}
+
+impl Engine {
+    /// Returns the built-in functions, and those of users.
+    pub fn functions(&self) -> &Functions {
+        &self.functions.table
+    }
+
+    pub fn library(&self) -> Option<&Arc<wasm::Library>> {
+        self.functions.library.as_ref()
+    }
+
+    pub fn with_library(mut self, library: Option<Arc<wasm::Library>>) -> Self {
+        self.functions.library = library;
+        self
+    }
+
+    pub fn list_functions(&self) -> Response {
+        if !self.objects.functions.is_empty() {
+            return Response::FunctionTable(Arc::new(self.listed_functions()));
+        }
+
+        if self
+            .functions()
+            .iter()
+            .all(|function| function.definitions().next().is_none())
+        {
+            return Response::Functions(Functions::built_in().iter().collect());
+        }
+        Response::FunctionTable(Arc::clone(&self.functions.table))
+    }
+
+    pub fn describe_function(&self, name: &str) -> Result<Response> {
+        if self.is_postgres_function(name) {
+            return self
+                .listed_functions()
+                .find(name)
+                .cloned()
+                .map(Response::UserFunction);
+        }
+
+        match self.functions().find(name)? {
+            own if own.definitions().next().is_some() => Ok(Response::UserFunction(own.clone())),
+            _ => Functions::built_in().find(name).map(Response::Function),
+        }
+    }
+
+    pub fn prepare_function(&self, text: &str, session: &Session) -> Result<Outcome> {
+        let mut statement = FunctionStatement::parse_all(text)?
+            .pop()
+            .ok_or_else(|| Error::new("there is no statement"))?;
+        let name = statement.name().to_owned();
+        if self.is_postgres_function(&name) {
+            let error = Error::new(format!("{name} is a function in PostgreSQL's dialect."));
+            return Err(error.advise(&format!("DROP FUNCTION {name} removes it.")));
+        }
+
+        let mut action = "create";
+        let mut unchanged = "already exists";
+
+        if let FunctionStatement::Create { definition, .. } = &mut statement {
+            definition.resolve_types(&|kind| self.catalogue.resolved(kind))?;
+            wasm::resolve(definition, self.functions.library.as_deref()).map_err(|error| {
+                Error::new(format!("Cannot create the function {name}: {error}"))
+            })?;
+        } else if let FunctionStatement::Drop { parameters, .. } = &mut statement {
+            (action, unchanged) = ("drop", "does not exist");
+            for kind in parameters.iter_mut().flatten() {
+                *kind = self.catalogue.resolved(kind)?;
+            }
+        }
+
+        let Some(changed) = self.functions().changed_by(&statement)? else {
+            return Ok(Outcome::Response(Response::Warning(format!(
+                "The function {name} {unchanged}."
+            ))));
+        };
+
+        self.check_views(&changed, session)?;
+        if action == "drop"
+            && let Some(ids) = self.queries_with(&|it| it.name == name)
+        {
+            let message = format!("Cannot drop the function {name}. These queries use it: {ids}.");
+            return Err(Error::new(message).advise("Terminate or replace them first."));
+        }
+
+        if action == "drop"
+            && let Some(views) = self.materialized_views_calling(&name)
+        {
+            let message = format!(
+                "Cannot drop the function {name}. These materialized views use it: {views}."
+            );
+            return Err(Error::new(message).advise("Drop or replace them first."));
+        }
+
+        if action == "drop"
+            && let Some(caller) = self.postgres_caller_of(&name)
+        {
+            let message = format!("Cannot drop the function {name}, because {caller} uses it.");
+            return Err(Error::new(message).advise("Drop or change that first."));
+        }
+
+        let stored = statement.to_string();
+        FunctionStatement::parse_stored(&stored)?;
+        let id = CommandId::new("function", &name, action);
+        let command = self.command(&stored, session, None);
+        Ok(Outcome::Write(Box::new(Write {
+            id,
+            command,
+            creates: None,
+            deletes: None,
+        })))
+    }
+
+    /// Refuses a change that breaks a view.
+    fn check_views(&self, changed: &Functions, session: &Session) -> Result<()> {
+        let settings = self.settings_for(session);
+        let before = self.planner(&settings);
+        let after = Planner {
+            functions: changed,
+            ..before
+        };
+
+        for (name, query) in self.catalogue.views() {
+            if let Err(error) = after.view(query)
+                && before.view(query).is_ok()
+            {
+                return Err(Error::new(format!(
+                    "The view {name} needs the function as it is: {}",
+                    error.message
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies a command if it is about a function, and returns its message.
+    pub(super) fn apply_function(&mut self, command: &Command) -> Option<Result<String>> {
+        let mut statement = FunctionStatement::parse_stored(&command.statement)
+            .ok()?
+            .pop()?;
+
+        // A new function in the file must not change the ids of its queries, which would lose their state.
+        self.next_number -= u64::from(self.is_headless);
+        let mut message = format!("Function {} dropped.", statement.name());
+        if let FunctionStatement::Create {
+            definition,
+            or_replace,
+            ..
+        } = &mut statement
+        {
+            definition.owner = command
+                .stored(OWNER)
+                .and_then(|it| Some(web::Owner::parse(&it)?.principal().to_owned()));
+            message = format!("Function {} created.", definition.name);
+            if *or_replace && let Some(ids) = self.queries_with(&|it| it.name == definition.name) {
+                message += &format!(
+                    " These queries keep the earlier definition until they are replaced: {ids}."
+                );
+            }
+            if *or_replace && let Some(views) = self.materialized_views_calling(&definition.name) {
+                message += &format!(
+                    " These materialized views keep the earlier definition until they are replaced: {views}."
+                );
+            }
+        }
+
+        let name = statement.name().to_owned();
+        let applied = Arc::make_mut(&mut self.functions.table).apply(statement);
+        self.forget_outdated_functions(&name);
+        Some(applied.map(|_| message))
+    }
+
+    /// Returns the function or the queries that need a version of a module.
+    pub fn user_of(&self, version: &wasm::Version) -> Option<String> {
+        let uses = |it: &Definition| {
+            it.export().is_some_and(|it| {
+                it.module == version.name && it.hash.as_ref() == Some(&version.hash)
+            })
+        };
+        match self
+            .functions()
+            .iter()
+            .find(|function| function.definitions().any(|it| uses(it)))
+        {
+            Some(function) => Some(format!("the function {}", function.name)),
+            None => self
+                .queries_with(&uses)
+                .map(|ids| format!("the query {ids}")),
+        }
+    }
+
+    /// Lists the queries and materialized views that have a copy of a function, if there are any.
+    pub fn users_of_function(&self, name: &str) -> Option<String> {
+        let queries = self.queries_with(&|it| it.name == name);
+        queries
+            .into_iter()
+            .chain(self.materialized_views_calling(name))
+            .reduce(|queries, views| format!("{queries}, {views}"))
+    }
+
+    /// Lists the materialized views whose plans have a copy of a function, if there are any.
+    pub fn materialized_views_calling(&self, function: &str) -> Option<String> {
+        let views = self.materialized_views().into_iter().filter(|it| {
+            it.role != ViewRole::Suspended
+                && !it.definition.is_frozen
+                && it.definition.plan.calls(function)
+        });
+        Some(Vec::from_iter(views.map(|it| it.name)).join(", ")).filter(|names| !names.is_empty())
+    }
+
+    /// Lists the queries whose plans have such a definition, if there are any.
+    fn queries_with(&self, is_wanted: &dyn Fn(&Definition) -> bool) -> Option<String> {
+        let found = self
+            .queries()
+            .filter(|(_, query)| query.plan.physical_plan.definitions().iter().any(is_wanted));
+        Some(found.map(|(id, _)| id).collect::<Vec<_>>().join(", ")).filter(|ids| !ids.is_empty())
+    }
+}

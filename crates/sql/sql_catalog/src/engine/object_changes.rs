@@ -1,0 +1,639 @@
+//! Changes of schemas and views, and the command that makes those of a transaction at once.
+//!
+//! A statement edits a copy of the objects, and becomes an [`Edit`]. A transaction is a list of
+//! these. It takes no locks: it fails if somebody else has changed an object that it changes too.
+use super::{Command, CommandId, Engine, Session, Write};
+use crate::catalog::{
+    connectors::{ConnectorChange, ManagedConnector},
+    definition::{Definition, ViewRole, WantedView},
+    deployments::Deployment,
+    functions::StoredFunction,
+    objects::{Objects, Privileges},
+    relation::{Relation, RelationId, Target},
+};
+use postgres_wire::{PUBLIC, codes};
+use query::{Error, Result, SqlState, definition::Kind};
+use serde::{Deserialize, Serialize};
+use sql_plan::{
+    plan::DdlCommand,
+    text::{self, ViewStatement},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use web::Operation;
+
+/// The entry among the server's settings in a command that has its [`Changes`].
+const CHANGES: &str = "mainstem.objects.v1";
+
+/// The same for changes with a stored table, a source, a sink or a function, which 0.2.0 lacks.
+const CHANGES_WITH_TABLES: &str = "mainstem.objects.v2";
+
+/// The new state of each object that changes. A dropped one has none.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Changes {
+    schemas: BTreeMap<String, Option<Privileges>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    built_in_schemas: BTreeMap<String, Option<Privileges>>,
+    views: BTreeMap<RelationId, Option<Relation>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    functions: BTreeMap<String, Option<StoredFunction>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    connectors: BTreeMap<u64, Option<ManagedConnector>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    deployments: BTreeMap<String, Option<Deployment>>,
+    time_ms: i64,
+    deleted_topic: Option<String>,
+}
+
+impl Changes {
+    fn is_empty(&self) -> bool {
+        self.schemas.is_empty()
+            && self.built_in_schemas.is_empty()
+            && self.views.is_empty()
+            && self.functions.is_empty()
+            && self.connectors.is_empty()
+            && self.deployments.is_empty()
+    }
+
+    fn needs_second_format(&self) -> bool {
+        let mut views = self.views.values().flatten();
+        views.any(|it| {
+            !it.has_query()
+                || it.is_unlisted()
+                || it.has_retention()
+                || it.definition().is_some_and(|it| it.revision.is_some())
+                || it.families().next().is_some()
+        }) || !self.functions.is_empty()
+            || !self.connectors.is_empty()
+            || !self.deployments.is_empty()
+            || !self.built_in_schemas.is_empty()
+    }
+
+    fn between(old: &Objects, new: &Objects) -> Self {
+        Self {
+            schemas: difference(&old.schemas, &new.schemas),
+            built_in_schemas: difference(&old.built_in_schemas, &new.built_in_schemas),
+            views: difference(&old.relations, &new.relations),
+            functions: difference(&old.functions, &new.functions),
+            connectors: difference(&old.connectors, &new.connectors),
+            deployments: difference(&old.deployments, &new.deployments),
+            time_ms: 0,
+            deleted_topic: None,
+        }
+    }
+}
+
+/// What one statement has changed.
+#[derive(Clone, Debug)]
+pub struct Edit {
+    pub statement: String,
+    /// The topic of DELETE TOPIC.
+    pub deleted_topic: Option<String>,
+    before: Changes,
+    after: Changes,
+}
+
+impl Edit {
+    pub fn has_changes(&self) -> bool {
+        !self.after.is_empty() || self.deleted_topic.is_some()
+    }
+
+    pub fn changes_view(&self, id: RelationId) -> bool {
+        self.after.views.contains_key(&id)
+    }
+
+    /// Returns each connector that some edits change, as it is before and after all of them.
+    pub fn connector_changes(edits: &[Self]) -> Vec<ConnectorChange> {
+        let mut changes = BTreeMap::new();
+        for edit in edits {
+            for (id, before) in &edit.before.connectors {
+                let change = changes.entry(*id).or_insert_with(|| ConnectorChange {
+                    before: before.clone(),
+                    after: None,
+                });
+                change.after.clone_from(&edit.after.connectors[id]);
+            }
+        }
+        changes.into_values().collect()
+    }
+
+    /// Leaves out the temporary views, which stay in their session.
+    pub fn keep_permanent(&mut self) {
+        let views = self
+            .before
+            .views
+            .values()
+            .chain(self.after.views.values())
+            .flatten();
+        let temporary = Vec::from_iter(views.filter(|it| it.is_temporary()).map(|it| it.id));
+        for id in &temporary {
+            self.before.views.remove(id);
+            self.after.views.remove(id);
+        }
+    }
+
+    pub fn new(statement: &str, old: &Objects, new: &Objects) -> Self {
+        Self {
+            statement: statement.to_owned(),
+            deleted_topic: None,
+            before: Changes::between(new, old),
+            after: Changes::between(old, new),
+        }
+    }
+}
+
+impl Engine {
+    pub fn objects(&self) -> &Objects {
+        &self.objects
+    }
+
+    /// Returns the engine with the temporary views of a session.
+    pub fn with_temporary(mut self: Arc<Self>, views: &[Arc<Relation>]) -> Arc<Self> {
+        for view in views {
+            Arc::make_mut(&mut self)
+                .objects
+                .relations
+                .insert(view.id, Arc::clone(view));
+        }
+        self
+    }
+
+    /// Returns the engine as a transaction sees it.
+    pub fn with_edits(self: Arc<Self>, edits: &[Edit]) -> Result<Arc<Self>> {
+        if edits.is_empty() {
+            return Ok(self);
+        }
+
+        let mut engine = Self::clone(&self);
+        for Edit { before, after, .. } in edits {
+            if conflicts(&engine.objects.schemas, &before.schemas, &after.schemas)
+                || conflicts(
+                    &engine.objects.built_in_schemas,
+                    &before.built_in_schemas,
+                    &after.built_in_schemas,
+                )
+                || conflicts(
+                    &engine.objects.deployments,
+                    &before.deployments,
+                    &after.deployments,
+                )
+                || conflicts(&engine.objects.relations, &before.views, &after.views)
+                || conflicts(
+                    &engine.objects.connectors,
+                    &before.connectors,
+                    &after.connectors,
+                )
+                || conflicts(
+                    &engine.objects.functions,
+                    &before.functions,
+                    &after.functions,
+                )
+            {
+                let message = "another session has changed the same schema or view";
+                return Err(Error::new(codes::SERIALIZATION_FAILURE, message)
+                    .with_hint("Run the transaction again."));
+            }
+            engine.change_unchecked(after)?;
+        }
+
+        // Each edit was checked when it was made, and only their outcome is ever committed.
+        engine.check_objects()?;
+        Ok(Arc::new(engine))
+    }
+
+    /// Returns the command of a transaction, unless that changes nothing.
+    pub fn object_command(self: &Arc<Self>, edits: &[Edit], time_ms: i64) -> Result<Option<Write>> {
+        let edited = Arc::clone(self).with_edits(edits)?;
+        let changes = Changes {
+            time_ms,
+            deleted_topic: edits.iter().find_map(|it| it.deleted_topic.clone()),
+            ..Changes::between(&self.objects, &edited.objects)
+        };
+        let deleted = changes.deleted_topic.as_deref();
+        if deleted.is_some_and(|it| edited.objects.by_topic(it).is_some()) {
+            let message = "another view has taken the topic that was to be deleted";
+            return Err(Error::new(codes::SERIALIZATION_FAILURE, message));
+        }
+        if changes.is_empty() && !deleted.is_some_and(|it| self.objects.dropped.contains_key(it)) {
+            return Ok(None);
+        }
+        for view in changes.views.values().flatten() {
+            for definition in view.definitions() {
+                edited.check_flows(definition)?;
+            }
+        }
+        Self::clone(self).change_objects(&changes)?;
+
+        // The text is for people. An earlier release fails at its first word, and so applies none.
+        let mut text = "BEGIN;\n".to_owned();
+        for edit in edits.iter().filter(|it| !it.statement.is_empty()) {
+            text.extend([edit.statement.trim_end_matches(';'), ";\n"]);
+        }
+
+        let mut command = self.command(&(text + "COMMIT;"), &Session::default(), None);
+        let entry = if changes.needs_second_format() {
+            CHANGES_WITH_TABLES
+        } else {
+            CHANGES
+        };
+        command.store(
+            entry,
+            serde_json::to_string(&changes).expect("all keys are text or numbers"),
+        );
+        Ok(Some(Write {
+            id: CommandId::new("catalog", &self.next_offset.to_string(), "commit"),
+            command,
+            creates: None,
+            deletes: changes.deleted_topic,
+        }))
+    }
+
+    /// Applies a command if it is about schemas and views.
+    pub(super) fn apply_object_command(
+        &mut self,
+        command: &Command,
+    ) -> Option<Result<(), text::Error>> {
+        let stored = command
+            .stored(CHANGES)
+            .or_else(|| command.stored(CHANGES_WITH_TABLES))?;
+        let changes = match serde_json::from_str::<Changes>(&stored) {
+            Ok(changes) => changes,
+            Err(error) => {
+                return Some(Err(text::Error::new(format!(
+                    "the command cannot be read: {error}"
+                ))));
+            }
+        };
+
+        let earlier = (self.objects.clone(), self.catalogue.clone());
+        Some(self.change_objects(&changes).map_err(|error| {
+            (self.objects, self.catalogue) = earlier;
+            text::Error::new(error.message())
+        }))
+    }
+
+    /// After an error, the engine is changed in part.
+    fn change_objects(&mut self, changes: &Changes) -> Result<()> {
+        self.change_unchecked(changes)?;
+        self.check_objects()
+    }
+
+    /// Leaves out the checks that visit all objects.
+    fn change_unchecked(&mut self, changes: &Changes) -> Result<()> {
+        let old_views: Vec<_> = changes
+            .views
+            .keys()
+            .filter_map(|id| self.objects.relations.get(id).cloned())
+            .collect();
+        for (name, schema) in &changes.schemas {
+            if schema.is_some() != self.objects.has_schema(name) {
+                self.check_schema_is_empty(name)?;
+            }
+        }
+        for view in changes.views.values().flatten() {
+            self.check_name_is_free(view)?;
+        }
+
+        update(&mut self.objects.schemas, &changes.schemas);
+        update(
+            &mut self.objects.built_in_schemas,
+            &changes.built_in_schemas,
+        );
+        update(&mut self.objects.relations, &changes.views);
+        update(&mut self.objects.deployments, &changes.deployments);
+        update(&mut self.objects.functions, &changes.functions);
+        update(&mut self.objects.connectors, &changes.connectors);
+        self.publish_to_ksql(&old_views, changes)
+            .map_err(|error| Error::new(codes::DEPENDENT_OBJECTS_STILL_EXIST, error))?;
+
+        // The topic of a stored table goes with it, and so does one that only a connector reads.
+        let keeps_topic = |view: &Relation| {
+            let is_dropped = changes.views[&view.id].is_none();
+            !(view.is_stored_table() || (is_dropped && view.feeds_connector()))
+        };
+        for view in old_views.iter().filter(|it| keeps_topic(it)) {
+            if let Some(topic) = view.topic() {
+                self.objects
+                    .dropped
+                    .insert(topic.to_owned(), (Arc::clone(view), changes.time_ms));
+            }
+        }
+        let taken = changes.views.values().flatten().filter_map(Relation::topic);
+        for topic in taken.chain(changes.deleted_topic.as_deref()) {
+            self.objects.dropped.remove(topic);
+        }
+
+        for view in old_views
+            .iter()
+            .filter(|it| changes.views[&it.id].is_none())
+        {
+            self.objects.note_dropped_table(view, changes.time_ms);
+        }
+        for topics in changes
+            .views
+            .values()
+            .flatten()
+            .filter_map(Relation::table_topics)
+        {
+            self.objects.dropped_tables.remove(&topics.rows.id);
+        }
+        Ok(())
+    }
+
+    /// Checks that nothing of ksqlDB's dialect has a name in a schema that is created or dropped.
+    fn check_schema_is_empty(&self, schema: &str) -> Result<()> {
+        let prefix = crate::catalog::objects::ksql_name(schema, "");
+        let sources = self.catalogue.sources().map(|it| it.name.clone());
+        let views = self.catalogue.views().map(|(name, _)| name.to_owned());
+        let functions = self.functions().iter().map(|it| it.name.to_uppercase());
+        let mut names = sources.chain(views).chain(functions);
+
+        match names
+            .find(|name| name.starts_with(&prefix) && self.objects.by_ksql_name(name).is_none())
+        {
+            Some(name) => Err(Error::new(
+                codes::DEPENDENT_OBJECTS_STILL_EXIST,
+                format!("{name} has a name in the schema \"{schema}\""),
+            )
+            .with_hint("Drop that stream, table or function first.")),
+            None => Ok(()),
+        }
+    }
+
+    fn check_name_is_free(&self, view: &Relation) -> Result<()> {
+        let is_taken =
+            |name: &str| self.is_declared(name) && self.objects.by_ksql_name(name).is_none();
+        if !view.is_in_both_dialects
+            && (is_taken(&view.ksql_name()) || (view.schema == PUBLIC && is_taken(&view.name)))
+        {
+            return Err(duplicate(&view.name));
+        }
+        Ok(())
+    }
+
+    /// Checks what must hold after every change, also after those of two sessions.
+    fn check_objects(&self) -> Result<()> {
+        let mut names = BTreeSet::new();
+        let mut topics = BTreeSet::new();
+        let has_temporary = !self.objects.temporary_views().is_empty();
+        let is_missing = |target: &Target| match target {
+            Target::View(id) => !self.objects.relations.contains_key(id),
+            Target::Declared(name) => !self.is_declared(name),
+            Target::Topic(_) | Target::Records(_) | Target::System { .. } => false,
+        };
+
+        for view in self.objects.relations.values() {
+            if !names.insert(view.ksql_name()) {
+                return Err(duplicate(&view.full_name().name));
+            }
+            if let Some(topic) = view.topic().filter(|topic| !topics.insert(*topic)) {
+                return Err(Error::new(
+                    codes::DUPLICATE_TABLE,
+                    format!("another view has the topic {topic}"),
+                ));
+            }
+            if !self.objects.has_schema(&view.schema) {
+                return Err(missing_schema(&view.schema));
+            }
+            // Other sessions do not know a temporary view, and may drop what it reads.
+            if view.is_temporary() {
+                continue;
+            }
+            self.check_readers(view)?;
+            self.objects.check_table_columns(view)?;
+            let is_temporary = |target: &Target| {
+                self.objects
+                    .by_target(target)
+                    .is_some_and(|it| it.is_temporary())
+            };
+            if has_temporary && view.inputs().any(|it| is_temporary(&it.target)) {
+                return Err(Error::new(
+                    SqlState::FEATURE_NOT_SUPPORTED,
+                    "only a temporary view can read a temporary view",
+                ));
+            }
+            if let Some(input) = view.inputs().find(|it| is_missing(&it.target)) {
+                return Err(Error::new(
+                    codes::DEPENDENT_OBJECTS_STILL_EXIST,
+                    format!(
+                        "{} depends on \"{}\", which is dropped",
+                        view.full_name(),
+                        input.name
+                    ),
+                ));
+            }
+        }
+        self.objects.check_connectors()
+    }
+
+    /// Checks that the readers of a view can go on with its replacement, or can pause for it.
+    fn check_readers(&self, view: &Relation) -> Result<()> {
+        let (Some(old), Some(new)) = (view.definition(), view.replacement()) else {
+            return Ok(());
+        };
+        let readers = self.objects.dependents(view.target(), Relation::is_plain);
+        let is_broken = |reader: &&Arc<Relation>| {
+            let lacks_names = reader.is_plain() && !new.query.has_names_of(&view.query);
+            (lacks_names && !self.objects.is_held(reader))
+                || (reader.emits() && !new.definition.extends(old))
+        };
+        let Some(reader) = readers.iter().find(is_broken) else {
+            return Ok(());
+        };
+
+        let message = format!(
+            "the new query of {} has other columns or another key than {} relies on",
+            view.full_name(),
+            reader.full_name()
+        );
+        Err(Error::new(codes::INVALID_TABLE_DEFINITION, message)
+            .with_hint("Drop the reader, and create it again after the swap."))
+    }
+
+    /// Keeps ksqlDB's catalog in step. It refuses to lose what its queries and views read.
+    fn publish_to_ksql(
+        &mut self,
+        old_views: &[Arc<Relation>],
+        changes: &Changes,
+    ) -> Result<(), text::Error> {
+        let mut removed_views = Vec::new();
+        for old in old_views {
+            let name = old.ksql_name();
+            let new = self.objects.by_ksql_name(&name);
+            if old.is_in_both_dialects && !new.is_some_and(|it| it.is_in_both_dialects) {
+                removed_views.push(ViewStatement::Drop {
+                    name,
+                    if_exists: true,
+                });
+            } else if !old.is_plain()
+                && new.is_none_or(|it| it.is_plain() || it.has_retention())
+                && self.is_declared(&name)
+            {
+                self.catalogue
+                    .apply(&DdlCommand::DropSource { source_name: name })?;
+            }
+        }
+
+        // These views can read each other, so each round drops those that have no reader left.
+        for _ in 0..removed_views.len() {
+            removed_views.retain(|it| self.catalogue.apply_view(it).is_err());
+        }
+        if let Some(refused) = removed_views.first() {
+            self.catalogue.apply_view(refused)?;
+        }
+
+        let changed = changes.views.values().flatten();
+        for view in changed.filter(|it| !it.is_unlisted() && !it.has_retention()) {
+            if let Some(definition) = view.definition() {
+                self.catalogue
+                    .publish(definition.public_table(&view.ksql_name()))?;
+            }
+            if let Some(next) = view.replacement() {
+                self.catalogue
+                    .clone()
+                    .publish(next.definition.public_table(&view.ksql_name()))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns each generation of a materialized view that must run or keep its state.
+    pub fn materialized_views(&self) -> Vec<WantedView> {
+        self.materialized_views_reusing(|_, _| None)
+    }
+
+    /// The same, but it copies only the definitions of which `known` returns no copy.
+    pub fn materialized_views_reusing(
+        &self,
+        known: impl Fn(&Arc<Relation>, &Definition) -> Option<Arc<Definition>>,
+    ) -> Vec<WantedView> {
+        let wanted = |view: &Arc<Relation>, definition: &Definition, role| {
+            let shared = known(view, definition).unwrap_or_else(|| Arc::new(definition.clone()));
+            wanted_view(view, shared, role)
+        };
+
+        let mut all = Vec::new();
+        for view in self.objects.relations.values() {
+            all.extend(
+                view.definition()
+                    .map(|it| wanted(view, it, ViewRole::Publishing)),
+            );
+            // The next generation of events starts only when it knows where this one has ended.
+            all.extend(
+                view.replacement()
+                    .filter(|_| !view.emits())
+                    .map(|it| wanted(view, &it.definition, ViewRole::Building)),
+            );
+        }
+        for (view, time_ms) in self.objects.dropped.values() {
+            all.extend(view.definition().map(|it| WantedView {
+                dropped_at_ms: Some(*time_ms),
+                ..wanted(view, it, ViewRole::Suspended)
+            }));
+        }
+
+        let dropped = self.objects.dropped.values().map(|(view, _)| view);
+        for view in self.objects.relations.values().chain(dropped) {
+            let kept = view.definition().and_then(|it| it.history.kept());
+            all.extend(kept.map(|it| WantedView {
+                dropped_at_ms: Some(it.suspended_at_ms),
+                ..wanted(view, &it.definition, ViewRole::Suspended)
+            }));
+        }
+
+        // Each input is searched among all relations, and mostly no view has got other columns.
+        if all
+            .iter()
+            .any(|it| it.definition.compatible_since.is_some())
+        {
+            for view in &mut all {
+                view.is_paused = self.objects.changed_input(&view.definition).is_some();
+            }
+        }
+        all
+    }
+}
+
+fn wanted_view(view: &Relation, definition: Arc<Definition>, role: ViewRole) -> WantedView {
+    let reads = definition
+        .source_topics()
+        .into_iter()
+        .map(|topic| Operation::Read.on_topic(topic));
+    let writes = definition
+        .written_topics()
+        .map(|topic| Operation::Write.on_topic(topic));
+    let needed = reads.chain(writes).collect();
+
+    WantedView {
+        name: view.full_name().to_string(),
+        role,
+        kind: if view.is_unlisted() {
+            Kind::Sink
+        } else {
+            Kind::MaterializedView
+        },
+        is_draining: view.emits() && view.replacement().is_some(),
+        is_paused: false,
+        owner: view.privileges.owner.clone(),
+        needed,
+        dropped_at_ms: None,
+        definition,
+    }
+}
+
+pub fn duplicate(name: &str) -> Error {
+    Error::new(
+        codes::DUPLICATE_TABLE,
+        format!("relation \"{name}\" already exists"),
+    )
+}
+
+pub fn missing_schema(name: &str) -> Error {
+    Error::new(
+        SqlState::INVALID_SCHEMA_NAME,
+        format!("schema \"{name}\" does not exist"),
+    )
+}
+
+fn difference<K: Clone + Ord, V: Clone + PartialEq>(
+    old: &BTreeMap<K, Arc<V>>,
+    new: &BTreeMap<K, Arc<V>>,
+) -> BTreeMap<K, Option<V>> {
+    let mut changed = BTreeMap::new();
+    for key in old.keys().chain(new.keys()) {
+        match (old.get(key), new.get(key)) {
+            (Some(old), Some(new)) if Arc::ptr_eq(old, new) || old == new => {}
+            (_, new) => {
+                changed.insert(key.clone(), new.map(|it| V::clone(it)));
+            }
+        }
+    }
+    changed
+}
+
+fn update<K: Clone + Ord, V: Clone>(
+    all: &mut BTreeMap<K, Arc<V>>,
+    changed: &BTreeMap<K, Option<V>>,
+) {
+    for (key, value) in changed {
+        match value {
+            Some(value) => all.insert(key.clone(), Arc::new(value.clone())),
+            None => all.remove(key),
+        };
+    }
+}
+
+/// Two sessions that make the same change, such as dropping one view, do not conflict.
+fn conflicts<K: Ord, V: PartialEq>(
+    present: &BTreeMap<K, Arc<V>>,
+    before: &BTreeMap<K, Option<V>>,
+    after: &BTreeMap<K, Option<V>>,
+) -> bool {
+    before.iter().any(|(key, before)| {
+        let present = present.get(key).map(|it| &**it);
+        present != before.as_ref() && present != after[key].as_ref()
+    })
+}

@@ -1,0 +1,4 @@
+//! The options and expressions of `CREATE SOURCE`.
+
+pub mod expressions;
+pub mod options;

@@ -1,0 +1,107 @@
+//! Pure: compiles the generated columns of a source, and the check of a webhook.
+use crate::catalog::source::{GeneratedColumn, SourceExpression, TopicSource};
+use query::{
+    Column, Error, Options, Result, SqlState, Type, Zone,
+    algebra::{Expression, RowEvaluator},
+    definition::{CreateSource, SourceSystem},
+};
+
+/// It is no setting, because all servers must agree on which records are bad.
+const MAX_MEMORY_BYTES: usize = 128 << 20;
+
+pub(super) fn generated_columns(
+    create: &CreateSource,
+    source: &TopicSource,
+) -> Result<Vec<GeneratedColumn>> {
+    let declared = &create.table.columns;
+    let columns = source.record_columns();
+    let key = source.description.key_positions();
+    let is_generated = |input: &usize| {
+        declared
+            .get(*input)
+            .is_some_and(|it| it.generated.is_some())
+    };
+    let is_position = |input: &usize| source.record_part(*input).is_some_and(|it| !it.is_raw());
+
+    let mut generated = Vec::new();
+    for (column, definition) in declared.iter().enumerate() {
+        let Some(text) = &definition.generated else {
+            continue;
+        };
+        let expression = compile(text, &columns, &columns[column])?;
+        let inputs = expression.compiled.columns();
+
+        let mistake = if expression.compiled.reads_clock() {
+            "cannot read the clock, because all readers must get the same row; use rowtime"
+        } else if inputs.iter().any(is_generated) {
+            "cannot read a generated column; repeat that expression, or read the field from rowvalue"
+        } else if key.contains(&column) && create.system == SourceSystem::Kafka {
+            "cannot be in the PRIMARY KEY, which is read from the keys of the records"
+        } else if key.contains(&column) && inputs.iter().any(is_position) {
+            "is in the PRIMARY KEY, so it can read only the body and rowheaders"
+        } else {
+            generated.push(GeneratedColumn { column, expression });
+            continue;
+        };
+        let message = format!("the generated column \"{}\" {mistake}", definition.name);
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+    }
+    Ok(generated)
+}
+
+pub(super) fn compile(text: &str, columns: &[Column], result: &Column) -> Result<SourceExpression> {
+    // The position of the error is not in the client's statement.
+    let compiled = Expression::compile(text, columns, result, &options(0)).map_err(|error| {
+        Error::new(error.code(), error.message()).with_hint(format!("This is in ({text})."))
+    })?;
+    Ok(SourceExpression {
+        text: text.to_owned(),
+        compiled,
+    })
+}
+
+pub fn evaluator(now_micros: i64) -> RowEvaluator {
+    RowEvaluator::new(&options(now_micros))
+}
+
+fn options(now_micros: i64) -> Options {
+    Options {
+        zone: Zone::utc(),
+        now_micros,
+        seed: 0,
+        max_memory_bytes: MAX_MEMORY_BYTES,
+        memory_setting: "the fixed limit for the expressions of a source",
+    }
+}
+
+/// What a `CHECK` can read. Stored checks have these positions.
+const CHECK_INPUTS: [(&str, Type); 5] = [
+    ("secret", Type::Bytea),
+    ("signature", Type::Text),
+    ("headers", Type::Jsonb),
+    ("body", Type::Text),
+    ("raw_body", Type::Bytea),
+];
+const SECRET_INPUT: usize = 0;
+/// The position of the key among the arguments of `verify_hmac`.
+const KEY_ARGUMENT: usize = 1;
+
+/// Compiles the `CHECK` of a webhook, which can only hand its secret to `verify_hmac`.
+pub(crate) fn compile_check(text: &str) -> Result<SourceExpression> {
+    let inputs = CHECK_INPUTS.map(|(name, kind)| Column::new(name, kind));
+    let check = compile(text, &inputs, &Column::new("CHECK", Type::Bool))?;
+
+    let expression = &check.compiled;
+    if !expression.columns().contains(&SECRET_INPUT)
+        || !expression.only_passes(SECRET_INPUT, "verify_hmac", KEY_ARGUMENT)
+    {
+        let message = "a CHECK must use secret as the key of verify_hmac, and nowhere else";
+        return Err(
+            Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_hint(
+                "Write verify_hmac(body, secret, 'sha256', ARRAY[signature]). The option \
+             secret_encoding decodes a key.",
+            ),
+        );
+    }
+    Ok(check)
+}

@@ -1,0 +1,9 @@
+//! The options of views and sinks, and which views can share work or keep their state.
+
+pub mod family;
+pub mod feed_options;
+pub mod omissions;
+pub mod options;
+pub mod relation_options;
+pub mod sink_options;
+pub mod state_reuse;

@@ -1,0 +1,51 @@
+//! Pure: finds what a replacement changes without saying so, because its statement does not repeat it.
+use crate::catalog::relation::{Relation, ViewQuery};
+
+/// These count only when a topic is created, or the server has chosen them.
+const LASTING_OPTIONS: [&str; 4] = ["kafka_topic", "topic", "replicas", "connector"];
+
+/// Returns a warning with both values for each omitted option, and for another time zone.
+pub fn warnings(old: &ViewQuery, view: &Relation) -> Vec<String> {
+    let name = view.full_name();
+    let new = &view.query;
+
+    let mut warnings = Vec::new();
+    for (option, before) in &old.options {
+        let option = option.to_ascii_lowercase();
+        let is_lasting = LASTING_OPTIONS.contains(&option.as_str())
+            || (view.is_unlisted() && option == "partitions");
+        if is_lasting || before.is_empty() || new.option(&option).is_some() {
+            continue;
+        }
+
+        let now = match default_of(&option, view) {
+            Some(default) if default.eq_ignore_ascii_case(before) => continue,
+            Some(default) => format!("'{default}'"),
+            None => "the default".to_owned(),
+        };
+        warnings.push(format!(
+            "the option {option} of {name} changes from '{before}' to {now}, because the statement \
+             does not repeat it"
+        ));
+    }
+
+    if !old.zone.eq_ignore_ascii_case(&new.zone) {
+        warnings.push(format!(
+            "the time zone of {name} changes from {0} to {1}, which is that of this session; to \
+             keep it, SET TIME ZONE '{0}' first",
+            old.zone, new.zone
+        ));
+    }
+    warnings
+}
+
+fn default_of<'a>(option: &str, view: &'a Relation) -> Option<&'a str> {
+    match option {
+        "format" => Some("json"),
+        _ if view.is_unlisted() => None,
+        "key_format" | "value_format" => view.query.option("format").or(Some("json")),
+        "partitions" => Some("1"),
+        "on_error" => Some("fail"),
+        _ => None,
+    }
+}

@@ -1,0 +1,255 @@
+//! Pure: decides whether the state of an earlier generation fits a new statement.
+use super::options::ViewOptions;
+use crate::catalog::{
+    definition::{Definition, RecordSource, StoredField, StoredPart, TableInput, ViewSource},
+    source::TopicSource,
+};
+use incremental::{Source, ViewPlan};
+use query::Type;
+use sql_plan::{
+    catalogue::Format,
+    text::{ColumnRole, Field},
+};
+
+/// What decides the rows of a new view.
+pub struct Meaning<'a> {
+    pub plan: &'a ViewPlan,
+    pub earlier_plans: &'a [ViewPlan],
+    pub sources: &'a [ViewSource],
+    pub options: &'a ViewOptions,
+    pub is_frozen: bool,
+}
+
+impl Meaning<'_> {
+    /// Whether it writes the same records to a sink, and has the same dead letter topic.
+    pub(super) fn has_outputs_of(&self, previous: &Definition) -> bool {
+        let layout = self
+            .options
+            .sink
+            .as_ref()
+            .and_then(|it| it.layout(self.plan.columns()).ok());
+        previous.output.as_ref().map(|it| &it.layout) == layout.as_ref()
+            && previous.dead_letter_topic == self.options.dead_letter_topic
+    }
+}
+
+/// How a new view relates to an earlier generation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Difference {
+    None,
+    /// Its sources differ only in columns that it does not read.
+    UnreadColumns,
+    Meaning,
+}
+
+pub fn difference(previous: &Definition, new: &Meaning<'_>) -> Difference {
+    // A view of an earlier release has that release's plan for the same query.
+    let from_best = difference_with(previous, new, new.plan);
+    new.earlier_plans
+        .iter()
+        .map(|plan| difference_with(previous, new, plan))
+        .fold(from_best, Difference::min)
+}
+
+fn difference_with(previous: &Definition, new: &Meaning<'_>, plan: &ViewPlan) -> Difference {
+    let is_alike = !(previous.is_frozen || new.is_frozen)
+        && previous.plan.computes_like(plan)
+        && previous.formats == new.options.formats()
+        && new.has_outputs_of(previous)
+        && previous.skipped_records == new.options.skipped_records
+        && previous.skips_errors == new.options.skips_errors;
+    if !is_alike {
+        return Difference::Meaning;
+    }
+
+    let of_plans = if previous.plan.runs_like(plan) {
+        Difference::None
+    } else {
+        Difference::UnreadColumns
+    };
+    (0..new.sources.len())
+        .map(|index| source_difference(previous, new, index))
+        .fold(of_plans, Difference::max)
+}
+
+fn source_difference(previous: &Definition, new: &Meaning<'_>, index: usize) -> Difference {
+    match (&previous.sources[index], &new.sources[index]) {
+        (
+            ViewSource::View { id, layout, .. },
+            ViewSource::View {
+                id: new_id,
+                layout: new_layout,
+                ..
+            },
+        ) if (id, layout) == (new_id, new_layout) => Difference::None,
+        // The stored form lacks the places of columns in their statement.
+        (before, now) if serde_json::to_string(before).ok() == serde_json::to_string(now).ok() => {
+            Difference::None
+        }
+        (ViewSource::Records(before), ViewSource::Records(now)) => {
+            let read_before =
+                read_columns(before, &previous.plan.declared().sources()[index].columns);
+            let read_now = read_columns(now, &new.plan.declared().sources()[index].columns);
+            if have_same_records(before, now) && read_before == read_now {
+                Difference::UnreadColumns
+            } else {
+                Difference::Meaning
+            }
+        }
+        _ => Difference::Meaning,
+    }
+}
+
+/// Whether a source gives the same values as before, perhaps in wider types. The plans compare those.
+pub fn continues_source(previous: &Definition, new: &Meaning<'_>, index: usize) -> bool {
+    let before = SourceColumns {
+        source: &previous.sources[index],
+        read: &previous.plan.sources()[index].columns,
+    };
+    let now = SourceColumns {
+        source: &new.sources[index],
+        read: &new.plan.sources()[index].columns,
+    };
+
+    match (before.source, now.source) {
+        (ViewSource::Records(old), ViewSource::Records(present))
+            if !have_same_records(old, present) =>
+        {
+            source_difference(previous, new, index) != Difference::Meaning
+        }
+        (ViewSource::Topic(_), ViewSource::Topic(_))
+            if stops_rounding(&previous.plan.sources()[index], &new.plan.sources()[index]) =>
+        {
+            false
+        }
+        _ => now.are_read_like(before),
+    }
+}
+
+/// A source rounds each number to its column's scale, so the earlier values may lack places.
+fn stops_rounding(before: &Source, now: &Source) -> bool {
+    before.columns.iter().zip(&now.columns).any(|(old, new)| {
+        let old = &before.table.columns[*old];
+        old.kind == Type::Numeric && old.modifier >= 0 && now.table.columns[*new].modifier < 0
+    })
+}
+
+/// Some columns of a source, by their positions.
+#[derive(Clone, Copy)]
+pub(super) struct SourceColumns<'a> {
+    pub source: &'a ViewSource,
+    pub read: &'a [usize],
+}
+
+impl SourceColumns<'_> {
+    /// Whether they come from the same places of the same records. Plans compare names and types.
+    pub(super) fn are_read_like(self, earlier: Self) -> bool {
+        match (earlier.source, self.source) {
+            (ViewSource::View { id, .. }, ViewSource::View { id: new_id, .. }) => {
+                id == new_id && earlier.read == self.read
+            }
+            (ViewSource::Table(before), ViewSource::Table(now)) => {
+                let ids = |table: &TableInput, read: &[usize]| {
+                    Vec::from_iter(
+                        read.iter()
+                            .map(|it| table.versions.current().columns[*it].id),
+                    )
+                };
+                (&before.id, &before.topics) == (&now.id, &now.topics)
+                    && ids(before, earlier.read) == ids(now, self.read)
+            }
+            (ViewSource::Topic(before), ViewSource::Topic(now)) => {
+                before.watermark == now.watermark && read_alike(before, now)
+            }
+            (ViewSource::Records(before), ViewSource::Records(now)) => {
+                let places = |source, read| {
+                    read_columns(source, read)
+                        .into_iter()
+                        .map(|it| (it.role, it.rest))
+                };
+                // The stored form lacks the places of columns in their statement.
+                let has_same_records = have_same_records(before, now)
+                    || serde_json::to_string(before).ok() == serde_json::to_string(now).ok();
+                has_same_records && places(before, earlier.read).eq(places(now, self.read))
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Whether both are streams of the same records. From now on, those may be read for other columns,
+/// and with another watermark.
+pub fn continues_stream(before: &ViewSource, now: &ViewSource) -> bool {
+    before.is_append_only()
+        && match (before, now) {
+            (ViewSource::Topic(before), ViewSource::Topic(now)) => read_alike(before, now),
+            (ViewSource::Records(before), ViewSource::Records(now)) => {
+                have_same_records(before, now)
+            }
+            _ => false,
+        }
+}
+
+/// Whether two sources differ only in their columns and their watermarks.
+fn read_alike(before: &TopicSource, now: &TopicSource) -> bool {
+    let mut with_old_columns = now.clone();
+    with_old_columns.description.clone_from(&before.description);
+    with_old_columns.warns_of_new_fields = before.warns_of_new_fields;
+    with_old_columns.generated.clone_from(&before.generated);
+    with_old_columns.watermark.clone_from(&before.watermark);
+    *before == with_old_columns && now.generates_like(before)
+}
+
+/// Whether both take the same records with the same keys and times, whatever their values have.
+fn have_same_records(before: &RecordSource, now: &RecordSource) -> bool {
+    // In the other formats, a further column changes how the whole value is read.
+    let has_named_fields = matches!(
+        now.formats.value_format.format,
+        Format::Json | Format::JsonSr | Format::Avro | Format::Protobuf
+    );
+    let time_column = |source: &RecordSource| {
+        let column = source.schema.column(&source.timestamp.as_ref()?.column)?;
+        Some(column.kind.clone())
+    };
+
+    has_named_fields
+        && before.kind == now.kind
+        && before.topic == now.topic
+        && before.formats == now.formats
+        && before.window == now.window
+        && before.timestamp == now.timestamp
+        && time_column(before) == time_column(now)
+        && before.schema.key_fields() == now.schema.key_fields()
+}
+
+/// How a column is read. It has fields in the place of their indexes, which other columns shift.
+#[derive(PartialEq)]
+struct ReadColumn {
+    scanned: Option<Field>,
+    decoded: Option<Field>,
+    /// Where it is in the record: in the key, the value or a header.
+    role: Option<ColumnRole>,
+    rest: StoredField,
+}
+
+fn read_columns(source: &RecordSource, columns: &[usize]) -> Vec<ReadColumn> {
+    let processing = source.schema.processing(source.window.is_some()).fields();
+    let values = source.schema.fields();
+
+    let read_column = |column: &usize| {
+        let mut rest = source.fields[*column].clone();
+        let scanned = rest.index.take().and_then(|index| processing.get(index));
+        let declared = scanned.and_then(|field| source.schema.column(&field.name));
+        let decoded = match &mut rest.part {
+            Some(StoredPart::Decoded(index, _)) => values.get(std::mem::take(index)),
+            _ => None,
+        };
+        ReadColumn {
+            scanned: scanned.cloned(),
+            decoded: decoded.cloned(),
+            role: declared.map(|it| it.role.clone()),
+            rest,
+        }
+    };
+    columns.iter().map(read_column).collect()
+}

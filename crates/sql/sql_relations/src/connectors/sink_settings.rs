@@ -1,0 +1,368 @@
+//! Pure: the connector behind each kind of `CREATE SINK`.
+use super::options::{Options, invalid, only_for_plain_connectors};
+use connect_api::{
+    config_def::Settings,
+    table_sink::{
+        DECIMALS, INTERVAL, KEY_FIELD, NAMESPACE, RECORDS, TABLE_FIELD, VALUES, ZERO_DATES,
+    },
+    tables::ICEBERG_SINK,
+};
+use query::{
+    Result, Type,
+    definition::{CreateSink, SinkInput},
+};
+use sql_catalog::catalog::relation::Relation;
+use std::collections::BTreeMap;
+
+const CLASS: &str = "connector.class";
+const SYSTEMS: &str = "KAFKA, JDBC, ICEBERG, FILES, HTTP, ELASTICSEARCH, OPENSEARCH, \
+     MONGODB, FIRESTORE, FIREBASE or SNOWFLAKE";
+
+/// The prefixes of the settings that JDBC uses for tables. Its others are about records.
+const JDBC_SETTINGS: [&str; 3] = ["connection.", "consumer.override.", "errors."];
+/// The ends of Iceberg's settings that are about records.
+const ICEBERG_RECORD_SETTINGS: [&str; 8] = [
+    "iceberg.tables",
+    "route-field",
+    "route-regex",
+    "dynamic-enabled",
+    "id-columns",
+    "cdc-field",
+    "upsert-mode-enabled",
+    "commit.interval-ms",
+];
+/// The settings that say where the files or the documents of a table go.
+const PLACE_SETTINGS: &str = "connector.class azblob.account.name azblob.container.name \
+    connection.uri connection.url database firestore.url gcp.firebase.database.reference \
+    gcp.firebase.project.id gcs.bucket.name s3.bucket.name snowflake.database.name \
+    snowflake.schema.name snowflake.url.name store.url topics.dir";
+
+/// Returns the settings, and the option `table`. `schema` is that of the sink's input.
+pub fn sink_settings(create: &CreateSink, schema: &str) -> Result<(Settings, Option<String>)> {
+    let mut sink = Translation {
+        options: Options::new(&create.options)?,
+        known: Vec::new(),
+        defaults: Settings::new(),
+        fixed: Settings::new(),
+    };
+    match create.system.as_str() {
+        "jdbc" => sink.jdbc()?,
+        "iceberg" => sink.iceberg(schema),
+        "files" => sink.files()?,
+        "http" => sink.http(&create.input)?,
+        "elasticsearch" | "opensearch" => sink.search_index()?,
+        "mongodb" => sink.mongodb()?,
+        "firestore" => sink.firestore(),
+        "firebase" => sink.firebase()?,
+        "snowflake" => sink.snowflake()?,
+        other => {
+            return Err(invalid(format!("there is no sink INTO {other}"))
+                .with_hint(format!("Use {SYSTEMS}.")));
+        }
+    }
+
+    if let Some(interval) = sink.take("interval_ms") {
+        interval.parse::<u32>().map_err(|_| {
+            invalid(format!(
+                "interval_ms is {interval}, and must be a number of milliseconds"
+            ))
+        })?;
+        sink.fix(INTERVAL, &interval);
+    }
+    sink.choice("decimals", DECIMALS, &["exact", "round", "number"])?;
+    sink.choice("zero_dates", ZERO_DATES, &["keep", "null"])?;
+    let table = sink.take("table");
+    if table.as_deref() == Some("") {
+        return Err(invalid("the option table is empty".to_owned()));
+    }
+
+    let settings = sink.finish()?;
+    if let Some((key, _)) = create
+        .options
+        .iter()
+        .find(|(key, _)| is_ignored(&create.system, key))
+    {
+        return Err(only_for_plain_connectors(key));
+    }
+    Ok((settings, table))
+}
+
+/// Warns of the first decimal that becomes text in SQLite, unless the statement has chosen that.
+pub fn decimals_warning(settings: &Settings, inputs: &BTreeMap<&str, &Relation>) -> Option<String> {
+    let url = settings.get("connection.url")?.trim_start_matches("jdbc:");
+    if !url.starts_with("sqlite:") || settings.contains_key(DECIMALS) {
+        return None;
+    }
+
+    let mut columns = inputs.values().flat_map(|it| &it.query.columns);
+    let column = columns.find(|it| it.type_oid == Type::Numeric.oid())?;
+    Some(format!(
+        "SQLite gets decimals such as {} as text, which is exact but does not compare as a \
+         number; for numbers, add the option decimals = 'number'",
+        column.name
+    ))
+}
+
+/// Whether the connector has a setting that would have no effect on tables.
+fn is_ignored(system: &str, key: &str) -> bool {
+    match system {
+        "jdbc" => key.contains('.') && !JDBC_SETTINGS.iter().any(|it| key.starts_with(it)),
+        "iceberg" => ICEBERG_RECORD_SETTINGS.iter().any(|it| key.ends_with(it)),
+        _ => false,
+    }
+}
+
+/// Whether two sinks would mix their tables of one name. Targets that keep tables know their sink.
+pub fn share_place(one: &Settings, other: &Settings) -> bool {
+    one.contains_key(RECORDS)
+        && !one.contains_key("http.api.url")
+        && PLACE_SETTINGS
+            .split(' ')
+            .all(|key| one.get(key) == other.get(key))
+}
+
+/// Whether a source would capture the tables of its schema's sink, and so on without end. It
+/// notices only a database that both name alike.
+pub fn feeds_source(sink: &Settings, source: &Settings) -> bool {
+    let tables = source
+        .get(table::source::CHOICE_SETTING)
+        .map(String::as_str);
+    let follows_all_schemas = source.contains_key("database.dbname")
+        && table::source::choice_from_setting(tables).is_ok_and(|it| it.tables.is_empty())
+        && !source.contains_key("mainstem.source.publication");
+    let urls = sink
+        .get("connection.url")
+        .zip(source.get("mainstem.source.url"));
+    follows_all_schemas && urls.is_some_and(|(one, other)| database_of(one) == database_of(other))
+}
+
+/// Returns a URL without its scheme, login and parameters.
+fn database_of(url: &str) -> &str {
+    let url = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let url = url.split_once('?').map_or(url, |(start, _)| start);
+    url.rsplit_once('@').map_or(url, |(_, rest)| rest)
+}
+
+struct Translation {
+    options: Options,
+    /// The options that this kind of sink has.
+    known: Vec<&'static str>,
+    /// The settings that the statement can replace by their own names.
+    defaults: Settings,
+    fixed: Settings,
+}
+
+impl Translation {
+    fn jdbc(&mut self) -> Result<()> {
+        self.fix(CLASS, "io.confluent.connect.jdbc.JdbcSinkConnector");
+        self.required("url", "connection.url")?;
+        self.optional("user", "connection.user");
+        self.optional("password", "connection.password");
+        self.optional("schema", NAMESPACE);
+        Ok(())
+    }
+
+    fn iceberg(&mut self, schema: &str) {
+        self.fix(CLASS, ICEBERG_SINK);
+        self.optional("warehouse", "iceberg.catalog.warehouse");
+        self.optional("url", "iceberg.catalog.uri");
+        self.optional("catalog", "iceberg.catalog.type");
+        self.optional("namespace", NAMESPACE);
+        self.prefer(NAMESPACE, schema);
+        self.prefer(INTERVAL, "60000");
+    }
+
+    fn files(&mut self) -> Result<()> {
+        self.known.push("url");
+        let url = self.options.require("url")?;
+        let (scheme, place) = url.split_once("://").unwrap_or_default();
+        let (bucket, folder) = place.split_once('/').unwrap_or((place, ""));
+        let (class, root_key, root, folder) = match scheme {
+            "s3" => ("s3.S3SinkConnector", "s3.bucket.name", bucket, folder),
+            "gs" => ("gcs.GcsSinkConnector", "gcs.bucket.name", bucket, folder),
+            "az" => (
+                "azure.blob.AzureBlobStorageSinkConnector",
+                "azblob.container.name",
+                bucket,
+                folder,
+            ),
+            _ => ("hdfs3.Hdfs3SinkConnector", "store.url", url.as_str(), ""),
+        };
+        let folder = folder.trim_matches('/');
+        self.fix(CLASS, &format!("io.confluent.connect.{class}"));
+        self.fix(root_key, root);
+        self.fix("topics.dir", folder);
+        self.prefer(
+            "logs.dir",
+            format!("{folder}/_logs").trim_start_matches('/'),
+        );
+
+        let (format, values) = match self.take("format").map(|it| it.to_lowercase()).as_deref() {
+            None | Some("json") => {
+                self.fix("json.decimal.format", "NUMERIC");
+                ("JsonFormat", "json")
+            }
+            Some("csv") => ("CsvFormat", "json"),
+            Some("parquet") => ("ParquetFormat", "columnar"),
+            Some(other) => {
+                return Err(invalid(format!(
+                    "the format is {other}, and must be json, csv or parquet"
+                )));
+            }
+        };
+        self.fix("format.class", format);
+        self.records("events", values);
+        self.prefer("flush.size", "1000000");
+        self.prefer(INTERVAL, "60000");
+        Ok(())
+    }
+
+    fn http(&mut self, input: &SinkInput) -> Result<()> {
+        self.fix(CLASS, "io.confluent.connect.http.HttpSinkConnector");
+        self.required("url", "http.api.url")?;
+        self.optional("headers", "headers");
+        self.fix("request.body.format", "json");
+        self.fix("behavior.on.error", "fail");
+        if matches!(input, SinkInput::Schema(_)) {
+            self.fix(TABLE_FIELD, "_table");
+        }
+
+        match self.take("send").map(|it| it.to_lowercase()).as_deref() {
+            None | Some("changes") => {
+                self.records("events", "json");
+                self.prefer("batch.max.size", "500");
+            }
+            Some("new_rows") => {
+                self.records("alerts", "json");
+                self.prefer("batch.json.as.array", "false");
+            }
+            Some(other) => {
+                return Err(invalid(format!(
+                    "send is {other}, and must be changes or new_rows"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn search_index(&mut self) -> Result<()> {
+        self.fix(
+            CLASS,
+            "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector",
+        );
+        self.required("url", "connection.url")?;
+        self.optional("user", "connection.username");
+        self.optional("password", "connection.password");
+        self.fix("key.ignore", "false");
+        self.fix("behavior.on.null.values", "delete");
+        self.fix("behavior.on.malformed.documents", "fail");
+        self.fix("drop.invalid.message", "false");
+        self.records("documents", "bson");
+        Ok(())
+    }
+
+    fn mongodb(&mut self) -> Result<()> {
+        self.fix(CLASS, "com.mongodb.kafka.connect.MongoSinkConnector");
+        self.required("url", "connection.uri")?;
+        self.required("database", "database")?;
+        self.fix(
+            "document.id.strategy",
+            "com.mongodb.kafka.connect.sink.processor.id.strategy.ProvidedInKeyStrategy",
+        );
+        self.fix("document.id.strategy.overwrite.existing", "true");
+        self.fix("delete.on.null.values", "true");
+        self.fix(KEY_FIELD, "_id");
+        self.records("documents", "bson");
+        Ok(())
+    }
+
+    fn firestore(&mut self) {
+        self.fix(CLASS, "io.mainstem.connect.firebase.FirestoreSinkConnector");
+        self.optional("project", "gcp.firebase.project.id");
+        self.optional("url", "firestore.url");
+        self.optional("credentials", "gcp.firebase.credentials.json");
+        self.records("documents", "bson");
+    }
+
+    fn firebase(&mut self) -> Result<()> {
+        self.fix(CLASS, "io.confluent.connect.firebase.FirebaseSinkConnector");
+        self.required("url", "gcp.firebase.database.reference")?;
+        self.optional("credentials", "gcp.firebase.credentials.json");
+        self.fix("insert.mode", "set");
+        self.records("documents", "json");
+        Ok(())
+    }
+
+    fn snowflake(&mut self) -> Result<()> {
+        self.fix(
+            CLASS,
+            "com.snowflake.kafka.connector.SnowflakeStreamingSinkConnector",
+        );
+        self.required("url", "snowflake.url.name")?;
+        self.required("user", "snowflake.user.name")?;
+        self.required("private_key", "snowflake.private.key")?;
+        self.required("database", "snowflake.database.name")?;
+        self.required("schema", "snowflake.schema.name")?;
+        self.optional("role", "snowflake.role.name");
+        self.records("events", "json");
+        Ok(())
+    }
+
+    fn records(&mut self, records: &str, values: &str) {
+        self.fix(RECORDS, records);
+        self.fix(VALUES, values);
+    }
+
+    fn take(&mut self, option: &'static str) -> Option<String> {
+        self.known.push(option);
+        self.options.take(option)
+    }
+
+    fn required(&mut self, option: &'static str, key: &str) -> Result<()> {
+        self.known.push(option);
+        let value = self.options.require(option)?;
+        self.fix(key, &value);
+        Ok(())
+    }
+
+    fn optional(&mut self, option: &'static str, key: &str) {
+        if let Some(value) = self.take(option) {
+            self.fix(key, &value);
+        }
+    }
+
+    fn choice(&mut self, option: &'static str, key: &str, allowed: &[&str]) -> Result<()> {
+        let Some(value) = self.take(option).map(|it| it.to_lowercase()) else {
+            return Ok(());
+        };
+        if !allowed.contains(&value.as_str()) {
+            return Err(invalid(format!(
+                "{option} is {value}, and must be one of {}",
+                allowed.join(", ")
+            )));
+        }
+        self.fix(key, &value);
+        Ok(())
+    }
+
+    fn fix(&mut self, key: &str, value: &str) {
+        self.fixed.insert(key.to_owned(), value.to_owned());
+    }
+
+    fn prefer(&mut self, key: &str, value: &str) {
+        self.defaults.insert(key.to_owned(), value.to_owned());
+    }
+
+    fn finish(self) -> Result<Settings> {
+        let given = self.options.finish(&self.known)?;
+        if let Some(key) = given.keys().find(|key| self.fixed.contains_key(*key)) {
+            return Err(invalid(format!("the sink sets {key} itself")).with_hint("Leave it out."));
+        }
+        Ok(self
+            .defaults
+            .into_iter()
+            .chain(given)
+            .chain(self.fixed)
+            .collect())
+    }
+}

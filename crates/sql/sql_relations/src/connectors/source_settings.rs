@@ -1,0 +1,83 @@
+//! Pure: the connector behind `CREATE SOURCE ... FROM POSTGRES | MYSQL`.
+use super::options::{Options, invalid};
+use connect_api::config_def::Settings;
+use query::{
+    Error, Result, SqlState,
+    definition::{CreateDatabaseSource, DatabaseSystem},
+};
+use sql_catalog::catalog::connectors::ManagedConnector;
+use table::source::{CHOICE_SETTING, choice::Choice, choice_from_setting, choice_to_setting};
+
+pub(super) const CONNECTIONS: &str = "mainstem.source.connections";
+pub(super) const REPLICA_IDENTITY: &str = "mainstem.source.replica.identity";
+
+pub fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<Settings> {
+    let mut options = Options::new(&create.options)?;
+    let mut optional = vec![
+        ("user", "database.user"),
+        ("password", "database.password"),
+        ("connections", CONNECTIONS),
+    ];
+    let class = match create.system {
+        DatabaseSystem::Postgres => {
+            optional.push(("publication", "mainstem.source.publication"));
+            optional.push(("replica_identity", REPLICA_IDENTITY));
+            "io.debezium.connector.postgresql.PostgresConnector"
+        }
+        DatabaseSystem::Mysql => "io.debezium.connector.mysql.MySqlConnector",
+    };
+
+    let mut own = vec![
+        ("connector.class", class.to_owned()),
+        ("mainstem.source.name", create.name.clone()),
+        ("mainstem.source.id", format!("{id:016x}")),
+        ("mainstem.source.url", options.require("url")?),
+    ];
+    let mut known = vec!["url"];
+    for (option, key) in optional {
+        own.extend(options.take(option).map(|value| (key, value)));
+        known.push(option);
+    }
+
+    own.extend(choice_to_setting(&create.choice).map(|it| (CHOICE_SETTING, it)));
+
+    let mut settings = options.finish(&known)?;
+    settings.extend(own.into_iter().map(|(key, value)| (key.to_owned(), value)));
+
+    // The connector requires these keys. This value lets the URL count, which may be a secret.
+    let database = matches!(create.system, DatabaseSystem::Postgres).then_some("database.dbname");
+    for key in ["database.hostname", "database.user"]
+        .into_iter()
+        .chain(database)
+    {
+        settings
+            .entry(key.to_owned())
+            .or_insert_with(|| "-".to_owned());
+    }
+    check_replica_identity(&settings)?;
+    Ok(settings)
+}
+
+/// Returns what a source takes from its database.
+pub fn choice_of(source: &ManagedConnector) -> Result<Choice> {
+    choice_from_setting(source.settings.get(CHOICE_SETTING).map(String::as_str)).map_err(|error| {
+        let message = format!(
+            "a later release has chosen the tables of {}: {error}",
+            source.name
+        );
+        Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+    })
+}
+
+fn check_replica_identity(settings: &Settings) -> Result<()> {
+    match settings.get(REPLICA_IDENTITY).map(String::as_str) {
+        Some("full") if settings.contains_key("mainstem.source.publication") => Err(invalid(
+            "a source with the option publication alters no table".to_owned(),
+        )
+        .with_hint("Leave replica_identity out, and set it in PostgreSQL.")),
+        None | Some("keep" | "full") => Ok(()),
+        Some(other) => Err(invalid(format!(
+            "replica_identity is {other}, and must be keep or full"
+        ))),
+    }
+}

@@ -1,0 +1,177 @@
+//! Turns rows into the keys and values that a sink writes.
+//!
+//! No format rounds a value: one that does not fit is an error of its row. Times are written in
+//! UTC, so that a key does not depend on the session that has created the sink.
+mod field_type;
+mod json;
+mod registered;
+
+use field_type::FieldType;
+use json::{JsonEncoder, JsonStyle};
+use query::{Column, Error, SqlState, Type, Value, Zone, algebra::canonical_number};
+use registered::RegistryEncoder;
+use schema::registry::Format;
+use sql_catalog::catalog::{errors::system_error, source::RecordFormat};
+use sql_topology::format::Topic;
+
+/// Writes the keys or the values of one topic.
+#[derive(Debug)]
+pub(crate) struct RowEncoder {
+    format: FormatEncoder,
+    is_key: bool,
+}
+
+#[derive(Debug)]
+enum FormatEncoder {
+    Json(JsonEncoder),
+    /// The same, for rows whose values fit these types.
+    CheckedJson(JsonEncoder, Vec<(Column, FieldType)>),
+    Text(Type),
+    Registered(Box<RegistryEncoder>),
+}
+
+/// What a row has become.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Encoded {
+    /// The bytes that were appended.
+    Bytes,
+    /// No key or value at all, which is how the format text writes NULL.
+    Null,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum EncodeError {
+    /// The format cannot hold a value of this row. Other rows can still be written.
+    #[error(transparent)]
+    Row(Error),
+    /// The registry is down, or refuses the schema. Nothing is wrong with the row.
+    #[error(transparent)]
+    Registry(schema::Error),
+}
+
+impl From<EncodeError> for Error {
+    fn from(error: EncodeError) -> Self {
+        match error {
+            EncodeError::Row(error) => error,
+            EncodeError::Registry(error @ schema::Error::Refused { code: 409, .. }) => {
+                system_error(error).with_hint(
+                    "A sink writes the schema of its own columns. Name a new topic, keep the types \
+                     of the earlier columns, or lower the compatibility of that subject.",
+                )
+            }
+            EncodeError::Registry(error) => system_error(error),
+        }
+    }
+}
+
+impl RowEncoder {
+    /// Fails if the format cannot have these columns. It sends no request.
+    pub(crate) fn new(
+        columns: &[Column],
+        format: RecordFormat,
+        topic: Topic<'_>,
+    ) -> query::Result<Self> {
+        let registered = |format| {
+            RegistryEncoder::new(columns, format, topic)
+                .map(|encoder| FormatEncoder::Registered(Box::new(encoder)))
+        };
+        let format = match (format, columns) {
+            (RecordFormat::Json, _) => {
+                FormatEncoder::Json(JsonEncoder::new(columns, JsonStyle::Document))
+            }
+            (RecordFormat::TableRows, _) => return Ok(Self::table_rows(columns)),
+            (RecordFormat::Avro, _) => registered(Format::Avro)?,
+            (RecordFormat::JsonSchema, _) => unreachable!("only sources have this format"),
+            (RecordFormat::Protobuf, _) => registered(Format::Protobuf)?,
+            (RecordFormat::Text, [only]) => FormatEncoder::Text(only.kind),
+            (RecordFormat::Text, _) => {
+                let part = if topic.is_key { "key" } else { "value" };
+                let count = columns.len();
+                let message =
+                    format!("the format text needs one column, and the {part} has {count}");
+                return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
+                    .with_hint("Join them with ||, or use json, avro or protobuf."));
+            }
+        };
+
+        Ok(Self {
+            format,
+            is_key: topic.is_key,
+        })
+    }
+
+    /// Returns an encoder for values in the format of [`table::RowCodec`].
+    pub(crate) fn table_rows(columns: &[Column]) -> Self {
+        Self {
+            format: FormatEncoder::Json(JsonEncoder::new(columns, JsonStyle::TableRow)),
+            is_key: false,
+        }
+    }
+
+    /// Like [`Self::table_rows`], but fails for a row that Parquet or Iceberg cannot hold.
+    pub(crate) fn columnar_rows(columns: &[Column]) -> Self {
+        let fields = columns
+            .iter()
+            .map(|it| (it.clone(), FieldType::of(it.kind, it.modifier)));
+        Self {
+            format: FormatEncoder::CheckedJson(
+                JsonEncoder::new(columns, JsonStyle::TableRow),
+                fields.collect(),
+            ),
+            is_key: false,
+        }
+    }
+
+    /// Registers the schema, if the format has one. Otherwise the first row does. It blocks.
+    pub(crate) fn register(&self) -> Result<(), EncodeError> {
+        match &self.format {
+            FormatEncoder::Registered(encoder) => encoder.schema_id().map(drop),
+            FormatEncoder::Json(_) | FormatEncoder::CheckedJson(..) | FormatEncoder::Text(_) => {
+                Ok(())
+            }
+        }
+    }
+
+    /// Appends a row, or nothing if it fails. Values beyond its columns are ignored.
+    pub(crate) fn encode<'a>(
+        &self,
+        values: impl IntoIterator<Item = &'a Value>,
+        out: &mut Vec<u8>,
+    ) -> Result<Encoded, EncodeError> {
+        if !self.is_key {
+            return self.format.encode(values.into_iter(), out);
+        }
+
+        // Kafka compares keys by their bytes, so 1.0 and 1.00 must have the same.
+        let key = Vec::from_iter(values.into_iter().map(canonical_number));
+        self.format.encode(key.iter(), out)
+    }
+}
+
+impl FormatEncoder {
+    fn encode<'a>(
+        &self,
+        mut values: impl Iterator<Item = &'a Value>,
+        out: &mut Vec<u8>,
+    ) -> Result<Encoded, EncodeError> {
+        match self {
+            Self::Json(encoder) => encoder.encode(values, out),
+            Self::CheckedJson(encoder, fields) => {
+                let row = Vec::from_iter(values);
+                for ((column, field), value) in fields.iter().zip(&row) {
+                    field
+                        .convert(value, Format::Avro)
+                        .map_err(|misfit| misfit.in_column(column, value))?;
+                }
+                encoder.encode(row.into_iter(), out);
+            }
+            Self::Registered(encoder) => encoder.encode(values, out)?,
+            Self::Text(kind) => match values.next() {
+                None | Some(Value::Null) => return Ok(Encoded::Null),
+                Some(Value::Text(text)) => out.extend_from_slice(text.as_utf8()),
+                Some(value) => out.extend_from_slice(value.to_text(*kind, &Zone::utc()).as_bytes()),
+            },
+        }
+        Ok(Encoded::Bytes)
+    }
+}

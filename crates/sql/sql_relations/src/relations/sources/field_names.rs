@@ -1,0 +1,149 @@
+//! Pure: finds the columns that a field of a record belongs to, without an allocation.
+use super::values::misfit;
+use crate::relations::record_parts::RawJson;
+use query::{Column, Result};
+use sql_catalog::catalog::source::RecordFormat;
+
+/// How well a field's name fits a column. Of equally good fields, the last one counts.
+#[derive(Clone, Copy, Default, PartialEq, PartialOrd)]
+enum Likeness {
+    #[default]
+    None,
+    /// Protobuf's JSON has `orderId` for `order_id`.
+    WithoutUnderscores,
+    OtherCase,
+    Exact,
+}
+
+/// What a record has for one column. A missing field is null.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Field<'a> {
+    pub value: RawJson<'a>,
+    likeness: Likeness,
+}
+
+impl Field<'_> {
+    pub(super) fn is_present(&self) -> bool {
+        self.likeness != Likeness::None
+    }
+}
+
+#[derive(Clone)]
+struct Spelling {
+    name: String,
+    column: usize,
+    if_equal: Likeness,
+    if_other_case: Likeness,
+}
+
+pub(super) struct FieldNames {
+    /// The name of each column.
+    declared: Vec<String>,
+    /// A hash table whose hash ignores case. Records only look names up, so they cannot crowd it.
+    buckets: Vec<Vec<Spelling>>,
+}
+
+impl FieldNames {
+    pub(super) fn new(columns: &[Column], format: RecordFormat) -> Self {
+        let mut names = Self {
+            declared: columns.iter().map(|it| it.name.clone()).collect(),
+            buckets: vec![Vec::new(); (4 * columns.len()).next_power_of_two()],
+        };
+        for (column, Column { name, .. }) in columns.iter().enumerate() {
+            // A spelling that could mean another column too means neither.
+            let unless_ambiguous = |spelling: &str, likeness| {
+                let is_twin =
+                    |it: &Column| it.name.eq_ignore_ascii_case(spelling) && it.name != *name;
+                if columns.iter().any(is_twin) {
+                    Likeness::None
+                } else {
+                    likeness
+                }
+            };
+
+            names.insert(Spelling {
+                name: name.clone(),
+                column,
+                if_equal: Likeness::Exact,
+                if_other_case: unless_ambiguous(name, Likeness::OtherCase),
+            });
+            if format == RecordFormat::Protobuf {
+                let joined = name.replace('_', "");
+                let likeness = unless_ambiguous(&joined, Likeness::WithoutUnderscores);
+                names.insert(Spelling {
+                    name: joined,
+                    column,
+                    if_equal: likeness,
+                    if_other_case: likeness,
+                });
+            }
+        }
+        names
+    }
+
+    /// Reads a document, and puts each member of an object into the field of its column.
+    #[inline]
+    pub(super) fn fill<'a>(
+        &self,
+        text: &'a str,
+        fields: &mut [Field<'a>],
+        mut on_unknown: impl FnMut(&str),
+    ) -> Result<RawJson<'a>> {
+        // Most records have their fields in the order of the columns. A column's exact name fits no
+        // other column, so these fields need no search.
+        let mut expected = 0;
+        let scanned = RawJson::scan(text, |name, value| {
+            if self.declared.get(expected).is_some_and(|it| *it == name) {
+                let likeness = Likeness::Exact;
+                fields[expected] = Field { value, likeness };
+                expected += 1;
+            } else if !self.assign(&name, value, fields) {
+                on_unknown(&name);
+            }
+        });
+        scanned.map_err(|error| misfit(format!("it is no JSON: {error}")))
+    }
+
+    /// Returns whether any column has this name.
+    #[inline]
+    pub(super) fn assign<'a>(
+        &self,
+        name: &str,
+        value: RawJson<'a>,
+        fields: &mut [Field<'a>],
+    ) -> bool {
+        let mut is_known = false;
+        for spelling in &self.buckets[self.bucket(name)] {
+            let likeness = if spelling.name == name {
+                spelling.if_equal
+            } else if spelling.name.eq_ignore_ascii_case(name) {
+                spelling.if_other_case
+            } else {
+                Likeness::None
+            };
+            if likeness == Likeness::None {
+                continue;
+            }
+
+            is_known = true;
+            let field = &mut fields[spelling.column];
+            if likeness >= field.likeness {
+                *field = Field { value, likeness };
+            }
+        }
+        is_known
+    }
+
+    fn insert(&mut self, spelling: Spelling) {
+        let bucket = self.bucket(&spelling.name);
+        self.buckets[bucket].push(spelling);
+    }
+
+    #[inline]
+    fn bucket(&self, name: &str) -> usize {
+        const LOWER_CASE_BIT: u8 = 0x20;
+
+        let mix = |hash: usize, byte: u8| hash.wrapping_mul(9) ^ usize::from(byte | LOWER_CASE_BIT);
+        name.bytes().fold(0, mix) & (self.buckets.len() - 1)
+    }
+}

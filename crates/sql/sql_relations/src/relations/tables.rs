@@ -1,0 +1,8 @@
+//! The tables of `CREATE TABLE name (columns)`, which the crate `table` reads and writes.
+//!
+//! Each schema has a journal. Any server writes it, and thereby fences the one that did before.
+pub mod file;
+mod held;
+pub mod journals;
+mod topics;
+pub mod transaction;

@@ -1,0 +1,122 @@
+//! What a statement reads of a materialized view.
+use super::replica::Position;
+use incremental::{Coverage, Cut};
+use query::{Error, Result, SqlState};
+use sql_catalog::catalog::{
+    definition::{Definition, ViewSource},
+    errors::system_error,
+};
+use sql_runtime::cluster::brokers::NOT_READY;
+use sql_topology::view::results::{FAILURE, Failure, failed_record, unreadable_source};
+use std::collections::BTreeMap;
+use streams::backend::{Order, Snapshot};
+use table::copy::RowSnapshot;
+
+const MAX_WARNINGS: usize = 5;
+
+/// The rows of a materialized view at the end of one epoch.
+#[derive(Clone)]
+pub struct ViewSnapshot {
+    pub rows: RowSnapshot,
+    /// The offset after its marker in the result log.
+    pub end: i64,
+    /// The records that the rows are made of, also those of the result log.
+    pub coverage: Coverage,
+    /// What the rows lack.
+    pub warnings: Vec<String>,
+}
+
+impl ViewSnapshot {
+    /// Returns `None` unless the position ends an epoch of this generation or a later one. Fails if
+    /// the view's query fails in that epoch.
+    pub(super) fn at(
+        rows: RowSnapshot,
+        position: Position,
+        view: &Definition,
+    ) -> Result<Option<Self>> {
+        let marker = position
+            .marker
+            .filter(|it| position.is_at_marker && it.generation >= view.marker_generation());
+        let Some(marker) = marker else {
+            return Ok(None);
+        };
+        if marker.layout != view.layout {
+            let message = "the materialized view has just got other columns";
+            return Err(Error::new(NOT_READY, message).with_hint("Run the statement again."));
+        }
+
+        let end = position.end;
+        let mut coverage = position.coverage.with_tables(position.tables);
+        coverage.set(&view.result_log_id, 0, Cut::at(end));
+        let warnings = check_failures(rows.entries(), view)?;
+        Ok(Some(Self {
+            rows,
+            end,
+            coverage,
+            warnings,
+        }))
+    }
+}
+
+/// Returns the first error of an epoch, or else some of its warnings.
+fn check_failures(entries: &dyn Snapshot, view: &Definition) -> Result<Vec<String>> {
+    // Several workers can report the same message.
+    let mut counts = BTreeMap::<String, i64>::new();
+    for entry in entries.scan(
+        vec![FAILURE].into(),
+        vec![FAILURE + 1].into(),
+        Order::Ascending,
+    ) {
+        let (key, json) = entry.map_err(system_error)?;
+        let failure: Failure = serde_json::from_slice(&json).map_err(system_error)?;
+        if !failure.is_warning {
+            return Err(error_of(view, &key, failure));
+        }
+
+        let is_named = counts.len() < MAX_WARNINGS || counts.contains_key(&failure.message);
+        let reason = if is_named {
+            failure.message
+        } else {
+            "other reasons".to_owned()
+        };
+        *counts.entry(reason).or_default() += failure.count;
+    }
+
+    let warnings = counts.iter().map(|(reason, count)| {
+        format!("rows that the materialized view lacks, wholly or in part: {count} ({reason})")
+    });
+    Ok(warnings.collect())
+}
+
+/// `key` is that of the failure in the result log.
+pub(crate) fn error_of(view: &Definition, key: &[u8], failure: Failure) -> Error {
+    let hint = match failed_record(key) {
+        _ if view.is_frozen => {
+            "Correct the rows, or create the table WITH (on_error = 'skip').".to_owned()
+        }
+        Some(record) => format!(
+            "To go on without it, run ALTER MATERIALIZED VIEW ... SKIP RECORD '{record}', \
+             or SET (on_error = 'skip') for all such records."
+        ),
+        // A widening in place reads no row again, and the server may have done that already.
+        None if has_unreadable_captured_rows(view, key) => {
+            "Correct those rows in their database, or run ALTER MATERIALIZED VIEW ... SET (on_error \
+             = 'skip'). If a column has got a wider type there, repeat the view's statement \
+             with OR REPLACE, FLUSH it, and then update the rows in the database, so that it reads \
+             them again."
+                .to_owned()
+        }
+        None => "Correct the rows that the materialized view reads, or run ALTER \
+                 MATERIALIZED VIEW ... SET (on_error = 'skip'). If it reads another view \
+                 that fails, a SELECT from that one names the row."
+            .to_owned(),
+    };
+    Error::new(SqlState::from_code(&failure.code), failure.message).with_hint(hint)
+}
+
+fn has_unreadable_captured_rows(view: &Definition, key: &[u8]) -> bool {
+    // A member's only source is the log of its trunk.
+    let source = unreadable_source(key).filter(|_| view.family.is_none());
+    let source = source.and_then(|it| view.sources.get(it));
+    matches!(source, Some(ViewSource::Table(table)) if table.captured.is_some())
+}

@@ -1,0 +1,148 @@
+//! Says what defining a view would do, and creates nothing.
+use super::{NewView, history::lost_lookups, revision::continued};
+use crate::views::{retention::source_over, service::MaterializedViews};
+use futures_util::future::LocalBoxFuture;
+use query::Result;
+use sql_catalog::catalog::{
+    definition::{Definition, Extent},
+    history::History,
+};
+use sql_runtime::cluster::brokers::{extent, topic_id};
+
+/// What becomes of the state of the view that has the topic, or has had it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Forecast {
+    /// There is no such view.
+    New,
+    KeepsState,
+    Rebuild {
+        loss: Option<String>,
+    },
+}
+
+impl MaterializedViews {
+    /// The definition is only good for planning the readers of the view.
+    pub fn forecast(&self, new: NewView) -> LocalBoxFuture<'_, Result<(Definition, Forecast)>> {
+        Box::pin(async move {
+            let Some(previous) = new.previous.as_deref() else {
+                return Ok((sketch(new), Forecast::New));
+            };
+
+            if new.plan.emits() {
+                // It goes on at the same offsets, so no result is discarded.
+                return Ok((sketch(new), Forecast::KeepsState));
+            }
+
+            let extents = self.present_extents(previous).await?;
+            let loss = Box::pin(self.loss_of(&new, &extents)).await?;
+            if self.should_resume(previous, &new, loss.is_some())
+                && self.is_intact(previous).await?
+            {
+                return Ok((previous.clone(), Forecast::KeepsState));
+            }
+            if let Some(revised) = self.revise(&new, loss.is_some()).await? {
+                return Ok((revised, Forecast::KeepsState));
+            }
+
+            let loss = match loss {
+                Some(_) if self.new_branch(&new).await?.is_some() => None,
+                Some(loss)
+                    if new.keeps_history()
+                        && let Err(reason) = continued(previous, &new.meaning()) =>
+                {
+                    Some(format!(
+                        "{loss}; keep_history cannot apply, because {reason}"
+                    ))
+                }
+                Some(loss) => Some(loss),
+                // A topic that is gone has no extent.
+                None => self.sole_history(previous).await?,
+            };
+
+            // Its readers tell from the layout whether they must follow.
+            let layout = previous.marker_generation() + 1;
+            Ok((
+                Definition {
+                    layout,
+                    ..sketch(new)
+                },
+                Forecast::Rebuild { loss },
+            ))
+        })
+    }
+
+    /// Says so if a view counts records that its sources no longer have, or a sink has events that
+    /// its target lacks.
+    pub async fn sole_history(&self, view: &Definition) -> Result<Option<String>> {
+        if view.plan.emits() {
+            let has_events = Box::pin(self.has_waiting_events(view)).await?;
+            return Ok(has_events.then(|| "it has events that are not delivered yet".to_owned()));
+        }
+
+        let present = self.present_extents(view).await?;
+        let is_whole = |before: &Extent| {
+            present.iter().any(|now| {
+                now.topic_id == before.topic_id
+                    && now.starts.iter().sum::<i64>() <= before.starts.iter().sum()
+            })
+        };
+
+        let mut sources = view.sources.iter().zip(&view.extents);
+        let trimmed = sources.find(|(source, before)| {
+            (source.is_append_only() || source.is_keyed_topic()) && !is_whole(before)
+        });
+        let trimmed = trimmed.map(|(_, it)| {
+            format!(
+                "it counts records that the topic {} no longer has",
+                it.topic
+            )
+        });
+        match trimmed.or_else(|| lost_lookups(view, &present)) {
+            None => Box::pin(self.compacted_records(view, &present)).await,
+            found => Ok(found),
+        }
+    }
+
+    async fn present_extents(&self, view: &Definition) -> Result<Vec<Extent>> {
+        let cluster = self.context.cluster();
+        let mut extents = Vec::new();
+        for Extent { topic, .. } in &view.extents {
+            if topic_id(cluster, topic).await?.is_some() {
+                extents.push(extent(cluster, topic).await?);
+            }
+        }
+        Ok(extents)
+    }
+}
+
+/// Returns a generation that has no topics.
+pub(super) fn sketch(new: NewView) -> Definition {
+    let previous = new.previous.as_deref();
+    Definition {
+        id: previous.map_or_else(|| new.topic.clone(), |it| it.id.clone()),
+        generation: 0,
+        layout: 0,
+        compatible_since: None,
+        history: History::default(),
+        retained: new
+            .options
+            .retention_ms
+            .map(|_| Box::new(source_over(&new.topic, &new.plan))),
+        plan: new.plan,
+        sources: new.sources,
+        extents: Vec::new(),
+        topic: new.topic,
+        topic_id: String::new(),
+        result_log_id: String::new(),
+        formats: new.options.formats(),
+        is_frozen: new.is_frozen,
+        skips_errors: new.options.skips_errors,
+        skipped_records: Vec::new(),
+        revision: None,
+        max_state_bytes: None,
+        family: None,
+        output: None,
+        dead_letter_topic: new.options.dead_letter_topic,
+        connector: new.options.connector,
+    }
+}

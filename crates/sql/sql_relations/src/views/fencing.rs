@@ -1,0 +1,168 @@
+//! Makes sure that only one generation of a view writes its results.
+//!
+//! Each transaction of a worker commits offsets, which only a member of its group can do. Brokers
+//! delete a group only when it has no members, so that deletion is the fence.
+use super::{
+    context::ViewContext,
+    copy::Content,
+    event_time::{all_kept_topics, is_kept_topic},
+    progress::Progress,
+};
+use client::ErrorCode;
+use query::{Error, Result};
+use sql_catalog::catalog::{definition::Definition, errors::system_error};
+use sql_runtime::cluster::brokers::{NOT_READY, extent, pause, until_stable};
+use std::collections::BTreeSet;
+use tokio::time::Instant;
+
+/// Ends all earlier generations, and returns what they have written. Returns `None` if this one has
+/// taken over already.
+pub(super) async fn take_over(context: &ViewContext, view: &Definition) -> Result<Option<Content>> {
+    if view.plan.emits() || Progress::of(context, view).await?.published() > 0 {
+        return Ok(None);
+    }
+
+    let prefix = context.prefix(&view.id);
+    let mut generations = BTreeSet::new();
+    for topic in context.topics_with_prefix(&prefix).await? {
+        let name = topic
+            .strip_prefix(&prefix)
+            .and_then(|rest| rest.split_once('-'));
+        generations.extend(name.and_then(|(number, _)| number.parse::<u64>().ok()));
+    }
+    if let Some(kept) = view.history.kept() {
+        until_stopped(context, &kept.definition).await?;
+        generations.remove(&kept.definition.generation);
+    }
+    for earlier in generations.range(..view.generation) {
+        retire(context, &format!("{prefix}{earlier}")).await?;
+    }
+    until_readers_pause(context, view).await?;
+
+    until_stable(context.cluster(), &[&context.result_log(&view.id)]).await?;
+    let content = context.copy(view).latest().await?;
+    if content
+        .marker
+        .is_none_or(|it| it.generation < view.generation)
+    {
+        return Ok(Some(content));
+    }
+
+    // Another server has been faster. This request waits for the offsets of its transaction.
+    let group = [context.application_id(view).as_str().into()];
+    context
+        .admin()
+        .list_group_offsets(&group, true)
+        .await
+        .only()
+        .map_err(system_error)?;
+    if view.is_frozen || Progress::of(context, view).await?.published() > 0 {
+        return Ok(None);
+    }
+    Err(Error::new(
+        NOT_READY,
+        "its committed offsets were deleted or have expired",
+    ))
+}
+
+/// Waits until no worker reads a view with a plan for its earlier columns.
+pub(super) async fn until_readers_pause(context: &ViewContext, view: &Definition) -> Result<()> {
+    let began = Instant::now();
+    while view.compatible_since.is_some() && has_outdated_workers(context, view).await? {
+        pause(began).await;
+    }
+    Ok(())
+}
+
+async fn has_outdated_workers(context: &ViewContext, view: &Definition) -> Result<bool> {
+    let all = context.engine.current().materialized_views();
+    for reader in &all {
+        if reader.is_paused
+            && reader
+                .definition
+                .source_topics()
+                .contains(&view.topic.as_str())
+            && !has_no_members(context, &reader.definition).await?
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Waits until no server runs a generation that is dropped.
+pub(super) async fn until_stopped(context: &ViewContext, view: &Definition) -> Result<()> {
+    let began = Instant::now();
+    while !has_no_members(context, view).await? {
+        pause(began).await;
+    }
+    Ok(())
+}
+
+pub(super) async fn has_no_members(context: &ViewContext, view: &Definition) -> Result<bool> {
+    match context
+        .admin()
+        .describe_group(&context.application_id(view))
+        .await
+    {
+        Ok(group) => Ok(group.members.is_empty()),
+        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => Ok(true),
+        Err(error) => Err(system_error(error)),
+    }
+}
+
+/// Waits until no server runs a generation, and deletes its group and its internal topics, except
+/// those that have late or rejected records.
+pub(super) async fn retire(context: &ViewContext, application_id: &str) -> Result<()> {
+    let admin = context.admin();
+    let began = Instant::now();
+    while let Err(error) = admin.delete_group(application_id).await {
+        match error.code() {
+            Some(ErrorCode::GROUP_ID_NOT_FOUND) => break,
+            Some(ErrorCode::NON_EMPTY_GROUP) => pause(began).await,
+            _ => return Err(system_error(error)),
+        }
+    }
+
+    let prefix = format!("{application_id}-");
+    for topic in context.topics_with_prefix(&prefix).await? {
+        if !has_kept_records(context, &topic).await {
+            delete_topic(context, &topic).await;
+        }
+    }
+    Ok(())
+}
+
+/// In doubt it has.
+async fn has_kept_records(context: &ViewContext, topic: &str) -> bool {
+    is_kept_topic(topic)
+        && !extent(context.cluster(), topic)
+            .await
+            .is_ok_and(|it| it.starts == it.ends)
+}
+
+/// Deletes the late and rejected records of a view that is gone for good.
+pub(super) async fn delete_kept_topics(context: &ViewContext, view: &Definition) {
+    match all_kept_topics(context, view).await {
+        Ok(topics) => {
+            for topic in topics {
+                delete_topic(context, &topic).await;
+            }
+        }
+        Err(error) => tracing::warn!("the late rows of {} are still there: {error}", view.topic),
+    }
+}
+
+pub(super) async fn delete_topics(context: &ViewContext, prefix: &str) -> Result<()> {
+    for topic in context.topics_with_prefix(prefix).await? {
+        delete_topic(context, &topic).await;
+    }
+    Ok(())
+}
+
+/// Another server may have been faster, or the brokers may delete no topics at all.
+pub(super) async fn delete_topic(context: &ViewContext, topic: &str) {
+    if let Err(error) = context.admin().delete_topic(topic).await {
+        tracing::info!("topic {topic} was not deleted: {error}");
+    }
+}

@@ -1,0 +1,142 @@
+//! Reads the late and the rejected records that the workers of a view have kept.
+use super::{
+    event_time::{
+        all_kept_topics, earlier_late_topics, is_rejected_topic, late_topic, rejected_topic,
+    },
+    service::MaterializedViews,
+};
+use query::Result;
+use sql_catalog::catalog::{definition::Definition, errors::system_error};
+use sql_runtime::cluster::{
+    brokers::{extent, topic_id, until_stable},
+    range::RangeReader,
+};
+use sql_topology::view::{LateRecord, RejectedRecord};
+use std::collections::{BTreeSet, VecDeque};
+use streams::InputRecord;
+
+/// A statement lists the late rows among so many last offsets, up to this size.
+const MAX_LISTED_OFFSETS: i64 = 10_000;
+const MAX_LISTED_BYTES: usize = 8 << 20;
+
+/// The latest of some late or rejected records, each with what its key says.
+pub struct KeptRecords<T> {
+    pub records: VecDeque<(T, InputRecord)>,
+    /// Whether their topics have earlier ones.
+    pub is_cut: bool,
+    bytes: usize,
+}
+
+impl<T> KeptRecords<T> {
+    fn new() -> Self {
+        Self {
+            records: VecDeque::new(),
+            is_cut: false,
+            bytes: 0,
+        }
+    }
+
+    fn push(&mut self, origin: T, record: InputRecord) {
+        let size = |record: &InputRecord| record.value.as_ref().map_or(0, |it| it.len());
+        self.bytes += size(&record);
+        self.records.push_back((origin, record));
+
+        while (self.bytes > MAX_LISTED_BYTES || self.records.len() as i64 > MAX_LISTED_OFFSETS)
+            && let Some((_, oldest)) = self.records.pop_front()
+        {
+            self.bytes -= size(&oldest);
+            self.is_cut = true;
+        }
+    }
+}
+
+impl MaterializedViews {
+    pub fn late_topic(&self, view: &Definition, source: usize) -> String {
+        late_topic(&self.context, view, source)
+    }
+
+    /// Returns the topics with the late records from before a rebuild.
+    pub async fn earlier_late_topics(&self, view: &Definition) -> Result<Vec<String>> {
+        earlier_late_topics(&self.context, view).await
+    }
+
+    pub async fn late_records(
+        &self,
+        view: &Definition,
+        source: usize,
+    ) -> Result<KeptRecords<LateRecord>> {
+        let mut late = KeptRecords::new();
+
+        // This generation has judged again what the source still had.
+        let read = &view.extents[source];
+        let mut listed = BTreeSet::new();
+        let mut is_only_copy = |it: &LateRecord| {
+            let start = read.starts.get(it.partition as usize);
+            it.topic == read.topic
+                && start.is_none_or(|start| it.offset < *start)
+                && listed.insert((it.partition, it.offset))
+        };
+        for topic in self.earlier_late_topics(view).await? {
+            self.read_kept_topic(&topic, &mut is_only_copy, &mut late)
+                .await?;
+        }
+
+        self.read_kept_topic(&self.late_topic(view, source), |_| true, &mut late)
+            .await?;
+        Ok(late)
+    }
+
+    pub async fn rejected_records(&self, view: &Definition) -> Result<KeptRecords<RejectedRecord>> {
+        // A view has judged all records again at its last rebuild, and a sink of events has not.
+        let topics = if view.plan.emits() {
+            all_kept_topics(&self.context, view).await?
+        } else {
+            view.trunk()
+                .into_iter()
+                .chain([view])
+                .map(|it| rejected_topic(&self.context, it))
+                .collect()
+        };
+
+        let mut rejected = KeptRecords::new();
+        for topic in topics {
+            if is_rejected_topic(&topic) {
+                self.read_kept_topic(&topic, |_| true, &mut rejected)
+                    .await?;
+            }
+        }
+        Ok(rejected)
+    }
+
+    async fn read_kept_topic<T: serde::de::DeserializeOwned>(
+        &self,
+        topic: &str,
+        mut is_wanted: impl FnMut(&T) -> bool,
+        late: &mut KeptRecords<T>,
+    ) -> Result<()> {
+        let cluster = self.context.cluster();
+        if topic_id(cluster, topic).await?.is_none() {
+            return Ok(());
+        }
+
+        until_stable(cluster, &[topic]).await?;
+        let mut range = extent(cluster, topic).await?;
+        for (start, end) in range.starts.iter_mut().zip(&range.ends) {
+            late.is_cut |= end - *start > MAX_LISTED_OFFSETS;
+            *start = (end - MAX_LISTED_OFFSETS).max(*start);
+        }
+
+        let open = RangeReader::open(cluster, topic, &range.starts, &range.ends);
+        let mut reader = open.await.map_err(system_error)?;
+        while let Some((_, records)) = reader.next().await.map_err(system_error)? {
+            for record in records {
+                let key = record.key.as_deref().unwrap_or_default();
+                let origin = serde_json::from_slice(key).map_err(system_error)?;
+                if is_wanted(&origin) {
+                    late.push(origin, record);
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,135 @@
+//! Carries the [ticks](incremental::Ticks) of views between the servers, through one topic.
+//!
+//! The first reader that has to wait for two views creates it. Only new records matter.
+use super::{context::ViewContext, fencing::delete_topics};
+use incremental::{TickMessage, Ticks};
+use query::Result;
+use sql_catalog::{
+    catalog::errors::system_error,
+    engine::{Insertion, NewTopic, find_setting},
+};
+use sql_runtime::cluster::{
+    brokers::{topic_id, until_known},
+    interface::{Read, StartAt},
+};
+use std::{sync::Arc, time::Duration};
+use tokio::time::{sleep, timeout};
+
+/// How often a server looks whether another one has created the topic.
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
+/// The proposals of this time become one tick.
+const SEND_INTERVAL: Duration = Duration::from_millis(15);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+const RETENTION_MS: i64 = 3_600_000;
+
+/// Deletes the topic if the service has ended, or has no view left.
+pub(super) async fn delete_if_unused(context: &ViewContext) {
+    let engine = context.engine.current();
+    let objects = engine.objects();
+    let dropped = objects.dropped.values().map(|(view, _)| view);
+    let mut relations = objects.relations.values().chain(dropped);
+    let is_unused = engine.is_terminated() || relations.all(|it| it.definitions().next().is_none());
+
+    let topic = topic_name(context);
+    if is_unused && let Err(error) = delete_topics(context, &topic).await {
+        tracing::warn!("the topic {topic} is still there: {error}");
+    }
+}
+
+fn topic_name(context: &ViewContext) -> String {
+    format!("{}ticks", context.prefix("all"))
+}
+
+/// Never returns.
+pub(super) async fn keep_relaying(context: Arc<ViewContext>) {
+    let topic = topic_name(&context);
+    loop {
+        if let Err(error) = Box::pin(relay(&context, &topic)).await {
+            tracing::warn!(
+                "those who read several busy views wait, because {topic} cannot be used: {error}"
+            );
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+async fn relay(context: &ViewContext, topic: &str) -> Result<()> {
+    // An outage is not worth a warning while nobody needs ticks.
+    while !matches!(topic_id(context.cluster(), topic).await, Ok(Some(_))) {
+        if timeout(DISCOVERY_INTERVAL, context.relay.has_outgoing.notified())
+            .await
+            .is_ok()
+        {
+            create(context, topic).await?;
+        }
+    }
+
+    tokio::select! {
+    ended = receive(context, topic) => ended,
+    ended = send(context, topic) => ended,
+    }
+}
+
+async fn create(context: &ViewContext, name: &str) -> Result<()> {
+    let environment = &context.environment;
+    let topic = NewTopic {
+        name: name.to_owned(),
+        partitions: 1,
+        replicas: find_setting(&environment.settings, "ksql.internal.topic.replicas")
+            .and_then(|it| it.parse().ok()),
+        configs: [
+            ("cleanup.policy".to_owned(), "delete".to_owned()),
+            ("retention.ms".to_owned(), RETENTION_MS.to_string()),
+            ("segment.bytes".to_owned(), (50 << 20).to_string()),
+        ]
+        .into(),
+    };
+    environment
+        .cluster
+        .create_topic(&topic)
+        .await
+        .map_err(system_error)?;
+    until_known(context.cluster(), name).await.map(drop)
+}
+
+async fn receive(context: &ViewContext, topic: &str) -> Result<()> {
+    let mut reader = context
+        .environment
+        .cluster
+        .read(vec![topic.to_owned()], StartAt::End);
+    while let Some(read) = reader.recv().await {
+        if let Read::Record(found) = read.map_err(system_error)? {
+            let json = found.record.value.unwrap_or_default();
+            let message: TickMessage = serde_json::from_slice(&json).map_err(system_error)?;
+            let now = context.environment.now();
+            context
+                .relay
+                .ticks
+                .with(|ticks| ticks.receive(found.record.offset, message, now));
+        }
+    }
+    Ok(())
+}
+
+async fn send(context: &ViewContext, topic: &str) -> Result<()> {
+    loop {
+        let Some(message) = context.relay.ticks.with(Ticks::take_outgoing) else {
+            context.relay.has_outgoing.notified().await;
+            continue;
+        };
+
+        let record = Insertion {
+            topic: topic.to_owned(),
+            timestamp: context.environment.now(),
+            key: None,
+            value: Some(serde_json::to_vec(&message).map_err(system_error)?),
+        };
+        context
+            .environment
+            .cluster
+            .write(record)
+            .await
+            .map_err(system_error)?;
+        sleep(SEND_INTERVAL).await;
+    }
+}

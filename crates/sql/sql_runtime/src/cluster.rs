@@ -1,0 +1,10 @@
+//! Access to the Kafka cluster: topics, readers and transactions.
+
+pub mod brokers;
+pub mod first_offsets;
+pub mod interface;
+pub mod kafka;
+pub mod range;
+pub mod tombstones;
+pub mod topic_settings;
+mod transactions;

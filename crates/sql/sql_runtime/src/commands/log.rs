@@ -1,0 +1,303 @@
+//! The command topic: how far this server has applied it, and how a command gets into it.
+
+mod last_commits;
+mod termination;
+
+use crate::{
+    cluster::interface::{BoxFuture, ClusterError, CommandWrite},
+    context::{environment::Environment, shared_engine::SharedEngine},
+    registry::{delete_subjects, register},
+    request::{
+        failure::{Failure, FailureKind},
+        reply::StatementResponse,
+    },
+    rights::{access::Access, required},
+    runtime::member::ServiceMember,
+};
+use sql_catalog::engine::{Insertion, Progress, Response, Write};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use tokio::{
+    sync::{Mutex as AsyncMutex, watch},
+    time::timeout,
+};
+
+/// How long a request waits for its command to be applied.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+
+const ONLY_FILE: &str = "This server runs a file of statements, and takes no others.";
+
+/// Writes commands, and lets requests wait until they are applied.
+pub struct CommandLog {
+    environment: Arc<Environment>,
+    engine: Arc<SharedEngine>,
+    member: Arc<dyn ServiceMember>,
+    /// The topic that all servers of this service read.
+    topic: Option<String>,
+    /// The topic in which a headless service keeps the phases of its rebuilds.
+    headless_topic: OnceLock<String>,
+    /// Set if only this file may change the catalog.
+    pub file: OnceLock<ServiceFile>,
+    /// One statement is written at a time, so that each is validated with all before it.
+    writing: AsyncMutex<()>,
+    /// The offset after the last command that was applied; `None` until all old ones are.
+    applied_offset: watch::Sender<Option<i64>>,
+    /// Why the command topic is no longer read.
+    command_failure: OnceLock<String>,
+}
+
+/// The file of a headless server that stores its catalog.
+pub struct ServiceFile {
+    pub script: String,
+    /// Whether the last attempt to apply it has failed.
+    pub has_failed: std::sync::atomic::AtomicBool,
+}
+
+impl CommandLog {
+    pub fn new(
+        environment: &Arc<Environment>,
+        engine: &Arc<SharedEngine>,
+        member: &Arc<dyn ServiceMember>,
+        topic: Option<String>,
+    ) -> Self {
+        Self {
+            environment: Arc::clone(environment),
+            engine: Arc::clone(engine),
+            member: Arc::clone(member),
+            topic,
+            headless_topic: OnceLock::new(),
+            file: OnceLock::new(),
+            writing: AsyncMutex::new(()),
+            applied_offset: watch::Sender::new(None),
+            command_failure: OnceLock::new(),
+        }
+    }
+
+    /// Whether all commands are applied that were there when the server started.
+    pub fn is_ready(&self) -> bool {
+        self.applied_offset.borrow().is_some()
+    }
+
+    /// Waits until the server knows all commands that there were when it started. Fails if the
+    /// service was ended.
+    pub async fn ready(&self) -> Result<(), Failure> {
+        if !self.is_ready() {
+            self.check_command_reader()?;
+            self.wait_for(0).await?;
+        }
+        if self.engine.current().is_terminated() {
+            let message = "The cluster has been terminated. No new request will be accepted.";
+            return Err(Failure::new(FailureKind::Terminated, message));
+        }
+        Ok(())
+    }
+
+    /// Waits until all commands before this offset are applied.
+    pub async fn wait_for(&self, offset: i64) -> Result<(), Failure> {
+        let mut applied_offset = self.applied_offset.subscribe();
+        let is_reached = |done: &Option<i64>| done.is_some_and(|done| done >= offset);
+        let has_failed = || self.command_failure.get().is_some();
+        let reached = async {
+            let done = applied_offset
+                .wait_for(|done| is_reached(done) || has_failed())
+                .await;
+            done.is_ok_and(|done| is_reached(&done))
+        };
+        match timeout(COMMAND_TIMEOUT, reached).await {
+            Ok(true) => Ok(()),
+            _ if has_failed() => self.check_command_reader(),
+            _ if self.applied_offset.borrow().is_none() => Err(Failure::new(
+                FailureKind::NotReady,
+                "The server has not read all commands yet.",
+            )),
+            _ => {
+                let message = format!(
+                    "Timed out while waiting for a previous command to execute. command \
+                     sequence number: {}",
+                    offset - 1
+                );
+                Err(Failure::new(FailureKind::CommandsBehind, message))
+            }
+        }
+    }
+
+    /// Fails if this server cannot learn of new commands.
+    pub fn check_command_reader(&self) -> Result<(), Failure> {
+        self.command_failure
+            .get()
+            .map_or(Ok(()), |message| Err(Failure::internal(message)))
+    }
+
+    /// Returns the name of the command topic. A headless server has none.
+    pub fn topic(&self) -> Option<&str> {
+        self.topic.as_deref()
+    }
+
+    /// Refuses the statement of a client if the catalog follows a file.
+    pub fn check_takes_statements(&self, access: &Access) -> Result<(), Failure> {
+        if self.file.get().is_some() && !access.applies_file {
+            return Err(Failure::bad_request(ONLY_FILE));
+        }
+        Ok(())
+    }
+
+    /// Lets a headless server write the commands that end the phases of rebuilds, and no others.
+    pub fn keep_transitions_in(&self, topic: &str) {
+        self.headless_topic.get_or_init(|| topic.to_owned());
+    }
+
+    /// Returns the topic of the commands that end the phases of rebuilds.
+    pub fn transition_topic(&self) -> Option<&str> {
+        self.topic()
+            .or(self.headless_topic.get().map(String::as_str))
+    }
+
+    /// Notes that all commands before this offset are applied, and wakes the requests that wait for
+    /// them.
+    pub fn mark_applied(&self, next_offset: i64) {
+        if self.command_failure.get().is_none() {
+            self.applied_offset.send_replace(Some(next_offset));
+        }
+    }
+
+    /// Notes why the command topic is no longer read. Statements that write fail from now on.
+    pub fn mark_reader_failed(&self, message: String) {
+        self.command_failure.get_or_init(|| message);
+        // Requests that wait get the reason at once.
+        self.applied_offset.send_modify(|_| {});
+    }
+
+    /// Notes that the applied commands are no longer those of the topic. All requests fail from now
+    /// on.
+    pub fn mark_outdated(&self, message: &str) {
+        self.mark_reader_failed(message.to_owned());
+        self.applied_offset.send_replace(None);
+    }
+
+    /// Decrypts a record of the topic.
+    pub(crate) fn decrypt(&self, record: &mut streams::InputRecord) -> Result<(), ClusterError> {
+        if let Some(value) = &record.value {
+            let key = record.key.as_deref().unwrap_or_default();
+            record.value = Some(self.environment.decrypt(key, value)?.into());
+        }
+        Ok(())
+    }
+
+    /// Returns the time for a new command.
+    pub(super) fn now_ms(&self) -> i64 {
+        self.environment.now()
+    }
+
+    /// Waits until no other request of this server writes commands.
+    pub async fn lock_for_writing(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.writing.lock().await
+    }
+
+    /// Writes a command that was planned with all before `next_offset`, and waits until it is
+    /// applied here.
+    ///
+    /// Returns `None` if other commands came first, once these are applied.
+    pub fn write<'a>(
+        &'a self,
+        access: &'a Access,
+        piece: &'a str,
+        write: Write,
+        next_offset: i64,
+    ) -> BoxFuture<'a, Result<Option<StatementResponse>, Failure>> {
+        Box::pin(async move {
+            let topic = match write.command.next_phase() {
+                Some(_) => self.transition_topic(),
+                None => self.topic(),
+            };
+            let Some(topic) = topic.map(str::to_owned) else {
+                return Err(Failure::bad_request(ONLY_FILE));
+            };
+
+            self.check_command_reader()?;
+            let key = write.id.as_key();
+            let value = self.environment.encrypt(&key, write.value())?;
+            let cluster = &self.environment.cluster;
+            self.create_topic_and_schemas(access, piece, &write).await?;
+
+            let record = Insertion {
+                topic,
+                timestamp: self.environment.now(),
+                key: Some(key),
+                value: Some(value),
+            };
+            let offset = match cluster
+                .write_command(self.environment.service_id(), record, next_offset)
+                .await?
+            {
+                // Without its offset, the next command that this server reads is most likely this one.
+                CommandWrite::Written(offset) => offset.unwrap_or(next_offset),
+                CommandWrite::Outdated { last_offset } => {
+                    return self.wait_for(last_offset + 1).await.map(|()| None);
+                }
+            };
+            self.wait_for(offset + 1).await?;
+
+            let status = self.engine.current().status(&write.id).cloned();
+            let Some(status) = status else {
+                return Err(Failure::internal("the result of the command is forgotten"));
+            };
+
+            if let Some(topic) = write.deletes.filter(|_| status.status == Progress::Success) {
+                self.delete_topic_and_schemas(topic).await?;
+            }
+
+            let response = Response::Command {
+                id: write.id,
+                status,
+                offset,
+            };
+            Ok(Some(StatementResponse::new(piece, response)))
+        })
+    }
+
+    /// Creates what a command needs before any server applies it.
+    async fn create_topic_and_schemas(
+        &self,
+        access: &Access,
+        piece: &str,
+        write: &Write,
+    ) -> Result<(), Failure> {
+        // A schema binds all producers of its topic. So somebody who may only read the topic
+        // declares a stream without registering one.
+        let may_register = access.has_all(&required::of_schemas(write)).await?;
+
+        if let Some(topic) = &write.creates {
+            self.environment.cluster.create_topic(topic).await?;
+        }
+
+        if may_register
+            && let Some(registry) = self.environment.host.registry.clone()
+            && let Some(plan) = write.command.plan.clone()
+        {
+            let work = move || register(&plan, &registry);
+            let registered = self.environment.with_registry(work).await?;
+            registered.map_err(|error| Failure::statement(piece, &error))?;
+        }
+        Ok(())
+    }
+
+    async fn delete_topic_and_schemas(&self, topic: String) -> Result<(), Failure> {
+        Box::pin(self.wait_for_last_commits()).await;
+        self.environment.cluster.delete_topic(&topic).await?;
+
+        let Some(registry) = self.environment.host.registry.clone() else {
+            return Ok(());
+        };
+
+        // The statement has succeeded, so a registry that refuses only leaves a line in the log.
+        let work = move || delete_subjects(&topic, &*registry);
+        match self.environment.with_registry(work).await {
+            Ok(Ok(())) => {}
+            Ok(Err(refusal)) => tracing::warn!("{}", refusal.message),
+            Err(failure) => tracing::warn!("{}", failure.message),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,344 @@
+//! Connectors in SQL: each statement becomes requests to the Connect worker at `ksql.connect.url`.
+use crate::{
+    context::{environment::Environment, shared_engine::SharedEngine},
+    request::failure::{Failure, FailureKind},
+    rights::credentials::credentials_for_connect,
+};
+use connect_api::status::{ConnectorStatus, replace_free_texts};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use sql_catalog::engine::{ConnectorSummary, Response, connect_tls};
+use sql_plan::text::{Description, Expression, Listing, Property, Statement};
+use std::{collections::BTreeMap, net::IpAddr, time::Duration};
+use web::{Client, Credentials, Method, Url, percent_encode};
+
+/// A worker gives up its own requests after 90 seconds, and its error says more than ours.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(100);
+
+/// The REST API of a Connect worker.
+pub struct Worker {
+    url: Url,
+    client: Client,
+    credentials: Option<Credentials>,
+    /// Where the statement came from, for the worker's audit log.
+    pub(crate) caller_address: Option<IpAddr>,
+}
+
+impl Worker {
+    /// Returns the worker of the server's settings, for the requests of a caller.
+    pub fn configured(
+        environment: &Environment,
+        engine: &SharedEngine,
+        caller: Option<&web::Caller>,
+    ) -> Result<Self, Failure> {
+        let mut worker = Self::new(&engine.setting("ksql.connect.url").unwrap_or_default())?;
+        worker.caller_address = caller.and_then(web::Caller::address);
+        worker.secure(
+            &environment.settings,
+            environment.security().client_tls(),
+            credentials_for_connect(&environment.settings, caller)?,
+        )?;
+        Ok(worker)
+    }
+
+    pub fn new(url: &str) -> Result<Self, Failure> {
+        let url = Url::parse_with_default_port(url, 8083).map_err(|reason| {
+            Failure::internal(format!(
+                "The setting ksql.connect.url cannot be used: {reason}"
+            ))
+        })?;
+        let mut client = Client::new();
+        client.timeout = Some(REQUEST_TIMEOUT);
+        Ok(Self {
+            url,
+            client,
+            credentials: None,
+            caller_address: None,
+        })
+    }
+
+    /// Sends these credentials, and uses the certificates of the settings `ksql.connect.ssl.*`.
+    ///
+    /// Without these, it uses those of the server's own port, if that has a trust store for HTTP
+    /// alone. `ssl.truststore.location` does not count: it is also that of the brokers, and ksqlDB
+    /// does not use it for Connect.
+    pub(crate) fn secure(
+        &mut self,
+        settings: &BTreeMap<String, String>,
+        of_port: client::Tls,
+        credentials: Option<Credentials>,
+    ) -> Result<(), Failure> {
+        let (tls, _) = connect_tls(settings).map_err(Failure::internal)?;
+        let uses_port = settings.contains_key("mainstem.http.ssl.truststore.location")
+            && !settings
+                .keys()
+                .any(|key| key.starts_with("ksql.connect.ssl."));
+        self.client.tls = if uses_port { of_port } else { tls };
+        self.credentials = credentials;
+        Ok(())
+    }
+
+    /// Returns the status and the body of the response. A body that is not JSON is null.
+    pub async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(u16, Value), Failure> {
+        let mut request = self.client.request(method, &self.url, path);
+        if let Some(credentials) = &self.credentials {
+            request = request.header("Authorization", &credentials.to_header());
+        }
+        if let Some(address) = self.caller_address {
+            request = request.header(web::FORWARDED_FOR, &address.to_string());
+        }
+        if let Some(body) = body {
+            request = request.json(body.to_string());
+        }
+
+        let response = request.send().await.map_err(|error| {
+            // Errors of TLS name the settings of a Kafka client.
+            let reason = error.to_string().replace("`ssl.", "`ksql.connect.ssl.");
+            Failure::internal(format!("Kafka Connect at {reason}"))
+        })?;
+        Ok((
+            response.status.as_u16(),
+            serde_json::from_slice(&response.body).unwrap_or_default(),
+        ))
+    }
+
+    /// Returns the body of a response that must be successful.
+    pub async fn get(&self, path: &str) -> Result<Value, Failure> {
+        match self.send(Method::GET, path, None).await? {
+            (200..300, json) => Ok(json),
+            (status, json) => Err(refused(status, &json)),
+        }
+    }
+
+    /// Returns the settings of a connector, if it exists.
+    pub async fn settings(&self, name: &str) -> Result<Option<Value>, Failure> {
+        match self
+            .get(&format!("/connectors/{}/config", percent_encode(name)))
+            .await
+        {
+            Err(failure) if failure.kind == FailureKind::NotFound => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    /// Replaces the settings of a connector, which keeps its offsets.
+    pub async fn update(&self, name: &str, settings: &Value) -> Result<(), Failure> {
+        let path = format!("/connectors/{}/config", percent_encode(name));
+        match self.send(Method::PUT, &path, Some(settings)).await? {
+            (200..300, _) => Ok(()),
+            (status, json) => Err(refused(status, &json)),
+        }
+    }
+
+    /// Runs a statement about connectors.
+    pub async fn run(&self, statement: &Statement) -> Result<Response, Failure> {
+        match statement {
+            Statement::CreateConnector {
+                sink,
+                if_not_exists,
+                name,
+                properties,
+            } => self.create(*sink, *if_not_exists, name, properties).await,
+            Statement::DropConnector { if_exists, name } => {
+                match self
+                    .send(
+                        Method::DELETE,
+                        &format!("/connectors/{}", percent_encode(name)),
+                        None,
+                    )
+                    .await?
+                {
+                    (200..300, _) => Ok(Response::ConnectorDropped(name.clone())),
+                    (404, _) if *if_exists => Ok(Response::Warning(format!(
+                        "Connector '{name}' does not exist."
+                    ))),
+                    (status, json) => Err(refused(status, &json)),
+                }
+            }
+            Statement::Describe(Description::Connector(name)) => {
+                let path = format!("/connectors/{}", percent_encode(name));
+                let info = self.get(&path).await?;
+                let status = self.get(&format!("{path}/status")).await?;
+                // A worker can have topic tracking turned off.
+                let topics = self
+                    .get(&format!("{path}/topics"))
+                    .await
+                    .unwrap_or_default();
+                let topics = serde_json::from_value(topics[name]["topics"].clone()).ok();
+                Ok(Response::ConnectorDescription {
+                    class: class_of(&info),
+                    status,
+                    topics,
+                })
+            }
+            Statement::List(Listing::ConnectorPlugins) => {
+                let plugins = serde_json::from_value(self.get("/connector-plugins").await?);
+                plugins.map(Response::ConnectorPlugins).map_err(|error| {
+                    Failure::internal(format!("Kafka Connect sent an invalid response: {error}"))
+                })
+            }
+            Statement::List(Listing::Connectors { sink }) => self.list(*sink).await,
+            _ => Err(Failure::bad_request(
+                "This statement is not about connectors.",
+            )),
+        }
+    }
+
+    async fn create(
+        &self,
+        sink: bool,
+        if_not_exists: bool,
+        name: &str,
+        properties: &[Property],
+    ) -> Result<Response, Failure> {
+        let request = json!({ "name": name, "config": settings_of(properties) });
+
+        match self
+            .send(Method::POST, "/connectors", Some(&request))
+            .await?
+        {
+            (200..300, info) => {
+                let kind = if sink { "sink" } else { "source" };
+                if info["type"].as_str().is_some_and(|found| found != kind) {
+                    // It runs, but the statement has not meant this one.
+                    self.send(
+                        Method::DELETE,
+                        &format!("/connectors/{}", percent_encode(name)),
+                        None,
+                    )
+                    .await?;
+                    let message =
+                        format!("The class of connector '{name}' is no {kind} connector.");
+                    return Err(Failure::bad_request(message));
+                }
+                Ok(Response::ConnectorCreated(info))
+            }
+            (409, _) if if_not_exists => Ok(Response::Warning(format!(
+                "Connector '{name}' already exists."
+            ))),
+            (status, json) => Err(refused(status, &json)),
+        }
+    }
+
+    async fn list(&self, sink: Option<bool>) -> Result<Response, Failure> {
+        let all = self.get("/connectors?expand=status&expand=info").await?;
+        let wanted = sink.map(|sink| if sink { "sink" } else { "source" });
+        let connectors = all
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter_map(|(name, parts)| {
+                let status = ConnectorStatus::deserialize(&parts["status"]).unwrap_or_default();
+                let kind = status.kind.as_deref().unwrap_or_default();
+                if wanted.is_some_and(|wanted| wanted != kind) {
+                    return None;
+                }
+
+                Some(ConnectorSummary {
+                    name: name.clone(),
+                    kind: kind.to_owned(),
+                    class: class_of(&parts["info"]),
+                    state: status.connector.state.clone(),
+                    tasks: status.tasks.len(),
+                    running_tasks: status.running_tasks(),
+                })
+            });
+        Ok(Response::Connectors(connectors.collect()))
+    }
+}
+
+/// Returns the WITH clause of CREATE CONNECTOR as Connect takes it.
+pub fn settings_of(properties: &[Property]) -> Map<String, Value> {
+    let text = |value: &Expression| match value {
+        Expression::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    properties
+        .iter()
+        .map(|it| (it.name.clone(), text(&it.value).into()))
+        .collect()
+}
+
+/// Compares the settings that Connect reports. A hidden secret counts as equal.
+pub fn has_settings(found: &Value, wanted: &Map<String, Value>) -> bool {
+    let is_same = |(key, value): (&String, &Value)| {
+        found[key] == *value
+            || found[key]
+                .as_str()
+                .is_some_and(|it| it.contains("[hidden]"))
+    };
+    found.as_object().map(Map::len) == Some(wanted.len()) && wanted.iter().all(is_same)
+}
+
+/// Hides the errors and warnings in the status of a connector, which can quote records.
+pub fn hide_traces(status: &mut Value) {
+    replace_free_texts(status, |_| {
+        "[hidden]; ask Connect for the reason".to_owned()
+    });
+}
+
+fn class_of(info: &Value) -> Option<String> {
+    info["config"]["connector.class"]
+        .as_str()
+        .map(str::to_owned)
+}
+
+fn refused(status: u16, response: &Value) -> Failure {
+    let message = response["message"]
+        .as_str()
+        .unwrap_or("no reason was given");
+    let kind = if status == 404 {
+        FailureKind::NotFound
+    } else {
+        FailureKind::BadRequest
+    };
+    Failure::new(
+        kind,
+        format!("Kafka Connect refused this with status {status}: {message}"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connect_is_trusted_by_the_trust_store_of_the_port_unless_it_has_its_own_settings() {
+        let uses_port = |keys: &[&str]| {
+            let settings: BTreeMap<_, _> = keys
+                .iter()
+                .map(|key| ((*key).to_owned(), "ca.pem".to_owned()))
+                .collect();
+            let of_port = client::Tls {
+                check_host_name: false,
+                ..client::Tls::default()
+            };
+            let mut worker = Worker::new("https://localhost").unwrap();
+            worker.secure(&settings, of_port, None).unwrap();
+            !worker.client.tls.check_host_name
+        };
+
+        let of_http = "mainstem.http.ssl.truststore.location";
+        assert!(uses_port(&[of_http]));
+        assert!(!uses_port(&[
+            of_http,
+            "ksql.connect.ssl.truststore.location"
+        ]));
+        assert!(!uses_port(&["ssl.truststore.location"]));
+    }
+
+    #[test]
+    fn a_status_loses_all_that_can_quote_a_record() {
+        let mut status = json!({ "tasks": [{ "state": "FAILED", "trace": "pay", "waits_for": "pay", "warnings": ["pay"], "urgent": ["pay"], "tables": [{ "error": "pay" }] }] });
+        hide_traces(&mut status);
+        assert!(
+            status["tasks"][0]["state"] == "FAILED" && !status.to_string().contains("pay"),
+            "{status}"
+        );
+    }
+}

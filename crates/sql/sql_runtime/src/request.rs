@@ -1,0 +1,7 @@
+//! Statements and their kinds, replies, failures, and their JSON.
+
+pub mod dialect;
+pub mod failure;
+pub mod reply;
+pub mod script;
+pub mod statement;

@@ -1,0 +1,384 @@
+//! Lets the thread of a statement wait for futures, take turns with others, and notice that it must
+//! end.
+use super::limits::AdHocLimits;
+use parking_lot::Mutex;
+use postgres_wire::{QueryProgress, codes};
+use query::{Error, Result, SqlState};
+use sql_catalog::{
+    catalog::relation::{Relation, RelationId},
+    engine::{Engine, object_changes::Edit},
+};
+use sql_relations::relations::tables::transaction::TableTransaction;
+use sql_runtime::{
+    request::{
+        failure::{Failure, FailureKind},
+        reply::Warnings,
+    },
+    rights::access::Access,
+    runtime::omissions::Omission,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::pin,
+    sync::{
+        Arc, OnceLock, Weak,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    task::{Context, Poll, Wake, Waker},
+    thread::{self, Thread},
+    time::{Duration, Instant},
+};
+use tokio::{
+    runtime::Handle,
+    sync::{OwnedSemaphorePermit, Semaphore},
+};
+use web::{Denial, StatusCode};
+
+/// A statement needs no turn for so long, and then keeps each turn for so long.
+const TIME_SLICE: Duration = Duration::from_millis(10);
+/// How soon a waiting statement notices that it must end.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// How often a statement looks whether its client has left.
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Controls the statements of one thread.
+pub struct Control {
+    pub(crate) runtime: Handle,
+    pub is_canceled: AtomicBool,
+    /// Shared with the replies to all ad-hoc queries of this thread.
+    pub warnings: Warnings,
+    /// The materialized views that were flushed since the session's last write, if it has written.
+    pub flushed_views: Mutex<Option<BTreeSet<RelationId>>>,
+    pub temporary_views: Mutex<Vec<Arc<Relation>>>,
+    pub tables: Mutex<TableTransaction>,
+    /// Whether the session has read a granted view, so that warnings must quote no record.
+    pub(crate) hides_records: AtomicBool,
+    /// That of the query that has started last, until it ends.
+    pub(crate) progress: Mutex<Weak<Mutex<QueryProgress>>>,
+    stop_reason: OnceLock<&'static str>,
+    /// The thread that has last called [`Self::wait_idly`].
+    idle_thread: Mutex<Option<Thread>>,
+    has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
+    timers: Mutex<Timers>,
+    turns: Arc<Semaphore>,
+    turn: Mutex<Option<(OwnedSemaphorePermit, Instant)>>,
+    /// The number of unreadable records that the client has not been told of, and why the first one
+    /// is.
+    skipped: Mutex<Option<(u64, String)>>,
+    /// The same for fractions that integer columns have cut off.
+    cut_fractions: Mutex<Option<(u64, String)>>,
+    /// The same for records that are read in part, by what is wrong with them.
+    misfits: Mutex<BTreeMap<String, (u64, String)>>,
+}
+
+struct Timers {
+    start: Instant,
+    timeout: Option<Duration>,
+    last_probe: Instant,
+}
+
+impl Timers {
+    fn start(timeout: Option<Duration>) -> Self {
+        let start = Instant::now();
+        Self {
+            start,
+            timeout,
+            last_probe: start,
+        }
+    }
+}
+
+struct ThreadWaker(Thread);
+
+impl Wake for ThreadWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+thread_local! {
+    static WAKER: Waker = Arc::new(ThreadWaker(thread::current())).into();
+}
+
+impl Control {
+    /// Must be called on the server's runtime.
+    pub fn new(
+        limits: &AdHocLimits,
+        has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
+    ) -> Arc<Self> {
+        let runtime = Handle::current();
+        let timers = Mutex::new(Timers::start(None));
+        let turns = Arc::clone(&limits.turns);
+        Arc::new(Self {
+            runtime,
+            is_canceled: AtomicBool::default(),
+            warnings: Warnings::default(),
+            flushed_views: Mutex::default(),
+            temporary_views: Mutex::default(),
+            tables: Mutex::default(),
+            hides_records: AtomicBool::default(),
+            progress: Mutex::default(),
+            stop_reason: OnceLock::default(),
+            idle_thread: Mutex::default(),
+            has_client_left,
+            timers,
+            turns,
+            turn: Mutex::default(),
+            skipped: Mutex::default(),
+            cut_fractions: Mutex::default(),
+            misfits: Mutex::default(),
+        })
+    }
+
+    /// Returns an engine as this session sees it during a transaction.
+    pub fn own_engine(&self, engine: Arc<Engine>, edits: &[Edit]) -> Result<Arc<Engine>> {
+        engine
+            .with_temporary(&self.temporary_views.lock())
+            .with_edits(edits)
+    }
+
+    /// Starts the thread, or a worker of one of its scans.
+    pub fn spawn(&self, work: Box<dyn FnOnce() + Send>) -> std::io::Result<()> {
+        let runtime = self.runtime.clone();
+        let run = move || {
+            let _context = runtime.enter();
+            work();
+        };
+        thread::Builder::new()
+            .name("sql-adhoc".to_owned())
+            .stack_size(query::STACK_BYTES)
+            .spawn(run)
+            .map(drop)
+    }
+
+    pub fn start_statement(&self, timeout: Option<Duration>) {
+        self.end_turn();
+        *self.timers.lock() = Timers::start(timeout);
+    }
+
+    /// Fails this statement and all later ones. Returns whether it is the first call.
+    pub fn stop(&self, reason: &'static str) -> bool {
+        let is_first = self.stop_reason.set(reason).is_ok();
+        self.wake();
+        is_first
+    }
+
+    /// Fails the statement that runs.
+    pub fn cancel(&self) {
+        self.is_canceled.store(true, Relaxed);
+        self.wake();
+    }
+
+    fn wake(&self) {
+        if let Some(thread) = &*self.idle_thread.lock() {
+            thread.unpark();
+        }
+    }
+
+    pub fn check_not_stopped(&self) -> Result<()> {
+        self.stop_reason.get().map_or(Ok(()), |reason| {
+            Err(Error::new(codes::ADMIN_SHUTDOWN, reason))
+        })
+    }
+
+    /// Fails if the statement must end. Otherwise returns how long it has run.
+    pub fn check(&self) -> Result<Duration> {
+        let canceled = |cause| {
+            Err(Error::new(
+                SqlState::QUERY_CANCELED,
+                format!("canceling statement due to {cause}"),
+            ))
+        };
+        self.check_not_stopped()?;
+        if self.is_canceled.swap(false, Relaxed) {
+            return canceled("user request");
+        }
+
+        let now = Instant::now();
+        let mut timers = self.timers.lock();
+        if timers
+            .timeout
+            .is_some_and(|timeout| now - timers.start >= timeout)
+        {
+            return canceled("statement timeout")
+                .map_err(|error| error.with_hint("The setting is statement_timeout."));
+        }
+
+        if now - timers.last_probe >= PROBE_INTERVAL {
+            timers.last_probe = now;
+            if (self.has_client_left)() {
+                return Err(Error::new(
+                    codes::CONNECTION_FAILURE,
+                    "the client has closed the connection",
+                ));
+            }
+        }
+        Ok(now - timers.start)
+    }
+
+    /// Blocks until a future is ready, or the statement must end.
+    pub fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T> {
+        self.wait_checking(future, &|| self.check())
+    }
+
+    /// The same with a stricter check.
+    pub(super) fn wait_checking<T>(
+        &self,
+        future: impl Future<Output = T>,
+        check: &dyn Fn() -> Result<Duration>,
+    ) -> Result<T> {
+        let mut future = pin!(future);
+        let waker = WAKER.with(Waker::clone);
+        loop {
+            if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+                return Ok(result);
+            }
+            self.end_turn();
+            thread::park_timeout(CHECK_INTERVAL);
+            check()?;
+        }
+    }
+
+    /// Waits without waking up in between, so it may notice only after `limit` that the client has
+    /// left. Returns `None` then.
+    pub fn wait_idly<T>(
+        &self,
+        future: impl Future<Output = T>,
+        limit: Duration,
+    ) -> Result<Option<T>> {
+        *self.idle_thread.lock() = Some(thread::current());
+        let mut future = pin!(future);
+        let waker = WAKER.with(Waker::clone);
+        let began = Instant::now();
+        loop {
+            let run_time = self.check()?;
+            if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+                return Ok(Some(result));
+            }
+            let Some(remaining) = limit.checked_sub(began.elapsed()) else {
+                return Ok(None);
+            };
+
+            let timeout = self.timers.lock().timeout.unwrap_or(Duration::MAX);
+            self.end_turn();
+            thread::park_timeout(remaining.min(timeout.saturating_sub(run_time)));
+        }
+    }
+
+    /// Like [`Self::wait`], but wakes up only to look for its client, so that many threads can wait.
+    pub fn wait_long<T>(&self, future: impl Future<Output = T>) -> Result<T> {
+        let mut future = pin!(future);
+        loop {
+            if let Some(result) = self.wait_idly(future.as_mut(), PROBE_INTERVAL)? {
+                return Ok(result);
+            }
+        }
+    }
+
+    /// Blocks until the statement may go on computing.
+    pub(crate) fn take_turn(&self, check: &dyn Fn() -> Result<Duration>) -> Result<()> {
+        if check()? < TIME_SLICE
+            || self
+                .turn
+                .lock()
+                .as_ref()
+                .is_some_and(|(_, since)| since.elapsed() < TIME_SLICE)
+        {
+            return Ok(());
+        }
+        self.end_turn();
+        let permit = self.wait_checking(Arc::clone(&self.turns).acquire_owned(), check)?;
+        *self.turn.lock() = permit.ok().map(|permit| (permit, Instant::now()));
+        Ok(())
+    }
+
+    /// Lets others compute. The thread must call it before it blocks in another way than by
+    /// [`wait`](Self::wait).
+    pub fn end_turn(&self) {
+        self.turn.lock().take();
+    }
+
+    pub(super) fn count_skipped(&self, count: u64, reason: &dyn Fn() -> String) {
+        self.skipped.lock().get_or_insert_with(|| (0, reason())).0 += count;
+    }
+
+    pub(super) fn count_cut_fraction(&self, message: String) {
+        self.cut_fractions.lock().get_or_insert((0, message)).0 += 1;
+    }
+
+    pub(super) fn count_misfit(&self, what: String, place: String) {
+        self.misfits.lock().entry(what).or_insert((0, place)).0 += 1;
+    }
+
+    /// Adds warnings for the records that were skipped or read in part since the previous call.
+    pub fn warn_of_skipped_records(&self) {
+        let shown = |(count, first): (u64, String)| {
+            let is_hidden = self.hides_records.load(Relaxed);
+            (
+                count,
+                if is_hidden {
+                    "[hidden]".to_owned()
+                } else {
+                    first
+                },
+            )
+        };
+
+        if let Some((count, first)) = self.cut_fractions.lock().take().map(shown) {
+            self.warnings
+                .push(Omission::CutFraction.warning(count, &first));
+        }
+        for (what, misfits) in std::mem::take(&mut *self.misfits.lock()) {
+            let (count, first) = shown(misfits);
+            self.warnings.push(format!(
+                "in {count} of the records, {what}; the first is {first}"
+            ));
+        }
+
+        let Some(skipped) = self.skipped.lock().take() else {
+            return;
+        };
+        let (count, first) = shown(skipped);
+        self.warnings.push(skipped_warning(count, &first));
+    }
+}
+
+/// Says how many records a result lacks, and what is wrong with the first.
+pub(crate) fn skipped_warning(count: u64, first: &str) -> String {
+    let message = match count {
+        1 => format!("skipped 1 record that cannot be read: {first}"),
+        _ => format!("skipped {count} records that cannot be read; the first is {first}"),
+    };
+
+    // `Error` limits the length of the message.
+    Error::new(codes::WARNING, message).message().to_owned()
+}
+
+pub(super) fn denied(denial: &Denial) -> Error {
+    let code = match denial.status() {
+        StatusCode::UNAUTHORIZED => codes::INVALID_PASSWORD,
+        StatusCode::FORBIDDEN => codes::INSUFFICIENT_PRIVILEGE,
+        StatusCode::TOO_MANY_REQUESTS => codes::INVALID_AUTHORIZATION,
+        _ => codes::CANNOT_CONNECT_NOW,
+    };
+    Error::new(code, denial)
+}
+
+/// Gives a failure its SQLSTATE. If the caller was denied, the audit log is told.
+pub fn error_of(access: &Access, failure: &Failure) -> Error {
+    use FailureKind as Kind;
+    if let Some(denial) = access.caller.report_denial() {
+        return denied(&denial);
+    }
+    let code = match failure.kind {
+        Kind::BadRequest | Kind::BadStatement | Kind::NeedsQueryEndpoint => {
+            codes::INVALID_STATEMENT
+        }
+        Kind::NotFound => SqlState::UNDEFINED_OBJECT,
+        Kind::TooManyPushQueries | Kind::TooManyRequests => codes::CONFIGURATION_LIMIT_EXCEEDED,
+        Kind::AssertionFailed | Kind::NoSchemaRegistry => codes::NOT_IN_PREREQUISITE_STATE,
+        Kind::Terminated | Kind::CommandsBehind | Kind::NotReady => codes::CANNOT_CONNECT_NOW,
+        Kind::ServerError => codes::SYSTEM_ERROR,
+    };
+    Error::new(code, &failure.message)
+}

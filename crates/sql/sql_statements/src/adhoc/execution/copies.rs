@@ -1,0 +1,95 @@
+//! The local copies of tables, sources and materialized views, as one query reads them.
+use super::Execution;
+use query::{Error, Index, IndexReader, KeyRange, Result, Scan, ScanDirection, SqlState, Table};
+use sql_catalog::catalog::relation::{Relation, RelationKind};
+use std::sync::{Arc, OnceLock};
+use table::copy::RowSnapshot;
+
+impl Execution {
+    /// Returns the rows of a relation that has a copy. They are the same for the whole statement.
+    pub(super) fn rows_of(&self, relation: &Relation) -> Result<RowSnapshot> {
+        if let Some(topic) = relation.read_topic() {
+            self.access.caller.audit_read(topic);
+        }
+
+        match &relation.kind {
+            RelationKind::Table(table) => {
+                let draft = self.rows_to_scan(table)?;
+                Ok(draft.rows(table.codec_for(draft.snapshot())))
+            }
+            RelationKind::Source(source) => {
+                self.require_setting("ksql.query.pull.table.scan.enabled")?;
+                let snapshot = self.source_snapshot(relation.id, &source.rows)?;
+                Ok(snapshot.keyed_rows.expect("a source with a copy has a key"))
+            }
+            RelationKind::MaterializedView(_) | RelationKind::FrozenTable(_) => {
+                Ok(self.snapshot(relation.id)?.rows)
+            }
+            RelationKind::Sink(_) => unreachable!("no query finds an unlisted view"),
+            RelationKind::View => unreachable!("the planner inlines a plain view"),
+        }
+    }
+}
+
+/// It takes the view's snapshot only for its first row. By then the query has opened all its
+/// indexes, and a view that it never reads cannot fail it.
+pub(super) struct RelationIndex {
+    execution: Arc<Execution>,
+    view: Arc<Relation>,
+    index: Index,
+    reader: OnceLock<RowSnapshot>,
+}
+
+impl RelationIndex {
+    pub(super) fn open(execution: Arc<Execution>, table: &Table, index: &Index) -> Result<Self> {
+        let Some(view) = execution.view_of(table).filter(|it| it.has_copy()) else {
+            let message = format!("{} has just changed; try again", table.name);
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+        };
+        if index.is_secondary() {
+            let mut needed = execution.views.needed_indexes.lock();
+            needed
+                .entry(view.id)
+                .or_default()
+                .push(index.columns.clone());
+        }
+
+        Ok(Self {
+            view: Arc::clone(&execution.engine.objects().relations[&view.id]),
+            execution,
+            index: index.clone(),
+            reader: OnceLock::new(),
+        })
+    }
+
+    fn reader(&self) -> Result<&RowSnapshot> {
+        if let Some(reader) = self.reader.get() {
+            return Ok(reader);
+        }
+
+        let execution = &self.execution;
+        let open_space = || execution.temporary_space();
+        let rows = execution.rows_of(&self.view)?;
+        let reader = rows.by_index(&self.index, &open_space, &|| execution.check().map(drop))?;
+        Ok(self.reader.get_or_init(|| reader))
+    }
+}
+
+impl IndexReader for RelationIndex {
+    fn scan(&self, range: &KeyRange, direction: ScanDirection) -> Result<Box<dyn Scan>> {
+        self.reader()?.scan(range, direction)
+    }
+
+    fn scan_columns(
+        &self,
+        range: &KeyRange,
+        direction: ScanDirection,
+        columns: &[usize],
+    ) -> Result<Box<dyn Scan>> {
+        self.reader()?.scan_columns(range, direction, columns)
+    }
+
+    fn row_count(&self) -> Result<u64> {
+        self.reader()?.row_count()
+    }
+}

@@ -1,0 +1,280 @@
+//! The relations of `CREATE SOURCE`, as one statement reads them.
+use super::Execution;
+use crate::adhoc::batch::record_bytes;
+use parking_lot::Mutex;
+use postgres_wire::Database;
+use query::{Result, Scan, Value, algebra::Source};
+use sql_catalog::{
+    catalog::{
+        definition::ViewSource, errors::system_error, relation::RelationId, source::TopicSource,
+    },
+    engine::starts_at_latest,
+};
+use sql_relations::relations::sources::{
+    decoder::SourceDecoder, sample_check, service::SourceSnapshot,
+};
+use sql_runtime::{
+    cluster::range::{BUFFER_BYTES, RangeReader},
+    runtime::{row_memory::Reservation, source_findings::Findings},
+};
+use std::{
+    collections::BTreeMap,
+    pin::pin,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    vec,
+};
+use streams::InputRecord;
+use web::Operation;
+
+/// All scans of a source end at the same offsets.
+pub(super) type SourceSnapshots = Mutex<BTreeMap<RelationId, SourceSnapshot>>;
+
+impl Execution {
+    /// Reads a source without a key, whose rows are the records of its topic.
+    pub(super) fn scan_records(
+        self: &Arc<Self>,
+        id: RelationId,
+        source: &TopicSource,
+        columns: &[usize],
+    ) -> Result<Box<dyn Scan>> {
+        self.require_raw_parts(source, columns)?;
+        self.access.caller.audit_read(&source.topic);
+        self.require_setting("ksql.query.pull.stream.enabled")?;
+
+        let decoder = self
+            .runner
+            .relations
+            .sources
+            .decoder(source)?
+            .reading(columns);
+        let extent = self.source_snapshot(id, source)?.extent;
+
+        let mut buffer = Reservation::default();
+        self.reserve(&mut buffer, BUFFER_BYTES)?;
+        let open = RangeReader::open(
+            self.runner.relations.sources.cluster()?,
+            &extent.topic,
+            &extent.starts,
+            &extent.ends,
+        );
+        Ok(Box::new(AppendScan {
+            execution: Arc::clone(self),
+            decoder,
+            columns: columns.to_vec(),
+            reader: self.wait_for(open)?.map_err(system_error)?,
+            partition: 0,
+            records: Vec::new().into_iter(),
+            _buffer: buffer,
+        }))
+    }
+
+    /// A grant covers the declared columns, and not what else the records have.
+    fn require_raw_parts(&self, source: &TopicSource, columns: &[usize]) -> Result<()> {
+        if !source.has_raw_part(columns) {
+            return Ok(());
+        }
+        self.require(vec![Operation::Read.on_topic(&source.topic)])
+            .map_err(|error| {
+                error.with_hint(
+                "rowkey, rowheaders and rowvalue need Read on the topic. The source's owner can \
+                 share parts of them in generated columns.",
+            )
+            })
+    }
+
+    /// Checks what a new materialized view or sink reads of one of its inputs.
+    pub(super) fn check_lasting_read(&self, input: &ViewSource, read: &Source) -> Result<()> {
+        let mut has_start = false;
+        if let ViewSource::Topic(source) = input {
+            has_start = source.start.is_some();
+            if source.has_raw_part(&read.columns) {
+                self.require_raw_parts(source, &read.columns)?;
+                let feature = "rowkey, rowheaders and rowvalue of a source";
+                self.wait(pin!(
+                    self.runner
+                        .service
+                        .features
+                        .require_events(&self.access, feature)
+                ))?;
+            }
+        }
+
+        if read.is_append_only
+            && !has_start
+            && starts_at_latest(&self.session.properties) == Some(true)
+        {
+            self.control.warnings.push(format!(
+                "auto.offset.reset applies only to ksqlDB's dialect, so this reads all records of {}; \
+                 for new ones only, create a source with start = 'latest'",
+                input.topic()
+            ));
+        }
+        Ok(())
+    }
+
+    /// Compares a source with a sample of its topic. It gives the warnings that every reader gets,
+    /// and returns those that quote records.
+    pub(crate) fn check_sample(&self, source: &TopicSource) -> Result<Vec<String>> {
+        let sources = &self.runner.relations.sources;
+        if !self.wait_for(sources.has_topic(source))?? {
+            return Ok(Vec::new());
+        }
+
+        let decoder = sources.decoder(source)?;
+        let sample = self.wait_for(self.runner.topics.inference.sample(&source.topic))?;
+        let checked = sample.map_err(system_error).and_then(|(records, _)| {
+            let warnings = sample_check::check(&decoder, &records)?;
+            if !records.is_empty() {
+                sources.remember_sample(source, &decoder.findings().get());
+            }
+            Ok(warnings)
+        });
+        match checked {
+            Ok(warnings) => {
+                self.warn_of_source(source, &decoder.findings().get())?;
+                Ok(warnings)
+            }
+            // A declaration needs no records, so an outage must not refuse it.
+            Err(error) => Ok(vec![format!(
+                "the columns were not compared with records: {error}"
+            )]),
+        }
+    }
+
+    /// Gives only the warnings of a reader, from a sample that may be a minute old.
+    pub(super) fn warn_from_sample(&self, source: &TopicSource) -> Result<()> {
+        match self.runner.relations.sources.recent_sample(source) {
+            Some(findings) => self.warn_of_source(source, &findings),
+            None => self.check_sample(source).map(drop),
+        }
+    }
+
+    pub(crate) fn warn_of_source(&self, source: &TopicSource, findings: &Findings) -> Result<()> {
+        self.warn_of_findings(source, findings);
+        if let Some(warning) = self.wait_for(
+            self.runner
+                .relations
+                .sources
+                .expiry_warning(source, findings),
+        )?? {
+            self.control.warnings.push(warning);
+        }
+        Ok(())
+    }
+
+    /// Tells the reader of a view what its workers have noticed. It may have no right to the source.
+    pub(super) fn warn_of_running_findings(&self, source: &TopicSource) -> Result<()> {
+        let findings = self.runner.service.services.source_findings.of(source);
+        if findings.is_empty() {
+            return Ok(());
+        }
+
+        let hides_records = self
+            .has(&[Operation::Read.on_topic(&source.topic)])?
+            .contains(&false);
+        for warning in findings.warnings(&source.topic, hides_records) {
+            self.control.warnings.push(warning);
+        }
+        Ok(())
+    }
+
+    fn warn_of_findings(&self, source: &TopicSource, findings: &Findings) {
+        for warning in findings.warnings(&source.topic, self.control.hides_records.load(Relaxed)) {
+            self.control.warnings.push(warning);
+        }
+    }
+
+    pub(super) fn source_snapshot(
+        &self,
+        id: RelationId,
+        source: &TopicSource,
+    ) -> Result<SourceSnapshot> {
+        if let Some(known) = self.source_snapshots.lock().get(&id) {
+            return Ok(known.clone());
+        }
+
+        // Only committed indexes count, so that sessions do not undo each other's builds.
+        let engine = self.runner.service.engine.current();
+        let committed = engine.objects().relations.get(&id);
+        let indexes = committed.map_or(Vec::new(), |it| it.secondary_indexes());
+        let decoder = self.runner.relations.sources.decoder(source)?;
+        let snapshot = self.wait_for(
+            self.runner
+                .relations
+                .sources
+                .snapshot(id, &decoder, &indexes),
+        )??;
+
+        self.warn_of_source(source, &decoder.findings().get())?;
+        let bad_records = &snapshot.bad_records;
+        if bad_records.count > 0 {
+            self.control
+                .count_skipped(bad_records.count, &|| bad_records.first.clone());
+        }
+
+        self.source_snapshots.lock().insert(id, snapshot.clone());
+        Ok(snapshot)
+    }
+
+    fn wait_for<T>(&self, future: impl Future<Output = T>) -> Result<T> {
+        self.control.wait_checking(future, &|| self.check())
+    }
+}
+
+struct AppendScan {
+    execution: Arc<Execution>,
+    decoder: SourceDecoder,
+    /// Those that the decoder returns.
+    columns: Vec<usize>,
+    reader: RangeReader,
+    /// The rest of the last batch, and its partition.
+    records: vec::IntoIter<InputRecord>,
+    partition: i32,
+    _buffer: Reservation,
+}
+
+impl Drop for AppendScan {
+    fn drop(&mut self) {
+        let findings = self.decoder.findings().get();
+        self.execution
+            .warn_of_findings(self.decoder.source(), &findings);
+    }
+}
+
+impl Scan for AppendScan {
+    fn next(&mut self, row: &mut [Value]) -> Result<bool> {
+        let execution = &self.execution;
+        loop {
+            for record in &mut self.records {
+                match self.decoder.decode(self.partition, &record)?.row {
+                    Ok(Some(values)) => {
+                        for (column, value) in self.columns.iter().zip(values) {
+                            row[*column] = value;
+                        }
+                        return Ok(true);
+                    }
+                    Ok(None) => {}
+                    Err(error) => {
+                        execution
+                            .runner
+                            .counters
+                            .skipped_records
+                            .fetch_add(1, Relaxed);
+                        execution.control.count_skipped(1, &|| error.to_string());
+                    }
+                }
+            }
+
+            let Some((partition, records)) = execution
+                .wait_for(self.reader.next())?
+                .map_err(system_error)?
+            else {
+                return Ok(false);
+            };
+            execution.count_read(records.iter().map(|it| record_bytes(it) as u64).sum())?;
+            execution.check_interrupt()?;
+            self.partition = partition;
+            self.records = records.into_iter();
+        }
+    }
+}

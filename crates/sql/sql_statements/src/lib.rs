@@ -1,0 +1,22 @@
+//! Runs the statements of PostgreSQL's dialect, and chooses the dialect of each statement.
+//!
+//! A statement runs on a thread of its own, and blocks while it waits for the crates below.
+//!
+//! Each module uses only those before it in this table, which `cargo xtask tidy` checks.
+//!
+//! | layer | what it has |
+//! |---|---|
+//! | `adhoc`, `subscriptions`, `statements` | `SELECT`, `SUBSCRIBE`, and all other statements. |
+//! | `deployment` (each one module) | Makes the catalog equal a file. |
+//!
+//! This crate is internal. Programs depend on `mainstem-sql`.
+#![forbid(unsafe_code)]
+#![allow(
+    missing_debug_implementations,
+    reason = "the crate is internal, and its types hold credentials and records"
+)]
+
+pub mod adhoc;
+pub mod deployment;
+pub mod statements;
+pub mod subscriptions;

@@ -1,0 +1,554 @@
+//! Ends a transaction: defines its materialized views, writes one command, and waits for them.
+//!
+//! Topics are named only now, because tools create a view under a temporary name and rename it.
+use super::{
+    connectors,
+    naming::topic_names,
+    scope::{Client, Scope},
+    sink_topics, source_flush, upward_rebuilds,
+};
+use crate::adhoc::execution::planning::CompiledView;
+use postgres_wire::codes;
+use query::{Error, Result, SqlState};
+use sql_catalog::{
+    catalog::{
+        definition::Definition,
+        objects::Objects,
+        relation::{Generations, Relation, RelationId, Replacement, ViewQuery},
+    },
+    engine::{Session, object_changes::Edit},
+    views::{
+        omissions,
+        options::{LOOKUP_TIMEOUT, is_history_choice, parse_retention_ms},
+    },
+};
+use sql_relations::{
+    view_swaps::{self, Ending},
+    views::{
+        creation::{KEEP_HISTORY, NewView, PROTECT_HISTORY},
+        family_choice::Relatives,
+        releases::JOIN_SECONDS,
+        retention,
+        service::Goal,
+    },
+};
+use sql_runtime::{commands::objects, rights::read_only::check_topic};
+use std::sync::Arc;
+use web::Operation;
+
+const QUERY_LIMIT: &str = "ksql.query.persistent.active.limit";
+
+pub(crate) fn commit(client: &Client, edits: Vec<Edit>) -> Result<()> {
+    let readers = commit_below_readers(client, edits)?;
+    upward_rebuilds::await_readers(client, &readers)
+}
+
+/// Returns the views above the changed ones that the servers will now rebuild.
+pub(super) fn commit_below_readers(
+    client: &Client,
+    mut edits: Vec<Edit>,
+) -> Result<Vec<RelationId>> {
+    let committed = client.engine();
+    let mut scope = client.scope(&edits)?;
+    provide_source_topics(&scope, committed.objects(), &edits)?;
+
+    let mut defined = Vec::new();
+    // They say what has become of a view, which is untrue if a later one is refused.
+    let mut held_warnings = Vec::new();
+
+    while let Some(view) = next_to_define(scope.objects()) {
+        let name = view.full_name();
+        let has_same_query = committed
+            .objects()
+            .relations
+            .get(&view.id)
+            .is_some_and(|old| old.query == view.query);
+        let make = |new| -> Result<(Definition, Vec<String>)> {
+            let (definition, warnings) =
+                client.control.wait(client.relations.views.define(new))??;
+            held_warnings.extend(warnings);
+            Ok((definition, Vec::new()))
+        };
+        let view = define(&scope, committed.objects(), view, make).inspect_err(|_| {
+            if has_same_query {
+                client.warn(format!("{name} cannot be rebuilt; the error says why"));
+            }
+        })?;
+        check_topic_stays(&view, &edits)?;
+
+        let mut changed = scope.objects().clone();
+        changed.put(view.clone());
+        edits.push(Edit::new("", scope.objects(), &changed));
+        scope = scope.with(&changed)?;
+        defined.push(view);
+    }
+
+    // A file has its own statements for the readers.
+    let mut readers = Vec::new();
+    if !client.access.applies_file {
+        let foresee = |scope: &Scope<'_>, reader: &Relation| {
+            let make = |new| upward_rebuilds::forecast(client, committed.objects(), reader, new);
+            define(scope, committed.objects(), reader.clone(), make)
+        };
+        let plan = upward_rebuilds::plan(&scope, committed.objects(), &defined, foresee)?;
+        edits.extend(plan.plain_views);
+        readers = plan.rebuilt;
+    }
+
+    for warning in held_warnings {
+        client.warn(warning);
+    }
+
+    let changed = Edit::connector_changes(&edits);
+    connectors::release_changed(client, &changed)?;
+
+    edits.iter_mut().for_each(Edit::keep_permanent);
+    let write = objects::commit(&client.service.engine, &client.service.commands, &edits);
+    client
+        .control
+        .wait(write)
+        .map_err(|error| error.with_hint("The transaction may have taken effect."))??;
+    *client.control.temporary_views.lock() = scope.objects().temporary_views();
+    for edit in edits.iter().filter(|it| !it.statement.is_empty()) {
+        client
+            .access
+            .caller
+            .audit_step(true, || sql_plan::text::without_literals(&edit.statement));
+    }
+
+    connectors::update_replaced(client, &changed)?;
+    source_flush::await_dropped(client, committed.objects(), &changed)?;
+    connectors::start_created(client, &changed)?;
+    source_flush::await_created(client, &changed)?;
+    start_index_builds(client, committed.objects(), scope.objects());
+    for view in &defined {
+        await_rows(client, view).inspect_err(|_| {
+            client.warn(format!(
+                "{0} exists; DESCRIBE {0} EXTENDED shows its state",
+                view.full_name()
+            ));
+        })?;
+    }
+    Ok(readers)
+}
+
+/// A crash after this leaves at most an empty topic, which the repeated statement takes.
+fn provide_source_topics(scope: &Scope<'_>, committed: &Objects, edits: &[Edit]) -> Result<()> {
+    let Client {
+        relations, control, ..
+    } = scope.client;
+    for (view, source) in scope
+        .objects()
+        .sources()
+        .filter(|(view, _)| !committed.relations.contains_key(&view.id))
+    {
+        check_topic_stays(view, edits)?;
+        if source.webhook().is_some() || scope.client.access.applies_file {
+            control.wait(relations.sources.provide_topic(&source.rows))??;
+        }
+    }
+    Ok(())
+}
+
+fn check_topic_stays(view: &Relation, edits: &[Edit]) -> Result<()> {
+    if edits
+        .iter()
+        .all(|it| it.deleted_topic.as_deref() != view.read_topic())
+    {
+        return Ok(());
+    }
+    Err(Error::new(
+        SqlState::FEATURE_NOT_SUPPORTED,
+        format!("this transaction deletes the topic of {}", view.full_name()),
+    )
+    .with_hint("Commit the DROP first."))
+}
+
+/// A server builds an index for its first reader at the latest. This one begins at once.
+fn start_index_builds(client: &Client, committed: &Objects, edited: &Objects) {
+    for view in edited.relations.values() {
+        let has_other_indexes = match committed.relations.get(&view.id) {
+            Some(earlier) => earlier.notes.indexes != view.notes.indexes,
+            None => !view.notes.indexes.is_empty(),
+        };
+        if has_other_indexes && let Some(definition) = view.definition() {
+            client.relations.views.update_indexes(definition);
+        }
+    }
+}
+
+/// Returns a materialized view without a definition that reads no other such view.
+pub(crate) fn next_to_define(objects: &Objects) -> Option<Relation> {
+    let waiting = || {
+        objects
+            .relations
+            .values()
+            .filter(|it| !it.is_plain() && it.is_inlined())
+    };
+    let readers =
+        Vec::from_iter(waiting().flat_map(|it| objects.dependents(it.target(), |_| true)));
+    waiting()
+        .find(|it| readers.iter().all(|reader| reader.id != it.id))
+        .map(|it| Relation::clone(it))
+}
+
+/// `make` returns the definition with its warnings. For a plan, it creates no topic.
+pub(crate) fn define(
+    scope: &Scope<'_>,
+    committed: &Objects,
+    mut view: Relation,
+    make: impl FnOnce(NewView) -> Result<(Definition, Vec<String>)>,
+) -> Result<Relation> {
+    let (mut compiled, mut options) = scope.compile(&view)?;
+    suit_all_servers(scope.client, &mut compiled)?;
+    if options.sink.is_none() {
+        require_time_features(scope.client, &view, &compiled)?;
+    }
+    let replaced = committed.relations.get(&view.id);
+    let topic = match (replaced.and_then(|it| it.read_topic()), &options.topic) {
+        (Some(old), Some(new)) if old != new => {
+            let error = Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                format!("a replacement keeps the topic {old}"),
+            );
+            return Err(error.with_hint(format!("To move it to {new}, drop it first.")));
+        }
+        (Some(old), _) => old.to_owned(),
+        (None, chosen) => {
+            check_limit(scope, &view)?;
+            match chosen {
+                Some(topic) => topic.clone(),
+                None if view.has_retention() => unused_topic(scope, &view)?,
+                None => default_topic(scope.objects(), &view),
+            }
+        }
+    };
+
+    if let Some(old) = replaced.and_then(|it| it.definition()) {
+        if view.has_retention() || old.retained.is_some() {
+            retention::check_replacement(&old.plan, &compiled.plan)?;
+        }
+        sink_topics::check_envelope_stays(&old.plan, &compiled.plan)?;
+    }
+    sink_topics::check_outputs(scope, &compiled, &options, &topic)?;
+    let previous = if compiled.plan.emits() {
+        replaced.map(|it| &**it)
+    } else {
+        claim_topic(scope, &topic).map_err(|error| match options.sink {
+            Some(_) if error.code() == codes::DUPLICATE_TABLE => {
+                error.with_hint("Upserts need a topic of their own.")
+            }
+            _ => error,
+        })?
+    };
+    let setting = |name| {
+        let text = scope.engine().setting(&scope.client.session, name)?;
+        text.to_ascii_lowercase().parse::<bool>().ok()
+    };
+    if view.is_materialized_view() && options.keeps_history.is_none() {
+        options.keeps_history = setting(KEEP_HISTORY);
+    }
+
+    // In a plan, `previous` can be a mere forecast.
+    let stored = replaced
+        .or(committed.by_topic(&topic))
+        .or(committed.dropped.get(&topic).map(|(view, _)| view));
+    let running = stored.and_then(|it| it.definition());
+    let new = NewView {
+        inherits_parts: view.is_kafka_sink()
+            && sink_topics::may_inherit_parts(scope, &compiled, previous)?,
+        repeats_statement: previous.is_some_and(|it| {
+            it.keyword() == view.keyword()
+                && it.query.text == view.query.text
+                && it.query.options == view.query.options
+        }),
+        protects_history: setting(PROTECT_HISTORY),
+        was_paused: running.is_some_and(|it| scope.objects().changed_input(it).is_some()),
+        plan: compiled.plan,
+        earlier_plans: compiled.earlier_plans,
+        sources: compiled.sources,
+        relatives: Relatives::of(&view, scope.objects(), &scope.client.access),
+        options,
+        is_frozen: view.is_frozen_table(),
+        previous: previous
+            .and_then(|it| it.definition().cloned())
+            .map(Arc::new),
+        dropped_at_ms: committed.dropped.get(&topic).map(|(_, time_ms)| *time_ms),
+        topic,
+    };
+    let client = scope.client;
+    let (mut definition, mut warnings) = make(new)?;
+    if let Some(old) = stored {
+        warnings.extend(omissions::warnings(old.latest_query(), &view));
+    }
+    if let Some(running) = running {
+        suit_history_to_servers(client, running, &mut definition)?;
+        upward_rebuilds::note_layout(scope, &view, running, &mut definition)?;
+    }
+    for warning in warnings {
+        client.warn(warning);
+    }
+
+    // A later edit must not lose or keep a history unasked.
+    view.query
+        .options
+        .retain(|(name, _)| !is_history_choice(name));
+    if view.is_frozen_table() {
+        // A table keeps its rows, whatever becomes of the relations that they came from.
+        view.query.inputs.clear();
+    } else {
+        view.query.enum_orders = scope.objects().enum_orders(&view, &compiled.enum_orders);
+    }
+
+    let generation = |view: &Relation| Some(view.definition()?.generation);
+    let generations = match replaced.filter(|old| generation(old) != Some(definition.generation)) {
+        Some(old) => {
+            let running = running_query(old, committed, scope.objects());
+            let query = std::mem::replace(&mut view.query, running);
+            Generations {
+                current: old.definition().cloned(),
+                replacement: Some(Replacement { query, definition }),
+            }
+        }
+        None => Generations {
+            current: Some(definition),
+            replacement: None,
+        },
+    };
+    *view
+        .generations_mut()
+        .expect("only what is materialized gets a definition") = generations;
+    Ok(view)
+}
+
+/// Takes the plan of release 0.3.0 while a server may run that, which cannot read a later one.
+fn suit_all_servers(client: &Client, view: &mut CompiledView) -> Result<()> {
+    if view.plan.needs_events_release()
+        && let Some(earlier) = view.earlier_plans.first_mut()
+        && let Some(reason) = reason_for_earlier_plan(client)?
+    {
+        client.warn(format!(
+            "a new view gets the plan of release 0.3.0: {reason}"
+        ));
+        std::mem::swap(&mut view.plan, earlier);
+    }
+    Ok(())
+}
+
+/// Refuses a query or an option that release 0.3.0 lacks, while a server runs that.
+fn require_time_features(client: &Client, view: &Relation, compiled: &CompiledView) -> Result<()> {
+    let feature = if compiled.earlier_plans.is_empty() {
+        "the time as a value, or a watermark in another time zone"
+    } else if view.query.option(LOOKUP_TIMEOUT).is_some() {
+        LOOKUP_TIMEOUT
+    } else {
+        return Ok(());
+    };
+
+    // The servers of a headless service have shown that they can read its file.
+    if client.has_file() {
+        return Ok(());
+    }
+    client.require_release(feature)
+}
+
+fn reason_for_earlier_plan(client: &Client) -> Result<Option<String>> {
+    let Client {
+        relations, control, ..
+    } = client;
+    if control.wait(Box::pin(relations.views.may_have_unknown_releases()))?? {
+        return Ok(Some(format!(
+            "another server may still run that. Views get cheaper plans once any view has run \
+             for {JOIN_SECONDS} seconds, and all servers are upgraded"
+        )));
+    }
+
+    let check = client.require_release("a cheaper plan");
+    Ok(check.err().map(|error| error.to_string()))
+}
+
+/// A server of 0.3.0 cannot apply an edit from now on, and would delete a kept generation.
+fn suit_history_to_servers(
+    client: &Client,
+    running: &Definition,
+    next: &mut Definition,
+) -> Result<()> {
+    if next.history.cutovers.len() > running.history.cutovers.len() {
+        client.require_release("keep_history")?;
+    }
+    if next.history.loss != running.history.loss
+        && let Some(loss) = &mut next.history.loss
+        && client.require_release("a kept generation").is_err()
+    {
+        client.control.check()?;
+        loss.kept = None;
+    }
+    Ok(())
+}
+
+/// Returns the query that a view keeps until its swap. This transaction may have taken a view that
+/// it reads out of ksqlDB's dialect, which changes the way to refer to that.
+fn running_query(old: &Relation, committed: &Objects, edited: &Objects) -> ViewQuery {
+    let mut query = old.query.clone();
+    for input in &mut query.inputs {
+        let read = committed
+            .by_target(&input.target)
+            .and_then(|it| edited.relations.get(&it.id));
+        if let Some(read) = read {
+            input.target = read.target();
+        }
+    }
+    query
+}
+
+/// Returns `NAME` or `SCHEMA-NAME`, with a number if a view that was renamed still has that topic.
+fn default_topic(objects: &Objects, view: &Relation) -> String {
+    topic_names(objects, &view.schema, &view.name)
+        .find(|topic| {
+            objects.by_topic(topic).is_none()
+                && !objects.writers_of(topic).any(|it| it.has_retention())
+        })
+        .expect("some name is free")
+}
+
+/// The same for a view with retention, which takes no topic over.
+fn unused_topic(scope: &Scope<'_>, view: &Relation) -> Result<String> {
+    let client = scope.client;
+    let topics = client.topics()?;
+
+    let (attempt, topic) = topic_names(scope.objects(), &view.schema, &view.name)
+        .enumerate()
+        .find(|(_, topic)| !topics.contains_key(topic))
+        .expect("some name is free");
+    if attempt > 0 {
+        client.warn(format!(
+            "the usual topic of {} exists already, so it starts anew in {topic}",
+            view.full_name()
+        ));
+    }
+    Ok(topic)
+}
+
+/// Checks that the caller may publish to a topic, and returns the view that did so before.
+fn claim_topic<'a>(scope: &'a Scope<'_>, topic: &str) -> Result<Option<&'a Relation>> {
+    check_topic(topic).map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
+    scope.execution.require(vec![
+        Operation::Create.on_topic(topic),
+        Operation::Write.on_topic(topic),
+    ])?;
+
+    let objects = scope.objects();
+    let roles = scope.execution.roles()?;
+    let previous = objects.dropped.get(topic).map(|(view, _)| &**view);
+    let is_declared = previous.is_none()
+        && scope
+            .engine()
+            .catalogue()
+            .sources()
+            .any(|it| it.topic == topic);
+    if is_declared
+        || objects.by_topic(topic).is_some()
+        || objects.writers_of(topic).next().is_some()
+    {
+        let error = Error::new(
+            codes::DUPLICATE_TABLE,
+            format!("another stream, table or view has the topic {topic}"),
+        );
+        return Err(error.with_hint("Choose another with WITH (kafka_topic = '...')."));
+    }
+
+    // The new view deletes the rows of the earlier one.
+    if previous.is_some_and(|it| !roles.manages(objects, it)) {
+        scope
+            .execution
+            .require(vec![Operation::Delete.on_topic(topic)])?;
+    }
+    Ok(previous)
+}
+
+/// A materialized view counts as a persistent query.
+fn check_limit(scope: &Scope<'_>, view: &Relation) -> Result<()> {
+    let engine = scope.engine();
+    if !scope.execution.roles()?.is_administrator()
+        && let Some(owner) = view.privileges.owner()
+    {
+        let room = scope
+            .client
+            .service
+            .user_limits
+            .check_room(engine, &owner, None);
+        room.map_err(|failure| {
+            Error::new(codes::CONFIGURATION_LIMIT_EXCEEDED, failure.message)
+                .with_hint("Materialized views count too.")
+        })?;
+    }
+
+    let views = scope.objects().running_views();
+    match engine.number::<usize>(&Session::default(), QUERY_LIMIT) {
+        Some(limit) if engine.queries().count() + views.count() >= limit => Err(Error::new(
+            codes::CONFIGURATION_LIMIT_EXCEEDED,
+            format!("{QUERY_LIMIT} allows {limit} persistent queries and materialized views"),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Waits until a view equals its query. A replacement that fails is given up.
+pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
+    let Client {
+        relations,
+        service,
+        control,
+        ..
+    } = client;
+    let next = view.replacement().map(|it| &it.definition);
+    if upward_rebuilds::waits_for_lower_view(client, view) {
+        return Ok(());
+    }
+
+    if let Some(next) = next {
+        let built = control.wait(relations.views.until_ready(next))?;
+        let ending = match &built {
+            Ok(_) => Ending::Swap,
+            Err(error) if error.code() == codes::NOT_IN_PREREQUISITE_STATE => Ending::Cancel,
+            // After an outage, the servers go on with it.
+            Err(_) => return built.map(drop),
+        };
+        control.wait(view_swaps::end(
+            &service.engine,
+            &service.commands,
+            built.as_ref().unwrap_or(next),
+            ending,
+        ))??;
+        built?;
+    }
+
+    // No query reads a sink, so nobody waits for its backfill.
+    let Some(definition) = next.or(view.definition()).filter(|_| !view.is_unlisted()) else {
+        return Ok(());
+    };
+    if let Some(text) = view.latest_query().option("retention") {
+        let retention_ms = parse_retention_ms(text)?;
+        control.wait(
+            relations
+                .views
+                .set_retention(&definition.topic, retention_ms),
+        )??;
+    }
+    control.wait(relations.views.wait(definition, Goal::Published))??;
+
+    // A table keeps its errors for ever, while a view heals when its rows are corrected.
+    if definition.is_frozen {
+        control.wait(relations.views.snapshot(definition, &Vec::new()))??;
+    } else if let count @ 1.. = control
+        .wait(relations.views.status(definition))?
+        .failing_rows
+    {
+        let rows = if count == 1 { "row" } else { "rows" };
+        client.warn(format!(
+            "the query of {} fails for {count} {rows}; a SELECT from it says why",
+            view.full_name()
+        ));
+    }
+    Ok(())
+}

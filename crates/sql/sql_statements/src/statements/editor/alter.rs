@@ -1,0 +1,90 @@
+//! Changes the names, owners and comments of schemas and views.
+use super::{Editor, require_column, require_kind, unsupported};
+use query::{
+    Result,
+    definition::{Alteration, Kind, Name, TEMPORARY},
+};
+use sql_catalog::catalog::relation::Relation;
+use std::sync::Arc;
+
+impl Editor<'_> {
+    pub(super) fn alter(&mut self, kind: Kind, name: &Name, alteration: &Alteration) -> Result<()> {
+        if let Some(connector) = self.connector_named(kind, name) {
+            return self.alter_connector(&connector, alteration);
+        }
+
+        match (kind, alteration) {
+            (Kind::Schema, Alteration::Owner(role)) => {
+                let mut schema = self.own_schema(&name.name)?;
+                schema.owner = self.new_owner(role)?;
+                self.objects
+                    .schemas
+                    .insert(name.name.clone(), Arc::new(schema));
+                Ok(())
+            }
+            (Kind::Schema, _) => Err(unsupported("only the owner of a schema can be changed")),
+            (Kind::Sink, _) => self.alter_sink_view(name, alteration),
+            (Kind::Index, _) => Err(unsupported("an index can only be created and dropped")),
+            _ => {
+                let view = self.scope.visible(name)?;
+                self.require_manager(&view)?;
+                if kind != Kind::Table {
+                    require_kind(&view, kind)?;
+                }
+                self.alter_view(view, alteration)
+            }
+        }
+    }
+
+    fn alter_view(&mut self, mut view: Relation, alteration: &Alteration) -> Result<()> {
+        match alteration {
+            Alteration::Rename(name) => {
+                self.claim(&view.schema, name)?;
+                self.objects.leave_ksql(&mut view);
+                view.name.clone_from(name);
+            }
+            Alteration::Schema(schema) if view.is_temporary() || schema == TEMPORARY => {
+                return Err(unsupported(
+                    "cannot move objects into or out of temporary schemas",
+                ));
+            }
+            Alteration::Columns(_) if view.is_source() => {
+                return Err(unsupported("the columns of a source cannot change")
+                    .with_hint("Give it the new ones with CREATE OR REPLACE SOURCE."));
+            }
+            Alteration::Choice(_) => {
+                return Err(unsupported(
+                    "only a source that follows a database has tables",
+                ));
+            }
+            Alteration::Options(options) => view = self.with_options(view, options)?,
+            Alteration::SkipRecord(record) => view = self.with_skipped_record(view, record)?,
+            Alteration::Columns(actions) => self.alter_columns(&mut view, actions)?,
+            Alteration::Schema(schema) => {
+                self.refuse_for_stored(&view.full_name(), "SET SCHEMA")?;
+                self.claim(schema, &view.name)?;
+                self.objects.leave_ksql(&mut view);
+                view.schema.clone_from(schema);
+            }
+            Alteration::Owner(role) => {
+                view.privileges.owner = self.new_owner(role)?;
+                view.leave_foreign_family();
+            }
+            Alteration::Comment { column: None, text } => view.notes.comment.clone_from(text),
+            Alteration::Comment {
+                column: Some(column),
+                text,
+            } => {
+                require_column(&view, column)?;
+                view.notes
+                    .column_comments
+                    .insert(column.clone(), text.clone());
+                view.notes
+                    .column_comments
+                    .retain(|_, text| !text.is_empty());
+            }
+        }
+        self.objects.put(view);
+        Ok(())
+    }
+}

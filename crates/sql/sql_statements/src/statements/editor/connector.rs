@@ -1,0 +1,396 @@
+//! Creates, hands over and drops sinks, and sources that follow a database.
+use super::{Editor, denied, unsupported};
+use crate::statements::connectors::{reach, require_owner};
+use connect_api::config_def::Settings;
+use postgres_wire::codes;
+use query::{
+    Error, Result, SqlState,
+    definition::{
+        Alteration, CreateDatabaseSource, CreateSink, DatabaseSystem, Existing, Kind, Name,
+        SinkInput, TEMPORARY,
+    },
+};
+use sql_catalog::{
+    catalog::{
+        connectors::{ManagedConnector, Role},
+        objects::Privileges,
+        relation::Relation,
+        sink::KAFKA,
+    },
+    engine::object_changes::missing_schema,
+};
+use sql_relations::connectors::{
+    clause::{options_clause, source_clause},
+    options::plain_secrets,
+    sink_settings::{decimals_warning, feeds_source, share_place, sink_settings},
+    source_settings::source_settings,
+};
+use sql_runtime::rights::required::are_checked_by_connect;
+use sql_topology::topology::random_seed;
+use std::sync::Arc;
+use web::Operation;
+
+impl Editor<'_> {
+    pub(super) fn create_database_source(
+        &mut self,
+        create: &CreateDatabaseSource,
+    ) -> Result<String> {
+        let name = &create.name;
+        if let Some(source) = self.objects.database_source(name) {
+            return exists_already(source, create.existing);
+        }
+        self.create_schema(name, None, Existing::Refuse)?;
+        if self.objects.schemas[name].prefix.is_some() {
+            // The connector names the topics, always with a hyphen.
+            self.scope
+                .execution
+                .require(vec![Operation::Create.on_topic(format!("{name}-"))])?;
+        }
+
+        self.warnings.extend(plain_secrets(&create.options));
+        let id = random_seed();
+        let system = match create.system {
+            DatabaseSystem::Postgres => "postgres",
+            DatabaseSystem::Mysql => "mysql",
+        };
+        self.add_connector(ManagedConnector {
+            id,
+            schema: name.clone(),
+            name: name.clone(),
+            system: system.to_owned(),
+            privileges: Privileges::clone(&self.objects.schemas[name]),
+            settings: source_settings(create, id)?,
+            role: Role::Source,
+            clause: source_clause(create),
+        })
+    }
+
+    pub(super) fn create_sink(&mut self, create: &CreateSink) -> Result<String> {
+        let schema = self.schema_for(&create.name);
+        if let Some(sink) = self
+            .objects
+            .find_sink(&create.name, std::slice::from_ref(&schema))
+        {
+            let sink = Arc::clone(sink);
+            if create.existing != Existing::Replace {
+                return exists_already(&sink, create.existing);
+            }
+            if sink.own_view().is_none()
+                || sink.system != create.system
+                || matches!(create.input, SinkInput::Schema(_))
+            {
+                return Err(unsupported(
+                    "this sink cannot be replaced; drop it first, which keeps its target",
+                ));
+            }
+            return self.put_query_sink(create, Some(&sink));
+        }
+        self.require_lasting_schema(&schema)?;
+        if !self.roles.may_create_in(&self.objects, &schema) {
+            return Err(denied(format!("permission denied for schema {schema}")));
+        }
+
+        if create.system == KAFKA
+            || self
+                .objects
+                .find_sink_view(&create.name, std::slice::from_ref(&schema))
+                .is_some()
+        {
+            return self.create_kafka_sink(create);
+        }
+        if self.needs_view(create) {
+            return self.put_query_sink(create, None);
+        }
+
+        let (settings, role) = match &create.input {
+            SinkInput::Relation(name) => {
+                let view = self.deliverable(name)?;
+                let (settings, table) = sink_settings(create, &view.schema)?;
+                (
+                    settings,
+                    Role::RelationSink {
+                        input: view.id,
+                        target: table.unwrap_or(view.name),
+                    },
+                )
+            }
+            SinkInput::Query { .. } => unreachable!("a query needs a view"),
+            SinkInput::Schema(input) => {
+                self.require_lasting_schema(input)?;
+                let (settings, None) = sink_settings(create, input)? else {
+                    return Err(unsupported(
+                        "a sink of a schema has no option table, because each table keeps its name",
+                    ));
+                };
+                if let Some(source) = self.objects.database_source(input)
+                    && feeds_source(&settings, &source.settings)
+                {
+                    return Err(unsupported(
+                        "the source would capture this sink's tables, without end",
+                    )
+                    .with_hint("Choose another database, or give the source FOR TABLES."));
+                }
+                self.warn_of_undeliverable(input);
+                (
+                    settings,
+                    Role::SchemaSink {
+                        input: input.clone(),
+                    },
+                )
+            }
+        };
+
+        self.warnings.extend(plain_secrets(&create.options));
+        self.add_connector(self.new_sink(create, settings, role))
+    }
+
+    pub(super) fn new_sink(
+        &self,
+        create: &CreateSink,
+        settings: Settings,
+        role: Role,
+    ) -> ManagedConnector {
+        let mut sink = ManagedConnector {
+            id: random_seed(),
+            schema: self.schema_for(&create.name),
+            name: create.name.name.clone(),
+            system: create.system.clone(),
+            clause: options_clause(&create.name.name, &create.options),
+            privileges: self.roles.new_privileges(),
+            settings,
+            role,
+        };
+        sink.privileges.prefix = self
+            .objects
+            .schemas
+            .get(&sink.schema)
+            .and_then(|it| it.prefix.clone());
+        let prefix = sink.connector_name();
+        self.roles.give_to_team(
+            self.scope.engine(),
+            &mut sink.privileges,
+            &prefix,
+            &<_>::default(),
+        );
+        sink
+    }
+
+    /// Returns the sink or the database source that a statement means, if it means one.
+    pub(super) fn connector_named(&self, kind: Kind, name: &Name) -> Option<Arc<ManagedConnector>> {
+        let objects = self.scope.objects();
+        match kind {
+            Kind::Sink => objects
+                .find_sink(name, &self.scope.client.state.search_path())
+                .cloned(),
+            Kind::Source if name.schema.is_none() => objects.database_source(&name.name).cloned(),
+            _ => None,
+        }
+    }
+
+    pub(super) fn alter_connector(
+        &mut self,
+        connector: &ManagedConnector,
+        alteration: &Alteration,
+    ) -> Result<()> {
+        if let Alteration::Choice(change) = alteration {
+            return self.alter_choice(connector, change);
+        }
+        let Alteration::Owner(role) = alteration else {
+            return Err(unsupported(format!(
+                "only the owner of this {} can be changed",
+                connector.noun()
+            )));
+        };
+        require_owner(self.scope, connector)?;
+
+        let mut changed = connector.clone();
+        changed.privileges.owner = self.new_owner(role)?;
+        if let Some(view) = changed
+            .own_view()
+            .and_then(|id| self.objects.relations.get_mut(&id))
+        {
+            Arc::make_mut(view)
+                .privileges
+                .owner
+                .clone_from(&changed.privileges.owner);
+        }
+        if changed.is_source() {
+            let owner = &changed.privileges.owner;
+            if let Some(schema) = self.objects.schemas.get_mut(&changed.schema) {
+                Arc::make_mut(schema).owner.clone_from(owner);
+            }
+            for view in self
+                .objects
+                .relations
+                .values_mut()
+                .filter(|it| it.schema == changed.schema)
+            {
+                Arc::make_mut(view).privileges.owner.clone_from(owner);
+            }
+        }
+        self.objects
+            .connectors
+            .insert(changed.id, Arc::new(changed));
+        Ok(())
+    }
+
+    /// A source takes its schema and its tables along. Returns the views that read those.
+    pub(super) fn remove_connector(
+        &mut self,
+        connector: &ManagedConnector,
+        cascades: bool,
+    ) -> Result<Vec<Arc<Relation>>> {
+        self.forget_connector(connector)?;
+
+        let mut dependents = Vec::new();
+        if connector.is_source() {
+            let before = self.scope.objects();
+            self.drop_functions_in(&connector.schema, cascades)?;
+            self.objects.schemas.remove(&connector.schema);
+            for view in before
+                .relations
+                .values()
+                .filter(|it| it.schema == connector.schema)
+            {
+                self.objects.relations.remove(&view.id);
+                dependents.extend(before.dependents(view.target(), |_| true));
+            }
+        }
+        Ok(dependents)
+    }
+
+    /// Drops the connectors whose schema or input a DROP ... CASCADE has removed.
+    pub(super) fn remove_orphans(&mut self) -> Result<()> {
+        for connector in self.objects.connectors.clone().values() {
+            if self.objects.is_orphan(connector) {
+                self.forget_connector(connector)?;
+                self.warnings.push(format!(
+                    "drop cascades to {} {}",
+                    connector.noun(),
+                    connector.full_name()
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn forget_connector(&mut self, connector: &ManagedConnector) -> Result<()> {
+        require_owner(self.scope, connector)?;
+        self.scope
+            .execution
+            .require(vec![connector.right(Operation::Delete)])?;
+        self.objects.connectors.remove(&connector.id);
+        if let Some(view) = connector.own_view() {
+            self.objects.relations.remove(&view);
+        }
+        if connector.delivers_events() {
+            self.warnings.push(format!(
+                "a new sink in the place of {} starts anew, and repeats events in its target; \
+                 only CREATE OR REPLACE SINK goes on where one has ended, and keeps the events \
+                 that are not delivered yet",
+                connector.full_name()
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn add_connector(&mut self, connector: ManagedConnector) -> Result<String> {
+        let inputs = self.objects.delivered_by(&connector.role);
+        let mut rights = Vec::new();
+        for input in inputs.values().filter(|it| it.topic().is_some()) {
+            rights.extend(self.scope.execution.rights_to_read_view(input)?);
+        }
+        rights.push(connector.right(Operation::AlterConfigs));
+        if !are_checked_by_connect(self.scope.engine()) {
+            rights.push(Operation::Alter.on_cluster());
+        }
+        self.scope.execution.require(rights)?;
+
+        for other in self
+            .objects
+            .sinks()
+            .filter(|it| share_place(&connector.settings, &it.settings))
+        {
+            let taken = self.objects.delivered_by(&other.role);
+            if let Some(name) = inputs.keys().find(|it| taken.contains_key(*it)) {
+                let message = format!("another sink delivers {name} to this target");
+                return Err(Error::new(codes::DUPLICATE_TABLE, message)
+                    .with_hint("Choose another target, or set the option table."));
+            }
+        }
+
+        // This transaction may have dropped the object whose connector still has the name.
+        let client = self.scope.client;
+        let remote = reach(client, &connector)?;
+        let committed = client.engine();
+        if committed
+            .objects()
+            .connectors
+            .values()
+            .all(|it| it.connector_name() != connector.connector_name())
+        {
+            client.control.wait(remote.check_name())??;
+        }
+        if connector.delivers_tables() {
+            self.warnings
+                .extend(decimals_warning(&connector.settings, &inputs));
+        }
+        let targets = Vec::from_iter(inputs.into_keys());
+        self.warnings
+            .extend(client.control.wait(remote.validate(&targets))??);
+
+        let message = format!(
+            "Created the {} {}.",
+            connector.noun(),
+            connector.full_name()
+        );
+        self.objects
+            .connectors
+            .insert(connector.id, Arc::new(connector));
+        Ok(message)
+    }
+
+    fn deliverable(&self, name: &Name) -> Result<Relation> {
+        let is_schema = name.schema.is_none() && self.objects.has_schema(&name.name);
+        self.scope.visible(name).map_err(|error| {
+            if is_schema && error.code() == SqlState::UNDEFINED_TABLE {
+                error.with_hint(format!(
+                    "To deliver all its tables, write FROM SCHEMA {name}."
+                ))
+            } else {
+                error
+            }
+        })
+    }
+
+    fn warn_of_undeliverable(&mut self, schema: &str) {
+        if self
+            .objects
+            .relations
+            .values()
+            .any(|it| it.schema == schema && !it.is_deliverable() && !it.is_unlisted())
+        {
+            self.warnings.push(format!(
+                "the sink leaves out the plain views and the sources in {schema}, and any view \
+                 with retention"
+            ));
+        }
+    }
+
+    fn require_lasting_schema(&self, schema: &str) -> Result<()> {
+        if schema == TEMPORARY || !self.objects.has_schema(schema) {
+            return Err(missing_schema(schema));
+        }
+        Ok(())
+    }
+}
+
+fn exists_already(connector: &ManagedConnector, existing: Existing) -> Result<String> {
+    if existing == Existing::Keep {
+        return Ok(format!("{} exists already.", connector.full_name()));
+    }
+    Err(Error::new(
+        codes::DUPLICATE_TABLE,
+        format!("{} \"{}\" already exists", connector.noun(), connector.name),
+    ))
+}

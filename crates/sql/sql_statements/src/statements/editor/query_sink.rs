@@ -1,0 +1,239 @@
+//! Creates and replaces the sinks that have both an unlisted view and a connector.
+use super::{Editor, unsupported};
+use crate::statements::connectors::{require_creator, require_owner};
+use connect_api::config_def::Settings;
+use query::{
+    Result,
+    definition::{CreateSink, SinkInput},
+};
+use sql_catalog::{
+    catalog::{
+        connectors::{ManagedConnector, Role},
+        relation::Relation,
+    },
+    views::{
+        feed_options::{Delivery, VIEW_OPTIONS},
+        sink_options::plain_options,
+    },
+};
+use sql_relations::connectors::{
+    event_settings::{
+        check_columns, event_settings, iceberg_namespace, is_columnar, is_event_setting,
+        precision_warning,
+    },
+    options::plain_secrets,
+    sink_settings::sink_settings,
+};
+use sql_topology::topology::random_seed;
+use web::Operation;
+
+/// The two parts of a sink, which are not in the catalog yet.
+pub(crate) struct QuerySink {
+    pub view: Relation,
+    pub connector: ManagedConnector,
+}
+
+impl Editor<'_> {
+    /// Whether no log has the rows of a sink's input, so that the sink needs a view of its own.
+    pub(crate) fn needs_view(&self, create: &CreateSink) -> bool {
+        match &create.input {
+            SinkInput::Query { .. } => true,
+            SinkInput::Schema(_) => false,
+            SinkInput::Relation(name) => match self.scope.visible(name) {
+                Ok(input) => !input.is_deliverable(),
+                // It may be a topic, or a stream of ksqlDB's dialect.
+                Err(_) => name.schema.is_some() || !self.objects.has_schema(&name.name),
+            },
+        }
+    }
+
+    pub(super) fn put_query_sink(
+        &mut self,
+        create: &CreateSink,
+        old: Option<&ManagedConnector>,
+    ) -> Result<String> {
+        let QuerySink {
+            view,
+            mut connector,
+        } = self.new_query_sink(create)?;
+        if let Some(old) = old {
+            require_owner(self.scope, old)?;
+            require_creator(self.scope, old)?;
+            self.objects.connectors.remove(&old.id);
+        }
+
+        let topic = view.query.option("topic").unwrap_or_default();
+        self.scope
+            .execution
+            .require(vec![Operation::Read.on_topic(topic)])?;
+        let (stored, plan) = self.put_sink_view(create, view.query.options)?;
+        if let Role::QuerySink { view, .. } = &mut connector.role {
+            *view = stored.id;
+        }
+        if let Some(old) = old {
+            succeed(old, &mut connector)?;
+            check_target_stays(create, old, &connector)?;
+        }
+
+        self.warnings.extend(plain_secrets(&create.options));
+        let effect = if plan.emits() {
+            check_columns(&create.system, plan.columns())?;
+            self.warnings
+                .extend(precision_warning(&connector.settings, plan.columns()));
+            "appends events"
+        } else {
+            "delivers the changes of a table"
+        };
+        let verb = old.map_or("Created", |_| "Replaced");
+        self.add_connector(connector)?;
+        Ok(format!("{verb} the sink {}, which {effect}.", create.name))
+    }
+
+    /// A replacement has the topic of the sink that exists.
+    pub(crate) fn new_query_sink(&self, create: &CreateSink) -> Result<QuerySink> {
+        let mut for_connector = create.clone();
+        let chosen = take_options(&mut for_connector, |name| VIEW_OPTIONS.contains(&name))?;
+        let mut view = self.new_sink_view(create, chosen)?;
+
+        let (schema, name) = match &create.input {
+            SinkInput::Relation(name) => {
+                let schema = self.scope.visible(name).map(|it| it.schema);
+                (schema.unwrap_or_else(|_| view.schema.clone()), &name.name)
+            }
+            _ => (view.schema.clone(), &create.name.name),
+        };
+        let role = |target| Role::QuerySink {
+            view: view.id,
+            target,
+        };
+        let mut connector = self.new_sink(create, Settings::new(), role(name.clone()));
+        let connector_name = connector.connector_name();
+        let topic = self
+            .replaced_sink_view(create)
+            .and_then(|it| it.query.option("topic").map(str::to_owned))
+            .unwrap_or_else(|| new_topic(&connector_name));
+
+        let mut as_events = view.clone();
+        as_events
+            .query
+            .options
+            .extend(Delivery::Events.options(&connector_name, &topic));
+        let appends = self.only_appends(as_events)?;
+
+        let for_events =
+            take_options(&mut for_connector, |name| appends && is_event_setting(name))?;
+        let (mut settings, table) = sink_settings(&for_connector, &schema)?;
+        let target = table.unwrap_or_else(|| name.clone());
+        let mut delivery = Delivery::Table;
+        if appends {
+            settings.extend(for_events);
+            settings = event_settings(settings, &create.system, &topic, &target)?;
+            delivery = if is_columnar(&settings) {
+                Delivery::ColumnarEvents
+            } else {
+                Delivery::Events
+            };
+        } else if view.query.option("partitions").is_some() {
+            return Err(unsupported(
+                "the option partitions is only for events, and this query updates its rows",
+            )
+            .with_hint("With envelope = 'append', the error says why."));
+        }
+
+        connector.settings = settings;
+        connector.role = role(target);
+        view.query
+            .options
+            .extend(delivery.options(&connector_name, &topic));
+        Ok(QuerySink { view, connector })
+    }
+
+    /// Lets the plan decide, unless the option `envelope` does.
+    fn only_appends(&self, mut view: Relation) -> Result<bool> {
+        if let Some(envelope) = view.query.option("envelope") {
+            return Ok(envelope.eq_ignore_ascii_case("append"));
+        }
+
+        // Its own name may be taken.
+        view.name = view.id.to_string();
+        let mut objects = self.objects.clone();
+        objects.put(view.clone());
+        match self.scope.with(&objects)?.compile(&view) {
+            Ok(_) => Ok(true),
+            Err(error) if error.message().starts_with(incremental::NOT_APPEND_ONLY) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Events and alerts go on at their offsets. A table is copied again if its target may be another one.
+fn succeed(old: &ManagedConnector, new: &mut ManagedConnector) -> Result<()> {
+    if old.delivers_events() != new.delivers_events() {
+        return Err(unsupported(
+            "a replacement cannot change between events and a table that is updated",
+        )
+        .with_hint("Drop the sink first, and choose another target."));
+    }
+    new.privileges = old.privileges.clone();
+    if old.delivers_events()
+        || (old.sends_alerts() && new.sends_alerts())
+        || (&old.settings, &old.role) == (&new.settings, &new.role)
+    {
+        new.id = old.id;
+    }
+    Ok(())
+}
+
+/// The default table and namespace are named after the relation, or for a query after the sink. So
+/// a new filter would send later events to another table than the earlier ones.
+fn check_target_stays(
+    create: &CreateSink,
+    old: &ManagedConnector,
+    new: &ManagedConnector,
+) -> Result<()> {
+    let mut parts = vec![("table", old.target(), new.target())];
+    if create.system == "iceberg" {
+        parts.push((
+            "namespace",
+            iceberg_namespace(&old.settings),
+            iceberg_namespace(&new.settings),
+        ));
+    }
+
+    for (option, before, now) in parts {
+        if let (Some(before), Some(now)) = (before, now)
+            && before != now
+            && create.options.iter().all(|(name, _)| name != option)
+        {
+            let message = format!(
+                "the replacement would write to the {option} {now}, and no longer to {before}"
+            );
+            let hint = format!("Name its target, as in {option} = '{before}'.");
+            return Err(unsupported(message).with_hint(hint));
+        }
+    }
+    Ok(())
+}
+
+fn take_options(
+    create: &mut CreateSink,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<Vec<(String, String)>> {
+    let options = create
+        .options
+        .extract_if(.., |(name, _)| is_wanted(name))
+        .collect();
+    plain_options(&CreateSink {
+        options,
+        ..create.clone()
+    })
+}
+
+/// Targets know an event by its topic and offset, so no later sink may get the same name.
+fn new_topic(connector: &str) -> String {
+    let prefix = connector.replace(
+        |it: char| !it.is_ascii_alphanumeric() && !"-.".contains(it),
+        "_",
+    );
+    format!("{prefix}-{:08x}", random_seed() as u32)
+}

@@ -1,0 +1,138 @@
+//! Creates, replaces and hands over the unlisted view of a sink. For `INTO KAFKA`, that is all of it.
+use super::{Editor, unsupported};
+use incremental::ViewPlan;
+use postgres_wire::{codes, without_offset};
+use query::{
+    Error, Result,
+    definition::{Alteration, CreateSink, CreateView, Existing, Kind, Name, SinkInput},
+};
+use sql_catalog::{
+    catalog::{
+        relation::{Generations, Relation, RelationKind},
+        sink::SinkView,
+    },
+    views::sink_options::plain_options,
+};
+
+impl Editor<'_> {
+    pub(super) fn create_kafka_sink(&mut self, create: &CreateSink) -> Result<String> {
+        let name = &create.name;
+        let verb = match (self.replaced_sink_view(create), create.existing) {
+            (None, _) => "Created",
+            (Some(_), Existing::Replace) => "Replaced",
+            (Some(_), Existing::Keep) => return Ok(format!("{name} exists already.")),
+            (Some(_), Existing::Refuse) => {
+                return Err(Error::new(
+                    codes::DUPLICATE_TABLE,
+                    format!("sink \"{}\" already exists", name.name),
+                ));
+            }
+        };
+
+        let (_, plan) = self.put_sink_view(create, plain_options(create)?)?;
+        if plan.emits() {
+            return Ok(format!("{verb} the sink {name}, which appends events."));
+        }
+        let key = Vec::from_iter(plan.key_columns().into_iter().map(|it| it.name)).join(", ");
+        Ok(format!(
+            "{verb} the sink {name}, which writes upserts by ({key})."
+        ))
+    }
+
+    /// Creates or replaces the view that runs the query of a sink. COMMIT then defines it.
+    pub(crate) fn put_sink_view(
+        &mut self,
+        create: &CreateSink,
+        options: Vec<(String, String)>,
+    ) -> Result<(Relation, ViewPlan)> {
+        let new = self.new_sink_view(create, options)?;
+        let view = match self.replaced_sink_view(create) {
+            Some(old) if old.sink().is_some_and(|it| it.system != create.system) => {
+                return Err(unsupported("a replacement keeps the kind of its sink")
+                    .with_hint("Drop the sink first."));
+            }
+            Some(old) => {
+                self.require_manager(&old)?;
+                Relation {
+                    query: new.query,
+                    ..old.unplanned()
+                }
+            }
+            None => self.for_team(new),
+        };
+
+        // The plan is made at COMMIT, but a mistake belongs to this statement.
+        self.objects.put(view.clone());
+        let (compiled, _) = self.scope.with(&self.objects)?.compile(&view)?;
+        Ok((view, compiled.plan))
+    }
+
+    /// Returns an unlisted view that is not in the catalog yet.
+    pub(crate) fn new_sink_view(
+        &self,
+        create: &CreateSink,
+        options: Vec<(String, String)>,
+    ) -> Result<Relation> {
+        let (query, query_offset) = match &create.input {
+            SinkInput::Query { text, offset } => (text.clone(), Some(*offset)),
+            SinkInput::Relation(name) => (format!("SELECT * FROM {name}"), None),
+            SinkInput::Schema(_) => {
+                return Err(
+                    unsupported("a sink INTO KAFKA writes one relation or query")
+                        .with_hint("Create a sink for each table."),
+                );
+            }
+        };
+        let as_view = CreateView {
+            kind: Kind::Sink,
+            name: create.name.clone(),
+            existing: create.existing,
+            columns: Vec::new(),
+            options,
+            query,
+            query_offset: query_offset.unwrap_or(0),
+        };
+        let resolved = self
+            .new_view(&as_view)
+            .map_err(|error| match query_offset {
+                Some(_) => error,
+                None => without_offset(&error),
+            })?;
+
+        Ok(Relation {
+            name: SinkView::relation_name(&create.name.name),
+            kind: RelationKind::Sink(SinkView {
+                name: create.name.name.clone(),
+                system: create.system.clone(),
+                generations: Generations::default(),
+            }),
+            ..resolved
+        })
+    }
+
+    pub(super) fn alter_sink_view(&mut self, name: &Name, alteration: &Alteration) -> Result<()> {
+        let (Some(mut view), Alteration::Owner(role)) = (self.sink_view_named(name), alteration)
+        else {
+            return Err(unsupported("only the owner of this sink can be changed")
+                .with_hint("For its query and its options, use CREATE OR REPLACE SINK."));
+        };
+        self.require_manager(&view)?;
+        view.privileges.owner = self.new_owner(role)?;
+        self.objects.put(view);
+        Ok(())
+    }
+
+    pub(super) fn sink_view_named(&self, name: &Name) -> Option<Relation> {
+        let path = self.scope.client.state.search_path();
+        self.objects
+            .find_sink_view(name, &path)
+            .map(|it| Relation::clone(it))
+    }
+
+    pub(super) fn replaced_sink_view(&self, create: &CreateSink) -> Option<Relation> {
+        let schema = [self.schema_for(&create.name)];
+        self.objects
+            .find_sink_view(&create.name, &schema)
+            .map(|it| Relation::clone(it))
+    }
+}

@@ -1,0 +1,199 @@
+//! Creates sources.
+use super::{Editor, unsupported};
+use crate::statements::naming::topic_names;
+use postgres_wire::codes;
+use query::{
+    Error, Result, SqlState, Type,
+    definition::{
+        ColumnDefinition, CreateSource, CreateTable, Existing, Name, SourceSystem, TEMPORARY,
+    },
+};
+use sql_catalog::{
+    catalog::{
+        objects::ksql_name,
+        relation::{Relation, RelationKind},
+        source::{DeclaredSource, TopicSource, Webhook},
+    },
+    engine::object_changes::duplicate,
+    sources::options::{declare, plain_option},
+};
+use sql_relations::relations::sources::secrets;
+use sql_runtime::{rights::read_only::check_topic, runtime::source_findings::Findings};
+use sql_topology::topology::random_seed;
+use web::Operation;
+
+impl Editor<'_> {
+    pub(super) fn create_source(&mut self, create: &CreateSource) -> Result<String> {
+        let CreateTable { name, existing, .. } = &create.table;
+        let schema = self.schema_for(name);
+        if schema == TEMPORARY {
+            return Err(unsupported("a source cannot be temporary"));
+        }
+        if self.objects.relation(&schema, &name.name).is_some()
+            || self
+                .scope
+                .engine()
+                .is_declared(&ksql_name(&schema, &name.name))
+        {
+            return match existing {
+                Existing::Keep => Ok(format!("{name} exists already.")),
+                Existing::Refuse | Existing::Replace => Err(duplicate(&name.name)),
+            };
+        }
+
+        let details = self.put_source(create, None)?;
+        let full_name = Name {
+            schema: Some(schema.clone()),
+            name: name.name.clone(),
+        };
+        let mut message = format!("Created the source {full_name}.{details}");
+        if create.system == SourceSystem::Webhook {
+            message += &format!(" It takes POST /sources/{schema}.{}.", name.name);
+        }
+        Ok(message)
+    }
+
+    /// Adds a source whose name is free. Returns the sentences about the columns that it has found.
+    pub(super) fn put_source(
+        &mut self,
+        create: &CreateSource,
+        replaced: Option<&DeclaredSource>,
+    ) -> Result<String> {
+        let name = &create.table.name;
+        let schema = self.schema_for(name);
+        self.claim(&schema, &name.name)?;
+
+        let replaced = replaced.map(|it| &it.rows);
+        let usual_topic = topic_names(&self.objects, &schema, &name.name)
+            .next()
+            .unwrap_or_default();
+        if let Some(old) = replaced {
+            check_omitted_topic(create, &old.topic, &usual_topic)?;
+        }
+
+        let expanded = create
+            .infers_columns()
+            .then(|| self.expand_star(create, &usual_topic, replaced))
+            .transpose()?;
+        let create = expanded.as_ref().map_or(create, |it| &it.create);
+
+        let description = self.first_description(&with_columns(create))?;
+        let mut source = declare(create, description, &usual_topic)?;
+        self.check_source(&source)?;
+        self.fix_start(&mut source.rows, replaced)?;
+        self.compare_with_topic(&source, replaced)?;
+
+        let view = Relation::new(
+            random_seed(),
+            (&schema, &name.name),
+            self.roles.new_privileges(),
+            RelationKind::Source(source),
+        );
+        self.objects.put(self.for_team(view));
+        Ok(expanded.map(|it| it.summary).unwrap_or_default())
+    }
+
+    fn fix_start(&self, source: &mut TopicSource, replaced: Option<&TopicSource>) -> Result<()> {
+        let Some(start) = &mut source.start else {
+            return Ok(());
+        };
+        let client = self.scope.client;
+        let earlier = replaced.and_then(|it| it.start.as_ref());
+        let fixed = client
+            .relations
+            .sources
+            .fix_start(&source.topic, start, earlier);
+        client.control.wait(Box::pin(fixed))?
+    }
+
+    fn compare_with_topic(
+        &mut self,
+        source: &DeclaredSource,
+        replaced: Option<&TopicSource>,
+    ) -> Result<()> {
+        let execution = &self.scope.execution;
+        let is_applied = self.scope.client.access.applies_file && replaced == Some(&source.rows);
+        if source.webhook().is_some() {
+            // Its creator may have no right to read the topic.
+            execution.warn_of_source(&source.rows, &Findings::default())?;
+        } else if !is_applied {
+            self.warnings.extend(execution.check_sample(&source.rows)?);
+        }
+        Ok(())
+    }
+
+    fn check_source(&self, source: &DeclaredSource) -> Result<()> {
+        let execution = &self.scope.execution;
+        let client = self.scope.client;
+        let topic = &source.rows.topic;
+        match source.webhook() {
+            Some(webhook) => self.check_webhook(webhook, topic)?,
+            None => execution.require(vec![Operation::Read.on_topic(topic)])?,
+        }
+
+        // The servers of a headless service have shown that they can read its file.
+        if let Some(feature) = source.new_feature()
+            && !client.has_file()
+        {
+            client.require_release(feature)?;
+        }
+
+        let sources = &client.relations.sources;
+        sources.decoder(&source.rows)?;
+        if client.control.wait(sources.has_topic(&source.rows))?? {
+            Ok(())
+        } else if source.webhook().is_some() || client.access.applies_file {
+            execution.require(vec![Operation::Create.on_topic(topic)])
+        } else {
+            Err(Error::new(
+                SqlState::UNDEFINED_OBJECT,
+                format!("the topic {topic} does not exist"),
+            )
+            .with_hint("Create it, or name another with FROM KAFKA (topic = '...')."))
+        }
+    }
+
+    fn check_webhook(&self, webhook: &Webhook, topic: &str) -> Result<()> {
+        self.scope
+            .execution
+            .require(vec![Operation::Write.on_topic(topic)])?;
+        check_topic(topic).map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
+        if self.objects.by_topic(topic).is_some() || self.objects.dropped.contains_key(topic) {
+            return Err(Error::new(
+                codes::DUPLICATE_TABLE,
+                format!("a table or a view has the topic {topic}"),
+            )
+            .with_hint("Choose another with FROM WEBHOOK (topic = '...')."));
+        }
+
+        if let Some(proof) = &webhook.proof {
+            secrets::key_of(&self.scope.client.service.environment, proof)
+                .map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
+        }
+        Ok(())
+    }
+}
+
+/// A replacement must keep its topic, and inherits no option. This comes before the checks of the
+/// usual topic, which would blame one that nobody has meant.
+fn check_omitted_topic(create: &CreateSource, old_topic: &str, usual_topic: &str) -> Result<()> {
+    if old_topic == usual_topic || plain_option(create, "topic")?.is_some() {
+        return Ok(());
+    }
+
+    let name = &create.table.name;
+    let message = format!("a replacement of {name} keeps the topic {old_topic}");
+    let hint = format!("It inherits no options, so repeat the option topic = '{old_topic}'.");
+    Err(Error::new(codes::INVALID_TABLE_DEFINITION, message).with_hint(hint))
+}
+
+/// A webhook without columns has each body in one.
+pub(crate) fn with_columns(create: &CreateSource) -> CreateTable {
+    let mut table = create.table.clone();
+    if table.columns.is_empty() {
+        table
+            .columns
+            .push(ColumnDefinition::new("body", Type::Jsonb));
+    }
+    table
+}

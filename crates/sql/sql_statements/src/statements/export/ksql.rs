@@ -1,0 +1,171 @@
+//! Pure: prints the objects of ksqlDB's dialect.
+use super::{Item, secrets::ExportedSecrets};
+use serde_json::Value;
+use sql_catalog::engine::{Engine, PersistentQuery, Topics, to_text};
+use sql_plan::text::{ColumnRole, Expression, Property, SourceKind, Statement, quoted};
+use sql_relations::connectors::clause::{literal, placeholder};
+use sql_runtime::request::statement::{parse_ksql, terminated};
+use std::collections::BTreeMap;
+
+pub(super) fn types(engine: &Engine) -> Vec<Item> {
+    let types = engine.catalogue().types();
+    types
+        .map(|(name, kind)| {
+            Item::new(
+                name,
+                vec![format!("CREATE TYPE {} AS {kind};", quoted(name))],
+            )
+        })
+        .collect()
+}
+
+pub(super) fn functions(engine: &Engine) -> Vec<Item> {
+    let definitions = engine.functions().iter().flat_map(|it| it.definitions());
+    definitions
+        .map(|it| Item::new(&it.name, vec![terminated(it)]))
+        .collect()
+}
+
+/// Returns these streams and tables, and the views that read no others.
+pub(super) fn relations(engine: &Engine, visible: &[String], topics: &Topics) -> Vec<Item> {
+    let mut items = Vec::from_iter(
+        visible
+            .iter()
+            .filter_map(|name| source(engine, name, topics)),
+    );
+    for (name, query) in engine.catalogue().views() {
+        if engine
+            .sources_behind(query)
+            .iter()
+            .all(|it| visible.contains(it))
+        {
+            let statements = vec![format!("CREATE VIEW {} AS {query};", quoted(name))];
+            items.push(Item {
+                name: name.to_owned(),
+                needs: query.sources(),
+                statements,
+            });
+        }
+    }
+    items
+}
+
+fn source(engine: &Engine, name: &str, topics: &Topics) -> Option<Item> {
+    let source = engine.catalogue().source(name)?;
+    let stored = engine.statement_of(name)?;
+    let mut item = Item::new(name, vec![terminated(&stored)]);
+
+    match parse_ksql(stored) {
+        Some(Statement::CreateSource(mut create)) => {
+            // ALTER and the registry add columns, and another cluster may lack the topic.
+            if create
+                .properties
+                .iter()
+                .all(|it| !it.name.ends_with("_SCHEMA_ID"))
+            {
+                create.columns.clone_from(&source.schema.0);
+            }
+            for key in create
+                .columns
+                .iter_mut()
+                .filter(|it| it.role == ColumnRole::Key && source.kind == SourceKind::Table)
+            {
+                key.role = ColumnRole::PrimaryKey;
+            }
+            if let Some(topic) = topics.get(&source.topic).filter(|_| !create.read_only) {
+                create.properties.retain(|it| it.name != "PARTITIONS");
+                create.properties.push(Property {
+                    name: "PARTITIONS".to_owned(),
+                    value: Expression::Integer(topic.partitions),
+                });
+            }
+            create.or_replace = false;
+            item.statements = vec![terminated(&Statement::CreateSource(create))];
+        }
+        Some(Statement::CreateAs(create)) => {
+            item.needs = create.query.sources();
+            let id = engine.creating_query(name);
+            if let Some((_, query)) = engine
+                .queries()
+                .find(|(known, _)| Some(*known) == id.as_deref())
+            {
+                item.statements = with_settings(query);
+            }
+        }
+        _ => {}
+    }
+    Some(item)
+}
+
+/// Returns the canonical text of each `INSERT INTO` that runs, by its id.
+pub(crate) fn inserts(engine: &Engine) -> BTreeMap<String, String> {
+    let parsed = engine
+        .queries()
+        .filter_map(|(id, query)| Some((id, parse_ksql(&query.statement)?)));
+    parsed
+        .filter(|(_, it)| matches!(it, Statement::InsertInto { .. }))
+        .map(|(id, it)| (id.to_owned(), it.to_string()))
+        .collect()
+}
+
+pub(super) fn insert_queries(engine: &Engine) -> Vec<Item> {
+    let inserts = inserts(engine);
+    engine
+        .queries()
+        .filter(|(id, _)| inserts.contains_key(*id))
+        .map(|(id, query)| Item::new(id, with_settings(query)))
+        .collect()
+}
+
+fn with_settings(query: &PersistentQuery) -> Vec<String> {
+    let mut settings = to_text(&query.properties);
+    settings.retain(|name, value| placeholder("", name, value).is_none());
+
+    let before = settings
+        .iter()
+        .map(|(name, value)| format!("SET {} = {};", literal(name), literal(value)));
+    let after = settings
+        .keys()
+        .map(|name| format!("UNSET {};", literal(name)));
+    before
+        .chain([terminated(&query.statement)])
+        .chain(after)
+        .collect()
+}
+
+/// Takes Connect's list, and leaves out the connectors of sources and sinks.
+pub(super) fn connectors(listed: &Value, mut secrets: ExportedSecrets) -> Vec<Item> {
+    secrets.reserve(&listed.to_string());
+
+    let mut items = Vec::new();
+    for (name, parts) in listed.as_object().into_iter().flatten() {
+        let info = &parts["info"];
+        let Some(settings) = info["config"]
+            .as_object()
+            .filter(|it| !it.contains_key(connect_api::managed::ID))
+        else {
+            continue;
+        };
+
+        let lines = to_text(settings)
+            .into_iter()
+            .filter(|(key, _)| key != "name")
+            .map(|(key, value)| {
+                let shown = placeholder(name, &key, &value)
+                    .map_or(value, |it| format!("${{{}}}", secrets.claim(&it)));
+                format!("  {} = {}", literal(&key), literal(&shown))
+            });
+        let kind = if info["type"] == "sink" {
+            "SINK"
+        } else {
+            "SOURCE"
+        };
+        let create = format!(
+            "CREATE {kind} CONNECTOR {} WITH (\n{}\n);",
+            quoted(name),
+            Vec::from_iter(lines).join(",\n")
+        );
+        items.push(Item::new(name, vec![create]));
+    }
+    items
+}

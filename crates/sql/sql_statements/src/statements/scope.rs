@@ -1,0 +1,245 @@
+//! The catalog as one statement about views sees it, with the rights of its caller.
+use crate::adhoc::{
+    control::{Control, error_of},
+    execution::{Execution, planning::CompiledView},
+    runner::QueryRunner,
+};
+use client::Cluster;
+use postgres_wire::{Context, Database, SessionState, codes};
+use query::{Error, Result, SqlState, definition::Name};
+use sql_catalog::{
+    catalog::{objects::Objects, relation::Relation},
+    engine::{Engine, Session, Topics, object_changes::Edit},
+    views::options::ViewOptions,
+};
+use sql_relations::running::Relations;
+use sql_runtime::{
+    connect_worker::Worker, context::ksql_planning::KsqlPlanning, request::failure::Failure,
+    rights::access::Access, service::Service,
+};
+use std::sync::Arc;
+use table::{TopicIdentity, Writer};
+use tokio::sync::OwnedMutexGuard;
+
+/// Who runs statements, and on which thread.
+#[derive(Clone)]
+pub struct Client {
+    pub(crate) service: Arc<Service>,
+    pub(crate) relations: Arc<Relations>,
+    pub(crate) runner: Arc<QueryRunner>,
+    pub(crate) access: Access,
+    pub session: Arc<Session>,
+    pub(crate) control: Arc<Control>,
+    pub(crate) state: Arc<SessionState>,
+}
+
+impl Client {
+    pub fn new(
+        runner: &Arc<QueryRunner>,
+        access: Access,
+        session: Arc<Session>,
+        control: Arc<Control>,
+        state: Arc<SessionState>,
+    ) -> Self {
+        Self {
+            service: Arc::clone(runner.service()),
+            relations: Arc::clone(runner.relations()),
+            runner: Arc::clone(runner),
+            access,
+            session,
+            control,
+            state,
+        }
+    }
+
+    /// Returns the committed catalog, without the edits of the client's transaction.
+    pub fn engine(&self) -> Arc<Engine> {
+        self.service.engine.current()
+    }
+
+    pub(crate) fn planning(&self) -> &'static dyn KsqlPlanning {
+        self.runner.planning()
+    }
+
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.service.environment.now()
+    }
+
+    /// Whether the server takes its catalog from a file.
+    pub(crate) fn has_file(&self) -> bool {
+        self.service.commands.file.get().is_some()
+    }
+
+    /// Lists all topics, whether or not the caller may see them.
+    pub(crate) fn topics(&self) -> Result<Topics> {
+        let listed = self
+            .control
+            .wait(self.service.environment.cluster.topics())?;
+        listed.map_err(|error| Error::new(codes::SYSTEM_ERROR, error))
+    }
+
+    /// Returns the client of the brokers, or fails on a cluster in memory.
+    pub(crate) fn cluster(&self) -> Result<&Cluster> {
+        self.relations.sources.cluster()
+    }
+
+    /// Blocks until no other statement of this server writes to a journal, and returns its writer.
+    pub(crate) fn journal_writer(
+        &self,
+        journal: &TopicIdentity,
+    ) -> Result<OwnedMutexGuard<Writer>> {
+        self.control.wait(self.relations.tables.writer(journal))?
+    }
+
+    /// Blocks until some work has ended, or the statement is cancelled.
+    pub(crate) fn wait<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T> {
+        let outcome = self.control.wait(Box::pin(work))?;
+        outcome.map_err(|failure| error_of(&self.access, &failure))
+    }
+
+    /// Refuses a feature of this release while another server runs an earlier one.
+    pub(crate) fn require_release(&self, feature: &str) -> Result<()> {
+        self.wait(self.service.features.require_events(&self.access, feature))
+    }
+
+    /// Returns the Connect worker, with the caller's login.
+    pub(crate) fn worker(&self) -> Result<Worker> {
+        let Self {
+            service, access, ..
+        } = self;
+        Worker::configured(&service.environment, &service.engine, Some(&access.caller))
+            .map_err(|failure| error_of(access, &failure))
+    }
+
+    /// Returns the present catalog with the edits of a transaction.
+    pub fn scope(&self, edits: &[Edit]) -> Result<Scope<'_>> {
+        self.scope_of(self.control.own_engine(self.engine(), edits)?)
+    }
+
+    pub(crate) fn scope_of(&self, engine: Arc<Engine>) -> Result<Scope<'_>> {
+        let mut execution = Execution::new(
+            Arc::clone(&self.runner),
+            self.access.clone(),
+            Arc::clone(&self.session),
+            Arc::clone(&self.control),
+        )?;
+        execution.engine = engine;
+
+        let execution = Arc::new(execution);
+        let context = Context::new(
+            Arc::clone(&execution) as Arc<dyn Database>,
+            Arc::clone(&self.state),
+        );
+        Ok(Scope {
+            client: self,
+            execution,
+            context,
+        })
+    }
+
+    pub(crate) fn warn(&self, message: impl Into<String>) {
+        self.control.warnings.push(message.into());
+    }
+}
+
+pub struct Scope<'a> {
+    pub(crate) client: &'a Client,
+    pub(crate) execution: Arc<Execution>,
+    pub context: Arc<Context>,
+}
+
+impl<'a> Scope<'a> {
+    pub(crate) fn engine(&self) -> &Arc<Engine> {
+        &self.execution.engine
+    }
+
+    pub(crate) fn objects(&self) -> &Objects {
+        self.engine().objects()
+    }
+
+    /// Returns the scope after a change, if the catalog allows that.
+    pub(crate) fn with(&self, objects: &Objects) -> Result<Scope<'a>> {
+        let edit = Edit::new("", self.objects(), objects);
+        self.client
+            .scope_of(Arc::clone(self.engine()).with_edits(&[edit])?)
+    }
+
+    /// Finds a view by its name, whether or not the caller may see it.
+    pub(crate) fn find(&self, name: &Name) -> Result<Option<Relation>> {
+        let path = self.client.state.search_path();
+        let Some(schema) = self.engine().schema_with(name, &path) else {
+            return Ok(None);
+        };
+        match self.objects().relation(schema, &name.name) {
+            Some(view) if view.is_unlisted() => Ok(None),
+            Some(view) => Ok(Some(Relation::clone(view))),
+            None => {
+                let error = Error::new(
+                    SqlState::WRONG_OBJECT_TYPE,
+                    format!("{name} is a stream, table or view of ksqlDB's dialect"),
+                );
+                Err(error.with_hint("It has only ksqlDB's statements, and the ACLs of its topics."))
+            }
+        }
+    }
+
+    /// Finds a view. What the caller may not see does not exist.
+    pub(crate) fn visible(&self, name: &Name) -> Result<Relation> {
+        match self.find(name)? {
+            Some(view) if self.execution.may_see(&view)? => Ok(view),
+            _ => Err(missing(name)),
+        }
+    }
+
+    /// Finds the unlisted view of a sink that the caller may see.
+    pub(crate) fn sink_view(&self, name: &Name) -> Result<Option<Relation>> {
+        match self
+            .objects()
+            .find_sink_view(name, &self.client.state.search_path())
+        {
+            Some(view) if self.execution.may_see(view)? => Ok(Some(Relation::clone(view))),
+            _ => Ok(None),
+        }
+    }
+
+    /// Finds a relation, or else a sink.
+    pub(super) fn relation_or_sink(&self, name: &Name) -> Result<Relation> {
+        self.visible(name)
+            .or_else(|error| self.sink_view(name)?.ok_or(error))
+    }
+
+    /// Finds what has workers. A sink often has the name of a source that reads its topic.
+    pub(super) fn view_or_sink(&self, name: &Name) -> Result<Relation> {
+        match self.relation_or_sink(name)? {
+            view if view.definition().is_some() => Ok(view),
+            other => Ok(self.sink_view(name)?.unwrap_or(other)),
+        }
+    }
+
+    /// Returns the materialized views, tables and sinks that the caller may see.
+    pub(super) fn materialized(&self) -> Result<Vec<Relation>> {
+        let mut views = Vec::new();
+        for view in self.objects().relations.values() {
+            if view.definition().is_some() && self.execution.may_see(view)? {
+                views.push(Relation::clone(view));
+            }
+        }
+        Ok(views)
+    }
+
+    /// Compiles a materialized view of this scope that has no definition yet.
+    pub(crate) fn compile(&self, view: &Relation) -> Result<(CompiledView, ViewOptions)> {
+        let options = ViewOptions::of(view)?;
+        Ok((
+            self.execution.compile(&self.context, view, &options)?,
+            options,
+        ))
+    }
+}
+
+pub(super) fn missing(name: &Name) -> Error {
+    Error::new(
+        SqlState::UNDEFINED_TABLE,
+        format!("relation \"{}\" does not exist", name.name),
+    )
+}

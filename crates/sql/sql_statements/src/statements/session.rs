@@ -1,0 +1,227 @@
+//! Runs the statements about schemas and views of one session, and keeps its uncommitted edits.
+mod dialects;
+mod functions;
+
+use super::{
+    connectors,
+    editor::Editor,
+    inspection,
+    routing::ViewRequest,
+    scope::Client,
+    sink_flush,
+    table_commit::{commit, mixed_transaction},
+};
+use query::{
+    Error, Result, SqlState,
+    definition::{Change, Name, Statement, Subject},
+};
+use sql_catalog::{
+    catalog::relation::Relation,
+    engine::{Response, object_changes::Edit},
+};
+
+/// The limits of one transaction. Its command must fit into one record anyway.
+pub const MAX_STATEMENTS: usize = 500;
+const MAX_TEXT_BYTES: usize = 1 << 20;
+
+pub struct ViewSession<'a> {
+    pub client: Client,
+    pub edits: &'a mut Vec<Edit>,
+}
+
+impl ViewSession<'_> {
+    /// Returns `None` if the statement is ksqlDB's after all.
+    pub fn run(&mut self, request: &ViewRequest) -> Result<Option<Response>> {
+        let response = match &request.statement {
+            Statement::Change(change) => match (&**change, &request.in_ksql) {
+                (Change::CreateView(create), Some(parsed)) => {
+                    return self.create_in_either(request, create, parsed);
+                }
+                (Change::CreateFunction(create), Some(parsed)) => {
+                    return self.create_function_in_either(request, create, parsed);
+                }
+                _ => self.change(&request.text, change)?,
+            },
+            Statement::Inspect(asked) => Response::Rows {
+                columns: inspection::columns(asked),
+                rows: inspection::rows(&self.client.scope(self.edits)?, asked)?,
+            },
+            Statement::Flush(name) => {
+                self.flush(name.as_ref())?;
+                Response::Done("Up to date.".to_owned())
+            }
+            Statement::Rewind(name, time) => Response::Done(self.refresh_table(name, Some(time))?),
+            Statement::Refresh(Subject::Table(name)) if self.is_written_table(name)? => {
+                Response::Done(self.refresh_table(name, None)?)
+            }
+            Statement::Refresh(subject) => Response::Done(connectors::refresh(
+                &self.client.scope(self.edits)?,
+                subject,
+            )?),
+            Statement::Subscribe(_) => {
+                return Err(Error::new(
+                    SqlState::FEATURE_NOT_SUPPORTED,
+                    "SUBSCRIBE returns rows; send it to /query-stream",
+                ));
+            }
+        };
+        Ok(Some(response))
+    }
+
+    /// Fails unless the caller may read a relation, and other sessions see it as this one does.
+    pub fn check_subscriber(&self, view: &Relation) -> Result<()> {
+        let execution = self.client.scope(self.edits)?.execution;
+        execution.require(execution.rights_to_read_view(view)?)?;
+
+        if self.edits.iter().any(|it| it.changes_view(view.id)) {
+            let message = format!("this transaction has changed {}", view.full_name());
+            return Err(
+                Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint("Commit it first.")
+            );
+        }
+        Ok(())
+    }
+
+    /// Lets all edits and rows take effect together. They are gone also if that fails.
+    pub fn commit(&mut self) -> Result<()> {
+        let transaction = std::mem::take(&mut *self.client.control.tables.lock());
+        if self.edits.is_empty() && transaction.step_count() == 0 {
+            return Ok(());
+        }
+        commit(&self.client, std::mem::take(self.edits), &transaction)
+    }
+
+    fn change(&mut self, text: &str, change: &Change) -> Result<Response> {
+        let bytes: usize = self.edits.iter().map(|it| it.statement.len()).sum();
+        if self.edits.len() >= MAX_STATEMENTS || bytes + text.len() > MAX_TEXT_BYTES {
+            let message = format!(
+                "a transaction can have {MAX_STATEMENTS} such statements, with {MAX_TEXT_BYTES} bytes"
+            );
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+
+        let scope = self.client.scope(self.edits)?;
+        let mut editor = Editor::new(&scope)?;
+        let message = editor.apply(change)?;
+        let edit = editor.finish(text)?;
+
+        if self.edits.is_empty() {
+            self.check_servers()?;
+        }
+        if matches!(
+            change,
+            Change::CreateTable(_)
+                | Change::CreateSource(_)
+                | Change::CreateDatabaseSource(_)
+                | Change::CreateSink(_)
+                | Change::CreateFunction(_)
+        ) || matches!(change, Change::CreateView(create) if create.has_time_clauses())
+        {
+            self.check_servers_have_tables()?;
+        }
+        if edit.has_changes() && self.client.control.tables.lock().written_schema().is_some() {
+            return Err(mixed_transaction());
+        }
+        if edit.deleted_topic.is_some() && self.edits.iter().any(|it| it.deleted_topic.is_some()) {
+            return Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                "a transaction can delete only one topic",
+            ));
+        }
+        self.edits.push(edit);
+        Ok(Response::Done(message))
+    }
+
+    /// Fails unless all servers can apply a command about schemas and views.
+    pub(crate) fn check_servers(&self) -> Result<()> {
+        let Client {
+            service, access, ..
+        } = &self.client;
+        if service.commands.topic().is_none()
+            || service.commands.check_takes_statements(access).is_err()
+        {
+            return Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                "this server runs a file of statements, and takes no others",
+            ));
+        }
+        self.client.wait(service.features.require_views(access))
+    }
+
+    pub(crate) fn check_servers_have_tables(&self) -> Result<()> {
+        let Client {
+            service, access, ..
+        } = &self.client;
+        self.client.wait(service.features.require_tables(access))
+    }
+
+    fn flush(&self, name: Option<&Name>) -> Result<()> {
+        let scope = self.client.scope(self.edits)?;
+        let sink = name.map(|it| sink_flush::sink_of_relations(&scope, it));
+        let Some(sink) = sink.transpose()?.flatten() else {
+            return self.flush_views(name);
+        };
+
+        for relation in scope.objects().delivered_by(&sink.role).into_values() {
+            if scope.execution.may_see(relation)? {
+                self.flush_views(Some(&Name {
+                    schema: Some(relation.schema.clone()),
+                    name: relation.name.clone(),
+                }))?;
+            }
+        }
+        sink_flush::await_tables(&self.client, &sink)
+    }
+
+    fn flush_views(&self, name: Option<&Name>) -> Result<()> {
+        let named = name
+            .map(|it| self.client.scope(self.edits)?.view_or_sink(it))
+            .transpose()?;
+        super::source_flush::flush(&self.client, named.as_ref())?;
+
+        // A migration may have changed the catalog meanwhile.
+        let scope = self.client.scope(self.edits)?;
+        let mut views = match name {
+            Some(name) => {
+                let named = scope.relation_or_sink(name)?;
+                let sink = scope.sink_view(name)?.filter(|it| it.id != named.id);
+                sink.into_iter().chain([named]).collect()
+            }
+            None => scope.materialized()?,
+        };
+
+        // A plain view stands for the materialized views that it reads.
+        let mut next = 0;
+        let mut first_error = None;
+        while let Some(view) = views.get(next).cloned() {
+            next += 1;
+            if let Some(definition) = view.definition() {
+                let flushed = self
+                    .client
+                    .control
+                    .wait(self.client.relations.views.flush(definition))?;
+                first_error = first_error.or(flushed.err());
+                let look = self.client.relations.views.deletion_warning(definition);
+                if let Some(warning) = self.client.control.wait(look)? {
+                    self.client.warn(format!("{}: {warning}", view.full_name()));
+                }
+                continue;
+            }
+            for input in view
+                .inputs()
+                .filter_map(|it| scope.objects().by_target(&it.target))
+            {
+                if views.iter().all(|known| known.id != input.id) {
+                    views.push((**input).clone());
+                }
+            }
+        }
+        first_error.map_or(Ok(()), Err)?;
+
+        // A plain FLUSH is for queries, which must not wait for other systems.
+        if let Some(name) = name {
+            sink_flush::await_delivery(&scope, &self.client.relations.views, name)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,158 @@
+//! Checks that a sink may write its topic, and that a sink or a view may write its dead letters.
+use super::scope::Scope;
+use crate::adhoc::execution::planning::CompiledView;
+use incremental::ViewPlan;
+use postgres_wire::codes;
+use query::{Error, Result, SqlState};
+use sql_catalog::{
+    catalog::{definition::ViewSource, relation::Relation},
+    views::options::ViewOptions,
+};
+use sql_runtime::rights::read_only::check_topic;
+use web::Operation;
+
+pub(super) fn check_outputs(
+    scope: &Scope<'_>,
+    view: &CompiledView,
+    options: &ViewOptions,
+    topic: &str,
+) -> Result<()> {
+    let client = scope.client;
+    let sources = Vec::from_iter(view.sources.iter().map(ViewSource::topic));
+    let require = |feature| client.require_release(feature);
+
+    if options.sink.is_some() || options.connector.is_some() {
+        require(
+            options
+                .retention_ms
+                .map_or("sinks of queries and of events", |_| "the option retention"),
+        )?;
+        scope.engine().check_no_way_back(sources.clone(), topic)?;
+    }
+    if view.plan.emits() {
+        check_appendable(scope, topic)?;
+    }
+    if options.retention_ms.is_some() {
+        // The view changes its topic's settings, and shows all its records.
+        let rights = [Operation::Create, Operation::Read].map(|it| it.on_topic(topic));
+        scope.execution.require(rights.into())?;
+    }
+    if options.retention_ms.is_some() && scope.objects().writers_of(topic).next().is_some() {
+        return Err(Error::new(
+            codes::DUPLICATE_TABLE,
+            format!("a sink writes the topic {topic}"),
+        )
+        .with_hint("Choose another kafka_topic."));
+    }
+
+    let Some(dead_letters) = &options.dead_letter_topic else {
+        return Ok(());
+    };
+    require("dead_letter_topic")?;
+    if dead_letters == topic {
+        return Err(Error::new(
+            SqlState::INVALID_PARAMETER_VALUE,
+            format!("the topic {topic} cannot have both results and dead letters"),
+        ));
+    }
+    check_appendable(scope, dead_letters)?;
+
+    // A dead letter is a whole record, which no grant opens.
+    scope.execution.require(
+        sources
+            .iter()
+            .map(|it| Operation::Read.on_topic(*it))
+            .collect(),
+    )?;
+    scope.engine().check_no_way_back(sources, dead_letters)
+}
+
+/// Whether events keep the keys and headers of their records. A grant opens only the columns.
+pub(super) fn may_inherit_parts(
+    scope: &Scope<'_>,
+    view: &CompiledView,
+    replaced: Option<&Relation>,
+) -> Result<bool> {
+    if !view.plan.emits() {
+        return Ok(false);
+    }
+
+    // The rights of somebody who only changes what it reads say nothing about its owner's.
+    if let Some(old) = replaced
+        && let Some(output) = old.definition().and_then(|it| it.output.as_ref())
+        && !scope
+            .execution
+            .roles()?
+            .is_or_belongs_to_owner(&old.privileges)
+    {
+        return Ok(output.inherits_parts);
+    }
+
+    for (index, source) in view.sources.iter().enumerate() {
+        let topic = source.topic();
+        if source.is_append_only()
+            && view.plan.is_driven_by(index)
+            && scope.execution.has(&[Operation::Read.on_topic(topic)])? != [true]
+        {
+            scope.client.warn(format!(
+                "the events lose their own keys and headers, because those need Read on the \
+                 topic {topic}"
+            ));
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Many can append to one topic, unless that holds the rows of a table or a view.
+fn check_appendable(scope: &Scope<'_>, topic: &str) -> Result<()> {
+    check_topic(topic).map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
+    let client = scope.client;
+    let exists = client.topics()?.contains_key(topic);
+
+    let mut rights = vec![Operation::Write.on_topic(topic)];
+    rights.extend((!exists).then(|| Operation::Create.on_topic(topic)));
+    scope.execution.require(rights)?;
+
+    let objects = scope.objects();
+    let is_journal = objects
+        .relations
+        .values()
+        .filter_map(|it| it.table_topics())
+        .any(|it| it.journal.name == topic);
+    if is_journal
+        || objects.by_topic(topic).is_some()
+        || (exists && objects.dropped.contains_key(topic))
+    {
+        return Err(Error::new(
+            codes::DUPLICATE_TABLE,
+            format!("the topic {topic} holds the rows of a table, a view or a sink of upserts"),
+        )
+        .with_hint("Choose another topic."));
+    }
+    if let Some(owner) = objects.writers_of(topic).find(|it| !it.is_kafka_sink()) {
+        let message = format!(
+            "the topic {topic} belongs to the {} {}",
+            owner.noun(),
+            owner.full_name()
+        );
+        return Err(Error::new(codes::DUPLICATE_TABLE, message).with_hint("Choose another topic."));
+    }
+    Ok(())
+}
+
+/// Offsets alone would not tell such a replacement which events are written.
+pub(super) fn check_envelope_stays(old: &ViewPlan, new: &ViewPlan) -> Result<()> {
+    let change = if old.emits() != new.emits() {
+        "change between events and upserts"
+    } else if old.emits() && old.closes_windows() != new.closes_windows() {
+        "add or remove EMIT ON WINDOW CLOSE"
+    } else {
+        return Ok(());
+    };
+    Err(Error::new(
+        SqlState::FEATURE_NOT_SUPPORTED,
+        format!("a replacement cannot {change}"),
+    )
+    .with_hint("Create another one, with a new topic."))
+}
