@@ -9,12 +9,10 @@ mod results;
 mod statements;
 mod views;
 
-use crate::{
-    adhoc::{control::Control, sessions::SHUTDOWN_TIMEOUT},
-    cluster::interface::BoxFuture,
-    server::Server,
-};
+use crate::server::Server;
 use clients::Clients;
+use sql_runtime::cluster::interface::BoxFuture;
+use sql_statements::adhoc::{control::Control, sessions::SHUTDOWN_TIMEOUT};
 use std::{
     io,
     net::{Shutdown, SocketAddr},
@@ -105,7 +103,7 @@ fn start_connection(
 
     let socket = Arc::clone(transport.socket());
     let control = Control::new(
-        &server.components.adhoc.limits,
+        server.components.adhoc.limits(),
         Box::new(move || socket.is_closed()),
     );
     let registration = clients.register(transport.socket(), &control)?;

@@ -17,25 +17,7 @@ mod socket;
 mod source_health;
 mod webhooks;
 
-use crate::{
-    engine::{Session, check_name, to_text},
-    ksql::{
-        persistent::{
-            peers::PAGES_ROUTE,
-            status::{QUERIES_PATH, STATUS_PATH},
-        },
-        reading::transient::SelectOptions,
-    },
-    request::{
-        dialect::Dialect,
-        entities::render,
-        failure::{Failure, FailureKind},
-        reply::{catch_panic, with_hint},
-    },
-    rights::credentials::PeerCredentials,
-    server::Server,
-    statements::directory::{Detail, Directory},
-};
+use crate::server::Server;
 use axum::{
     Json,
     body::{Body, Bytes},
@@ -44,9 +26,27 @@ use axum::{
     middleware::{self, Next},
     response::{IntoResponse, Response},
 };
+use ksql::{
+    entities::render,
+    persistent::{
+        peers::PAGES_ROUTE,
+        status::{QUERIES_PATH, STATUS_PATH},
+    },
+    reading::transient::SelectOptions,
+};
 use rows::Form;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
+use sql_catalog::engine::{Session, check_name, to_text};
+use sql_runtime::{
+    request::{
+        dialect::Dialect,
+        failure::{Failure, FailureKind},
+        reply::{catch_panic, with_hint},
+    },
+    rights::credentials::PeerCredentials,
+};
+use sql_statements::statements::directory::{Detail, Directory};
 use std::convert::Infallible;
 use tokio::sync::mpsc;
 use web::{BodyLines, Need, Operation, Routes};
@@ -61,18 +61,6 @@ const MAX_BODY_BYTES: usize = 16 << 20;
 const MAX_ROW_BYTES: usize = 1 << 20;
 /// Acknowledgements that wait for a client.
 const MAX_PENDING_ACKS: usize = 100;
-
-impl IntoResponse for Failure {
-    fn into_response(self) -> Response {
-        let status = StatusCode::from_u16(self.kind.http_status())
-            .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let json = Json(self.to_json());
-        if self.kind == FailureKind::NotReady {
-            return (status, [(header::RETRY_AFTER, "10")], json).into_response();
-        }
-        (status, json).into_response()
-    }
-}
 
 pub(crate) type RestResult<T> = Result<T, Failure>;
 

@@ -2,40 +2,42 @@
 use super::{
     entrance::Entrance, follower::CommandFollower, info::ServerInfo, metrics::MetricsPage,
 };
-use crate::{
-    adhoc::{
-        limits::AdHocLimits, metrics::Counters, queries::AdHocQueries, rights_watch::DelayedTasks,
-        sessions::Sessions, tables::AdHocTables, view_source,
+use ksql::{
+    bridge::Bridge,
+    headless::HeadlessScript,
+    persistent::{
+        applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
+        statistics::Statistics, status::ServiceStatus,
     },
-    cluster::shared_readers::SharedReaders,
-    commands::{log::CommandLog, new_features::FeatureChecks},
+    planner::Planning,
+    reading::{metrics::PullMetrics, shared_readers::SharedReaders, transient::TransientQueries},
+    statements::{
+        assertions::Assertions, deletion::Deletions, executor::Executor,
+        external::ExternalRequests, inserts::Inserts, log_stream::LogStream, validation::Validator,
+        writer::CommandWriter,
+    },
+    tables::{cache::Views, reader::TableReader},
+};
+use parking_lot::Mutex;
+use sql_catalog::engine::{Engine, find_setting};
+use sql_relations::{
     connectors::service::ManagedConnectors,
-    context::{
-        environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
-    },
-    engine::{Engine, find_setting},
-    ksql::{
-        bridge::Bridge,
-        headless::HeadlessScript,
-        persistent::{
-            applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
-            statistics::Statistics, status::ServiceStatus,
-        },
-        reading::{metrics::PullMetrics, transient::TransientQueries},
-        statements::{
-            assertions::Assertions, deletion::Deletions, executor::Executor,
-            external::ExternalRequests, inserts::Inserts, log_stream::LogStream,
-            validation::Validator, writer::CommandWriter,
-        },
-        tables::{cache::Views, reader::TableReader},
-    },
-    relations::{inference::Inference, sources::service::Sources, tables::journals::StoredTables},
-    rights::user_limits::UserLimits,
-    runtime::{member::ServiceMember, selects::Selects, services::Services},
+    relations::{sources::service::Sources, tables::journals::StoredTables},
+    running::Relations,
     upkeep::problems::Problems,
     views::{context::ViewContext, service::MaterializedViews},
 };
-use parking_lot::Mutex;
+use sql_runtime::{
+    commands::{log::CommandLog, new_features::FeatureChecks},
+    context::{
+        environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
+    },
+    inference::Inference,
+    rights::user_limits::UserLimits,
+    runtime::{member::ServiceMember, selects::Selects, services::Services},
+    service::Service,
+};
+use sql_statements::adhoc::{limits::AdHocLimits, runner::QueryRunner, view_source};
 use std::sync::Arc;
 
 /// The parts that the ports and the public API call. No part knows this struct.
@@ -49,6 +51,7 @@ pub(crate) struct Components {
     pub status: Arc<ServiceStatus>,
     pub inference: Arc<Inference>,
     pub materialized: Arc<MaterializedViews>,
+    pub sources: Arc<Sources>,
     pub commands: Arc<CommandLog>,
     pub follower: Arc<CommandFollower>,
     pub validator: Arc<Validator>,
@@ -58,7 +61,7 @@ pub(crate) struct Components {
     /// Set on a headless server that stores its catalog.
     pub rollout: Option<super::background::BackgroundTask>,
     pub selects: Arc<Selects>,
-    pub adhoc: Arc<AdHocQueries>,
+    pub adhoc: Arc<QueryRunner>,
     pub entrance: Entrance,
     pub info: ServerInfo,
     pub metrics: MetricsPage,
@@ -74,7 +77,7 @@ impl Components {
     ) -> Self {
         let engine = Engine::new(environment.settings.clone())
             .with_registry(environment.host.registry.clone())
-            .with_seed(crate::topology::random_seed())
+            .with_seed(sql_topology::topology::random_seed())
             .with_library(open_wasm_library(&environment));
         let services = Arc::new(Services::start(&environment, &engine).await);
         if let Some(applications) = queries.applications() {
@@ -124,6 +127,7 @@ impl Components {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
             user_limits: Arc::clone(&user_limits),
+            planning: &Planning,
         });
 
         let sources = Arc::new(Sources::new(&environment, &services.storage));
@@ -144,7 +148,7 @@ impl Components {
                 services: Arc::clone(&services),
                 member: Arc::clone(&member),
                 command_topic: command_topic.clone(),
-                server_id: crate::topology::random_seed(),
+                server_id: sql_topology::topology::random_seed(),
                 open_decoder: view_source::decoder,
                 lookup_sources: Default::default(),
                 max_memory_bytes: limits.max_memory_bytes,
@@ -185,7 +189,6 @@ impl Components {
             inference: Arc::clone(&inference),
         });
         let features = Arc::new(FeatureChecks {
-            environment: Arc::clone(&environment),
             member: Arc::clone(&member),
         });
         let writer = CommandWriter {
@@ -270,9 +273,8 @@ impl Components {
             readers: SharedReaders::new(Arc::clone(&environment.cluster)),
         });
 
-        // Ad-hoc queries.
-        let adhoc_tables = AdHocTables::new(&environment, &inference);
-        let adhoc = Arc::new(AdHocQueries {
+        // Ad-hoc queries, and the statements of PostgreSQL's dialect.
+        let service = Arc::new(Service {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
             services: Arc::clone(&services),
@@ -280,22 +282,21 @@ impl Components {
             user_limits: Arc::clone(&user_limits),
             commands: Arc::clone(&commands),
             features,
-            ksql: Box::new(Bridge {
-                executor: Arc::clone(&executor),
-                log_stream: Arc::clone(&log_stream),
-                tables,
-                transient: Arc::clone(&transient),
-            }),
-            adhoc_tables,
-            materialized: Arc::clone(&materialized),
-            sources,
-            stored,
-            connectors: connectors.start(),
-            limits,
-            counters: Counters::default(),
-            sessions: Sessions::default(),
-            rights_watches: DelayedTasks::default(),
         });
+        let relations = Arc::new(Relations {
+            service,
+            views: Arc::clone(&materialized),
+            tables: stored,
+            sources: Arc::clone(&sources),
+            connectors: connectors.start(),
+        });
+        let bridge = Box::new(Bridge {
+            executor: Arc::clone(&executor),
+            log_stream: Arc::clone(&log_stream),
+            tables,
+            transient: Arc::clone(&transient),
+        });
+        let adhoc = Arc::new(QueryRunner::new(&relations, &inference, bridge, limits));
 
         // What the ports call.
         let entrance = Entrance {
@@ -335,6 +336,7 @@ impl Components {
             status,
             inference,
             materialized,
+            sources,
             commands,
             follower,
             validator,

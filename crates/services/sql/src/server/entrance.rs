@@ -6,20 +6,20 @@ mod changes;
 mod dialect_note;
 mod explanation;
 
-use crate::{
-    adhoc::{
-        control::Control,
-        execution::Execution,
-        http_query::{AdHocPurpose, schema_of, start_adhoc},
-        queries::AdHocQueries,
-    },
+use changes::as_push_query;
+use dialect_note::QueryShapes;
+use explanation::explanation;
+use ksql::{
+    planner::{KsqlPlanner, Planning},
+    reading::transient::{SelectOptions, TransientQueries},
+    statements::{executor::Executor, log_stream::LogStream},
+};
+use query::definition;
+use sql_catalog::engine::{Engine, Session};
+use sql_plan::text::Statement;
+use sql_runtime::{
     commands::log::CommandLog,
     context::{session_review::SessionReview, shared_engine::SharedEngine},
-    engine::{Engine, Session},
-    ksql::{
-        reading::transient::{SelectOptions, TransientQueries},
-        statements::{executor::Executor, log_stream::LogStream},
-    },
     request::{
         dialect::{DIALECT_SETTING, Dialect},
         failure::{ExecutionError, Failure, FailureKind},
@@ -28,6 +28,14 @@ use crate::{
     },
     rights::access::Access,
     runtime::selects::Selects,
+};
+use sql_statements::{
+    adhoc::{
+        control::Control,
+        execution::Execution,
+        http_query::{AdHocPurpose, schema_of, start_adhoc},
+        runner::QueryRunner,
+    },
     statements::{
         routing::{PostgresStatement, Route, Router, ScriptRoute, SubscriptionRoute, ViewRequest},
         script,
@@ -38,12 +46,7 @@ use crate::{
         shared_reader::RelationReaders,
         start::{Request, subscribe},
     },
-    text::Statement,
 };
-use changes::as_push_query;
-use dialect_note::QueryShapes;
-use explanation::explanation;
-use query::definition;
 use std::sync::Arc;
 
 /// Where the statements of both dialects enter the server, from every port.
@@ -55,7 +58,7 @@ pub(crate) struct Entrance {
     pub log_stream: Arc<LogStream>,
     pub selects: Arc<Selects>,
     pub transient: Arc<TransientQueries>,
-    pub adhoc: Arc<AdHocQueries>,
+    pub adhoc: Arc<QueryRunner>,
     pub relation_readers: Arc<RelationReaders>,
     pub query_shapes: QueryShapes,
 }
@@ -102,7 +105,7 @@ impl Entrance {
         if dialect != Dialect::Ksql {
             let engine = self.engine.current();
             for statement in &mut responses {
-                engine.respell_stored_tables(&mut statement.response);
+                KsqlPlanner::new(&engine).respell_stored_tables(&mut statement.response);
             }
         }
         responses.into()
@@ -117,7 +120,13 @@ impl Entrance {
         dialect: Dialect,
     ) -> (usize, Result<Vec<StatementResponse>, ExecutionError>) {
         let engine = self.engine.current();
-        let router = Router::for_http(&engine, session, dialect, access.caller.principal());
+        let router = Router::for_http(
+            &Planning,
+            &engine,
+            session,
+            dialect,
+            access.caller.principal(),
+        );
         let outcome = match router.route_script(pieces) {
             Ok(ScriptRoute::Ksql(count)) => {
                 let responses = self.run_in_ksql(access, &pieces[..count], session).await;
@@ -186,7 +195,8 @@ impl Entrance {
         self.log_stream.provide_log_stream(ksql.text).await?;
 
         let statement = ksql.classified(&self.engine.current(), session)?;
-        let granted = granted_pull_query(&self.adhoc, access, &statement.parsed.statement).await?;
+        let granted =
+            granted_pull_query(self.adhoc.service(), access, &statement.parsed.statement).await?;
         let rows = self
             .transient
             .start(
@@ -198,7 +208,7 @@ impl Entrance {
             .await?;
         self.warn_of_dialect(&statement, &options.warnings);
         Ok(guarded(
-            &self.adhoc,
+            self.adhoc.relations(),
             &statement.parsed,
             Reader::HttpClient,
             Reply::new(rows, options.warnings.clone()),
@@ -217,7 +227,8 @@ impl Entrance {
         self.accept(session).await?;
         self.log_stream.provide_log_stream(statement.text).await?;
 
-        let granted = granted_pull_query(&self.adhoc, access, &statement.parsed.statement).await?;
+        let granted =
+            granted_pull_query(self.adhoc.service(), access, &statement.parsed.statement).await?;
         let access = granted.as_ref().unwrap_or(access);
         let rows = self
             .transient
@@ -225,7 +236,7 @@ impl Entrance {
             .await?;
         self.warn_of_dialect(statement, &warnings);
         Ok(guarded(
-            &self.adhoc,
+            self.adhoc.relations(),
             &statement.parsed,
             reader,
             Reply::new(rows, warnings),
@@ -243,7 +254,10 @@ impl Entrance {
         let engine = self.engine.current();
         let push_query = subscription.push_query() + ";";
         let push = classify(&engine, &push_query, session)?;
-        let Some(access) = subscription.granted_access(&self.adhoc, access).await? else {
+        let Some(access) = subscription
+            .granted_access(self.adhoc.service(), access)
+            .await?
+        else {
             return self
                 .subscribe(
                     access,
@@ -283,8 +297,12 @@ impl Entrance {
             );
         }
 
-        let rows =
-            subscription.while_granted(Arc::clone(&self.adhoc), access, present, changes.content);
+        let rows = subscription.while_granted(
+            Arc::clone(self.adhoc.service()),
+            access,
+            present,
+            changes.content,
+        );
         Ok(Reply {
             content: rows,
             ..changes
@@ -307,7 +325,13 @@ impl Entrance {
 
         let engine = self.engine.current();
         let dialect = options.dialect.unwrap_or(Dialect::Ksql);
-        let router = Router::for_http(&engine, session, dialect, access.caller.principal());
+        let router = Router::for_http(
+            &Planning,
+            &engine,
+            session,
+            dialect,
+            access.caller.principal(),
+        );
 
         match router.route(piece) {
             Ok(Route::Postgres(PostgresStatement::Definition(ViewRequest {

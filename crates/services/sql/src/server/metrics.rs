@@ -1,17 +1,17 @@
 //! The metrics of a server in Prometheus' text format: its own, and those of Streams for each
 //! persistent query.
-use crate::{
-    adhoc::queries::AdHocQueries,
-    context::shared_engine::SharedEngine,
-    engine::QueryState,
-    ksql::{
-        persistent::applications::Queries,
-        reading::metrics::{PullMetrics, histogram},
-        tables::cache::Views,
-    },
-    runtime::{observer::Observer, selects::Selects, services::Services},
+use ksql::{
+    persistent::applications::Queries,
+    reading::metrics::{PullMetrics, histogram},
+    tables::cache::Views,
 };
 use parking_lot::Mutex;
+use sql_catalog::engine::QueryState;
+use sql_runtime::{
+    context::shared_engine::SharedEngine,
+    runtime::{observer::Observer, selects::Selects, services::Services},
+};
+use sql_statements::adhoc::runner::QueryRunner;
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use streams::Status;
 use telemetry::{Encoder, Kind, Recent};
@@ -30,7 +30,7 @@ pub(crate) struct MetricsPage {
     views: Arc<Views>,
     pull_metrics: Arc<PullMetrics>,
     selects: Arc<Selects>,
-    adhoc: Arc<AdHocQueries>,
+    adhoc: Arc<QueryRunner>,
     /// Earlier counts of the records that each query has read and written.
     recent_rows: Mutex<BTreeMap<String, [Recent<u64>; 2]>>,
 }
@@ -43,7 +43,7 @@ impl MetricsPage {
         views: &Arc<Views>,
         pull_metrics: &Arc<PullMetrics>,
         selects: &Arc<Selects>,
-        adhoc: &Arc<AdHocQueries>,
+        adhoc: &Arc<QueryRunner>,
     ) -> Self {
         Self {
             engine: Arc::clone(engine),
@@ -62,8 +62,8 @@ impl MetricsPage {
         let mut page = Encoder::default();
         self.encode_queries(&mut page);
         self.encode_as_ksqldb(&mut page);
-        self.adhoc.counters.encode(&mut page);
-        let refusals = &self.adhoc.sources.refusals;
+        self.adhoc.counters().encode(&mut page);
+        let refusals = &self.adhoc.relations().sources.refusals;
         refusals.encode(self.engine.current().objects(), &mut page);
         page.gauge(
             "mainstem_sql_transient_queries",

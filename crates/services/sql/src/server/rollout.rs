@@ -6,20 +6,24 @@ mod handover;
 mod peers;
 
 use super::{background::BackgroundTask, components::Components};
-use crate::{
-    adhoc::queries::AdHocQueries,
-    deployment::{HEADLESS, Report, Request, file::digest},
-    engine::Session,
+use peers::{Peers, Standing};
+use postgres_wire::codes;
+use query::{Result, SqlState};
+use sql_catalog::engine::Session;
+use sql_runtime::{
+    commands::log::CommandLog,
+    context::shared_engine::SharedEngine,
     request::{
         failure::{Failure, FailureKind},
         reply::with_hint,
     },
     rights::access::Access,
+};
+use sql_statements::{
+    adhoc::runner::QueryRunner,
+    deployment::{HEADLESS, Report, Request, file::digest},
     statements::{script::in_session, session::ViewSession},
 };
-use peers::{Peers, Standing};
-use postgres_wire::codes;
-use query::{Result, SqlState};
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
@@ -42,7 +46,9 @@ const OUTAGES: [SqlState; 3] = [
 ];
 
 struct Applier {
-    adhoc: Arc<AdHocQueries>,
+    engine: Arc<SharedEngine>,
+    commands: Arc<CommandLog>,
+    adhoc: Arc<QueryRunner>,
     request: Request,
     digest: String,
     /// Is notified when the start has nothing more to wait for.
@@ -61,6 +67,8 @@ pub(super) async fn start(
 
     let settled = Arc::new(Notify::new());
     let applier = Applier {
+        engine: Arc::clone(&components.engine),
+        commands: Arc::clone(&components.commands),
         adhoc: Arc::clone(&components.adhoc),
         request: Request {
             name: HEADLESS.to_owned(),
@@ -97,7 +105,7 @@ pub(super) async fn start(
 impl Applier {
     async fn check(&self) -> Result<(), Failure> {
         while !self.is_applied() {
-            let offset = self.adhoc.engine.current().next_offset();
+            let offset = self.engine.current().next_offset();
             match self
                 .run(|session, request| session.plan_file(request))
                 .await
@@ -106,7 +114,7 @@ impl Applier {
                 Ok(()) => break,
                 Err(error) if OUTAGES.contains(&error.code()) => break,
                 // Another server applies the file just now.
-                Err(_) if offset != self.adhoc.engine.current().next_offset() => {}
+                Err(_) if offset != self.engine.current().next_offset() => {}
                 Err(error) => {
                     return Err(Failure::new(FailureKind::BadStatement, with_hint(&error)));
                 }
@@ -117,12 +125,7 @@ impl Applier {
 
     /// It never returns, because a server with another file can take over while this one is cut off.
     async fn keep_applied(&self, peers: &Peers) {
-        let file = self
-            .adhoc
-            .commands
-            .file
-            .get()
-            .expect("the server is headless");
+        let file = self.commands.file.get().expect("the server is headless");
         let mut last_standing = None;
         loop {
             let outcome = self.advance(peers, &mut last_standing).await;
@@ -169,7 +172,7 @@ impl Applier {
     }
 
     fn is_applied(&self) -> bool {
-        let engine = self.adhoc.engine.current();
+        let engine = self.engine.current();
         engine
             .objects()
             .deployments
@@ -178,7 +181,7 @@ impl Applier {
     }
 
     async fn run(&self, work: fn(&ViewSession<'_>, &Request) -> Result<Report>) -> Result<Report> {
-        let access = Access::unrestricted(&self.adhoc.engine).for_file();
+        let access = Access::unrestricted(&self.engine).for_file();
         let request = self.request.clone();
         let (report, _) = in_session(&self.adhoc, &access, &Session::default(), move |it| {
             work(it, &request)

@@ -4,24 +4,23 @@ use super::{
     statements::EngineCall,
     views::StatementCall,
 };
-use crate::{
-    adhoc::{
-        control::{Control, error_of},
-        limits::TIMEOUT,
-        sessions::SessionEntry,
-    },
-    engine::{Session, object_changes::Edit},
-    relations::tables::transaction::TableTransaction,
-    request::failure::Failure,
-    rights::access::Access,
-    server::Server,
-    statements::rollback::Undo,
-};
+use crate::server::Server;
 use postgres_wire::{
     Backend, CancelKey, Connection, Database, Description, Login, Next, Rows, SessionState,
     WriteDescription, WriteRequest, WriteTarget, codes,
 };
 use query::{Error, Result, SqlState, Type, write::WriteResult};
+use sql_catalog::engine::{Session, object_changes::Edit};
+use sql_relations::relations::tables::transaction::TableTransaction;
+use sql_runtime::{request::failure::Failure, rights::access::Access};
+use sql_statements::{
+    adhoc::{
+        control::{Control, error_of},
+        limits::TIMEOUT,
+        sessions::SessionEntry,
+    },
+    statements::rollback::Undo,
+};
 use std::{
     io::{self, ErrorKind},
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -116,7 +115,7 @@ impl ServerBackend {
             if let length @ 1.. = self.transport.receive(buffer, timeout)? {
                 return Ok(length);
             }
-            if since.elapsed() >= self.server.components.adhoc.limits.timeout {
+            if since.elapsed() >= self.server.components.adhoc.limits().timeout {
                 connection.expire_cursors(&Error::new(
                     SqlState::QUERY_CANCELED,
                     format!("the cursor was idle for longer than {TIMEOUT}"),
@@ -231,8 +230,8 @@ impl Backend for ServerBackend {
 
     fn register(&mut self, session: &Arc<SessionState>) {
         let adhoc = &self.server.components.adhoc;
-        session.set_max_connections(adhoc.limits.max_connections);
-        self.entry = Some(adhoc.sessions.add(SessionEntry {
+        session.set_max_connections(adhoc.limits().max_connections);
+        self.entry = Some(adhoc.sessions().add(SessionEntry {
             state: Arc::clone(session),
             principal: self.principal.clone(),
             control: Arc::clone(&self.control),
@@ -356,6 +355,6 @@ impl Backend for ServerBackend {
     }
 
     fn count_error(&mut self, error: &Error) {
-        self.server.components.adhoc.counters.count_error(error);
+        self.server.components.adhoc.counters().count_error(error);
     }
 }

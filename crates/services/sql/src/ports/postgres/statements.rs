@@ -1,15 +1,17 @@
 //! Describes and runs the statements of ksqlDB's dialect, subscriptions among them.
 use super::results;
-use crate::{
-    adhoc::{
-        control::{Control, error_of},
-        rights_watch::RightsWatch,
-        tables::columns_of,
-    },
+use crate::server::Server;
+use ksql::planner::{KsqlPlanner, Planning};
+use postgres_wire::{Description, Event, Rows, Subscription, codes};
+use query::{Column, Error, Result, SqlState, Type, Value};
+use sql_catalog::engine::{Response, Selection, Session, StatementError};
+use sql_plan::{
     catalogue::Schema,
+    text::{self, Query, Statement},
+};
+use sql_runtime::{
     cluster::interface::BoxFuture,
-    engine::{Response, Selection, Session, StatementError},
-    relations::inference::unknown_sources,
+    inference::unknown_sources,
     request::{
         dialect::{Dialect, reads_records},
         failure::{ExecutionError, Failure, FailureKind},
@@ -17,13 +19,16 @@ use crate::{
         statement::{ClassifiedStatement, KsqlText, StatementKind, offset_of},
     },
     rights::required,
-    server::Server,
+};
+use sql_statements::{
+    adhoc::{
+        control::{Control, error_of},
+        rights_watch::RightsWatch,
+        tables::columns_of,
+    },
     statements::routing::Router,
     subscriptions::guard::Reader,
-    text::{self, Query, Statement},
 };
-use postgres_wire::{Description, Event, Rows, Subscription, codes};
-use query::{Column, Error, Result, SqlState, Type, Value};
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 use tokio::{sync::mpsc::error::TryRecvError, time::timeout};
 
@@ -65,6 +70,7 @@ impl EngineCall<'_> {
         let is_declared = |name: &str| engine.catalogue().source(&name.to_uppercase()).is_some();
 
         let router = Router {
+            planning: &Planning,
             engine: &engine,
             session: self.session,
             search_path: Vec::new(),
@@ -178,7 +184,7 @@ impl EngineCall<'_> {
                     self.notices.push(Error::new(codes::WARNING, message));
                 }
                 Response::Command { status, .. }
-                    if status.status == crate::engine::Progress::Error =>
+                    if status.status == sql_catalog::engine::Progress::Error =>
                 {
                     return Err(Error::new(codes::INVALID_STATEMENT, &status.message));
                 }
@@ -271,7 +277,7 @@ impl EngineCall<'_> {
         } else {
             SqlState::UNDEFINED_TABLE
         };
-        engine
+        KsqlPlanner::new(&engine)
             .select_without_key(query, session)
             .map_err(|refusal| located(code, &refusal.error, text))
     }
@@ -304,12 +310,12 @@ impl EngineCall<'_> {
     /// Hands the rows of a push query to the connection. Those of PRINT have `default_columns`.
     pub(super) fn follow(
         &mut self,
-        reply: Reply<crate::server::Rows>,
+        reply: Reply<sql_runtime::request::reply::Rows>,
         is_table: bool,
         default_columns: Vec<Column>,
     ) -> Rows {
         let Server { components, access } = &self.server;
-        let rights = RightsWatch::start(&components.adhoc.rights_watches, access);
+        let rights = components.adhoc.watch_rights(access);
         self.add_warnings(&reply.warnings);
 
         let rows = reply.content;
@@ -355,7 +361,7 @@ fn located(code: SqlState, cause: &text::Error, text: &str) -> Error {
 
 /// A push query or PRINT.
 struct PushQuery {
-    rows: crate::server::Rows,
+    rows: sql_runtime::request::reply::Rows,
     is_table: bool,
     control: Arc<Control>,
     rights: RightsWatch,

@@ -1,13 +1,13 @@
 //! Pure: says for each statement of a text how to run it, or what is wrong with it and where.
-use crate::{
-    engine::{Engine, Session},
-    ksql::statements::dry_run::DryRun,
-    request::{dialect::Dialect, statement::is_adhoc_query},
-    statements::routing::{Endpoint, PostgresStatement, Route, Router, ViewRequest, endpoint_of},
-    text::{self, Emit, Error, ParsedStatement, Position, Statement},
-};
+use ksql::{planner::Planning, statements::dry_run::DryRun};
 use query::definition::{self, Change};
 use serde::Serialize;
+use sql_catalog::engine::{Engine, Session};
+use sql_plan::text::{self, Emit, Error, ParsedStatement, Position, Statement};
+use sql_runtime::request::{dialect::Dialect, statement::is_adhoc_query};
+use sql_statements::statements::routing::{
+    Endpoint, PostgresStatement, Route, Router, ViewRequest, endpoint_of,
+};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Maximum number of ad-hoc queries in a text. Each keeps a copy of the engine.
@@ -102,8 +102,14 @@ pub(super) fn check(text: &str, principal: Option<&str>, dry_run: &mut DryRun) -
         start += text[start..].find(piece).unwrap_or_default();
 
         let principal = principal.map(str::to_owned);
-        let routed = Router::for_http(&dry_run.engine, &dry_run.session, Dialect::Auto, principal)
-            .route(&statement);
+        let routed = Router::for_http(
+            &Planning,
+            &dry_run.engine,
+            &dry_run.session,
+            Dialect::Auto,
+            principal,
+        )
+        .route(&statement);
         let is_postgres = matches!(routed, Ok(Route::Query(Dialect::Postgres, _)));
         let may_be_adhoc = is_postgres || matches!(routed, Ok(Route::Query(Dialect::Auto, _)));
 
