@@ -99,7 +99,7 @@ impl ChunkStore {
 
     /// Writes all that is only in memory, so that the space can commit.
     pub fn save(&mut self, space: &mut dyn State) -> Result<()> {
-        self.top.bookmarks.clear();
+        self.top.pins.clear();
         if std::mem::replace(&mut self.is_saved, true) {
             return Ok(());
         }

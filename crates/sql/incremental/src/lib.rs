@@ -27,9 +27,9 @@
 mod change;
 mod chunks;
 mod coverage;
-mod front;
 mod host;
 mod index;
+mod lower_bound;
 mod operators;
 mod ordered_rows;
 mod pending;

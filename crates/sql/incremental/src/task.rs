@@ -3,10 +3,10 @@
 //! Each operator has a queue of changes. The last operator that has any takes a turn, so its output
 //! is consumed before more is made, and the queues stay short. When an epoch ends, one operator
 //! after the other completes its output.
-mod backlog;
 mod parallel;
 mod refill;
 mod withdrawal;
+mod worklist;
 
 pub use refill::KeptRows;
 
@@ -19,12 +19,12 @@ use crate::{
     row_names::RowNames,
     source_filter::{all_reject, first_conditions},
 };
-use backlog::{Backlog, Ending};
 use query::{
     Value,
     algebra::{Expression, Operation, RowEvaluator},
 };
 use std::{collections::BTreeMap, fmt, iter::repeat_n};
+use worklist::{Ending, Worklist};
 
 /// A task does at least this much work before it pauses.
 const MIN_WORK_BYTES: usize = 4 * BUFFER_BYTES;
@@ -39,7 +39,7 @@ pub struct Task {
     entrances: BTreeMap<usize, Port>,
     /// The conditions of each operator that reads the stage's source, if all are filters.
     source_filters: Option<Vec<Vec<Expression>>>,
-    backlog: Backlog,
+    worklist: Worklist,
     evaluator: RowEvaluator,
     plan: ViewPlan,
     /// Is made when the first row fails.
@@ -134,7 +134,7 @@ impl Task {
         nodes.push(Node::new(operators::open_failures(plan, stage, state)?));
 
         Ok(Self {
-            backlog: Backlog::load(nodes.len(), state)?,
+            worklist: Worklist::load(nodes.len(), state)?,
             nodes,
             entrances,
             source_filters: plan.stages()[stage]
@@ -159,7 +159,7 @@ impl Task {
     /// Queues a change of the stage's source. The row has the values of
     /// [`Source::columns`](crate::Source::columns). A retraction goes to the task that got the row.
     pub fn push_source(&mut self, row: Vec<Value>, weight: i64) {
-        self.backlog.queues[0].push_back(Change::new(row, weight));
+        self.worklist.queues[0].push_back(Change::new(row, weight));
     }
 
     /// Queues the results of [`Screen::apply`], which need not take those steps again.
@@ -177,7 +177,7 @@ impl Task {
                 port: reader.index,
                 ..Change::new(row, 1)
             };
-            self.backlog.queues[reader.node].extend(rows.into_iter().map(addressed));
+            self.worklist.queues[reader.node].extend(rows.into_iter().map(addressed));
             self.nodes[reader.node].has_new_batch = true;
         }
     }
@@ -193,13 +193,13 @@ impl Task {
         columns: &BranchColumns,
     ) -> Result<Vec<MissingValue>> {
         let output = split_address(&mut row)
-            .filter(|output| *output < self.backlog.queues.len())
+            .filter(|output| *output < self.worklist.queues.len())
             .ok_or(Error::Corrupt("a shared row belongs to no output"))?;
 
         let mut row = decode_row(row)?;
         let mut missing = Vec::new();
         if columns.check(output, &mut row, &mut missing) {
-            self.backlog.queues[output].push_back(Change::new(row, weight));
+            self.worklist.queues[output].push_back(Change::new(row, weight));
         }
         missing.dedup();
         Ok(missing)
@@ -211,7 +211,7 @@ impl Task {
             .and_then(|exchange| self.entrances.get(&exchange))
             .ok_or(Error::Corrupt("a row was sent to the wrong stage"))?;
         self.nodes[port.node].has_new_batch = true;
-        self.backlog.queues[port.node].push_back(Change {
+        self.worklist.queues[port.node].push_back(Change {
             port: port.index,
             ..Change::new(decode_row(row)?, weight)
         });
@@ -233,7 +233,7 @@ impl Task {
 
     /// Declares that all changes of the epoch are queued. `time_micros` is its value of `now()`.
     pub fn end_epoch(&mut self, time_micros: i64) {
-        self.backlog.ending.get_or_insert(Ending {
+        self.worklist.ending.get_or_insert(Ending {
             time_micros,
             next_node: 0,
         });
@@ -246,9 +246,9 @@ impl Task {
         self.emit_helper_outputs(sink)?;
 
         let mut work_bytes = 0;
-        while !self.backlog.is_empty() {
+        while !self.worklist.is_empty() {
             let node = self
-                .backlog
+                .worklist
                 .queues
                 .iter()
                 .rposition(|queue| !queue.is_empty());
@@ -268,7 +268,7 @@ impl Task {
 
         self.emit_helper_outputs(sink)?;
         self.flush(state, sink)?;
-        Ok(if self.backlog.is_empty() {
+        Ok(if self.worklist.is_empty() {
             Progress::Done
         } else {
             Progress::Paused
@@ -281,7 +281,7 @@ impl Task {
         for node in &mut self.nodes {
             node.operator.save(state)?;
         }
-        self.backlog.save(state)
+        self.worklist.save(state)
     }
 
     /// Returns the time, in microseconds, at which the result changes without any new input.
@@ -315,7 +315,7 @@ impl Task {
         state: &mut dyn State,
         sink: &mut dyn Sink,
     ) -> Result<usize> {
-        let Backlog { queues, ending, .. } = &mut self.backlog;
+        let Worklist { queues, ending, .. } = &mut self.worklist;
         let mut context = Context::new(state, sink, &mut self.evaluator);
 
         let index = if let Some(index) = node {
@@ -389,7 +389,7 @@ impl Task {
             .get_or_insert_with(|| RowNames::of(&self.plan));
         if !self.plan.fails_finally(step) {
             names.name(step, &mut failures);
-            self.backlog.queues[self.nodes.len() - 1].extend(failures);
+            self.worklist.queues[self.nodes.len() - 1].extend(failures);
             return;
         }
 

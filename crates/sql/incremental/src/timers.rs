@@ -10,7 +10,7 @@ const TIME_BYTES: usize = size_of::<i64>();
 pub(crate) struct Timers {
     table: Table,
     /// No timer is before this key. It spares each scan the tombstones of the earlier ones.
-    front: Vec<u8>,
+    lower_bound: Vec<u8>,
     /// Reads the timers that are due, until it has returned the last.
     due: Option<Scan>,
 }
@@ -19,7 +19,7 @@ impl Timers {
     pub(crate) fn new(table: Table) -> Self {
         Self {
             table,
-            front: table.prefix().to_vec(),
+            lower_bound: table.prefix().to_vec(),
             due: None,
         }
     }
@@ -36,8 +36,8 @@ impl Timers {
         state.add(&key, weight)?;
 
         self.due = None;
-        if key < self.front {
-            self.front = key;
+        if key < self.lower_bound {
+            self.lower_bound = key;
         }
         Ok(())
     }
@@ -52,15 +52,15 @@ impl Timers {
         let end = self.key(frontier, &[]);
         let due = self
             .due
-            .get_or_insert_with(|| Scan::range(self.front.clone(), end.clone()));
+            .get_or_insert_with(|| Scan::range(self.lower_bound.clone(), end.clone()));
         let Some((key, value)) = due.next(state)? else {
             self.due = None;
-            self.front = end;
+            self.lower_bound = end;
             return Ok(None);
         };
 
         state.delete(&key)?;
-        self.front = after(&key);
+        self.lower_bound = after(&key);
         let subject = (key.get(Table::PREFIX_BYTES + TIME_BYTES..))
             .ok_or(Error::Corrupt("a timer has no time"))?;
         Ok(Some((subject.to_vec(), count_of(&value)?)))

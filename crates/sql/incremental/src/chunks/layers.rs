@@ -4,7 +4,7 @@ use super::{
     block::Version,
     buffer::{Buffer, Place, Search},
     cursor::{Direction, MergedRuns},
-    run::{Bookmarks, Chunks, Run},
+    run::{Chunks, PinnedSegments, Run},
 };
 use crate::host::{Entry, Result, State};
 use std::{iter::Peekable, ops::Range};
@@ -21,7 +21,7 @@ pub(super) struct TopLayer {
     hint: Place,
     lower_hint: Place,
     /// One for each run. They keep chunks in memory, so a save clears them.
-    pub bookmarks: Vec<Bookmarks>,
+    pub pins: Vec<PinnedSegments>,
 }
 
 /// What a write must know about its key.
@@ -161,10 +161,10 @@ impl Layers<'_> {
             cache: Some(self.cache),
         };
         self.top
-            .bookmarks
-            .resize_with(self.runs.len(), Bookmarks::default);
-        for (run, bookmarks) in self.runs.iter().zip(&mut self.top.bookmarks).rev() {
-            if let Some(value) = run.get(key, hash, bookmarks, &mut chunks)? {
+            .pins
+            .resize_with(self.runs.len(), PinnedSegments::default);
+        for (run, pins) in self.runs.iter().zip(&mut self.top.pins).rev() {
+            if let Some(value) = run.get(key, hash, pins, &mut chunks)? {
                 return Ok(value);
             }
         }

@@ -75,9 +75,9 @@ pub(super) type SharedBlock = Arc<Cached<Block>>;
 /// The segment and the block of a run that one thread has read last. The keys of a sorted batch mostly
 /// lie there, and so need neither a search nor the locks and counters that all threads share.
 #[derive(Default)]
-pub(super) struct Bookmarks([Option<Bookmark>; 2]);
+pub(super) struct PinnedSegments([Option<PinnedSegment>; 2]);
 
-struct Bookmark {
+struct PinnedSegment {
     run: u64,
     segment: usize,
     index: Arc<Cached<SegmentIndex>>,
@@ -124,21 +124,21 @@ impl Run {
         &self,
         key: &[u8],
         hash: u64,
-        bookmarks: &mut Bookmarks,
+        pins: &mut PinnedSegments,
         chunks: &mut Chunks<'_>,
     ) -> Result<Option<Vec<u8>>> {
-        let Some(bookmark) = self.bookmark(key, bookmarks, chunks)? else {
+        let Some(pinned) = self.pin_segment(key, pins, chunks)? else {
             return Ok(None);
         };
 
-        let index = &bookmark.index.chunk;
+        let index = &pinned.index.chunk;
         let (word, bits) = filter_bits(hash, index.filter.len());
         if index.filter[word] & bits != bits {
             return Ok(None);
         }
 
-        let id = index.block_of(bookmark.segment, key);
-        let last = bookmark
+        let id = index.block_of(pinned.segment, key);
+        let last = pinned
             .block
             .take()
             .filter(|(number, _)| *number == id.block);
@@ -147,7 +147,7 @@ impl Run {
             None => self.block_in(index, id, chunks)?,
         };
 
-        let block = &bookmark.block.insert((id.block, block)).1.chunk;
+        let block = &pinned.block.insert((id.block, block)).1.chunk;
         let found = block.get(block.partition_point(|own| own < key));
         Ok(found.filter(|it| it.key == key).map(|it| it.value.to_vec()))
     }
@@ -209,14 +209,14 @@ impl Run {
         Some(BlockId { segment, block })
     }
 
-    /// Returns the bookmark of a key's segment. There are two, because a join reads both its sides.
-    fn bookmark<'b>(
+    /// Pins the segment of a key. Two stay pinned, because a join reads both its sides.
+    fn pin_segment<'b>(
         &self,
         key: &[u8],
-        Bookmarks([latest, earlier]): &'b mut Bookmarks,
+        PinnedSegments([latest, earlier]): &'b mut PinnedSegments,
         chunks: &mut Chunks<'_>,
-    ) -> Result<Option<&'b mut Bookmark>> {
-        let has_key = |it: &Bookmark| {
+    ) -> Result<Option<&'b mut PinnedSegment>> {
+        let has_key = |it: &PinnedSegment| {
             it.run == self.id
                 && key < self.segments[it.segment].fence.as_slice()
                 && self.segments[..it.segment]
@@ -233,7 +233,7 @@ impl Run {
             if segment == self.segment_count {
                 return Ok(None);
             }
-            *latest = Some(Bookmark {
+            *latest = Some(PinnedSegment {
                 run: self.id,
                 segment,
                 index: self.index(segment, chunks)?,

@@ -11,8 +11,8 @@ use super::{
 };
 use crate::{
     change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, Row, decode_row, multiply},
-    front::Front,
     host::{Error, Progress, Result, State},
+    lower_bound::LowerBound,
     pending::Pending,
     plan::{StepKind, ViewPlan},
     table::{Scan, Table, count_of, row_of, with_order, with_row},
@@ -164,7 +164,7 @@ impl AggregateOperator {
                 }
                 Method::First if arguments[0].is_null() => {}
                 Method::First => {
-                    group.fronts[index].include(&ranked(Vec::new()));
+                    group.lower_bounds[index].include(&ranked(Vec::new()));
                     // Without retractions, a value that is not the first can never become it.
                     if !self.is_append_only {
                         state.add(&ranked(prefix()), *weight)?;
@@ -197,7 +197,7 @@ impl AggregateOperator {
                         .finish(function, *moments, &group.totals[index])
                 }
                 Method::First => Ok(self.first_value(
-                    &mut group.fronts[index],
+                    &mut group.lower_bounds[index],
                     &self.values_of(key, index),
                     context.state,
                 )?),
@@ -232,14 +232,14 @@ impl AggregateOperator {
 
     fn first_value(
         &self,
-        front: &mut Front,
+        lower_bound: &mut LowerBound,
         prefix: &[u8],
         state: &mut dyn State,
     ) -> Result<Value> {
         if !self.is_append_only {
-            front.first(prefix, state)?;
+            lower_bound.first(prefix, state)?;
         }
-        front
+        lower_bound
             .0
             .as_deref()
             .map_or(Ok(Value::Null), |key| Ok(row_of(key)?.pop().into()))

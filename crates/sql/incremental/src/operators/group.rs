@@ -2,8 +2,8 @@
 use super::percentile::Ranks;
 use crate::{
     change::{Row, bytes_of, decode_fields, encoded, multiply},
-    front::Front,
     host::{Error, Result},
+    lower_bound::LowerBound,
 };
 use query::{
     Value,
@@ -20,7 +20,7 @@ pub(super) struct Group {
     /// One for each aggregate. It is empty for those with another method.
     pub totals: Vec<Totals>,
     /// Likewise, where the values of each `min` and `max` begin.
-    pub fronts: Vec<Front>,
+    pub lower_bounds: Vec<LowerBound>,
     /// For the percentiles of a large group, by the index of their aggregate.
     pub ranks: BTreeMap<usize, Ranks>,
     /// What was last emitted for the group.
@@ -55,7 +55,7 @@ impl Group {
         Self {
             forms: Vec::new(),
             totals: vec![Totals::default(); aggregate_count],
-            fronts: vec![Front::default(); aggregate_count],
+            lower_bounds: vec![LowerBound::default(); aggregate_count],
             ranks: BTreeMap::new(),
             outcome: Outcome::Nothing,
         }
@@ -97,23 +97,23 @@ impl Group {
         let forms = Value::Array(self.forms.iter().flat_map(form).collect());
         let totals = Value::Array(self.totals.iter().map(Totals::to_value).collect());
 
-        // Release 0.2.0 ignores what follows the fronts, and drops it when it changes a group. So
-        // ranks are never out of date, also if a task moves between releases.
+        // Release 0.2.0 ignores what follows the lower bounds, and drops it when it changes a group.
+        // So ranks are never out of date, also if a task moves between releases.
         let ranks = (self.ranks.iter())
             .flat_map(|(index, ranks)| [Value::Int(*index as i64), ranks.to_value()]);
-        let fronts = Value::Array(
-            self.fronts
+        let lower_bounds = Value::Array(
+            self.lower_bounds
                 .iter()
-                .map(Front::to_value)
+                .map(LowerBound::to_value)
                 .chain(ranks)
                 .collect(),
         );
         let [row, failure] = self.outcome.to_fields();
-        encoded(&[forms, totals, fronts, row, failure])
+        encoded(&[forms, totals, lower_bounds, row, failure])
     }
 
     pub(super) fn decode(bytes: &[u8], aggregate_count: usize) -> Result<Self> {
-        let [forms, totals, fronts, row, failure] = decode_fields(bytes)?;
+        let [forms, totals, lower_bounds, row, failure] = decode_fields(bytes)?;
         let mut group = Self::new(aggregate_count);
         for [form, count] in forms.items().as_chunks::<2>().0 {
             group
@@ -123,10 +123,10 @@ impl Group {
         group.merge(totals.items(), 1)?;
 
         // A group from before an edit lacks the aggregates that were added.
-        let stored_count = totals.items().len().min(fronts.items().len());
-        let (fronts, ranks) = fronts.items().split_at(stored_count);
-        for (front, stored) in group.fronts.iter_mut().zip(fronts) {
-            *front = Front::from_value(stored);
+        let stored_count = totals.items().len().min(lower_bounds.items().len());
+        let (lower_bounds, ranks) = lower_bounds.items().split_at(stored_count);
+        for (lower_bound, stored) in group.lower_bounds.iter_mut().zip(lower_bounds) {
+            *lower_bound = LowerBound::from_value(stored);
         }
         for [index, stored] in ranks.as_chunks::<2>().0 {
             let ranks = Ranks::from_value(stored).ok_or(DAMAGED)?;

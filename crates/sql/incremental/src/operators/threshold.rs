@@ -3,8 +3,8 @@
 //! Rows are stored in the order of their values, so the bound is a position among their keys. It
 //! moves at the end of an epoch, and a *sweep* then corrects the rows that it has passed.
 //!
-//! A bound that follows the time falls only at times, as when summer time ends. Its *floor* is the
-//! lowest position that it will ever have again, and the rows before that are forgotten.
+//! A bound that follows the time falls only at times, as when summer time ends. The rows
+//! before the lowest position that it will ever have again are forgotten.
 use super::{Context, Operator};
 use crate::{
     change::{Change, bytes_of, decode_row, encoded},
@@ -21,7 +21,7 @@ const BOUND_PORT: usize = 1;
 /// A row that is due later than this, about 140 years from now, starts no epoch.
 const HORIZON_MICROS: i64 = 1 << 52;
 /// After these 100 days, no bound falls below its present value.
-const FLOOR_LOOKAHEAD_MICROS: i64 = 100 * 86_400_000_000;
+const LOOKAHEAD_MICROS: i64 = 100 * 86_400_000_000;
 
 /// The comparison is true for the keys before this. It is `None` while the bound is NULL.
 type Boundary = Option<Vec<u8>>;
@@ -35,8 +35,8 @@ pub(super) struct ThresholdOperator {
     /// The key under which the fields below are stored.
     status: Table,
     boundary: Boundary,
-    /// `None` without a clock.
-    floor: Boundary,
+    /// The boundary will never be before this again. It is `None` without a clock.
+    lowest_boundary: Boundary,
     sweep: Option<Sweep>,
     due_micros: Option<i64>,
 }
@@ -57,12 +57,12 @@ impl ThresholdOperator {
         let [rows, bounds, status] = Table::of(number);
         let stored = state.get(status.prefix())?.map(|bytes| decode_row(&bytes));
         let mut fields = stored.transpose()?.unwrap_or_default().into_iter();
-        let [boundary, previous, from, due, floor] =
+        let [boundary, previous, from, due, lowest] =
             std::array::from_fn(|_| fields.next().unwrap_or_default());
 
         let clock = threshold.clock.as_ref().map(|it| ClockBound::new(it, zone));
         Ok(Self {
-            floor: bytes_of(&floor)
+            lowest_boundary: bytes_of(&lowest)
                 .or_else(|| bytes_of(&boundary))
                 .filter(|_| clock.is_some()),
             clock: clock.transpose().map_err(Error::Limit)?,
@@ -97,14 +97,14 @@ impl ThresholdOperator {
             self.due_micros.into(),
         ];
         if self.may_fall() {
-            fields.push(field(self.floor.as_ref()));
+            fields.push(field(self.lowest_boundary.as_ref()));
         }
         encoded(&fields)
     }
 
     /// Whether the time will move the bound back behind its present position.
     fn may_fall(&self) -> bool {
-        self.clock.is_some() && self.floor < self.boundary
+        self.clock.is_some() && self.lowest_boundary < self.boundary
     }
 
     fn boundary_of(&self, bound: Value) -> Boundary {
@@ -118,11 +118,11 @@ impl ThresholdOperator {
 
     /// Whether the result for a key can never change again.
     fn is_final(&self, key: &[u8]) -> bool {
-        is_before(key, &self.floor) == Some(true)
+        is_before(key, &self.lowest_boundary) == Some(true)
     }
 
     fn move_boundary(&mut self, time_micros: i64, context: &mut Context<'_>) -> Result<()> {
-        let old_floor = self.floor.clone();
+        let old_lowest = self.lowest_boundary.clone();
         let boundary = if let Some(clock) = &self.clock {
             let mut lowest_until = |end: i64| {
                 let range = clock.range(time_micros..=end, context.evaluator);
@@ -130,22 +130,22 @@ impl ThresholdOperator {
             };
             let boundary = lowest_until(time_micros).map_err(Error::Limit)?;
 
-            // The floor stays where it is if the bound is about to overflow.
-            let floor = lowest_until(time_micros.saturating_add(FLOOR_LOOKAHEAD_MICROS));
-            let floor = floor.unwrap_or_else(|_| Some(self.rows.prefix().to_vec()));
-            self.floor = floor.max(self.floor.take());
-            boundary.max(self.floor.clone())
+            // The lowest boundary stays where it is if the bound is about to overflow.
+            let lowest = lowest_until(time_micros.saturating_add(LOOKAHEAD_MICROS));
+            let lowest = lowest.unwrap_or_else(|_| Some(self.rows.prefix().to_vec()));
+            self.lowest_boundary = lowest.max(self.lowest_boundary.take());
+            boundary.max(self.lowest_boundary.clone())
         } else {
             let rows = read_bucket(self.bounds.table.prefix(), context.state)?;
             let row = rows.first().map(|(key, _)| row_of(key)).transpose()?;
             row.and_then(|mut row| self.boundary_of(row.pop()?))
         };
 
-        let has_new_floor = self.floor != old_floor;
-        if has_new_floor || boundary != self.boundary {
+        let has_new_lowest = self.lowest_boundary != old_lowest;
+        if has_new_lowest || boundary != self.boundary {
             let previous = std::mem::replace(&mut self.boundary, boundary);
-            let from = if has_new_floor {
-                old_floor
+            let from = if has_new_lowest {
+                old_lowest
             } else {
                 previous.clone().min(self.boundary.clone())
             };

@@ -6,8 +6,8 @@
 use super::{Context, Operator};
 use crate::{
     change::{Change, decode_fields, encoded},
-    front::Front,
     host::{Error, Progress, Result, State},
+    lower_bound::LowerBound,
     table::{Table, count_of, row_of, with_order, with_row},
 };
 use query::{
@@ -19,7 +19,7 @@ pub(super) struct TopOperator {
     top: Top,
     /// Without retractions no row ever leaves the tail, so that is not stored.
     is_append_only: bool,
-    /// The size of each partition's head, and the fronts of both parts.
+    /// The size of each partition's head, and the lower bounds of the keys of both parts.
     partitions: Table,
     head: Table,
     tail: Table,
@@ -34,7 +34,7 @@ struct Partition {
 /// The head or the tail of one partition. A row's *rank* is its sort keys and then its bytes.
 struct Part {
     prefix: Vec<u8>,
-    front: Front,
+    lower_bound: LowerBound,
     is_reversed: bool,
     is_stored: bool,
     is_output: bool,
@@ -61,14 +61,14 @@ impl TopOperator {
             head_size: size.as_int(),
             head: Part {
                 prefix: self.head.adopt(key),
-                front: Front::from_value(&head),
+                lower_bound: LowerBound::from_value(&head),
                 is_reversed: true,
                 is_stored: true,
                 is_output: !self.top.is_offset,
             },
             tail: Part {
                 prefix: self.tail.adopt(key),
-                front: Front::from_value(&tail),
+                lower_bound: LowerBound::from_value(&tail),
                 is_reversed: false,
                 is_stored: !self.is_append_only,
                 is_output: self.top.is_offset,
@@ -106,8 +106,8 @@ impl Partition {
     fn encode(&self) -> Option<Vec<u8>> {
         let fields = [
             Value::Int(self.head_size),
-            self.head.front.to_value(),
-            self.tail.front.to_value(),
+            self.head.lower_bound.to_value(),
+            self.tail.lower_bound.to_value(),
         ];
         (self.head_size > 0).then(|| encoded(&fields))
     }
@@ -134,7 +134,7 @@ impl Partition {
 
         // If the row has displaced all others, as with `DISTINCT ON`, no scan needs to find it.
         if in_head == self.head_size {
-            self.head.front = Front::default();
+            self.head.lower_bound = LowerBound::default();
         }
         self.head.add(rank, in_head, context)?;
         self.tail.add(rank, copies - in_head, context)
@@ -174,7 +174,7 @@ impl Part {
 
     /// Returns the rank of the row that is next to the limit, and its number of copies.
     fn edge(&mut self, state: &mut dyn State) -> Result<Option<(Vec<u8>, i64)>> {
-        let Some((key, value)) = self.front.first(&self.prefix, state)? else {
+        let Some((key, value)) = self.lower_bound.first(&self.prefix, state)? else {
             return Ok(None);
         };
         Ok(Some((self.oriented(key), count_of(&value)?)))
@@ -189,7 +189,7 @@ impl Part {
             context
                 .state
                 .add(&[&self.prefix[..], &key].concat(), weight)?;
-            self.front.include(&key);
+            self.lower_bound.include(&key);
         }
         if self.is_output {
             context.emit(row_of(rank)?, weight);

@@ -99,9 +99,11 @@ impl ViewPlan {
         let mut symbols = Symbols::default();
         let old = Outline::of(earlier, &mut symbols)?;
         let new = Outline::of(self, &mut symbols)?;
-        let pivots = old.pivot().zip(new.pivot());
-        let old_body = old.body(pivots.map(|(it, _)| it));
-        let new_body = new.body(pivots.map(|(_, it)| it));
+        let withdrawn = old
+            .aggregation_to_withdraw()
+            .zip(new.aggregation_to_withdraw());
+        let old_body = old.body(withdrawn.map(|(it, _)| it));
+        let new_body = new.body(withdrawn.map(|(_, it)| it));
         if old_body.len() != new_body.len() {
             return Err(Misfit::Operators);
         }
@@ -112,14 +114,14 @@ impl ViewPlan {
             new: &new,
         };
         for (&before, &now) in old_body.iter().zip(new_body) {
-            comparison.check_step(before, now, pivots == Some((before, now)))?;
+            comparison.check_step(before, now, withdrawn == Some((before, now)))?;
             content
                 .state_numbers
                 .insert(now, earlier.state_number(before));
         }
 
         let mut new_columns = Vec::new();
-        if let Some((before, now)) = pivots {
+        if let Some((before, now)) = withdrawn {
             let slots = comparison.slots(before, now, &symbols)?;
             new_columns = slots.new_columns(&new);
             slots.apply_to(&mut content.layout.steps);
@@ -130,7 +132,7 @@ impl ViewPlan {
 
         // Its aggregates now have their earlier positions, so equal symbols mean equal columns.
         let mut plan = Self(Arc::new(content));
-        let withdrawn_step = pivots.map(|(it, _)| it);
+        let withdrawn_step = withdrawn.map(|(it, _)| it);
         let running = Outline::of(&plan, &mut symbols)?;
         let carried_columns = Comparison {
             old: &old,
@@ -222,7 +224,7 @@ fn number_tail(content: &mut Content, earlier: &ViewPlan) {
         .map(|it| earlier.state_number(it))
         .fold(0, usize::max);
     for (number, step) in content.layout.steps.iter().enumerate() {
-        if outline::is_anchor(step) {
+        if outline::is_base_step(step) {
             numbers.entry(number).or_insert_with(|| {
                 highest += 1;
                 highest
@@ -239,7 +241,7 @@ struct Comparison<'a> {
 
 impl Comparison<'_> {
     /// Checks that a new step can take the state of an old one.
-    fn check_step(&self, before: usize, now: usize, is_pivot: bool) -> Result<(), Misfit> {
+    fn check_step(&self, before: usize, now: usize, is_withdrawn: bool) -> Result<(), Misfit> {
         use {Operation::Aggregate, StepKind::Compute};
 
         let old = self.old.step(before);
@@ -256,7 +258,7 @@ impl Comparison<'_> {
             (Compute(Aggregate(old)), Compute(Aggregate(new))) => {
                 old.key_count == new.key_count
                     && has_columns(Some(old.key_count))
-                    && (is_pivot || self.has_same_aggregates(before, now))
+                    && (is_withdrawn || self.has_same_aggregates(before, now))
             }
             (Compute(old), Compute(new)) => old.computes_like(new) && has_columns(None),
             (old, new) => old == new && has_columns(None),
@@ -267,7 +269,7 @@ impl Comparison<'_> {
         let has_same_place = old.stage == new.stage
             && old.is_append_only == new.is_append_only
             && all_pairs(&old_inputs, &new_inputs, |old, new| {
-                old.anchor == new.anchor && old.route == new.route
+                old.base == new.base && old.route == new.route
             });
 
         if !(stores_alike && expires_alike && has_same_place) {

@@ -6,7 +6,7 @@
 //!
 //! Nothing of this is stored, so each batch can have another number of threads. A plan that emits has
 //! no helpers, because it depends on the order in which its events arrive.
-use super::{Backlog, MIN_WORK_BYTES, Node, Task};
+use super::{MIN_WORK_BYTES, Node, Task, Worklist};
 use crate::{
     change::Change,
     host::{Output, Result, Sink, State},
@@ -72,7 +72,7 @@ impl Task {
         state: &mut dyn State,
         sink: &mut dyn Sink,
     ) -> Result<Option<usize>> {
-        let count = shares::count(self.backlog.queues[index].len(), state);
+        let count = shares::count(self.worklist.queues[index].len(), state);
         let step = self
             .step_of(index)
             .filter(|_| count > 1 && !self.plan.emits());
@@ -85,14 +85,14 @@ impl Task {
         self.nodes[index].operator.save(state)?;
 
         let queues = divide(
-            std::mem::take(&mut self.backlog.queues[index]),
+            std::mem::take(&mut self.worklist.queues[index]),
             &keys,
             count,
         );
         let has_new_batch = std::mem::take(&mut self.nodes[index].has_new_batch);
         let mut helpers = self.helpers(queues.len(), Some(index), state)?;
         for (helper, queue) in helpers.iter_mut().zip(queues) {
-            helper.task.backlog.queues[index] = queue;
+            helper.task.worklist.queues[index] = queue;
             helper.task.nodes[index].has_new_batch = has_new_batch;
         }
         shares::for_each(helpers.iter_mut(), state, &|helper, state| {
@@ -157,7 +157,7 @@ impl Task {
         }
 
         Ok(Self {
-            backlog: Backlog::empty(nodes.len()),
+            worklist: Worklist::empty(nodes.len()),
             nodes,
             entrances: BTreeMap::new(),
             source_filters: self.source_filters.clone(),
@@ -175,7 +175,7 @@ impl Task {
             for (index, node) in helper.task.nodes.iter().enumerate() {
                 self.nodes[index].output_rows += node.output_rows;
                 self.nodes[index].has_new_batch |= node.has_new_batch;
-                self.backlog.queues[index].append(&mut helper.task.backlog.queues[index]);
+                self.worklist.queues[index].append(&mut helper.task.worklist.queues[index]);
             }
         }
     }
@@ -193,7 +193,7 @@ impl Helper {
     }
 
     fn next_node(&self) -> Option<usize> {
-        let queues = &self.task.backlog.queues;
+        let queues = &self.task.worklist.queues;
         self.nodes
             .iter()
             .copied()

@@ -54,9 +54,9 @@ impl Task {
             {
                 let mut retraction = [Change::new(failure, -copies)];
                 names.name(step, &mut retraction);
-                self.backlog.queues[self.nodes.len() - 1].extend(retraction);
+                self.worklist.queues[self.nodes.len() - 1].extend(retraction);
             }
-            self.backlog.queues[first].push_back(Change::new(row, copies));
+            self.worklist.queues[first].push_back(Change::new(row, copies));
         }
         Ok(())
     }

@@ -50,12 +50,12 @@ impl Task {
             .take_while(|it| it.inputs.is_empty());
         let reader = failures - steps[number + 1..].len() + clocks.count();
         self.nodes[reader].has_new_batch = true;
-        self.backlog.queues[reader].extend(page.rows);
+        self.worklist.queues[reader].extend(page.rows);
         self.queue_failures(number, page.failures);
 
         // Only these nodes end an epoch. Its time does not matter, because all their rows go.
         self.end_epoch(0);
-        if let Some(ending) = &mut self.backlog.ending {
+        if let Some(ending) = &mut self.worklist.ending {
             ending.next_node = reader;
         }
         let has_time = steps[number + 1..].iter().any(keeps_time);

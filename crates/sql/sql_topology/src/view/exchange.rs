@@ -1,7 +1,8 @@
 //! The messages between the workers of a view.
 //!
-//! Rows travel in packs, each for one *lane* of one worker. The lanes are the stages of the plan,
-//! and after them the publisher. The packs that a worker sends to itself stay in its memory.
+//! Rows travel in *packs*, each for one queue of one worker. A worker has a queue for each stage of
+//! the plan, and after them one for the publisher. The packs that it sends to itself stay in its
+//! memory.
 use super::{
     alignment::Reading,
     encoding::{Area, split_field, split_number, write_field, write_number},
@@ -57,11 +58,11 @@ pub(super) struct Barrier {
 pub(super) struct Exchange {
     own: u32,
     workers: u32,
-    /// The packs that are being filled, by worker and lane.
+    /// The packs that are being filled, by worker and queue.
     open: BTreeMap<(u32, usize), Vec<u8>>,
     /// Full packs, each with its worker.
     full: Vec<(u32, Vec<u8>)>,
-    /// The packs that wait for each lane of this worker.
+    /// The packs that wait for each stage of this worker, and then those for its publisher.
     queues: Vec<VecDeque<Bytes>>,
     /// How many packs the store has.
     stored: usize,
@@ -88,12 +89,12 @@ impl Exchange {
         Ok(exchange)
     }
 
-    pub(super) fn add(&mut self, worker: u32, lane: usize, row: &[u8], weight: i64) {
-        let pack = self.open.entry((worker, lane)).or_default();
+    pub(super) fn add(&mut self, worker: u32, queue: usize, row: &[u8], weight: i64) {
+        let pack = self.open.entry((worker, queue)).or_default();
         if !pack.is_empty() && pack.len() + row.len() > MAX_PACK_BYTES {
             self.full.push((worker, std::mem::take(pack)));
         }
-        append_to_pack(pack, lane, row, weight);
+        append_to_pack(pack, queue, row, weight);
     }
 
     /// Sends the bytes of a `ResultChange` to the publisher.
@@ -152,21 +153,23 @@ impl Exchange {
         if let Some(json) = message.strip_prefix(&[BARRIER]) {
             return Ok(Some(serde_json::from_slice(json)?));
         }
-        let (lane, _) = split_pack(&message).ok_or(Error::Damaged)?;
+        let (queue, _) = split_pack(&message).ok_or(Error::Damaged)?;
         self.queues
-            .get_mut(lane)
+            .get_mut(queue)
             .ok_or(Error::Damaged)?
             .push_back(message);
         Ok(None)
     }
 
-    pub(super) fn take(&mut self, lane: usize) -> Option<Bytes> {
-        self.queues[lane].pop_front()
+    pub(super) fn take(&mut self, queue: usize) -> Option<Bytes> {
+        self.queues[queue].pop_front()
     }
 
     /// Takes as many packs as there are, up to `limit`.
-    pub(super) fn take_many(&mut self, lane: usize, limit: usize) -> Vec<Bytes> {
-        std::iter::from_fn(|| self.take(lane)).take(limit).collect()
+    pub(super) fn take_many(&mut self, queue: usize, limit: usize) -> Vec<Bytes> {
+        std::iter::from_fn(|| self.take(queue))
+            .take(limit)
+            .collect()
     }
 
     /// Sends the packs for others, and stores those for this worker.
@@ -197,10 +200,10 @@ impl Exchange {
 }
 
 /// Adds a row to a pack, which may be empty.
-pub(super) fn append_to_pack(pack: &mut Vec<u8>, lane: usize, row: &[u8], weight: i64) {
+pub(super) fn append_to_pack(pack: &mut Vec<u8>, queue: usize, row: &[u8], weight: i64) {
     if pack.is_empty() {
         pack.push(PACK);
-        write_varint(lane as u64, pack);
+        write_varint(queue as u64, pack);
     }
     write_number(weight, pack);
     write_field(row, pack);
@@ -219,6 +222,6 @@ pub(super) fn unpack(pack: &[u8]) -> Result<Vec<(&[u8], i64)>> {
 
 fn split_pack(pack: &[u8]) -> Option<(usize, &[u8])> {
     let mut rest = pack.strip_prefix(&[PACK])?;
-    let lane = usize::try_from(split_varint(&mut rest)?).ok()?;
-    Some((lane, rest))
+    let queue = usize::try_from(split_varint(&mut rest)?).ok()?;
+    Some((queue, rest))
 }

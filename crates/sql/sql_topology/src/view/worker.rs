@@ -309,8 +309,8 @@ impl Epochs {
         Ok(Turn::Worked)
     }
 
-    /// Lets the last lane work that has rows, which bounds those in memory. Returns whether there
-    /// was one.
+    /// Works on the last queue that has rows or whose stage is paused, which bounds the rows in
+    /// memory. Returns whether there was one.
     fn work_off_rows(&mut self, context: &mut Context<'_, '_>) -> Result<bool> {
         self.exchange.deliver(context.task)?;
 
@@ -330,18 +330,18 @@ impl Epochs {
             return Ok(true);
         }
 
-        for (lane, stage) in self.stages.iter_mut().enumerate().rev() {
+        for (number, stage) in self.stages.iter_mut().enumerate().rev() {
             if !stage.is_paused {
-                let packs = self.exchange.take_many(lane, cores::threads(&self.job));
+                let packs = self.exchange.take_many(number, cores::threads(&self.job));
                 if packs.is_empty() {
                     continue;
                 }
 
                 let rows: Result<Vec<_>> = packs.iter().map(|pack| unpack(pack)).collect();
                 let rows = rows?.into_iter().flatten();
-                if let Some(source) = self.job.sources.get(lane) {
+                if let Some(source) = self.job.sources.get(number) {
                     let mut table = StoredTable {
-                        source: lane,
+                        source: number,
                         is_contested: matches!(source.format, SourceFormat::Records(_)),
                         task: &mut stage.task,
                         deletions: &mut self.deletions,

@@ -1,4 +1,5 @@
-//! A plan as its *anchors*, which read sources or have state, and the *flows* of rows between them.
+//! A plan as its *base steps*, and the *flows* of rows between them. A base step reads a source, has
+//! state, or is a union. A flow is the output of one, after some steps without state.
 //!
 //! Unlike a lineage, a flow says nothing about which rows it has. So it stays the same when a filter
 //! changes.
@@ -22,7 +23,7 @@ enum Symbol {
         position: usize,
     },
     Computed {
-        anchor: usize,
+        base: usize,
         position: usize,
     },
 }
@@ -59,11 +60,11 @@ fn widest(kind: Type) -> Type {
     }
 }
 
-/// The rows of an anchor, after some steps without state.
+/// The rows of a base step, after some steps without state.
 #[derive(Clone)]
 pub(super) struct Flow<'a> {
-    /// Its index among the anchors.
-    pub anchor: usize,
+    /// The index of that step among the base steps.
+    pub base: usize,
     /// Expressions over symbols.
     pub columns: Vec<Expression>,
     pub route: Option<Route>,
@@ -108,7 +109,7 @@ impl Flow<'_> {
 pub(super) struct Outline<'a> {
     pub plan: &'a ViewPlan,
     /// The numbers of their steps.
-    anchors: Vec<usize>,
+    base_steps: Vec<usize>,
     /// The output of each step.
     pub flows: Vec<Flow<'a>>,
 }
@@ -117,12 +118,12 @@ impl<'a> Outline<'a> {
     pub(super) fn of(plan: &'a ViewPlan, symbols: &mut Symbols) -> Result<Self, Misfit> {
         let mut outline = Self {
             plan,
-            anchors: Vec::new(),
+            base_steps: Vec::new(),
             flows: Vec::new(),
         };
         for (number, step) in plan.0.layout.steps.iter().enumerate() {
-            let flow = if is_anchor(step) {
-                outline.anchors.push(number);
+            let flow = if is_base_step(step) {
+                outline.base_steps.push(number);
                 outline.begin_flow(step, symbols)
             } else {
                 outline.extend_flow(step, symbols)?
@@ -157,16 +158,16 @@ impl<'a> Outline<'a> {
         self.flows[self.flows.len() - 1].clone()
     }
 
-    /// Returns the anchors whose state is kept: those up to the pivot, or all.
-    pub(super) fn body(&self, pivot: Option<usize>) -> &[usize] {
+    /// Returns the base steps whose state is kept: those up to the withdrawn aggregation, or all.
+    pub(super) fn body(&self, withdrawn: Option<usize>) -> &[usize] {
         let end = self
-            .anchors
-            .partition_point(|it| pivot.is_none_or(|pivot| *it <= pivot));
-        &self.anchors[..end]
+            .base_steps
+            .partition_point(|it| withdrawn.is_none_or(|withdrawn| *it <= withdrawn));
+        &self.base_steps[..end]
     }
 
     /// Returns the last aggregation, if withdrawing its groups empties all steps after it.
-    pub(super) fn pivot(&self) -> Option<usize> {
+    pub(super) fn aggregation_to_withdraw(&self) -> Option<usize> {
         let number = (0..self.flows.len()).rfind(|it| self.aggregation(*it).is_some())?;
         let frontier = |step: &'a Step| Some(&step.expiries.first()?.deadlines.first()?.frontier);
         let freed_by = frontier(self.step(number));
@@ -212,9 +213,9 @@ impl<'a> Outline<'a> {
     }
 
     fn begin_flow(&self, step: &Step, symbols: &mut Symbols) -> Flow<'a> {
-        let anchor = self.anchors.len() - 1;
+        let base = self.base_steps.len() - 1;
         let mut flow = Flow {
-            anchor,
+            base,
             columns: Vec::new(),
             route: None,
             is_append_only: false,
@@ -254,8 +255,8 @@ impl<'a> Outline<'a> {
             _ => (Vec::new(), 1),
         };
 
-        let computed = (0..computed_count)
-            .map(|position| symbols.column(Symbol::Computed { anchor, position }));
+        let computed =
+            (0..computed_count).map(|position| symbols.column(Symbol::Computed { base, position }));
         flow.columns = passed.into_iter().chain(computed).collect();
         flow
     }
@@ -284,7 +285,7 @@ impl<'a> Outline<'a> {
     }
 }
 
-pub(super) fn is_anchor(step: &Step) -> bool {
+pub(super) fn is_base_step(step: &Step) -> bool {
     use Operation::{Expand, Filter, Map, Repeat};
 
     matches!(&step.kind, StepKind::Compute(it) if !matches!(it, Map(_) | Filter(_) | Expand(_) | Repeat(_)))

@@ -11,9 +11,9 @@ use query::Value;
 
 /// A lower bound of the keys with some prefix, without that prefix. `None` if there are no keys.
 #[derive(Clone, Default, PartialEq)]
-pub(crate) struct Front(pub Option<Vec<u8>>);
+pub(crate) struct LowerBound(pub Option<Vec<u8>>);
 
-impl Front {
+impl LowerBound {
     pub(crate) fn from_value(value: &Value) -> Self {
         Self(bytes_of(value))
     }

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 const CHUNK_BYTES: usize = BUFFER_BYTES / 8;
 const DAMAGED: Error = Error::Corrupt("the work of a paused task cannot be read");
 
-pub(super) struct Backlog {
+pub(super) struct Worklist {
     /// The changes that wait for each node.
     pub queues: Vec<VecDeque<Change>>,
     pub ending: Option<Ending>,
@@ -27,7 +27,7 @@ pub(super) struct Ending {
     pub next_node: usize,
 }
 
-impl Backlog {
+impl Worklist {
     pub(super) fn empty(node_count: usize) -> Self {
         Self {
             queues: vec![VecDeque::new(); node_count],
@@ -37,17 +37,17 @@ impl Backlog {
     }
 
     pub(super) fn load(node_count: usize, state: &mut dyn State) -> Result<Self> {
-        let mut backlog = Self::empty(node_count);
+        let mut worklist = Self::empty(node_count);
         let mut bytes = Vec::new();
-        while let Some(chunk) = state.get(&chunk_key(backlog.stored_chunks))? {
+        while let Some(chunk) = state.get(&chunk_key(worklist.stored_chunks))? {
             bytes.extend(chunk);
-            backlog.stored_chunks += 1;
+            worklist.stored_chunks += 1;
         }
 
         if !bytes.is_empty() {
-            backlog.restore(&decode_row(&bytes)?).ok_or(DAMAGED)?;
+            worklist.restore(&decode_row(&bytes)?).ok_or(DAMAGED)?;
         }
-        Ok(backlog)
+        Ok(worklist)
     }
 
     pub(super) fn is_empty(&self) -> bool {
