@@ -168,6 +168,12 @@ impl ChunkStore {
     /// Replaces the buffer and the journal by a run.
     fn write_run(&mut self, space: &mut dyn State) -> Result<()> {
         let buffer = std::mem::take(&mut self.top).buffer;
+        debug_assert!(
+            buffer
+                .ascending_from(&[])
+                .is_sorted_by(|one, next| one.key < next.key),
+            "a run has each key once, in ascending order"
+        );
 
         let mut run = self.manifest.new_run();
         let mut writer = SegmentWriter::new(&mut run);

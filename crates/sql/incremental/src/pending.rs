@@ -55,6 +55,11 @@ impl Pending {
     }
 
     pub(crate) fn add(&mut self, key: Vec<u8>, weight: i64, state: &mut dyn State) -> Result<()> {
+        debug_assert!(
+            key.starts_with(self.table.prefix()),
+            "a pending key belongs to the table into which it spills"
+        );
+
         let entry = self.memory.entry(key).or_insert_with_key(|key| {
             self.memory_bytes += key.len() + ENTRY_BYTES;
             Weight::default()

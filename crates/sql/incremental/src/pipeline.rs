@@ -40,6 +40,11 @@ enum Operator {
 impl Pipeline {
     /// `max_memory_bytes` limits one value, and all rows of one event.
     pub fn new(plan: &ViewPlan, max_memory_bytes: usize) -> Self {
+        assert!(
+            plan.is_stateless(),
+            "a pipeline runs only a plan without stages"
+        );
+
         let steps = &plan.0.layout.steps;
         let mut readers = vec![Vec::new(); steps.len()];
         let mut scans = vec![0; plan.sources().len()];

@@ -23,7 +23,11 @@ use query::{
     Value,
     algebra::{Expression, Operation, RowEvaluator},
 };
-use std::{collections::BTreeMap, fmt, iter::repeat_n};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fmt,
+    iter::repeat_n,
+};
 use worklist::{Ending, Worklist};
 
 /// A task does at least this much work before it pauses.
@@ -339,6 +343,11 @@ impl Task {
             next_node: index,
         }) = *ending
         {
+            debug_assert!(
+                queues.iter().all(VecDeque::is_empty),
+                "an operator ends its epoch only when no change is queued"
+            );
+
             if self.nodes[index]
                 .operator
                 .end_epoch(time_micros, &mut context)?

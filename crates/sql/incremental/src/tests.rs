@@ -13,10 +13,11 @@ use crate::{
     Error, PlanOptions, ViewPlan,
     change::{Row, encoded},
     compile, decode_row, encode_key,
+    plan::StepKind,
 };
 use cluster::Cluster;
 use database::{Database, Random, Update};
-use query::{Options, SqlState, Type, Value, Zone};
+use query::{Options, SqlState, Type, Value, Zone, algebra::Operation};
 
 const HOUR: i64 = 3_600_000_000;
 
@@ -98,6 +99,30 @@ fn update(table: &'static str, [id, n]: [i64; 2], ratio: f64, weight: i64) -> Up
 fn views_equal_their_queries() {
     let lines = include_str!("tests/queries.sql").lines();
     check_views(lines.filter(|line| !line.is_empty() && !line.starts_with("--")));
+}
+
+#[test]
+fn a_sum_by_group_has_the_stages_that_the_plan_module_draws() {
+    let plan = plan("SELECT word, sum(n) FROM users GROUP BY word", 2);
+    let steps = plan.0.layout.steps.iter();
+    let drawn = steps.filter_map(|step| match step.kind {
+        StepKind::Compute(Operation::Map(_)) => None,
+        StepKind::Compute(Operation::Scan(_)) => Some((step.stage, "Scan")),
+        StepKind::Compute(Operation::Aggregate(_)) => Some((step.stage, "Aggregate")),
+        StepKind::PartialAggregate(_) => Some((step.stage, "PartialAggregate")),
+        StepKind::Publish => Some((step.stage, "Publish")),
+        _ => Some((step.stage, "another step")),
+    });
+
+    assert_eq!(
+        Vec::from_iter(drawn),
+        [
+            (0, "Scan"),
+            (0, "PartialAggregate"),
+            (1, "Aggregate"),
+            (1, "Publish")
+        ]
+    );
 }
 
 #[test]

@@ -132,6 +132,8 @@ impl BlockWriter {
 
     /// Returns the chunk, and begins the next block.
     pub(super) fn finish(&mut self) -> Vec<u8> {
+        assert!(!self.0.is_empty(), "a block has at least one version");
+
         let mut chunk = Vec::new();
         write_varint(self.0.len() as u64, &mut chunk);
         chunk.extend_from_slice(&lz4_flex::block::compress(&self.0));

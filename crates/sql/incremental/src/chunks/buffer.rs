@@ -157,6 +157,11 @@ impl Buffer {
 
     fn replace(&mut self, place: Place, mut version: Version<'_>) {
         let slot = &mut self.leaves[place.leaf][place.slot];
+        debug_assert!(
+            slot.span.key(&self.bytes) == version.key,
+            "a search is valid only until the buffer changes"
+        );
+
         version.hides_older = slot.span.hides_older;
         if slot.journal != Journaled::Nothing {
             slot.journal = Journaled::Outdated;

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::host::{Entry, Result, State};
 use parking_lot::Mutex;
+use std::collections::HashSet;
 
 /// The entries of a [`ChunkStore`] for one thread, which does not see the writes of the others.
 #[expect(missing_debug_implementations, reason = "a space cannot be printed")]
@@ -37,6 +38,10 @@ impl ChunkState<'_> {
             live_bytes: live_before,
         }));
         work(&mut forks)?;
+        debug_assert!(
+            have_disjoint_writes(&forks),
+            "no two forks write the same key"
+        );
 
         let written = Vec::from_iter(forks.into_iter().map(|it| (it.top, it.live_bytes)));
         for (top, live_after) in written {
@@ -47,6 +52,14 @@ impl ChunkState<'_> {
         }
         Ok(())
     }
+}
+
+fn have_disjoint_writes(forks: &[Fork<'_>]) -> bool {
+    let mut keys = HashSet::new();
+    let mut written = forks
+        .iter()
+        .flat_map(|it| it.top.buffer.ascending_from(&[]));
+    written.all(|version| keys.insert(version.key))
 }
 
 impl Fork<'_> {

@@ -4,7 +4,7 @@ use super::{
     block::Version,
     buffer::{Buffer, Place, Search},
     cursor::{Direction, MergedRuns},
-    run::{Chunks, PinnedSegments, Run},
+    run::{Chunks, LAST_FENCE, PinnedSegments, Run},
 };
 use crate::host::{Entry, Result, State};
 use std::{iter::Peekable, ops::Range};
@@ -64,6 +64,11 @@ impl Layers<'_> {
 
     /// An empty value deletes the key. Returns whether that has changed anything.
     pub(super) fn write(&mut self, key: &[u8], value: &[u8]) -> Result<bool> {
+        debug_assert!(
+            value.is_empty() || key < LAST_FENCE,
+            "no key begins with 0xff, which is the last fence of each run"
+        );
+
         let old = match self.top.last_lookup.take() {
             Some(lookup) if self.top.last_key == key => lookup,
             _ => self.look_up(key)?.0,

@@ -43,6 +43,11 @@ pub(super) fn advance(manifest: &mut Manifest, space: &mut dyn State) -> Result<
 
 /// Begins to merge a run with all newer ones. None of them may be the input of another merge.
 pub(super) fn begin(manifest: &mut Manifest, first_input: usize) {
+    assert!(
+        first_input >= first_free_run(&manifest.merges),
+        "a run is the input of at most one merge"
+    );
+
     let positions = vec![Position::default(); manifest.runs.len() - first_input];
     let output = manifest.new_run();
     manifest.merges.push(Merge {
@@ -62,13 +67,18 @@ fn next_merge(manifest: &Manifest) -> Option<usize> {
     }
 
     let size = |run: &Run| run.bytes.max(MIN_RUN_BYTES);
-    let first_free = merges
-        .last()
-        .map_or(0, |it| it.first_input + it.positions.len());
+    let first_free = first_free_run(merges);
     (first_free..=runs.len().checked_sub(MIN_INPUTS)?).find(|&first| {
         let newer: usize = runs[first + 1..].iter().map(size).sum();
         newer >= GROWTH * size(&runs[first])
     })
+}
+
+/// Returns the index of the first run after the inputs of all merges.
+fn first_free_run(merges: &[Merge]) -> usize {
+    merges
+        .last()
+        .map_or(0, |it| it.first_input + it.positions.len())
 }
 
 /// Returns whether the inputs have ended.

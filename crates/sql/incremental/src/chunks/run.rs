@@ -30,7 +30,7 @@ const FIRST_BLOCK_PART: usize = 2;
 
 /// About one in a hundred absent keys then passes a filter.
 const KEYS_PER_FILTER_WORD: usize = 5;
-const LAST_FENCE: &[u8] = &[u8::MAX];
+pub(super) const LAST_FENCE: &[u8] = &[u8::MAX];
 
 /// From where chunks are read.
 pub(super) struct Chunks<'a> {

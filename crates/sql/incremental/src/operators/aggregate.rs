@@ -303,6 +303,11 @@ impl Operator for AggregateOperator {
                 return Ok(Progress::Paused);
             }
         }
+
+        debug_assert!(
+            self.cache.is_empty(),
+            "each cached group is noted as changed"
+        );
         Ok(Progress::Done)
     }
 

@@ -133,6 +133,11 @@ impl AsOfJoin {
     }
 
     fn change_left(&self, key: &[u8], weight: i64, context: &mut Context<'_>) -> Result<()> {
+        debug_assert!(
+            self.walks.is_empty(),
+            "a left row changes only after all walks of its epoch"
+        );
+
         let row = row_of(key)?;
         let mut pairing = match context.state.get(key)? {
             Some(value) => Pairing::decode(&value)?,

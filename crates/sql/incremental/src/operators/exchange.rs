@@ -8,7 +8,7 @@ use super::{
 use crate::{
     ViewPlan,
     change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, decode_row, encoded},
-    host::{Error, Output, Progress, Result},
+    host::{Error, Output, Progress, Result, State},
     ordered_rows::origin_partition,
     plan::{Route, Step, StepKind, partition_for},
 };
@@ -156,6 +156,14 @@ impl Operator for Exchange {
         }
         Ok(())
     }
+
+    fn save(&mut self, _: &mut dyn State) -> Result<()> {
+        debug_assert!(
+            self.buffer.is_empty(),
+            "an exchange sends its rows before a commit, because it stores none"
+        );
+        Ok(())
+    }
 }
 
 /// Sends one row for each group: its key, its number of rows, and the totals of each aggregate.
@@ -217,6 +225,14 @@ impl Operator for PartialAggregate {
             self.exchange.apply(&mut Change::new(row, 1), context)?;
         }
         self.exchange.flush(context)
+    }
+
+    fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        debug_assert!(
+            self.groups.is_empty(),
+            "partial aggregates are sent before a commit, because they are not stored"
+        );
+        self.exchange.save(state)
     }
 }
 

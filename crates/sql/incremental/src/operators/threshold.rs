@@ -122,6 +122,11 @@ impl ThresholdOperator {
     }
 
     fn move_boundary(&mut self, time_micros: i64, context: &mut Context<'_>) -> Result<()> {
+        assert!(
+            self.sweep.is_none(),
+            "the boundary moves only after its last sweep is complete"
+        );
+
         let old_lowest = self.lowest_boundary.clone();
         let boundary = if let Some(clock) = &self.clock {
             let mut lowest_until = |end: i64| {

@@ -364,7 +364,26 @@ fn passed_through(operation: &Operation, partitionings: &[Vec<usize>]) -> Vec<Ve
     })
 }
 
+/// Whether a step can read the output of another one.
+fn can_read(reader: &Step, input: &Step) -> bool {
+    match input.kind {
+        StepKind::Exchange(_) | StepKind::PartialAggregate(_) => input.stage < reader.stage,
+        _ => input.stage == reader.stage,
+    }
+}
+
+/// Returns the stages of steps that were just placed.
 pub(super) fn connect(steps: &[Step], source_count: usize, stage_count: usize) -> Vec<Stage> {
+    for (number, step) in steps.iter().enumerate() {
+        for &input in &step.inputs {
+            assert!(input < number, "a step reads only earlier steps");
+            assert!(
+                can_read(step, &steps[input]),
+                "rows leave a stage only through an exchange, and only for a later stage"
+            );
+        }
+    }
+
     let mut edges = Vec::new();
     for step in steps {
         edges.extend(

@@ -46,6 +46,11 @@ impl Task {
         state: &mut dyn State,
         push: impl Fn(&mut T, &mut Self, &mut dyn State) -> Result<()> + Sync,
     ) -> Result<()> {
+        debug_assert!(
+            self.worklist.is_empty(),
+            "a task takes a batch only when it is done with the last one"
+        );
+
         let count = shares::count(items.len(), state);
         if count == 1 || self.names_rows.is_none() || self.plan.emits() {
             return items.iter_mut().try_for_each(|it| push(it, self, state));

@@ -41,6 +41,11 @@ impl Task {
         earlier: &ViewPlan,
         rows: Vec<(Vec<Value>, i64)>,
     ) -> Result<()> {
+        debug_assert!(
+            self.worklist.is_empty(),
+            "a task is refilled only when it has no other work"
+        );
+
         let first = self
             .nodes
             .iter()

@@ -27,6 +27,11 @@ impl Task {
         cursor: &[u8],
         state: &mut dyn State,
     ) -> Result<Option<Vec<u8>>> {
+        debug_assert!(
+            self.worklist.is_empty(),
+            "a task withdraws rows only when it has no other work"
+        );
+
         if successor.refill().is_some() {
             return forget_published_rows(plan, cursor, state);
         }

@@ -63,6 +63,10 @@ impl Queue {
         while self.holders.len() < self.permits
             && let Some((number, waker)) = self.waiting.pop_front()
         {
+            debug_assert!(
+                !self.holders.contains_key(&number),
+                "a worker that has a permit does not wait for one"
+            );
             self.holders.insert(number, now_ms);
             waker.wake();
         }

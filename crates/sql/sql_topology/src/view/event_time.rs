@@ -197,6 +197,11 @@ impl EventTime {
 
     /// Must precede the rows of each chunk, because a topic can get a writer at any time.
     pub(super) fn begin_chunk(&mut self, source: usize, now_ms: i64) {
+        debug_assert!(
+            self.late.is_empty(),
+            "the late records of a chunk are written before the next one is read"
+        );
+
         self.read_ms = now_ms;
         if let Some(timed) = self.job.event_time.sources.get(&source) {
             let clock = self.clocks.entry(source).or_default();

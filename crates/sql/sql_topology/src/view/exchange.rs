@@ -90,6 +90,8 @@ impl Exchange {
     }
 
     pub(super) fn add(&mut self, worker: u32, queue: usize, row: &[u8], weight: i64) {
+        debug_assert!(worker < self.workers, "a row goes to a worker of its view");
+
         let pack = self.open.entry((worker, queue)).or_default();
         if !pack.is_empty() && pack.len() + row.len() > MAX_PACK_BYTES {
             self.full.push((worker, std::mem::take(pack)));
@@ -159,6 +161,11 @@ impl Exchange {
             .ok_or(Error::Damaged)?
             .push_back(message);
         Ok(None)
+    }
+
+    /// Whether any pack waits for a stage of this worker, or for its publisher.
+    pub(super) fn has_queued_packs(&self) -> bool {
+        self.queues.iter().any(|queue| !queue.is_empty())
     }
 
     pub(super) fn take(&mut self, queue: usize) -> Option<Bytes> {

@@ -161,6 +161,13 @@ impl Subscriber {
 
     fn give(&mut self, moment: &Arc<LoggedMoment>) {
         if moment.record.offset >= self.next_offset {
+            debug_assert!(
+                self.known
+                    .as_ref()
+                    .is_none_or(|known| known.record.offset < moment.record.offset),
+                "a subscriber gets each moment at most once, in the order of the journal"
+            );
+
             self.next_offset = moment.record.offset + 1;
             self.known = Some(Arc::clone(moment));
             self.pending.moments.push(moment.record.clone());

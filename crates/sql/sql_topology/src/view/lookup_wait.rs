@@ -74,6 +74,11 @@ impl LookupWait {
     }
 
     pub(super) fn note_events(&mut self, at: &TopicPartition, records: &[InputRecord]) {
+        assert!(
+            !self.is_waiting(),
+            "a worker reads no events while it awaits a request, which would not cover them"
+        );
+
         let covered = self.covered_ends.get(at).copied().unwrap_or(0);
         self.waiting_events += records.iter().filter(|it| it.offset >= covered).count() as i64;
     }

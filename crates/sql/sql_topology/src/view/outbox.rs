@@ -201,7 +201,15 @@ impl Outbox {
         Ok(matches!(self.rejected_topic, RejectedTopic::Exists))
     }
 
+    /// Adds its counts to the report of a commit. All records must be delivered.
     pub(super) fn add_to(&mut self, report: &mut Report) {
+        debug_assert!(
+            self.batch.events.is_empty()
+                && self.rejected.is_empty()
+                && self.dead_letters.is_empty(),
+            "a commit has all records that its offsets have caused"
+        );
+
         if self.rejected_rows > 0 {
             report.last_rejection_ms = Some(self.now_ms);
         }

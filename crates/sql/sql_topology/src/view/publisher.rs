@@ -225,6 +225,11 @@ impl Publisher {
     }
 
     fn write(&mut self, job: &ViewJob, change: ResultChange<'_>, context: &mut Context<'_, '_>) {
+        debug_assert!(
+            !self.is_blocked(job),
+            "a generation writes a result only after its predecessor is fenced"
+        );
+
         let records = [
             (&job.result_log, change.key, change.value),
             (&job.topic, change.public_key, change.public_value),

@@ -307,6 +307,11 @@ impl Sources {
         exchange: &mut Exchange,
         is_completing: bool,
     ) -> Result<usize> {
+        assert!(
+            stages.iter().all(|stage| !stage.is_paused),
+            "a worker reads records only when no stage is paused"
+        );
+
         for journal in &mut self.journals {
             journal.unblock(&context.task.sources)?;
         }

@@ -155,6 +155,13 @@ impl Context<'_, '_> {
         }
     }
 
+    fn debug_assert_writable(&self) {
+        debug_assert!(
+            self.store.format != Format::Copying,
+            "no entry changes while the entries are copied into chunks"
+        );
+    }
+
     fn with_entries<T>(&mut self, access: impl FnOnce(&mut dyn State) -> T) -> T {
         if self.store.format < Format::Clearing {
             return access(&mut TaskStore::entries(self.task));
@@ -169,10 +176,12 @@ impl State for Context<'_, '_> {
     }
 
     fn put(&mut self, key: &[u8], value: &[u8]) -> StateResult<()> {
+        self.debug_assert_writable();
         self.with_entries(|entries| entries.put(key, value))
     }
 
     fn delete(&mut self, key: &[u8]) -> StateResult<()> {
+        self.debug_assert_writable();
         self.with_entries(|entries| entries.delete(key))
     }
 

@@ -294,6 +294,11 @@ impl Epochs {
                 )));
             }
             Phase::Publishing => {
+                assert!(
+                    !self.exchange.has_queued_packs(),
+                    "a marker follows all results of its epoch"
+                );
+
                 let epoch = self.control.barrier.epoch;
                 let coverage = self.control.coverage.as_ref();
                 if self
@@ -634,6 +639,11 @@ impl Epochs {
     }
 
     fn pass_barrier(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
+        assert!(
+            !self.exchange.has_queued_packs(),
+            "a worker passes a barrier only after it has applied all rows that it has received"
+        );
+
         // At the first barrier, the tables have all that any worker has read.
         if self.control.barrier.ended_stages == 0 {
             if self
