@@ -3,10 +3,25 @@
 //! A store with a changelog pays for each entry: in its caches, in a record, and on the disk. So
 //! this log-structured merge tree lies between it and the operators:
 //!
-//! - Changes collect in a sorted buffer. A small commit appends them to a *journal*.
+//! - Changes collect in a sorted buffer. A small commit appends them to a *journal*, which is
+//!   its write-ahead log.
 //! - A full buffer becomes a *run*: sorted blocks that never change, with an index and a filter.
 //! - Runs of like size are merged in steps, and there an insertion and its deletion cancel out.
 //! - The *manifest* names the runs, and says how far each merge is.
+//!
+//! A read takes the first version of its key that it finds, from the top down:
+//!
+//! ```text
+//!           in memory                     in the space
+//! put ────► buffer ───── a save ────────► journal: only `open` reads it, to refill the buffer
+//!             │
+//!             └───────── when full ─────► run 9, the newest ─┐
+//!                        (this deletes                       ├─ merge ─► run 10 takes their place
+//!                        the journal)     run 8 ─────────────┤           when it is complete
+//!                                         run 7 ─────────────┤
+//!                                         run 6 ─────────────┘
+//!                                         run 5, the oldest
+//! ```
 //!
 //! It has no commit protocol of its own. The other store, its *space*, commits all writes up to a
 //! [`ChunkStore::save`] or none of them. So its changelog, its standbys and its restores work as

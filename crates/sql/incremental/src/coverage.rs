@@ -1,6 +1,17 @@
 //! Says which records a result is made of, so that a reader can tell whether two results are of the
 //! same moment. Markers and checkpoints store it as JSON.
 //!
+//! In a partition, a result holds for a range of offsets, its [`Cut`]. Two results are of the same
+//! moment if their cuts overlap in each partition that both read:
+//!
+//! ```text
+//! offset    0        1        2        3        4
+//!           record   record   commit   record
+//! A                           [2 ──── 3]                 has read two records, and passed the commit
+//! B                                   [3]                has the same records, so it overlaps A
+//! C                                            [4]       has a third, so A and B are behind it
+//! ```
+//!
 //! A view of stored tables sleeps through the commits of other tables. So beside its moment of the
 //! journal, its coverage says where all tables ended then, and which of them it reads. It *fits* a
 //! later moment at which those have the same ends:

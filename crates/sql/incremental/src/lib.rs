@@ -18,6 +18,9 @@
 //! A [`ChunkStore`] holds the state. [`Coverage`] and [`Ticks`] bring several views to one moment.
 //! A [`SharedPart`] is the work that views over the same tables can do once.
 //!
+//! The sections "Words" and "Invariants" of `docs/engine.md` define the terms of this crate, and say
+//! what checks each invariant.
+//!
 //! Not here: threads, topics, transactions, clocks, and when an epoch starts.
 //! Source: Budiu and others, "DBSP: Automatic Incremental View Maintenance for Rich Query
 //! Languages" (2023).

@@ -1,5 +1,19 @@
 //! The physical plan of a view. It is stored with the view, so an upgrade never plans it again.
 //!
+//! A plan is a list of *steps*, one for each operator. The steps between two exchanges of rows are a
+//! *stage*, and a *task* runs one partition of a stage. With two partitions, and without its
+//! projections, `SELECT city, sum(price) FROM orders GROUP BY city` is:
+//!
+//! ```text
+//!                stage 0: reads orders               stage 1: owns the groups
+//! partition 0    Scan ─► PartialAggregate ──┐   ┌──► Aggregate ─► Publish
+//!                                           ├───┤
+//! partition 1    Scan ─► PartialAggregate ──┘   └──► Aggregate ─► Publish
+//!                                    by the hash of city
+//! ```
+//!
+//! `Publish` needs no further stage, because the rows are already partitioned by the key of the result.
+//!
 //! [`VERSION`] covers the JSON, the layout of state, the routing of rows and the results of
 //! functions. A release that changes one of them must still run the plans of earlier versions as
 //! they ran before, because a retraction must match the row that was inserted.

@@ -3,6 +3,19 @@
 //! A key begins with the number of an operator and of one of its tables. Most tables are multisets
 //! of rows. Their keys continue with the columns by which rows are found and ordered, and end with
 //! the row itself and its length. Their values are counts.
+//!
+//! The key of such a row has these parts:
+//!
+//! ```text
+//! ┌──────────┬────────┬──────────────────────┬─────────┬───────────────────┐
+//! │ operator │ table  │ columns, in sortable │ the row │ length of the row │ ─► number of copies
+//! │ 2 bytes  │ 1 byte │ form                 │         │ 1 or 5 bytes      │
+//! └──────────┴────────┴──────────────────────┴─────────┴───────────────────┘
+//! └─ Table::prefix ───┘
+//! └─ Table::group ───────────────────────────┘
+//! ```
+//!
+//! So one scan finds all rows of a group, and the length at the end says where the row begins.
 use crate::{
     change::{BUFFER_BYTES, Row, decode_row},
     host::{Entry, Error, Result, State},

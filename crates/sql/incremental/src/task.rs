@@ -3,6 +3,23 @@
 //! Each operator has a queue of changes. The last operator that has any takes a turn, so its output
 //! is consumed before more is made, and the queues stay short. When an epoch ends, one operator
 //! after the other completes its output.
+//!
+//! A *node* is an operator with its queue. The last node takes the errors of all others. In the
+//! last stage of a join that is grouped:
+//!
+//! ```text
+//! push ─► [queue] Join ─► [queue] Aggregate ─► [queue] Publish ─► Output::Row
+//!                  │                  │
+//!                  └──────────────────┴─► [queue] Failures ─► Output::Failure
+//!
+//! the caller       the task
+//! push, run        Join emits pairs. Aggregate adds them to its groups, and emits nothing yet.
+//! end_epoch, run   Join ends. Aggregate ends, and emits its changed groups, which Publish takes.
+//!                  Publish ends, and emits one row for each changed key. Failures ends.
+//! ```
+//!
+//! A run can pause between any two turns. [`Task::save`] then stores the queues and the node that ends
+//! next, so that a commit can come in the middle of an epoch.
 mod parallel;
 mod refill;
 mod withdrawal;

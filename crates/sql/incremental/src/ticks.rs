@@ -8,6 +8,15 @@
 //! No view waits for another. One that is several ticks behind goes to the one whose number has
 //! the most trailing zeros, as all others have done or will do. So fast and slow views still meet.
 //!
+//! Two views have passed tick 5. The fast one sees each new tick alone, and the slow one all at once:
+//!
+//! ```text
+//! number of the tick      6    7    8    9    10
+//! trailing zeros          1    0    3    0    1
+//! the fast view stops     x    x    x    x    x
+//! the slow view stops               x         x
+//! ```
+//!
 //! Ticks are only advice: a reader compares [`Coverage`]s itself. A lost message costs it time.
 use crate::{Coverage, CoveredTables};
 use serde::{Deserialize, Serialize};

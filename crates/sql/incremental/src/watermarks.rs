@@ -5,6 +5,20 @@
 //! late. A partition that is read to its end and stays quiet is *idle*, and has then passed the time
 //! that the others had when it fell quiet.
 //!
+//! With a lateness of 10, in a topic that is not derived:
+//!
+//! ```text
+//!                                     time of        time of        watermark after
+//!                                     partition 0    partition 1    the epoch
+//!                                     100            130            90
+//! partition 0 gets 95: on time        100            130            90
+//! partition 1 gets 115: late          100            130            90
+//! partition 0 gets 112                112            130            102
+//! partition 0 becomes idle            130            130            120
+//! ```
+//!
+//! The row with 115 is not before the watermark, but it is too far behind its own partition.
+//!
 //! In a *derived* topic, which a query or a view writes, one task can be hours ahead of another within
 //! a partition. So a time counts there only once it is *settled*: the writers have worked off all
 //! that they had when that time was seen, and their results are read.

@@ -10,6 +10,16 @@
 //! 3. Worker 0 writes the changed rows to the view's topic and to its [result log](results), and
 //!    then a marker.
 //!
+//! With two workers, each of which also sends rows to its own queues:
+//!
+//! ```text
+//!            sources          stage 0                stage 1
+//! worker 0   partition 0 ───► task ───┐         ┌──► task ───┬─► publisher ─┬─► the view's topic
+//!                                     ├─────────┤            │              └─► result log
+//! worker 1   partition 1 ───► task ───┘         └──► task ───┘
+//!                                      exchange
+//! ```
+//!
 //! The trunk of a family runs in the same way, but writes weighted rows to its log. Each branch has
 //! that log as its only source.
 //!

@@ -2,6 +2,14 @@
 //!
 //! The store does not change meanwhile, so all can read it. Each writes to a buffer of its own, and
 //! the store takes these buffers when all threads are done.
+//!
+//! A *fork* looks for a key in its own buffer first, and then in the store:
+//!
+//! ```text
+//! thread 1 ─► buffer of fork 1 ─┐
+//!                               ├─► buffer of the store ─► runs, through the cache or a lock
+//! thread 2 ─► buffer of fork 2 ─┘
+//! ```
 use super::{
     ChunkState, ChunkStore, DAMAGED,
     cursor::Direction,

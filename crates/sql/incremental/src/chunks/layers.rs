@@ -1,4 +1,15 @@
 //! Reads and writes a buffer that lies over the older entries of a store.
+//!
+//! The newest version of a key counts, and an empty value is a deletion:
+//!
+//! ```text
+//! key                                  a        b        c        d
+//! top: the buffer that is written      1
+//! lower: for a fork, the store's                deleted
+//! the newer run                        2                 3
+//! the older run                                 4        5
+//! what a read returns                  1        nothing  3        nothing
+//! ```
 use super::{
     ChunkCache, DAMAGED,
     block::Version,

@@ -2,6 +2,17 @@
 //!
 //! Fewer runs make reads cheaper, but all that a merge writes also goes to the changelog. So runs are
 //! merged by tiers: an entry is written again only when the data around it has grown severalfold.
+//!
+//! A merge keeps the newest value of each key. It keeps a deletion only if that hides a value in a run
+//! before its inputs, which the oldest merged version knows (`hides_older`):
+//!
+//! ```text
+//! key                    a                 b                 c
+//! newer input            deleted, hides    deleted, hides    5, hides
+//! older input            2, hides          3                 4
+//! output                 deleted, hides                      5
+//! a run before them      1
+//! ```
 use super::{
     DAMAGED,
     cursor::{MergedRuns, Position},

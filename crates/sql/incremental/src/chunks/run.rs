@@ -8,6 +8,19 @@
 //! | 0 | the number of its blocks as a varint, and its fence |
 //! | 1 | its index: a varint, a Bloom filter with so many words, and a block of the blocks' fences |
 //! | from 2 | its blocks |
+//!
+//! A lookup of `cow` takes the first segment, and then the first block, whose fence is greater:
+//!
+//! ```text
+//!             segment 0                  segment 1
+//! fence       "d"                        0xff
+//!             ┌───────────┬───────────┐  ┌───────────┬───────────┐
+//! blocks      │ ant  bee  │ cat  cow  │  │ dog  duck │ eel       │
+//!             └───────────┴───────────┘  └───────────┴───────────┘
+//! fence        "c"         "d"            "e"         0xff
+//! ```
+//!
+//! It reads that block only if the segment's filter says that the key may be there.
 use super::{
     DAMAGED,
     block::{Block, BlockWriter, Version, split_length},

@@ -2,6 +2,19 @@
 //!
 //! Sums are part of the group's entry. `min`, `max`, `DISTINCT` and aggregates that need all rows
 //! have an ordered, counted entry for each value, so that a change touches only its own.
+//!
+//! For `sum(price)` and `min(price)` by city, when a price in Bern changes from 20 to 25:
+//!
+//! ```text
+//!                      before            after -1 (Bern, 20)    after the end
+//!                                        and +1 (Bern, 25)      of the epoch
+//! groups: the sum      50                55                     55
+//!         last output  (Bern, 50, 20)    (Bern, 50, 20)         (Bern, 55, 25)
+//! values of the min    20, 30            25, 30                 25, 30
+//! changed                                Bern
+//! output                                                        -1 (Bern, 50, 20)
+//!                                                               +1 (Bern, 55, 25)
+//! ```
 mod batch;
 
 use super::{

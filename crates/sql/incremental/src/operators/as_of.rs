@@ -4,6 +4,16 @@
 //! before it. Each left row is stored with its partner. At the end of an epoch, a *walk* from each
 //! changed right row corrects the left rows after it, up to the first that keeps its partner. Only
 //! then are the left changes applied. So a left row is paired at most once in an epoch.
+//!
+//! For one key, when a right row with the time 20 is inserted:
+//!
+//! ```text
+//! right rows        10          20                 30
+//! left rows               12          25    28           35    40
+//! partner before          10          10    10           30    30
+//! partner after           10          20    20           30    30
+//! walk                                └──────────────────► stops at 35
+//! ```
 use super::{Context, Operator};
 use crate::{
     change::{Change, Row, bytes_of, decode_fields, decode_row, encoded},

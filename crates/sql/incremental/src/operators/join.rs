@@ -4,8 +4,19 @@
 //! and is then stored itself. A row of a preserved side also counts its matches, so that it is
 //! known when it gains its first or loses its last one.
 //!
-//! That is right in any order of the changes. So a batch is sorted by side and key, and then moves
-//! once through the stored rows of each side.
+//! For `orders LEFT JOIN cities`, beginning with no rows:
+//!
+//! ```text
+//! change                 output                                      matches of order 7
+//! +1 left  (7, Bern)     +1 (7, Bern, NULL, NULL)                    0
+//! +1 right (Bern, CH)    +1 (7, Bern, Bern, CH)                      1
+//!                        -1 (7, Bern, NULL, NULL)
+//! -1 right (Bern, CH)    -1 (7, Bern, Bern, CH)                      0
+//!                        +1 (7, Bern, NULL, NULL)
+//! ```
+//!
+//! The result is right in any order of the changes. So a batch is sorted by side and key, and then
+//! moves once through the stored rows of each side.
 //!
 //! A join with an interval orders the rows of a key by their time, and reads only the near ones.
 use super::{Context, Operator};

@@ -3,6 +3,18 @@
 //! Rows are stored in the order of their values, so the bound is a position among their keys. It
 //! moves at the end of an epoch, and a *sweep* then corrects the rows that it has passed.
 //!
+//! For `x < bound`, when the bound moves from 25 to 45:
+//!
+//! ```text
+//! x          10      20   │   30       40    │   50
+//!                previous boundary        boundary
+//! before     true    true     false    false     false
+//! after      true    true     true     true      false
+//! sweep                   └──────────────────┘
+//! ```
+//!
+//! The sweep retracts 30 and 40 with the old result, and inserts them with the new one.
+//!
 //! A bound that follows the time falls only at times, as when summer time ends. The rows
 //! before the lowest position that it will ever have again are forgotten.
 use super::{Context, Operator};

@@ -3,6 +3,18 @@
 //! The first rows of a partition, its *head*, are stored in reverse order, and the others, its
 //! *tail*, in order. So the two rows at the limit are each the first of a table, and a change moves
 //! only those, however large the limit is.
+//!
+//! For `ORDER BY price LIMIT 3`, with each part in the order of its keys:
+//!
+//! ```text
+//! change    head          tail          output
+//!           30 20 10      40 50
+//! +1 15     20 15 10      30 40 50      -1 30, +1 15
+//! +1 45     20 15 10      30 40 45 50
+//! -1 10     30 20 15      40 45 50      -1 10, +1 30
+//! ```
+//!
+//! With `OFFSET`, the output is the changes of the tail instead.
 use super::{Context, Operator};
 use crate::{
     change::{Change, decode_fields, encoded},

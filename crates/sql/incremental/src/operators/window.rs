@@ -2,8 +2,19 @@
 //!
 //! At the end of an epoch, the functions are computed over a *segment* of rows before and after its
 //! changes, and the difference is emitted. The segment is the whole partition, unless the functions
-//! have a bounded reach. Then it has only that many neighbours on each side. The results at its
-//! edges are wrong, but they are the same both times, and so cancel out.
+//! have a bounded reach. Then it has only the rows near a change, as many as that reach requires. The
+//! results at its edges are wrong, but they are the same both times, and so cancel out.
+//!
+//! `lag(x) OVER (ORDER BY x)` has a reach of 1. When 35 is inserted:
+//!
+//! ```text
+//! x              10    20    30    35    40    50    60    70
+//! segment              └──────────────────────────────┘
+//! lag before           NULL  20          30    40    50
+//! lag after            NULL  20    30    35    40    50
+//! output                           +1 (35, 30)
+//!                                        -1 (40, 30), +1 (40, 35)
+//! ```
 use super::{Context, Operator};
 use crate::{
     change::{BUFFER_BYTES, Change, ENTRY_BYTES, Row, consolidate},

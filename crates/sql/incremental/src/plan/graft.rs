@@ -4,6 +4,19 @@
 //! *graft* keeps the body with its state, and gets another tail. That is filled once: with the rows of
 //! the body's last step if its state has them all, and else with the earlier result.
 //!
+//! When an edit changes the select list of an aggregation:
+//!
+//! ```text
+//!            body: keeps its state           tail
+//! before     Scan ─► Join ─► Aggregate ────► old Map ─► Publish
+//! after      Scan ─► Join ─► Aggregate ────► new Map ─► Publish
+//!                                │              ▲
+//!                                └─── refill ───┘  each stored group, once
+//! ```
+//!
+//! If the rows come from the earlier result, the old tail stays, and the new one follows it. Later
+//! retractions then take the same way as the rows that they retract.
+//!
 //! The first worker publishes all rows of a graft, because only it reads the earlier result.
 use super::{
     Content, EVENT_TIME_VERSION, Layout, Route, Stage, Step, StepKind, ViewPlan,

@@ -3,6 +3,19 @@
 //! An operator stays in the stage of an input whose rows are already partitioned as it needs.
 //! Otherwise it goes into the stage after its latest input. So all operators at the same depth
 //! share a stage, and the number of stages is that of the longest chain of repartitions.
+//!
+//! Here a join of two sources is grouped by a column that is not its key:
+//!
+//! ```text
+//! stage 0   Scan orders ─────► Exchange by customer ─┐
+//! stage 1   Scan customers ──► Exchange by id ───────┤
+//!             ┌──────────────────────────────────────┘
+//! stage 2     └► Join ───────► PartialAggregate by city ─┐
+//!             ┌──────────────────────────────────────────┘
+//! stage 3     └► Aggregate ──► Publish
+//! ```
+//!
+//! Grouped by the customer, the aggregate would stay in stage 2. So it would with only one partition.
 use super::{Layout, ResultKey, Route, Stage, Step, StepKind};
 use crate::table::Table;
 use base::ColdSort;

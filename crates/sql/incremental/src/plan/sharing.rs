@@ -6,6 +6,15 @@
 //!
 //! A branch takes the weighted rows of these outputs. It applies the conditions that its view had
 //! before and between those joins, and then runs all other operators.
+//!
+//! For two views that join the same tables:
+//!
+//! ```text
+//!             trunk                                    one branch for each view
+//! orders ─────┐                                    ┌─► Filter ─► Map ─► Aggregate ─► Publish
+//!             ├─► Join ─► Share ─► the trunk's log ┤
+//! customers ──┘           output 0                 └─► Map ─► Top ─► Publish
+//! ```
 mod missing;
 mod selection;
 

@@ -4,6 +4,14 @@
 //! batch is divided by its keys, and a short-lived *helper* takes each share through its operator and
 //! through the stateless ones that follow. All that is then queued returns to the task.
 //!
+//! For a join with two helpers:
+//!
+//! ```text
+//!                   ┌─ some keys ──► helper: Join ─► Map ─┐
+//! queue of the Join ┤                                     ├─► queue of the Aggregate, in the task
+//!                   └─ the others ─► helper: Join ─► Map ─┘
+//! ```
+//!
 //! Nothing of this is stored, so each batch can have another number of threads. A plan that emits has
 //! no helpers, because it depends on the order in which its events arrive.
 use super::{MIN_WORK_BYTES, Node, Task, Worklist};

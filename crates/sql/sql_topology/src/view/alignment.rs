@@ -3,6 +3,15 @@
 //! The marker of a view says what its rows cover. An input is *behind* if another one has a record
 //! that it lacks, and the epoch goes on until none is. While a log is [paced](incremental::Ticks),
 //! the inputs that come from it are also read only up to a tick.
+//!
+//! A view reads the topic `orders`, and the view `totals` of that topic:
+//!
+//! ```text
+//! orders is read up to    the marker of totals covers    what happens
+//! 42                      50                             orders is behind, and is read on
+//! 60                      50                             totals is behind, and needs a later marker
+//! 60                      60                             the epoch can end
+//! ```
 use super::{
     job::{SourceFormat, ViewJob},
     moments::table_ends,

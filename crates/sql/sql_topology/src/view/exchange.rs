@@ -3,6 +3,24 @@
 //! Rows travel in *packs*, each for one queue of one worker. A worker has a queue for each stage of
 //! the plan, and after them one for the publisher. The packs that it sends to itself stay in its
 //! memory.
+//!
+//! A message for another worker goes through that worker's *inbox*, a partition of an internal topic.
+//! One epoch of a plan with one source and two stages has these messages between each two workers:
+//!
+//! ```text
+//! a worker                       sends                                   then it waits for
+//! reads its partitions           packs: upserts for stage 0,
+//!                                or a stream's rows for stage 1
+//!                                barrier, ended_stages = 0               all these barriers
+//! ends stage 0                   packs: rows for stage 1
+//!                                barrier, ended_stages = 1               all these barriers
+//! ends stage 1                   packs: results for worker 0
+//!                                barrier, ended_stages = 2               all these barriers
+//! publishes, if it is worker 0
+//! ```
+//!
+//! An inbox keeps the order of each sender. So a worker that has all barriers also has all rows for the
+//! stage that it ends next. Rows for later stages can come earlier, and are applied as they come.
 use super::{
     alignment::Reading,
     encoding::{Area, split_field, split_number, write_field, write_number},

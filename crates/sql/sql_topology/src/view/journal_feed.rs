@@ -4,6 +4,18 @@
 //! the journal itself. So it *sleeps* through the commits of other tables. To its follower, the
 //! moments that it misses look like compacted ones.
 //!
+//! Two views have subscribed at the moment with the offset 10:
+//!
+//! ```text
+//! offset of the moment       10       12       14       16
+//! end of orders              5        8        8        8
+//! end of payments            7        7        9        11
+//! a view of orders           gets     gets     sleeps   sleeps
+//! a view of payments         gets     sleeps   gets     gets
+//! ```
+//!
+//! Once a minute, a sleeping view also gets the latest moment.
+//!
 //! Nothing here is stored. A worker whose subscription ends fetches on from its last moment.
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc, task::Waker};

@@ -1,6 +1,19 @@
 //! Collects the events and the rejected records of a worker, until it hands them to Streams.
 //!
 //! All keys and values of a batch share one buffer, so an event needs no allocation of its own.
+//!
+//! Streams commits what it gets with the offsets of the records that have caused it:
+//!
+//! ```text
+//! a row ─► encoders and limits ─► batch ────────────────────────────► the sink's topic
+//!              │ cannot be written
+//!              ▼
+//! a bad ───► reject ─┬─► the worker stops, in a sink with on_error = 'fail'
+//! record             └─► else ─┬─► rejected ────────────────────────► SHOW REJECTED ROWS
+//!                              └─► dead letters, if it has a topic ─► that topic
+//! ```
+//!
+//! While it is *silent*, it drops the rows of `emit` and all rejections.
 use super::{
     error::{Error, Result},
     job::ViewJob,

@@ -4,6 +4,22 @@
 //! after the backfill that has the whole result. The first publication compares it with what
 //! earlier generations have left, whether they stopped within an epoch or not. If they have left
 //! nothing, there is nothing to compare, and the first result too is written as it comes.
+//!
+//! A change takes one of two ways:
+//!
+//! ```text
+//!           its epoch will be published, nothing is staged,
+//!           and the log has only what this generation knows
+//! accept ─┬─────────────────────────────────────────────────────────► topic and result log
+//!         │ otherwise                                                     ▲
+//!         └─► staged ─► publish: 1. deletes the rows that only ───────────┤
+//!                                   earlier generations had               │
+//!                                2. writes the staged changes ────────────┘
+//!                                3. writes the marker to the result log
+//! ```
+//!
+//! Only a publication that finds the rows of earlier generations has the first step. It also leaves
+//! out each staged row that the log has already.
 mod rewrite;
 
 use super::{

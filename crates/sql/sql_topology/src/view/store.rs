@@ -1,5 +1,16 @@
 //! The state of a worker, as compressed chunks in the store that Streams gives to it.
 //!
+//! Once it has chunks, the entries of a worker pass through these layers:
+//!
+//! ```text
+//! operators, by stage ──┐
+//!                       ├─► Context ─► ChunkStore ─► TaskStore ─► Streams' store and its changelog
+//! tables, deletions, ───┘              many entries  cuts a large
+//! staged results                       in a chunk    chunk into pieces
+//! ```
+//!
+//! The control entry and the queued packs go to Streams' store without chunks.
+//!
 //! Release 0.2.0 has kept each entry under its own key there. Such a store is converted in place,
 //! at whatever point of an epoch it is, once no member of the group runs that release. The entries
 //! stay as they are, so no source is read again, and no row is published again.

@@ -3,6 +3,14 @@
 //! For each epoch it has the changes, then all rows if a new branch has asked for a *snapshot*, and
 //! then a marker. A branch loads the first snapshot that it meets, and later takes only changes.
 //!
+//! A running branch and a new one read the same records:
+//!
+//! ```text
+//!                Changes  Marker  Changes  SnapshotStart  Snapshot  Marker  Changes  Marker
+//! running        applies  notes   applies  skips          skips     notes   applies  notes
+//! new            skips    skips   skips    skips          applies   notes   applies  notes
+//! ```
+//!
 //! A key is a [`Kind`] and a sequence number, by which a branch notices a gap or a trunk that has
 //! begun anew. Rows travel in the packs of the exchange, each as a weighted `ResultChange`. Of a
 //! value that is too large for a record, all but the end comes before it, in *fragments*.

@@ -1,4 +1,27 @@
 //! Takes one worker of a view through its epochs.
+//!
+//! Each turn first works off the rows that wait. Only if there are none does it do the work of its
+//! [`Phase`]. A commit can come between any two turns, and stores that phase.
+//!
+//! ```text
+//!          an epoch is due             it has read enough
+//!   Idle ──────────────────► Reading ─────────────────────► Draining ◄──────────┐
+//!    ▲                                                         │ it sends       │ it ends the
+//!    │                                                         ▼ its barrier    │ next stage
+//!    │                                                      Waiting             │
+//!    │                                                         │ it has all     │
+//!    │                                                         ▼ barriers       │
+//!    ├──── the first barrier says that the epoch is partial ───┼── a stage is ──┘
+//!    ├──── all stages have ended ──────────────────────────────┤   left
+//!    └──── Publishing ◄── the same, for worker 0 ──────────────┘
+//! ```
+//!
+//! An epoch is *partial* if it ends in the backfill, or where its inputs are not at one moment. It is
+//! never published. Mostly the operators do not end it either, and the next epoch reads on. They do end
+//! it in a backfill that reads streams or uses event time, because only then can they forget rows.
+//!
+//! The stages that read sources share one barrier. Worker 0 skips `Publishing` while an earlier
+//! generation is not fenced.
 mod revision;
 
 use super::{

@@ -2,6 +2,15 @@
 //!
 //! A group stores its aggregates by position, their *slots*. So an old aggregate keeps its slot, a
 //! new one gets a further slot, and a projection restores the order of the query.
+//!
+//! When `sum(a), count(*)` becomes `max(b), count(*)`, and `max(b)` gets a new name:
+//!
+//! ```text
+//! slot            0          1           2
+//! before          sum(a)     count(*)
+//! after           unused     count(*)    max(b), which begins empty
+//! projection                 column 2    column 1
+//! ```
 use super::{
     Comparison, Misfit,
     outline::{Outline, Symbols},
