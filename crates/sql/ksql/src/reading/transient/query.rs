@@ -570,7 +570,7 @@ impl TransientQueries {
         let (extent, buffer_bytes) = if planned.is_push() {
             (
                 Extent::Endless,
-                KsqlPlanner::new(&planned.engine).push_buffer_bytes(),
+                KsqlPlanner::new(planned.engine).push_buffer_bytes(),
             )
         } else {
             (Extent::UntilEnd, usize::MAX)
