@@ -37,14 +37,28 @@ pub mod engine;
 mod ports;
 pub mod server;
 
-pub use ksql::tester;
 pub use ports::{http, rest};
 pub use sql_plan::{catalogue, eval, functions, plan, text};
-pub use sql_runtime::registry;
 
 /// Reads and writes the keys and values of records.
 pub mod format {
     pub use sql_topology::format::{Codec, Topic, json};
+}
+
+/// Connects statements to the schemas in the schema registry.
+pub mod registry {
+    pub use sql_runtime::registry::{register, with_columns};
+}
+
+/// Runs statements and records without a cluster, and compares what comes out.
+///
+/// A `Case` compares records as ksqlDB's test runner does, and a `ScriptTest` has statements with
+/// ASSERT between them.
+pub mod tester {
+    pub use ksql::tester::{
+        Bench, Case, ScriptTest, cases, definition, equal, has_message, parse_exactly, record,
+        register_schemas, script_tests,
+    };
 }
 
 /// Turns a plan into a topology of `streams`.
