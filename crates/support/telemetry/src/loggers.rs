@@ -197,13 +197,13 @@ impl Levels {
 
     /// A moved module has the level of its logger, unless the filter names one of its paths.
     fn level_of_module(&self, path: &str) -> LogLevel {
-        let logger = moved::logger_of(path).unwrap_or_else(|| path.to_owned());
-        let earlier = moved::earlier_path(path);
-        let paths = [path].into_iter().chain(earlier.as_deref());
+        let earlier = moved::earlier_names(path);
+        let logger = earlier.last().map_or(path, String::as_str);
+        let paths = [path].into_iter().chain(earlier.iter().map(String::as_str));
         paths
             .filter_map(|path| self.closest(path))
             .find(|(name, _)| !logger.starts_with(*name))
-            .map_or_else(|| self.level_of(&logger), |(_, level)| *level)
+            .map_or_else(|| self.level_of(logger), |(_, level)| *level)
     }
 
     /// Returns the level that counts for each logger.
@@ -362,10 +362,11 @@ mod tests {
     #[test]
     fn filters_select_a_moved_module_by_its_logger_or_its_path() {
         let jdbc = "mainstem_database_connectors::jdbc::sink";
-        let log = "mainstem_sql::commands::log";
-        let termination = "mainstem_sql::commands::log::termination";
-        let budget = "mainstem_sql::views::budget";
-        let cache = "mainstem_sql::ksql::tables::cache::follower";
+        let log = "mainstem_sql_runtime::commands::log";
+        let termination = "mainstem_sql_runtime::commands::log::termination";
+        let budget = "mainstem_sql_relations::views::budget";
+        let cache = "mainstem_ksql::tables::cache::follower";
+        let insert = "mainstem_ksql::planner::insert";
 
         for (filter, module, passes) in [
             ("info", jdbc, false),
@@ -384,6 +385,12 @@ mod tests {
             ("mainstem_sql::server::views=debug", cache, true),
             ("mainstem_sql::tables=debug", cache, true),
             ("mainstem_sql::ksql=debug", cache, true),
+            ("mainstem_sql::ksql=debug", insert, false),
+            ("mainstem_sql::engine=debug", insert, true),
+            ("mainstem_sql=debug", cache, true),
+            ("mainstem_sql=debug,mainstem_sql::views=off", budget, false),
+            ("mainstem_sql_relations=debug", budget, true),
+            ("mainstem_ksql=debug", cache, true),
         ] {
             let targets = Levels::new(&filter.parse().expect("a filter")).filter();
             let is_enabled = targets.would_enable(module, &tracing::Level::DEBUG);

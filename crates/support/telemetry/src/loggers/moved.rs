@@ -41,7 +41,7 @@ const MOVED: &[(&str, &str)] = &[
     ("mainstem_table", "mainstem_sql::copies"),
 ];
 
-/// The present path of a module, and that in 0.3.0, which filters can name too.
+/// The path of a module in 0.4.0, and that in 0.3.0, which filters can name too.
 #[rustfmt::skip]
 const MOVED_AGAIN: &[(&str, &str)] = &[
     ("mainstem_sql::connectors", "mainstem_sql::managed"),
@@ -58,29 +58,47 @@ const MOVED_AGAIN: &[(&str, &str)] = &[
     ("mainstem_sql::views", "mainstem_sql::materialized"),
 ];
 
+/// The present path of a module, and that in 0.4.0, when SQL's server was one crate.
+#[rustfmt::skip]
+const SPLIT: &[(&str, &str)] = &[
+    ("mainstem_ksql", "mainstem_sql::ksql"),
+    ("mainstem_ksql::planner", "mainstem_sql::engine"),
+    ("mainstem_ksql::statements::releases", "mainstem_sql::commands::new_features"),
+    ("mainstem_sql_catalog", "mainstem_sql"),
+    ("mainstem_sql_relations", "mainstem_sql"),
+    ("mainstem_sql_relations::view_swaps", "mainstem_sql::commands::view_swaps"),
+    ("mainstem_sql_runtime", "mainstem_sql"),
+    ("mainstem_sql_statements", "mainstem_sql"),
+];
+
+/// The tables from the latest to the oldest. Each translates the result of the one before it.
+const HISTORY: [&[(&str, &str)]; 3] = [SPLIT, MOVED_AGAIN, MOVED];
+
 /// Returns the logger of a module, or `None` if that is the module's own path.
 pub(crate) fn logger_of(path: &str) -> Option<String> {
-    let earlier = earlier_path(path);
-    translate(MOVED.iter().copied(), earlier.as_deref().unwrap_or(path)).or(earlier)
+    earlier_names(path).pop()
 }
 
-/// Returns the path that a module had in 0.3.0, if that was another.
-pub(super) fn earlier_path(path: &str) -> Option<String> {
-    translate(MOVED_AGAIN.iter().copied(), path)
+/// Returns the names that a module has had, from the latest to the oldest, which is its logger.
+pub(super) fn earlier_names(path: &str) -> Vec<String> {
+    let mut names: Vec<String> = Vec::new();
+    for table in HISTORY {
+        let latest = names.last().map_or(path, String::as_str);
+        names.extend(translate(table, latest));
+    }
+    names
 }
 
-/// Returns the present paths of all moved modules.
+/// Returns the paths at which the logger of a module can differ from that of its parent.
 pub(super) fn modules() -> impl Iterator<Item = String> {
-    MOVED.iter().chain(MOVED_AGAIN).map(|(module, _)| {
-        let reversed = MOVED_AGAIN.iter().map(|&(new, old)| (old, new));
-        translate(reversed, module).unwrap_or_else(|| (*module).to_owned())
-    })
+    let rows = HISTORY.into_iter().flatten();
+    rows.flat_map(|(module, _)| paths_of(module))
 }
 
-/// Returns the paths that a name in a filter can stand for.
+/// Returns the paths that a name in a filter can stand for. Not all of them exist.
 pub(super) fn paths_of(name: &str) -> Vec<String> {
     let mut paths = vec![name.to_owned()];
-    for table in [MOVED, MOVED_AGAIN] {
+    for table in HISTORY.into_iter().rev() {
         for path in paths.clone() {
             paths.extend(table.iter().filter_map(|(new, old)| {
                 let rest = path.strip_prefix(old)?;
@@ -92,8 +110,8 @@ pub(super) fn paths_of(name: &str) -> Vec<String> {
 }
 
 /// Replaces the start of a path, by the row that covers most of it.
-fn translate<'a>(rows: impl Iterator<Item = (&'a str, &'a str)>, path: &str) -> Option<String> {
-    let covering_rows = rows.filter_map(|(from, to)| {
+fn translate(rows: &[(&str, &str)], path: &str) -> Option<String> {
+    let covering_rows = rows.iter().filter_map(|(from, to)| {
         let rest = path.strip_prefix(from)?;
         (rest.is_empty() || rest.starts_with("::")).then_some((to, rest))
     });
@@ -106,17 +124,40 @@ mod tests {
     use super::*;
     use std::path::Path;
 
+    fn exists(path: &str) -> bool {
+        let (package, module) = path.split_once("::").unwrap_or((path, "lib"));
+        let folder = package.trim_start_matches("mainstem_");
+        let file = format!("{folder}/src/{}.rs", module.replace("::", "/"));
+
+        let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let mut groups = crates.read_dir().unwrap();
+        groups.any(|group| group.unwrap().path().join(&file).exists())
+    }
+
     #[test]
     fn every_row_names_a_module_that_exists() {
-        let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        for path in modules() {
-            let (package, module) = path.split_once("::").unwrap_or((&path, "lib"));
-            let folder = package.trim_start_matches("mainstem_");
-            let file = format!("{folder}/src/{}.rs", module.replace("::", "/"));
-
-            let mut groups = crates.read_dir().unwrap();
-            let exists = groups.any(|group| group.unwrap().path().join(&file).exists());
-            assert!(exists, "{path} has moved again; correct its row");
+        for (module, _) in HISTORY.into_iter().flatten() {
+            let is_found = paths_of(module).iter().any(|path| exists(path));
+            assert!(is_found, "{module} has moved again; correct its row");
         }
+    }
+
+    #[test]
+    fn a_module_keeps_its_logger_through_all_its_moves() {
+        #[rustfmt::skip]
+        let cases = [
+            ("mainstem_ksql::persistent::guarantee", "mainstem_sql::server::guarantee"),
+            ("mainstem_ksql::planner::insert", "mainstem_sql::engine::insert"),
+            ("mainstem_sql_catalog::engine::stored_settings", "mainstem_sql::engine::stored_settings"),
+            ("mainstem_sql_relations::view_swaps", "mainstem_sql::commands::view_swaps"),
+            ("mainstem_sql_relations::views::budget", "mainstem_sql::materialized::budget"),
+            ("mainstem_sql_runtime::commands::log", "mainstem_sql::server::statements"),
+            ("mainstem_sql_statements::adhoc::spill", "mainstem_sql::adhoc::spill"),
+        ];
+        for (module, logger) in cases {
+            assert!(exists(module), "{module}");
+            assert_eq!(logger_of(module).as_deref(), Some(logger));
+        }
+        assert_eq!(logger_of("mainstem_sql::ports::rest"), None);
     }
 }
