@@ -251,7 +251,8 @@ fn a_folder_has_one_server() {
             "--data-dir",
         ])
         .arg(folder.path());
-    finish(second, b"").failed(1, &["another server", folder.path().to_str().unwrap()]);
+    let advice = format!("`mainstem stop --data-dir {}`", folder.path().display());
+    finish(second, b"").failed(1, &["another server", &advice]);
     assert!(
         fs::read_to_string(&log)
             .unwrap()

@@ -70,8 +70,10 @@ impl DataDir {
         let path = self.path();
         let in_use = || {
             let what = format!("another server uses the log directory {}", path.display());
-            Failure::new(Exit::Other, what)
-                .next_step("use --ephemeral or another --data-dir, or end it with `mainstem stop`")
+            Failure::new(Exit::Other, what).next_step(format!(
+                "use --ephemeral or another --data-dir, or end it with `mainstem stop --data-dir {}`",
+                terminal::word(&path.to_string_lossy())
+            ))
         };
 
         // The broker says what is wrong with a directory that cannot be written or locked.
