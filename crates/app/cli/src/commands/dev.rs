@@ -205,6 +205,9 @@ fn ports(arguments: &Arguments, variables: &mut Variables) -> (BrokerPorts, Part
 /// Returns the topics of the options, and the others of the variable.
 fn topics(arguments: &Arguments, variables: &mut Variables) -> Result<Vec<DeclaredTopic>, Failure> {
     let mut topics = image::topics::parse_list(&arguments.topics.join("\n"), "--topic")?;
+    if let Some(reason) = topics.iter().find_map(lack_of_brokers) {
+        return Err(Failure::new(Exit::Usage, reason).next_step("declare it with one replica"));
+    }
 
     // A shell may have the variable for another purpose, and that must not prevent the start.
     let mut of_variable = image::topics::take(variables).unwrap_or_else(|failure| {
@@ -216,8 +219,21 @@ fn topics(arguments: &Arguments, variables: &mut Variables) -> Result<Vec<Declar
         Vec::new()
     });
     of_variable.retain(|other| topics.iter().all(|topic| topic.name != other.name));
+    for reason in of_variable.iter().filter_map(lack_of_brokers) {
+        note!("warning: {reason}, so it is not created; give it one replica in MAINSTEM_TOPICS");
+    }
+
     topics.extend(of_variable);
     Ok(topics)
+}
+
+/// Says why a topic would wait for ever for further brokers, if it would.
+fn lack_of_brokers(topic: &DeclaredTopic) -> Option<String> {
+    let replicas = topic.replication_factor.filter(|count| *count > 1)?;
+    Some(format!(
+        "topic `{}` needs {replicas} brokers for its replicas, but `mainstem dev` has one",
+        topic.name
+    ))
 }
 
 fn open_data_dir(arguments: &Arguments) -> Result<DataDir, Failure> {

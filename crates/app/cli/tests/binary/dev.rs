@@ -355,10 +355,27 @@ fn runs_the_chosen_parts_on_the_ports_of_its_variables() {
 }
 
 #[test]
+fn a_topic_of_the_variable_that_needs_more_brokers_is_named() {
+    let mut command = binary();
+    command
+        .args("dev --ephemeral --free-ports --parts none --stop-with-stdin".split(' '))
+        .env("MAINSTEM_TOPICS", "orders:1:3");
+
+    let ended = finish(command, b"");
+    assert_eq!(ended.code, Some(0));
+    assert!(
+        ended.errors.contains("`orders` needs 3 brokers"),
+        "{}",
+        ended.errors
+    );
+}
+
+#[test]
 fn a_bad_part_or_topic_is_refused() {
     for (option, value, says) in [
         ("--parts", "sql,ksql", "unknown part `ksql`"),
         ("--topic", "orders:0", "`orders:0` in --topic"),
+        ("--topic", "orders:1:3", "`orders` needs 3 brokers"),
     ] {
         let mut command = binary();
         command.args(["dev", "--ephemeral", "--free-ports", option, value]);
