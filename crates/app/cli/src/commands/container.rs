@@ -14,7 +14,9 @@ use super::{
 use crate::{
     failure::{Exit, Failure},
     image::{
-        self, Role, Variables, services,
+        self, Role, Variables,
+        broker::has_network,
+        services,
         storage::{self, NewCluster},
     },
     zookeeper::{self, broker::Membership},
@@ -49,18 +51,6 @@ pub(crate) struct Arguments {
 const ADMIN_LISTENER: &str = "0.0.0.0:9644";
 /// The platform has one port for the machine that runs the container, and one for other containers.
 const PLATFORM_ADDRESSES: &str = "127.0.0.1,:19092";
-/// With one of these settings, the user has chosen the listeners and the cluster of the broker.
-const NETWORK_KEYS: [&str; 9] = [
-    "advertised.listeners",
-    "controller.listener.names",
-    "controller.quorum.bootstrap.servers",
-    "controller.quorum.voters",
-    "inter.broker.listener.name",
-    "listener.security.protocol.map",
-    "listeners",
-    "process.roles",
-    "zookeeper.connect",
-];
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let mut variables = Variables::new(roles::environment());
@@ -161,7 +151,7 @@ fn write_settings(
     role: Role,
     path: &Path,
 ) -> Result<(), Failure> {
-    let (settings, _) = image::broker::settings(&mut variables, file)?;
+    let (settings, _) = image::broker::settings(&mut variables, file, role)?;
     if role == Role::Platform && !has_network(&settings) {
         return Ok(());
     }
@@ -174,10 +164,6 @@ fn write_settings(
     })
 }
 
-fn has_network(settings: &Properties) -> bool {
-    NETWORK_KEYS.iter().any(|key| settings.contains_key(*key))
-}
-
 /// What the variables say about a broker with parts.
 struct PlatformSettings {
     overrides: Overrides,
@@ -188,7 +174,7 @@ struct PlatformSettings {
 }
 
 fn run_platform(mut variables: Variables, file: Properties) -> Result<(), Failure> {
-    let (mut settings, cluster) = image::broker::settings(&mut variables, file)?;
+    let (mut settings, cluster) = image::broker::settings(&mut variables, file, Role::Platform)?;
     let of_connect = variables.take_settings("CONNECT_").into_iter();
     settings.extend(of_connect.map(|(key, value)| (format!("connect.{key}"), value)));
     let of_sql = variables.take_settings("KSQL_KSQL_").into_iter();
@@ -227,9 +213,6 @@ fn run_as_dev(mut variables: Variables, mut platform: PlatformSettings) -> Resul
         .map_err(|why| Failure::new(Exit::Usage, format!("MAINSTEM_ADVERTISE: {why}")))?;
     let broker_ports = BrokerPorts::of(&mut variables);
     roles::warn(&variables.into_warnings());
-    if platform.cluster.id.is_some() {
-        note!("warning: the variable for the cluster's id has no effect without KAFKA_LISTENERS");
-    }
 
     let settings = &mut platform.overrides.broker;
     let folder = settings
@@ -293,7 +276,7 @@ fn run_broker_with_parts(platform: PlatformSettings) -> Result<(), Failure> {
 
 fn run_broker(mut variables: Variables, file: Properties) -> Result<(), Failure> {
     let topics = image::topics::take(&mut variables)?;
-    let (settings, cluster) = image::broker::settings(&mut variables, file)?;
+    let (settings, cluster) = image::broker::settings(&mut variables, file, Role::Broker)?;
     roles::warn(&variables.into_warnings());
     if !settings.contains_key("advertised.listeners") && !settings.contains_key("listeners") {
         note!(

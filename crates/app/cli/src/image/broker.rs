@@ -1,5 +1,6 @@
 //! The settings of a broker in a container.
 use super::{
+    Role,
     bitnami::{self, ConfigFolder},
     listeners,
     storage::{self, NewCluster},
@@ -24,6 +25,18 @@ const SECRET_FILES: [(&str, &str); 5] = [
     ("ssl.truststore.filename", "ssl.truststore.location"),
 ];
 const INIT_SCRIPTS: &str = "/docker-entrypoint-initdb.d";
+/// With one of these settings, the user has chosen the listeners and the cluster of the broker.
+const NETWORK_KEYS: [&str; 9] = [
+    "advertised.listeners",
+    "controller.listener.names",
+    "controller.quorum.bootstrap.servers",
+    "controller.quorum.voters",
+    "inter.broker.listener.name",
+    "listener.security.protocol.map",
+    "listeners",
+    "process.roles",
+    "zookeeper.connect",
+];
 
 /// Returns the path of the `server.properties` that is mounted as for Apache's or Bitnami's image.
 pub(crate) fn mounted_file(variables: &Variables) -> Option<PathBuf> {
@@ -39,6 +52,7 @@ pub(crate) fn mounted_file(variables: &Variables) -> Option<PathBuf> {
 pub(crate) fn settings(
     variables: &mut Variables,
     file: Properties,
+    role: Role,
 ) -> Result<(Properties, NewCluster), Failure> {
     let is_bitnami = bitnami::is_meant(variables);
     let folder = ConfigFolder::of(variables);
@@ -71,7 +85,12 @@ pub(crate) fn settings(
     }
 
     listeners::complete(&mut settings, is_bitnami);
-    let mut cluster = NewCluster::of(variables, &settings)?;
+    let mut cluster = if role == Role::Platform && !has_network(&settings) {
+        // It chooses its cluster itself, so the variables for one stay unused.
+        NewCluster::default()
+    } else {
+        NewCluster::of(variables, &settings)?
+    };
     cluster.sign_of_others = sign_of_others;
     if let Some(controllers) = &cluster.controllers {
         listeners::advertise_controller(&mut settings, controllers);
@@ -88,6 +107,11 @@ pub(crate) fn settings(
         ));
     }
     Ok((settings, cluster))
+}
+
+/// Whether the user has chosen the listeners or the cluster of the broker.
+pub(crate) fn has_network(settings: &Properties) -> bool {
+    NETWORK_KEYS.iter().any(|key| settings.contains_key(*key))
 }
 
 fn has_data(settings: &Properties) -> bool {

@@ -78,8 +78,9 @@ pub(crate) fn is_formatted(folder: &Path) -> bool {
 }
 
 /// What a cluster begins with.
+#[derive(Default)]
 pub(crate) struct NewCluster {
-    pub(crate) id: Option<String>,
+    id: Option<String>,
     /// The value of `--initial-controllers`.
     pub(super) controllers: Option<String>,
     /// The values of `--add-scram`.
@@ -90,12 +91,7 @@ pub(crate) struct NewCluster {
 
 impl NewCluster {
     pub(super) fn of(variables: &mut Variables, settings: &Properties) -> Result<Self, Failure> {
-        let mut cluster = Self {
-            id: None,
-            controllers: None,
-            credentials: Vec::new(),
-            sign_of_others: None,
-        };
+        let mut cluster = Self::default();
         for name in ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"] {
             if cluster.id.is_none() {
                 cluster.id = variables.take_secret(name)?;

@@ -13,7 +13,7 @@ fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
 /// Returns the settings of a broker, which must be valid, and the warnings.
 fn translate(text: &str) -> Result<(Properties, String), Failure> {
     let mut variables = Variables::new(pairs(text).chain(pairs("KAFKA_LOG_DIRS=/nonexistent")));
-    let (settings, _) = broker::settings(&mut variables, Properties::new())?;
+    let (settings, _) = broker::settings(&mut variables, Properties::new(), Role::Broker)?;
     ServerConfig::from_properties(settings.clone()).unwrap();
     Ok((settings, variables.into_warnings().join("\n")))
 }
@@ -105,7 +105,7 @@ fn brokers_that_met_in_zookeeper_can_be_their_own_controllers() {
             format!("KAFKA_ZOOKEEPER_CONNECT=z KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:1 {sign}");
         let mut given =
             Variables::new(pairs(&variables).chain(pairs("KAFKA_LOG_DIRS=/nonexistent")));
-        let (_, cluster) = broker::settings(&mut given, Properties::new()).unwrap();
+        let (_, cluster) = broker::settings(&mut given, Properties::new(), Role::Broker).unwrap();
         assert!(cluster.sign_of_others.is_some(), "{sign}");
 
         check(
@@ -222,6 +222,20 @@ fn a_file_and_kafkas_variables_win_over_bitnamis() {
         Variables::new(pairs("KAFKA_CFG_A=1 KAFKA_CFG_B=1 KAFKA_CFG_C=1 KAFKA_B=2"));
     broker::add_variables(&mut variables, &mut settings);
     assert_eq!(settings, pairs("a=file b=2 c=1").collect());
+}
+
+#[test]
+fn a_platform_without_listeners_reads_no_id_of_a_cluster() {
+    let mut variables = Variables::new(pairs(
+        "CLUSTER_ID_FILE=/nonexistent KAFKA_LOG_DIRS=/nonexistent",
+    ));
+    broker::settings(&mut variables, Properties::new(), Role::Platform).unwrap();
+    assert!(
+        variables
+            .into_warnings()
+            .join("\n")
+            .contains("without effect here: CLUSTER_ID_FILE")
+    );
 }
 
 #[test]
