@@ -4,7 +4,9 @@
 //! Without any, the cluster is asked. The calls are blocking.
 mod discovery;
 
-pub(crate) use discovery::{IMAGE_FOLDER, URL_FILE, announce, announced, discover, members};
+pub(crate) use discovery::{
+    IMAGE_FOLDER, URL_FILE, announce, announced, discover, has_announcements, members,
+};
 
 use crate::{
     cluster::{ClusterArguments, http_login},

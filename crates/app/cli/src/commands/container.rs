@@ -250,14 +250,8 @@ fn run_broker_with_parts(platform: PlatformSettings) -> Result<(), Failure> {
         && let Some(access) = route::connect_parts(&mut config)?
     {
         let folder = config.log_dirs().swap_remove(0);
-        // The connectors and queries of a volume must go on when listeners are added.
-        let layout = if storage::is_of_standalone_platform(&folder) {
-            Layout::Standalone
-        } else {
-            Layout::Clustered {
-                replicas: route::replicas(&config),
-            }
-        };
+        let replicas = route::replicas(&config);
+        let layout = Layout::of_folder(&folder, replicas, Layout::Clustered { replicas });
 
         options.embedded = Some(EmbeddedParts {
             parts: platform.parts,

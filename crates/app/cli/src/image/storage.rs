@@ -54,13 +54,7 @@ pub(super) fn folder_in_volume(mut volumes: Vec<String>) -> &'static str {
 /// Whether a broker has used this folder by itself. The whole platform also has a file for the
 /// address of its registry.
 pub(crate) fn is_of_broker_alone(folder: &Path) -> bool {
-    is_formatted(folder) && !is_of_standalone_platform(folder)
-}
-
-/// Whether the platform has used this folder with listeners of its own choice. Then the folder has
-/// its connectors.
-pub(crate) fn is_of_standalone_platform(folder: &Path) -> bool {
-    folder.join(URL_FILE).exists()
+    is_formatted(folder) && !folder.join(URL_FILE).exists()
 }
 
 /// Marks a new folder as the platform's before it is formatted, because the container can be killed

@@ -61,6 +61,15 @@ pub(crate) fn announce(
     })
 }
 
+/// Whether [`announce`] has been given an address for this directory. The registry's file also marks
+/// a new volume, so it counts only with a content.
+pub(crate) fn has_announcements(data_dir: &Path) -> bool {
+    let has_file = |part| data_dir.join(url_file(part)).exists();
+    has_file(Part::Connectors)
+        || has_file(Part::Queries)
+        || fs::metadata(data_dir.join(URL_FILE)).is_ok_and(|file| file.len() > 0)
+}
+
 /// Returns the comma-separated URLs of the registry's servers. If the group has none and there is a
 /// `candidate`, returns the announced address or else the candidate, if the server there says that
 /// it belongs to this cluster.

@@ -204,23 +204,30 @@ fn the_parts_of_several_containers_are_one_platform() {
 }
 
 #[test]
-fn a_volume_of_the_platform_keeps_its_tables_when_listeners_are_added() {
-    let folder = tempfile::tempdir().unwrap();
-    let folder = format!("KAFKA_LOG_DIRS={}", folder.path().display());
+fn a_volume_keeps_its_tables_when_listeners_are_added_or_removed() {
     let port = free_port();
+    let without = format!("MAINSTEM_KAFKA_PORT={port} MAINSTEM_ADVERTISE=127.0.0.1");
+    let with = format!("KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:{port}");
 
-    let platform = Platform::start(&format!(
-        "{folder} MAINSTEM_KAFKA_PORT={port} MAINSTEM_ADVERTISE=127.0.0.1 KAFKA_MAINSTEM_PARTS=sql"
-    ));
-    platform
-        .sql("CREATE TABLE prices (id INT PRIMARY KEY); INSERT INTO prices VALUES (42)")
-        .ok();
-    drop(platform);
+    for (before, after) in [(&without, &with), (&with, &without)] {
+        let folder = tempfile::tempdir().unwrap();
+        let folder = format!("KAFKA_LOG_DIRS={}", folder.path().display());
 
-    let platform = Platform::start(&format!(
-        "{folder} KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:{port}"
-    ));
-    assert!(platform.sql("SELECT * FROM prices").text().contains("42"));
+        let platform = Platform::start(&format!("{folder} {before} KAFKA_MAINSTEM_PARTS=sql"));
+        platform
+            .sql("CREATE TABLE prices (id INT PRIMARY KEY); INSERT INTO prices VALUES (42)")
+            .ok();
+        drop(platform);
+
+        // The topic alone would answer a query without the schema's name, too.
+        let platform = Platform::start(&format!("{folder} {after}"));
+        assert!(
+            platform
+                .sql("SELECT id FROM public.prices")
+                .text()
+                .contains("42")
+        );
+    }
 }
 
 #[test]

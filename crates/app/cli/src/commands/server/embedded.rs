@@ -9,12 +9,16 @@ use super::{
     site::{Lease, Site},
     supervisor::Supervisor,
 };
-use crate::{failure::Failure, schema_registry};
+use crate::{
+    failure::{Exit, Failure},
+    schema_registry,
+};
 use broker::PartStates;
 use config::Properties;
 use inspect::health;
 use node::{Listener, Node, connect, console, registry, sql};
 use std::{
+    fs,
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
 };
@@ -24,6 +28,8 @@ const CONNECT_GROUP: &str = "_connect";
 /// A Compose file may also run ksqlDB with its default id. With the same id, both would run each
 /// other's queries.
 const SQL_SERVICE_ID: &str = "mainstem_";
+/// The parts of a folder with this file keep their state in topics.
+const CLUSTERED_FILE: &str = ".mainstem-clustered-parts";
 
 /// What to run beside a broker.
 pub(crate) struct EmbeddedParts {
@@ -64,6 +70,20 @@ pub(crate) enum Layout {
     },
 }
 
+impl Layout {
+    /// Returns the layout with which parts have run in this folder, or else `default`. With the
+    /// other one, they would not find their connectors and queries.
+    pub(crate) fn of_folder(folder: &Path, replicas: Option<i16>, default: Self) -> Self {
+        if folder.join(CLUSTERED_FILE).exists() {
+            Self::Clustered { replicas }
+        } else if schema_registry::has_announcements(folder) {
+            Self::Standalone
+        } else {
+            default
+        }
+    }
+}
+
 /// Where this machine reaches the parts that run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PartAddresses {
@@ -85,8 +105,9 @@ impl EmbeddedParts {
         site: Option<&Site>,
     ) -> Result<(PartAddresses, String), Failure> {
         let kafka = self.bootstrap_address(listeners);
-        if self.layout == Layout::Standalone {
-            turn_on_new_features(&kafka).await;
+        match self.layout {
+            Layout::Standalone => turn_on_new_features(&kafka).await,
+            Layout::Clustered { .. } => self.mark_as_clustered()?,
         }
         self.warn_of_unused_settings();
 
@@ -136,6 +157,16 @@ impl EmbeddedParts {
             }
         }
         Ok((addresses, lines))
+    }
+
+    fn mark_as_clustered(&self) -> Result<(), Failure> {
+        let file = self.folder.join(CLUSTERED_FILE);
+        fs::write(&file, "").map_err(|error| {
+            Failure::new(
+                Exit::Other,
+                format!("cannot write {}: {error}", file.display()),
+            )
+        })
     }
 
     fn bootstrap_address(&self, listeners: &[(String, SocketAddr)]) -> String {
@@ -379,6 +410,15 @@ fn properties<const N: usize>(entries: [(&str, Option<String>); N]) -> Propertie
 mod tests {
     use super::*;
     use crate::image::Variables;
+
+    #[test]
+    fn the_mark_of_a_failed_start_chooses_no_layout() {
+        let folder = tempfile::tempdir().unwrap();
+        crate::image::storage::mark_for_platform(folder.path()).unwrap();
+
+        let clustered = Layout::Clustered { replicas: None };
+        assert_eq!(Layout::of_folder(folder.path(), None, clustered), clustered);
+    }
 
     #[test]
     fn the_parts_obey_all_their_defaults() {
