@@ -66,11 +66,20 @@ pub(super) fn connect_parts(config: &mut ServerConfig) -> Result<Option<Access>,
     Ok(Some(access))
 }
 
-/// Returns the replication factor that the user has chosen for the brokers' own topics, if that is
-/// more than one.
+/// Returns the replication factor of the brokers' own topics, if the settings show that it is more
+/// than one.
 pub(super) fn replicas(config: &ServerConfig) -> Option<i16> {
-    let factor = config.properties.get("offsets.topic.replication.factor")?;
-    factor.trim().parse().ok().filter(|factor| *factor > 1)
+    let factor = match config.properties.get("offsets.topic.replication.factor") {
+        Some(factor) => factor.trim().parse().ok(),
+        None => default_replicas(config),
+    };
+    factor.filter(|factor| *factor > 1)
+}
+
+/// Beside a broker that is a controller, the other controllers are taken for brokers too.
+fn default_replicas(config: &ServerConfig) -> Option<i16> {
+    let brokers = config.controller_addresses().len();
+    (config.node.process_roles.controller && brokers >= 3).then_some(3)
 }
 
 fn choose(config: &ServerConfig, locate: impl Fn(&str) -> Place) -> Option<Access> {
@@ -327,6 +336,23 @@ mod tests {
             let settings =
                 format!("listeners={listeners} advertised.listeners={advertised} {more}");
             assert_eq!(route(&settings).as_deref(), expected, "{settings}");
+        }
+    }
+
+    #[test]
+    fn the_parts_have_as_many_replicas_as_the_offsets() {
+        let quorum = "node.id=1 controller.listener.names=C controller.quorum.voters=1@a:2,2@b:2,3@c:2 \
+                      process.roles=broker,controller listeners=PLAINTEXT://:1,C://:2";
+        for (settings, expected) in [
+            ("", None),
+            ("offsets.topic.replication.factor=2", Some(2)),
+            (quorum, Some(3)),
+            (
+                &format!("{quorum} offsets.topic.replication.factor=1"),
+                None,
+            ),
+        ] {
+            assert_eq!(replicas(&config(settings)), expected, "{settings}");
         }
     }
 
