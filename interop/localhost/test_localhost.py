@@ -162,6 +162,23 @@ def test_dev_shows_that_warning_on_the_terminal():
     assert f"another program listens on [::1]:{port}" in ended.stderr
 
 
+def test_doctor_finds_all_parts_of_a_container_with_listeners(tmp_path):
+    # It looks for SQL on the usual port, which is free in the suite's own network.
+    port = free_port()
+    variables = [
+        "MAINSTEM_ROLE=platform",
+        "KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0",
+        f"KAFKA_LOG_DIRS={tmp_path}/data",
+        f"KAFKA_LISTENERS=PLAINTEXT://:{port}",
+        f"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://{OTHER_IPV4_ADDRESS}:{port}",
+    ]
+    with running(["env", *variables, MAINSTEM, "container"], tmp_path):
+        until(lambda: (tmp_path / "log").read_text().count(" is ready at ") == 4)
+        run(MAINSTEM, "sql", "-e", "CREATE TABLE prices (id INT PRIMARY KEY)")
+        report = run(MAINSTEM, "doctor", "-b", f"localhost:{port}")
+    assert "connectors healthy, queries healthy, registry healthy" in report
+
+
 def test_two_listeners_can_share_a_port_number(start_server):
     port = free_port()
     start_server(

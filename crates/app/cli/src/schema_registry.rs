@@ -5,7 +5,8 @@
 mod discovery;
 
 pub(crate) use discovery::{
-    IMAGE_FOLDER, URL_FILE, announce, announced, discover, has_announcements, members,
+    IMAGE_FOLDER, SQL_SERVICE_ID, URL_FILE, announce, announced, discover, has_announcements,
+    members, sql_of_platform,
 };
 
 use crate::{

@@ -89,6 +89,13 @@ impl PlatformArguments {
             if !options.is_empty() {
                 groups = server_groups(cluster).await.unwrap_or_default();
             }
+
+            // This lists all topics, so it comes last.
+            for ((part, ..), url) in options.iter().zip(&mut of_dev) {
+                if *part == Part::Queries && url.is_none() {
+                    *url = schema_registry::sql_of_platform(cluster).await;
+                }
+            }
         };
 
         let _ = timeout(DISCOVERY_TIMEOUT, Box::pin(discovery)).await;

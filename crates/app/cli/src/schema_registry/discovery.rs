@@ -25,6 +25,9 @@ const REGISTRY_ID_PATH: &str = "/v1/metadata/id";
 const REGISTRY_ID_POINTER: &str = "/scope/clusters/kafka-cluster";
 /// The data folder of Mainstem's image.
 pub(crate) const IMAGE_FOLDER: &str = "/var/lib/mainstem";
+/// The id of SQL in containers with listeners. A Compose file may also run ksqlDB with its default
+/// id. With the same id, both would run each other's queries.
+pub(crate) const SQL_SERVICE_ID: &str = "mainstem_";
 const GROUP: &str = "schema-registry";
 pub(crate) const URL_FILE: &str = "registry.url";
 /// How long to wait for brokers, and for the end of an election, during which the members have no
@@ -195,6 +198,17 @@ pub(crate) async fn announced(cluster: &Cluster, part: Part) -> Option<String> {
         Err(_) if folder == Path::new(IMAGE_FOLDER) => Box::pin(published(cluster, part)).await,
         url => url.ok().filter(|url| !url.is_empty()),
     }
+}
+
+/// Returns the usual address of SQL if the cluster has the platform's SQL service, and the server
+/// there belongs to it. Unlike the other parts, it has no group that names its servers.
+pub(crate) async fn sql_of_platform(cluster: &Cluster) -> Option<String> {
+    let prefix = format!("_confluent-ksql-{SQL_SERVICE_ID}");
+    let topics = cluster.all_topics().await.ok()?;
+    topics
+        .iter()
+        .find(|topic| topic.name.starts_with(&prefix))?;
+    Box::pin(published(cluster, Part::Queries)).await
 }
 
 /// Returns the usual address of a part if the server there belongs to this cluster. The files of a

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     failure::{Exit, Failure},
-    schema_registry,
+    schema_registry::{self, SQL_SERVICE_ID},
 };
 use broker::PartStates;
 use config::Properties;
@@ -25,9 +25,6 @@ use std::{
 
 /// The group of Connect's workers. Their topics have it as a prefix.
 const CONNECT_GROUP: &str = "_connect";
-/// A Compose file may also run ksqlDB with its default id. With the same id, both would run each
-/// other's queries.
-const SQL_SERVICE_ID: &str = "mainstem_";
 /// The parts of a folder with this file keep their state in topics.
 const CLUSTERED_FILE: &str = ".mainstem-clustered-parts";
 
