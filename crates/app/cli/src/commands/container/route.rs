@@ -225,7 +225,11 @@ fn warn_of_access(config: &ServerConfig) {
 
     let authorizer = config.properties.get("authorizer.class.name");
     if authorizer.is_some_and(|class| !class.trim().is_empty()) {
-        note!("warning: the parts can do only what the ACLs allow User:ANONYMOUS");
+        note!(
+            "warning: the parts can do only what the ACLs allow User:ANONYMOUS, and keep failing \
+             without rights; add that user to `super.users` if every client without a login may do \
+             everything, or run the parts in containers of their own, with a login"
+        );
     }
 }
 
