@@ -177,7 +177,11 @@ pub(crate) async fn announced(cluster: &Cluster, part: Part) -> Option<String> {
     let [broker] = metadata.brokers.values().collect::<Vec<_>>()[..] else {
         return None;
     };
-    if broker.address.host != "127.0.0.1" {
+    // Only the platform that chooses its own listeners is known to have its parts on the usual
+    // ports. With listeners from variables, it may have other names for this machine.
+    let host = broker.address.host.as_str();
+    let has_own_listeners = host == "127.0.0.1";
+    if !has_own_listeners && host != "localhost" && host != host::machine::name() {
         return None;
     }
 
@@ -195,7 +199,9 @@ pub(crate) async fn announced(cluster: &Cluster, part: Part) -> Option<String> {
         .ok()?;
     let folder = Path::new(&directories.first()?.path);
     match fs::read_to_string(folder.join(url_file(part))) {
-        Err(_) if folder == Path::new(IMAGE_FOLDER) => Box::pin(published(cluster, part)).await,
+        Err(_) if has_own_listeners && folder == Path::new(IMAGE_FOLDER) => {
+            Box::pin(published(cluster, part)).await
+        }
         url => url.ok().filter(|url| !url.is_empty()),
     }
 }

@@ -231,6 +231,20 @@ fn a_volume_keeps_its_tables_when_listeners_are_added_or_removed() {
 }
 
 #[test]
+fn doctor_finds_the_parts_of_a_platform_that_advertises_localhost() {
+    let folder = tempfile::tempdir().unwrap();
+    let port = free_port();
+    let _platform = Platform::start(&format!(
+        "KAFKA_LOG_DIRS={} MAINSTEM_KAFKA_PORT={port} MAINSTEM_ADVERTISE=localhost",
+        folder.path().display()
+    ));
+
+    let report = run(&format!("doctor -b localhost:{port}")).text();
+    let parts = "connectors healthy, queries healthy, registry healthy";
+    assert!(report.contains(parts), "{report}");
+}
+
+#[test]
 fn a_container_with_only_a_broker_names_the_variable_for_the_platform() {
     // The hint comes before the start, which this port ends.
     let busy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
