@@ -21,7 +21,7 @@ use crate::cluster::committed_offsets;
 use base::CollectOrdered;
 use client::{
     Admin, Cluster, Consumer, Producer, TopicPartition,
-    admin::{IsolationLevel, OffsetSpec},
+    admin::{GroupFilter, IsolationLevel, OffsetSpec},
     consumer::{self, ConsumedRecord, End, OnOutOfRange, Start},
     producer::{self, Header, Record},
 };
@@ -150,6 +150,14 @@ impl History {
                 .map(|(at, it)| (at, Progress::read(Some(&it))))
                 .collect_map(),
         ))
+    }
+
+    /// The same for a caller who can do without it. A list leaves out the groups that the caller
+    /// may not describe, while a request for their offsets is a denial in the audit trail.
+    pub async fn fetch_if_listed(admin: &Admin) -> Option<Self> {
+        let groups = admin.list_groups(&GroupFilter::default()).await.ok()?;
+        groups.found.iter().find(|it| it.group_id == GROUP)?;
+        Self::fetch(admin).await.ok()
     }
 
     /// Whether later replays leave out this record of a connector.

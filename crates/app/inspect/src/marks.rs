@@ -1,9 +1,10 @@
 //! The settings with which `maintenance` and `decommission` mark a broker.
+use crate::rights::Rights;
 use balance::{DRAINING, MAINTENANCE};
 use base::NodeId;
 use client::{
     Admin,
-    admin::{ConfigEntry, ConfigSource, DescribeConfigsOptions, Resource},
+    admin::{AclOperation, ConfigEntry, ConfigSource, DescribeConfigsOptions, Resource},
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -41,6 +42,14 @@ impl Mark {
 /// Returns the marks of these brokers. A broker that does not respond, or denies the request, is
 /// left out.
 pub async fn marks(admin: &Admin, brokers: &[NodeId]) -> BTreeMap<NodeId, Mark> {
+    let rights = Box::pin(Rights::on_cluster(admin)).await;
+    if rights
+        .check_on_cluster(AclOperation::DescribeConfigs)
+        .is_err()
+    {
+        return BTreeMap::new();
+    }
+
     let names = Some([MAINTENANCE, DRAINING].map(str::to_owned).into());
     let options = &DescribeConfigsOptions {
         names,

@@ -4,7 +4,7 @@
 //! authorized operations (KIP-430) causes none. If a broker does not tell, the request is tried.
 use base::CollectOrdered;
 use client::{
-    Admin, Error,
+    Admin, Error, ErrorCode,
     admin::{
         AclOperation, DescribeClusterOptions, DescribeTopicsOptions, TopicDescription, TopicRef,
     },
@@ -53,6 +53,35 @@ impl Rights {
     pub fn lack(&self, operation: AclOperation) -> bool {
         self.0.as_ref().is_some_and(|it| !it.contains(&operation))
     }
+
+    /// Returns the error with which the brokers are known to refuse an operation on the cluster.
+    ///
+    /// A caller without `Describe` is told no rights, and may still have `DescribeConfigs`. So the
+    /// other requests of such a caller must be tried.
+    pub fn check_on_cluster(&self, operation: AclOperation) -> Result<(), Error> {
+        let is_certain = operation == AclOperation::Describe || !self.lack(AclOperation::Describe);
+        if is_certain && self.lack(operation) {
+            return Err(Error::Refused {
+                subject: "the cluster".to_owned(),
+                code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+                message: None,
+            });
+        }
+        Ok(())
+    }
+}
+
+/// Returns those of the topics that the caller may describe, but without their settings.
+pub(crate) async fn with_hidden_settings(admin: &Admin, topics: &[TopicRef]) -> BTreeSet<String> {
+    let described = describe(admin, topics).await;
+    let refused = described.into_iter().filter_map(|(topic, result)| {
+        let TopicRef::Name(name) = topic else {
+            return None;
+        };
+        let rights = Rights::of(Ok(result.ok()?));
+        rights.lack(AclOperation::DescribeConfigs).then_some(name)
+    });
+    refused.collect_set()
 }
 
 /// Returns those of the topics whose records the caller may not read.

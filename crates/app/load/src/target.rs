@@ -7,7 +7,10 @@ use crate::{
 };
 use client::{
     Admin, Cluster, ErrorCode, OnUnknownTopic,
-    admin::{CreateOptions, DescribeConfigsOptions, NewTopic, Resource},
+    admin::{
+        AclOperation, CreateOptions, DescribeConfigsOptions, DescribeTopicsOptions, NewTopic,
+        Resource,
+    },
 };
 use serde_json::{Value, json};
 use sql_plan::text::quoted;
@@ -106,8 +109,25 @@ impl Target<'_> {
             .fresh_topic(topic, OnUnknownTopic::Fail)
             .await
             .ok()?;
+
+        // A refused request for the settings would be a denial in the audit trail.
+        let admin = Admin::new(&self.cluster);
+        let options = DescribeTopicsOptions {
+            authorized_operations: true,
+            ..DescribeTopicsOptions::default()
+        };
+        let described = admin.describe_topics(&[topic.into()], options).await;
+        let rights = described
+            .only()
+            .ok()?
+            .authorized_operations
+            .unwrap_or_default();
+        if !rights.is_empty() && !rights.contains(&AclOperation::DescribeConfigs) {
+            return None;
+        }
+
         let resource = [Resource::Topic(topic.to_owned())];
-        let described = Admin::new(&self.cluster)
+        let described = admin
             .describe_configs(&resource, &DescribeConfigsOptions::default())
             .await;
         let settings = described.only().ok()?;

@@ -126,7 +126,7 @@ pub(crate) async fn read(
     );
     if search.connector.is_some() && search.from != Origin::Live {
         // Reading a queue needs no right on the group of replays.
-        scanner.replays = Box::pin(History::fetch(&access.admin)).await.ok();
+        scanner.replays = Box::pin(History::fetch_if_listed(&access.admin)).await;
     }
 
     let topic = access

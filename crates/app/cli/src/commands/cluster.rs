@@ -15,8 +15,9 @@ use base::ColdSort;
 use clap::{Args, Subcommand};
 use client::{
     Admin,
-    admin::{Quorum, QuorumReplica},
+    admin::{AclOperation, Quorum, QuorumReplica},
 };
+use inspect::rights::Rights;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -243,8 +244,15 @@ async fn info(arguments: Arguments) -> Result<(), Failure> {
 
     // Brokers name any broker as the controller, because each of them passes requests on. A client
     // that may not describe the quorum, or whose cluster has none, gets that.
-    let quorum = admin.describe_quorum().await;
-    let controller = quorum.map_or(found.controller, |quorum| quorum.leader);
+    let controller = if Rights::on_cluster(&admin)
+        .await
+        .lack(AclOperation::Describe)
+    {
+        found.controller
+    } else {
+        let quorum = admin.describe_quorum().await;
+        quorum.map_or(found.controller, |quorum| quorum.leader)
+    };
     let info = Info {
         cluster_id: found.cluster_id,
         controller: controller.map(|node| node.0),

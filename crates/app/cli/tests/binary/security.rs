@@ -443,6 +443,10 @@ fn what_only_serves_advice_causes_no_denial() {
             .ok();
     }
 
+    site.add_user("operator");
+    site.run("acl allow operator describe --cluster --topic members")
+        .ok();
+
     // A large record makes the command look for the topic's limit.
     let produce = format!("produce members {} -k member-0", "x".repeat(2000));
     for (user, line) in [
@@ -451,9 +455,13 @@ fn what_only_serves_advice_causes_no_denial() {
         ("keeper", &produce),
         ("keeper", "topic describe members --wide"),
         ("keeper", "topic empty members --dry-run"),
+        ("operator", "cluster info"),
+        ("operator", "top"),
     ] {
         site.run(&format!("{line} --profile {user}")).ok();
     }
+    let checked = site.run("doctor --profile operator");
+    assert!(String::from_utf8_lossy(&checked.out).contains("checked 1 broker"));
 
     // The trail is in order, so it is complete once it has this denial.
     assert_eq!(
@@ -471,6 +479,15 @@ fn what_only_serves_advice_causes_no_denial() {
         actions.contains(&"DeleteTopics".into()).then_some(actions)
     });
     assert_eq!(actions, ["DeleteTopics"]);
+
+    // Brokers name no rights to this user, who still sees the marks of brokers.
+    site.run("acl allow keeper describe-configs --cluster").ok();
+    site.run("config set broker 1 mainstem.broker.maintenance=true")
+        .ok();
+    eventually("the mark is shown", || {
+        let info = site.run("cluster info --profile keeper").text();
+        info.contains("maintenance").then_some(())
+    });
 }
 
 #[test]

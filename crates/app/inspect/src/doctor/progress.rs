@@ -7,7 +7,7 @@ use super::{
 use crate::{counts::Counter, groups};
 use client::{
     Admin, TopicPartition,
-    admin::{DescribeConfigsOptions, Resource},
+    admin::{AclOperation, DescribeConfigsOptions, Resource},
 };
 use protocol::progress::{BROKER_PROGRESS, ProgressFact};
 use std::{collections::BTreeMap, ops::Range, time::Duration};
@@ -33,6 +33,14 @@ pub(super) struct Stall {
 impl ClusterState {
     /// Asks the brokers that run. The check of their problems reports a missing right.
     pub(super) async fn fetch_progress(&mut self, admin: &Admin) {
+        if self
+            .rights
+            .check_on_cluster(AclOperation::DescribeConfigs)
+            .is_err()
+        {
+            return;
+        }
+
         let brokers = self.running_brokers().into_keys();
         let resources = Vec::from_iter(brokers.map(|id| Resource::Broker(id.to_string())));
         let options = DescribeConfigsOptions {

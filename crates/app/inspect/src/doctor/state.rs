@@ -1,12 +1,19 @@
 //! Collects the state of a cluster with admin requests.
 use super::{Area, bootstrap, check::Check, progress::Stall};
-use crate::{Mark, acls::is_denial, all_brokers, counts::Counter, transactions::OpenTransaction};
+use crate::{
+    Mark,
+    acls::is_denial,
+    all_brokers,
+    counts::Counter,
+    rights::{self, Rights},
+    transactions::OpenTransaction,
+};
 use base::{ColdSort, CollectOrdered, NodeId};
 use client::{
     Admin, Cluster, Error, ErrorCode, Topic, TopicPartition,
     admin::{
-        DescribeConfigsOptions, Features, GroupState, LogDir, Quorum, Resource,
-        TransactionDescription,
+        AclOperation, DescribeConfigsOptions, Features, GroupState, LogDir, Quorum, Resource,
+        TopicRef, TransactionDescription,
     },
 };
 use jiff::Timestamp;
@@ -48,6 +55,9 @@ pub struct ClusterState {
     pub(super) is_quorum_silent: bool,
     pub(super) features: Option<Features>,
     pub(super) now_ms: i64,
+    /// The user's rights on the cluster. `top` and the console check all the time, so a request
+    /// that is known to be refused would fill the audit trail.
+    pub(super) rights: Rights,
     /// The checks for which the user lacks a right.
     pub(super) denied: BTreeSet<Check>,
     /// What could not be checked for another reason, with the first error.
@@ -71,6 +81,13 @@ impl ClusterState {
             ..Self::default()
         };
         state.now_ms = Timestamp::now().as_millisecond();
+
+        if areas
+            .iter()
+            .any(|area| matches!(area, Area::Quorum | Area::Partitions | Area::Activity))
+        {
+            state.rights = Box::pin(Rights::on_cluster(&admin)).await;
+        }
 
         if areas
             .iter()
@@ -110,6 +127,10 @@ impl ClusterState {
     }
 
     async fn fetch_quorum(&mut self, admin: &Admin) {
+        if self.is_denied(AclOperation::Describe, Check::CONTROLLERS) {
+            return;
+        }
+
         match admin.describe_quorum().await {
             Ok(quorum) => self.quorum = Some(quorum),
             Err(error) if lacks_leader(&error) => self.is_quorum_silent = true,
@@ -120,6 +141,21 @@ impl ClusterState {
 
     async fn fetch_storage(&mut self, admin: &Admin, reachable: &[NodeId]) {
         self.features = admin.describe_features(None).await.ok();
+        self.fetch_log_dirs(admin, reachable).await;
+        Box::pin(self.fetch_settings(admin)).await;
+        self.outdated_brokers = outdated_brokers(admin, reachable).await;
+        if !self.is_denied(AclOperation::DescribeConfigs, Check::BROKER_REPORTS) {
+            for broker in reachable {
+                self.fetch_problems(admin, *broker).await;
+            }
+        }
+    }
+
+    async fn fetch_log_dirs(&mut self, admin: &Admin, reachable: &[NodeId]) {
+        if self.is_denied(AclOperation::Describe, Check::DISKS) {
+            return;
+        }
+
         for (broker, dirs) in admin.describe_log_dirs(reachable, Some(&[])).await {
             match dirs {
                 Err(error) if is_denial(&error) || error.is_timeout() => {
@@ -128,11 +164,15 @@ impl ClusterState {
                 dirs => self.log_dirs.push((broker.0, dirs)),
             }
         }
-        self.fetch_settings(admin).await;
-        self.outdated_brokers = outdated_brokers(admin, reachable).await;
-        for broker in reachable {
-            self.fetch_problems(admin, *broker).await;
+    }
+
+    /// Whether the user is known to lack a right on the cluster. The check is then noted as denied.
+    fn is_denied(&mut self, operation: AclOperation, check: Check) -> bool {
+        let is_denied = self.rights.check_on_cluster(operation).is_err();
+        if is_denied {
+            self.denied.insert(check);
         }
+        is_denied
     }
 
     /// Notes that a check is incomplete, unless the cluster does not have what was asked for.
@@ -342,9 +382,20 @@ const SETTINGS: [&str; 4] = [
 
 impl ClusterState {
     async fn fetch_settings(&mut self, admin: &Admin) {
+        // Asking for the rights on all topics is costly, so whoever has those of a broker skips it.
+        let mut hidden = BTreeSet::new();
+        if self.rights.lack(AclOperation::ClusterAction) {
+            let topics = Vec::from_iter(self.topics.iter().map(|it| TopicRef::from(&*it.name)));
+            hidden = rights::with_hidden_settings(admin, &topics).await;
+        }
+        if !hidden.is_empty() {
+            self.denied.insert(Check::TOPIC_SETTINGS);
+        }
+
         let resources: Vec<Resource> = self
             .topics
             .iter()
+            .filter(|topic| !hidden.contains(&*topic.name))
             .map(|topic| Resource::Topic(topic.name.to_string()))
             .collect();
         let names = SETTINGS.map(str::to_owned).to_vec();

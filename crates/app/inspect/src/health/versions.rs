@@ -4,10 +4,11 @@
 //! Controllers have a listener of their own, so they are asked through a client for that listener.
 use super::{CheckError, Part, Platform, Server, server::json_of};
 use crate::all_brokers;
+use crate::rights::Rights;
 use base::NodeId;
 use client::{
     Admin, Cluster,
-    admin::{DescribeConfigsOptions, Resource},
+    admin::{AclOperation, DescribeConfigsOptions, Resource},
 };
 use protocol::problems::BROKER_VERSION;
 use serde_json::Value;
@@ -64,11 +65,17 @@ async fn of_broker(cluster: Cluster, broker: NodeId) -> NodeVersion {
     // The admin client would keep trying a broker that refuses connections.
     cluster.node(broker).await?;
 
+    let admin = Admin::new(&cluster);
+    if !cluster.config().controllers {
+        let rights = Box::pin(Rights::on_cluster(&admin)).await;
+        rights.check_on_cluster(AclOperation::DescribeConfigs)?;
+    }
+
     let options = DescribeConfigsOptions {
         names: Some(vec![BROKER_VERSION.to_owned()]),
         ..DescribeConfigsOptions::default()
     };
-    let entries = Admin::new(&cluster)
+    let entries = admin
         .describe_configs(&[Resource::Broker(broker.0.to_string())], &options)
         .await
         .only()?;

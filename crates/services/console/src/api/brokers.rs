@@ -5,8 +5,9 @@ use axum::Json;
 use base::CollectOrdered;
 use client::{
     Error, NodeId,
-    admin::{LogDir, Quorum, QuorumReplica},
+    admin::{AclOperation, LogDir, Quorum, QuorumReplica},
 };
+use inspect::rights::Rights;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -19,11 +20,36 @@ pub(super) async fn list(access: Access) -> Reply {
         .filter(|it| !it.fenced)
         .map(|it| it.id)
         .collect();
-    let (topics, dirs, quorum, moves, marks) = tokio::join!(
+
+    // Everybody may open the page, so what a person may not see must cause no denial.
+    let rights = Box::pin(Rights::on_cluster(admin)).await;
+    let may_describe = || rights.check_on_cluster(AclOperation::Describe);
+    let dirs = async {
+        match may_describe() {
+            Ok(()) => admin
+                .describe_log_dirs(&serving, None)
+                .await
+                .into_iter()
+                .collect_map(),
+            Err(error) => serving
+                .iter()
+                .map(|id| (*id, Err(error.clone())))
+                .collect_map(),
+        }
+    };
+    let quorum = async {
+        may_describe()?;
+        admin.describe_quorum().await
+    };
+    let moves = async {
+        may_describe()?;
+        admin.list_reassignments(None).await
+    };
+    let (topics, mut dirs, quorum, moves, marks) = tokio::join!(
         Box::pin(access.cluster.all_topics()),
-        Box::pin(admin.describe_log_dirs(&serving, None)),
-        Box::pin(admin.describe_quorum()),
-        Box::pin(admin.list_reassignments(None)),
+        Box::pin(dirs),
+        Box::pin(quorum),
+        Box::pin(moves),
         Box::pin(inspect::marks(admin, &serving)),
     );
 
@@ -40,7 +66,6 @@ pub(super) async fn list(access: Access) -> Reply {
             .for_each(|node| *replicas.entry(*node).or_default() += 1);
     }
 
-    let mut dirs: BTreeMap<_, _> = dirs.into_iter().collect_map();
     let brokers = cluster.brokers.iter().map(|broker| {
         json!({
             "id": broker.id.0,
