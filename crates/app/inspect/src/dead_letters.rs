@@ -14,7 +14,7 @@ mod progress;
 mod single;
 
 pub use headers::{Content, DeadLetter, may_quote_record, names_origin};
-pub use names::origins_by_name;
+pub use names::{is_retry_topic, origins_by_name};
 pub use single::{Edit, RecordError};
 
 use crate::cluster::committed_offsets;

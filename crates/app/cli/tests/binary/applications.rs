@@ -57,6 +57,14 @@ fn the_dead_letters_of_frameworks_go_back_without_their_errors() {
         ["1:spring:trace=1", "2:cloud:x-original-url=/", "3:quarkus:"]
     );
 
+    for (queue, is_retry) in [("orders-retry-200", true), ("orders-retry-dlt", false)] {
+        produce(&dev, queue, Some("spring"), &spring);
+        let errors = dev
+            .run(&format!("connect dlq replay {queue} --dry-run"))
+            .errors;
+        assert_eq!(errors.contains("like a retry topic"), is_retry, "{errors}");
+    }
+
     // In a topic of the user's choice, the headers of a framework stay.
     dev.run("topic create parked").ok();
     dev.run("connect dlq replay failed --again --to parked")

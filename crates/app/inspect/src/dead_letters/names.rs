@@ -31,6 +31,13 @@ pub fn origins_by_name(name: &str) -> Vec<&str> {
     origins
 }
 
+/// Whether the name ends like that of a retry topic, such as `orders-retry` or `orders-retry-200`.
+pub fn is_retry_topic(name: &str) -> bool {
+    let stem = name.trim_end_matches(|it: char| it.is_ascii_digit() || SEPARATORS.contains(&it));
+    stem.rsplit_once(SEPARATORS)
+        .is_some_and(|(_, word)| word.eq_ignore_ascii_case("retry"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

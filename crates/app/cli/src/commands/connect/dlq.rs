@@ -90,6 +90,13 @@ async fn replay(arguments: Replay) -> Result<(), Failure> {
         dry_run: arguments.dry_run,
     };
     options.check()?;
+    if options.destination.is_none() && dead_letters::is_retry_topic(&options.queue) {
+        note!(
+            "warning: {} looks like a retry topic, whose records the application tries \
+             again by itself, so a replay may repeat them",
+            options.queue
+        );
+    }
 
     let mut config = producer::Config::default();
     let cluster = arguments.cluster.connect_producer(&mut config).await?;
