@@ -138,6 +138,20 @@ fn single_carriage_returns_are_named_and_can_be_removed() {
 }
 
 #[test]
+fn lines_that_end_with_a_return_alone_are_shown_their_delimiter() {
+    let dev = with_topic();
+    let input = b"a\rb\r";
+    for line in ["produce t -p 0", "produce t -p 0 --strip-cr"] {
+        let warning = dev.run_with(line, input).errors;
+        assert!(warning.contains(r"-D '\r'"), "{warning}");
+        assert_eq!(warning.lines().count(), 1, "{warning}");
+    }
+
+    assert_eq!(dev.run_with(r"produce t -p 1 -D \r", input).errors, "");
+    assert_eq!(dev.run("consume t -e -p 1").text(), "a\nb\n");
+}
+
+#[test]
 fn a_large_file_names_the_settings_that_help() {
     let dev = with_topic();
     let folder = tempfile::tempdir().unwrap();

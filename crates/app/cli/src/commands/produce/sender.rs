@@ -8,7 +8,7 @@ use super::{
     template::{ParseError, Template},
     unreadable,
     unused_schemas::UnusedSchemas,
-    windows::{LineEnds, mark_length, without_returns},
+    windows::{LineEnds, has_only_returns, mark_length, without_returns},
 };
 use crate::{
     failure::{Exit, Failure, description_of},
@@ -236,12 +236,19 @@ impl<'a> RecordSender<'a> {
                 }
             };
 
+            // Only the last chunk lacks a newline, so this one is then the whole input.
+            let is_unsplit = is_first && delimiter == b"\n" && !is_json && has_only_returns(chunk);
             let mark = if mem::take(&mut is_first) {
                 mark_length(chunk)
             } else {
                 0
             };
-            if sends_returns {
+            if is_unsplit {
+                note!(
+                    "warning: the input has carriage returns but no newline, so it is one record; \
+                     if they end its lines, use -D '\\r' without --strip-cr"
+                );
+            } else if sends_returns {
                 ends.add_lines(chunk);
             }
 

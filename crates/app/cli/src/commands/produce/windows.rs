@@ -24,6 +24,14 @@ pub(super) fn without_returns(mut line: &[u8]) -> &[u8] {
     line
 }
 
+/// Whether the input is text whose lines end with a carriage return alone, as spreadsheets on a Mac
+/// can save it.
+pub(super) fn has_only_returns(input: &[u8]) -> bool {
+    !input.contains(&b'\n')
+        && without_returns(input).contains(&b'\r')
+        && str::from_utf8(input).is_ok()
+}
+
 /// Counts the lines that end with a carriage return, which is likely no part of their values.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LineEnds {
