@@ -30,7 +30,7 @@ use client::{
 };
 use inspect::{
     counts::{Count, Counter},
-    topics::is_platform_topic,
+    topics::{is_platform_topic, optional_setting},
 };
 use serde::Serialize;
 use std::{collections::BTreeMap, time::Duration};
@@ -331,6 +331,15 @@ async fn create(arguments: Create) -> Result<(), Failure> {
     let missing = counts.iter().filter(|(_, count)| count.is_none());
     let before = Before::new(&admin, missing.map(|(name, _)| name.clone()));
     let results = admin.create_topics(&topics, CreateOptions::default()).await;
+    if arguments.if_not_exists {
+        let existing = topics
+            .iter()
+            .filter(|it| matches!(counts.get(&it.name), Some(Some(_))));
+        for topic in existing {
+            Box::pin(warn_of_other_settings(&admin, topic)).await;
+        }
+    }
+
     super::results::print_each(results, |name, created| {
         let partitions = match created {
             Err(error) if before.is_own_success(name, &error, ErrorCode::TOPIC_ALREADY_EXISTS) => {
@@ -358,6 +367,17 @@ async fn create(arguments: Create) -> Result<(), Failure> {
         });
         Ok(format!("created topic `{name}`{count}"))
     })
+}
+
+/// Names the settings that an existing topic does not get.
+async fn warn_of_other_settings(admin: &Admin, topic: &NewTopic) {
+    let name = &topic.name;
+    for (key, wanted) in &topic.configs {
+        let found = optional_setting(admin, name, key).await;
+        if let Some(found) = found.filter(|found| found != wanted) {
+            note!("warning: topic `{name}` keeps {key}={found}, and does not get {wanted}");
+        }
+    }
 }
 
 async fn list(arguments: List) -> Result<(), Failure> {

@@ -310,6 +310,11 @@ fn a_script_can_create_a_topic_that_may_exist() {
         created.text(),
         "topic `old` exists already\ncreated topic `new` with 3 partitions\n"
     );
+    assert_eq!(
+        dev.run("topic create old -c cleanup.policy=compact -c retention.ms=7d --if-not-exists")
+            .errors,
+        "warning: topic `old` keeps cleanup.policy=delete, and does not get compact\n"
+    );
     assert_ne!(dev.run("topic create a/b --if-not-exists").code, Some(0));
 }
 
