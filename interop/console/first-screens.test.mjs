@@ -48,7 +48,9 @@ onEachScreen("the flow comes first, and its findings are folded", async () => {
 
   const boxes = await page
     .locator(".node")
-    .evaluateAll((nodes) => nodes.map((it) => `${it.children[0].innerText} ${it.children[1].innerText}`));
+    .evaluateAll((nodes) =>
+      nodes.map((it) => `${it.children[0].innerText} ${it.children[1].innerText}`),
+    );
   assert.deepEqual(boxes.sort(), [
     "Consumer group billing",
     "Materialized view rates",
@@ -85,34 +87,41 @@ onEachScreen("the warning of a view has its reason, on every tab", async () => {
   await ui.look("first-view");
 });
 
-onEachScreen("the catalogue lists each thing under its kind, with its true state", async (width) => {
-  await ui.visit("sql");
-  const catalogue = page.locator("#catalogue");
-  if (width === 360) await catalogue.getByText("Catalogue", { exact: true }).click();
-  await ui.seen("DEGRADED", catalogue);
+onEachScreen(
+  "the catalogue lists each thing under its kind, with its true state",
+  async (width) => {
+    await ui.visit("sql");
+    const catalogue = page.locator("#catalogue");
+    if (width === 360) await catalogue.getByText("Catalogue", { exact: true }).click();
+    await ui.seen("DEGRADED", catalogue);
 
-  const section = (title) =>
-    catalogue.locator("section", {
-      has: page.getByRole("heading", { name: new RegExp(`^${title}`) }),
-    });
-  for (const [title, expected] of [
-    ["Tables", ["yesterday JSON"]],
-    ["Materialized views", ["rates FAILING ROWS", "visits RUNNING"]],
-    ["Sinks", ["report DEGRADED", "speeds RUNNING"]],
-    ["Connectors", []],
-  ]) {
-    const entries = await section(title).locator("summary").allInnerTexts();
-    assert.deepEqual(entries.map((it) => it.replace(/\s+/, " ")), expected, title);
-  }
+    const section = (title) =>
+      catalogue.locator("section", {
+        has: page.getByRole("heading", { name: new RegExp(`^${title}`) }),
+      });
+    for (const [title, expected] of [
+      ["Tables", ["yesterday JSON"]],
+      ["Materialized views", ["rates FAILING ROWS", "visits RUNNING"]],
+      ["Sinks", ["report DEGRADED", "speeds RUNNING"]],
+      ["Connectors", []],
+    ]) {
+      const entries = await section(title).locator("summary").allInnerTexts();
+      assert.deepEqual(
+        entries.map((it) => it.replace(/\s+/, " ")),
+        expected,
+        title,
+      );
+    }
 
-  await section("Tables").getByText("yesterday").click();
-  await section("Tables").getByRole("rowheader", { name: "page" }).waitFor();
-  await section("Sinks").getByText("speeds").click();
-  await ui.seen("SHOW SINK speeds;", catalogue);
-  await ui.look("first-catalogue");
-  await ui.press("Query this topic");
-  await page.getByRole("columnheader", { name: /speed/ }).waitFor();
-});
+    await section("Tables").getByText("yesterday").click();
+    await section("Tables").getByRole("rowheader", { name: "page" }).waitFor();
+    await section("Sinks").getByText("speeds").click();
+    await ui.seen("SHOW SINK speeds;", catalogue);
+    await ui.look("first-catalogue");
+    await ui.press("Query this topic");
+    await page.getByRole("columnheader", { name: /speed/ }).waitFor();
+  },
+);
 
 test("the note about an unreadable record leads to its reason", async () => {
   await produce("oops\n");
@@ -120,4 +129,14 @@ test("the note about an unreadable record leads to its reason", async () => {
   await ui.follow("Show the rejected rows", finding("has 1 record that it could not read"));
   await page.getByRole("row", { name: /no JSON.*oops/ }).waitFor();
   await ui.look("first-unreadable");
+});
+
+test("the overview counts the groups that their page lists", async () => {
+  const counts = [];
+  for (const path of ["groups", ""]) {
+    await ui.visit(path);
+    const number = page.locator("main dl > div", { hasText: /^Groups\d+$/ });
+    counts.push(await number.textContent());
+  }
+  assert.equal(counts[1], counts[0]);
 });

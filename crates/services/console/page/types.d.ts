@@ -39,6 +39,8 @@ export type Overview = {
   brokers: number;
   topics: number;
   groups: number;
+  /** How many of the groups belong to views. */
+  viewGroups: number;
   underReplicated: number;
   offline: number;
   hasDemo: boolean;

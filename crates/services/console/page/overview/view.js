@@ -62,7 +62,10 @@ export function view({ signal }) {
         running !== brokers && "bad",
       ],
       ["Topics", known(latest?.topics)],
-      ["Groups", known(latest?.groups)],
+      [
+        "Groups",
+        known(latest ? latest.groups - (setup.hasSql ? latest.viewGroups : 0) : undefined),
+      ],
       ["Written", rate(latest?.chart.written.at(-1))],
       ["Under-replicated", known(behind), Boolean(behind) && "warning"],
       ["Offline partitions", known(offline), Boolean(offline) && "bad"],

@@ -87,6 +87,7 @@ pub(super) async fn overview(access: Access) -> Reply {
         "brokers": metadata.brokers.len(),
         "topics": topics.len(),
         "groups": visible.groups.len(),
+        "viewGroups": visible.groups.iter().filter(|it| is_view_group(&it.group_id)).count(),
         "underReplicated": partitions().filter(|it| it.isr.len() < it.replicas.len()).count(),
         "offline": partitions().filter(|it| it.leader.is_none()).count(),
         "hasDemo": visible.topic_names.contains("demo_orders"),
@@ -99,4 +100,9 @@ pub(super) async fn overview(access: Access) -> Reply {
         "chart": chart(&history, &topics, &progress, visible.sees_sizes),
         "sampling": sampling(&history),
     })))
+}
+
+/// The same rule as `isViewGroup` of the page, which hides these groups.
+fn is_view_group(id: &str) -> bool {
+    id.starts_with("_confluent-ksql-") && id.contains("query_view.")
 }
