@@ -430,6 +430,24 @@ scenario("a dead letter of Spring shows its exception first, and is replayed", a
   assert.deepEqual(replayed, ["2 corrected trace", "2 first bill trace"]);
 });
 
+test("the column of errors has each dead letter's own header", async () => {
+  const letter = (header, message) => ({
+    value: text("a bill"),
+    headers: [
+      ["kafka_dlt-original-topic", "bills"],
+      [header, message],
+    ],
+  });
+  await create("mixed-dlt", [
+    letter("kafka_dlt-exception-message", "a bad value"),
+    letter("kafka_dlt-key-exception-message", "a bad key"),
+  ]);
+
+  await visit("topics/mixed-dlt");
+  await seen("a bad value", rows());
+  await seen("a bad key", rows());
+});
+
 scenario("the form warns of keys that librdkafka has placed, and has the remedy", async (width) => {
   const topic = `members${width}`;
   await run(["topic", "create", topic, "-p", "4", "-c", "cleanup.policy=compact"]);

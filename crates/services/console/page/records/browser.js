@@ -38,6 +38,11 @@ export function recordBrowser(topic, { query, signal }, connector) {
   /** The first dead letter that the list has shown. @type {KafkaRecord | undefined} */
   let letter;
   let chosenColumns = columnsOf(query.get("columns") ?? "");
+  /** The dead letters of one queue can have their errors in different headers. */
+  const columnsFor = (/** @type {KafkaRecord} */ record) =>
+    columns.map((path) =>
+      path === errorColumnOf(letter) ? (errorColumnOf(record) ?? path) : path,
+    );
   const drawColumns = () => {
     const error = connector ? ERROR_COLUMN : errorColumnOf(letter);
     columns = chosenColumns.length > 0 ? chosenColumns : error ? ["value", error] : ["value"];
@@ -123,7 +128,7 @@ export function recordBrowser(topic, { query, signal }, connector) {
       rows = new Map(
         search.records.map((record) => [
           record,
-          rows.get(record) ?? new RecordRow(search, record, signal, columns),
+          rows.get(record) ?? new RecordRow(search, record, signal, columnsFor(record)),
         ]),
       );
       arrange(
