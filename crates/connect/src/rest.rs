@@ -39,6 +39,7 @@ use axum::{
 };
 use serde_json::{Value, json};
 use std::net::SocketAddr;
+use tokio::net::TcpListener;
 use web::{Need, Operation, Routes};
 
 /// The release of Kafka whose API this is.
@@ -47,10 +48,18 @@ const KAFKA_VERSION: &str = "4.4.0";
 /// Serves the API until `stop` is ready.
 pub async fn serve(
     connect: Connect,
-    listener: impl Into<web::Acceptor>,
+    listener: TcpListener,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
-    let listener = listener.into();
+    serve_port(connect, listener.into(), stop).await
+}
+
+/// Like [`serve`], for a port with a socket for IPv4 and one for IPv6.
+pub async fn serve_port(
+    connect: Connect,
+    listener: web::Acceptor,
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> std::io::Result<()> {
     let address = listener.local_addr()?;
     let mut options = options(connect.config());
     options.security = connect.security().clone();

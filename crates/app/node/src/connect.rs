@@ -94,7 +94,7 @@ pub fn start(settings: &Settings, listener: Listener) -> Result<Handle, Error> {
     let service = Service::spawn(NAME, threads, |shutdown| {
         Box::pin(async move {
             let failed = |source| Error::Serve { role: NAME, source };
-            connect::rest::serve(
+            connect::rest::serve_port(
                 api,
                 listener.into_tokio().map_err(failed)?,
                 shutdown.requested(),

@@ -100,7 +100,7 @@ async fn run(
         () = shutdown.clone().requested() => return Ok(()),
     }
     let settings = settings.with_internal_decoder(decode_internal);
-    Box::pin(console::serve(
+    Box::pin(console::serve_port(
         settings,
         listener.into_tokio()?,
         shutdown.requested(),

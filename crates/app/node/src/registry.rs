@@ -113,7 +113,7 @@ async fn run(
     };
     let listener = listener.into_tokio().map_err(cannot_serve)?;
     ready.send_replace(true);
-    Box::pin(server.serve(listener, shutdown.requested()))
+    Box::pin(server.serve_port(listener, shutdown.requested()))
         .await
         .map_err(failure)
 }

@@ -203,12 +203,16 @@ async fn run(
     let postgres = postgres.map(|it| {
         server
             .clone()
-            .serve_postgres(it, Box::pin(shutdown.clone().requested()))
+            .serve_postgres_port(it, Box::pin(shutdown.clone().requested()))
     });
     let postgres = postgres.unwrap_or_else(|| Box::pin(std::future::ready(Ok(()))));
     ready.send_replace(true);
 
-    let rest = Box::pin(sql::rest::serve(server, listener, shutdown.requested()));
+    let rest = Box::pin(sql::rest::serve_port(
+        server,
+        listener,
+        shutdown.requested(),
+    ));
     tokio::try_join!(biased; postgres, rest)
         .map(drop)
         .map_err(cannot_serve)

@@ -38,7 +38,7 @@ pub use settings::{DEFAULT_PORT, InternalDecoder, Settings};
 
 use axum::response::IntoResponse;
 use std::{io, sync::Arc};
-use tokio::sync::watch;
+use tokio::{net::TcpListener, sync::watch};
 use transport::oauth::now_ms;
 use web::{Routes, ServerOptions};
 
@@ -74,8 +74,17 @@ impl Console {
 /// Serves the console until `stop` is ready. It fails only at the start, as [`web::serve_routes`]
 /// does.
 pub async fn serve(
+    settings: Settings,
+    listener: TcpListener,
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<()> {
+    serve_port(settings, listener.into(), stop).await
+}
+
+/// Like [`serve`], for a port with a socket for IPv4 and one for IPv6.
+pub async fn serve_port(
     mut settings: Settings,
-    listener: impl Into<web::Acceptor>,
+    listener: web::Acceptor,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
     let mut options = ServerOptions::new("console");
@@ -87,7 +96,6 @@ pub async fn serve(
         .extend(all().filter_map(|it| Some(it.provider.as_ref()?.console_host())));
 
     let names: Vec<_> = all().map(|it| it.name.clone()).collect();
-    let listener = listener.into();
     let port = listener.local_addr()?.port();
     let stopping = watch::Sender::new(false);
     let (security, mut routes) = site(

@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use reader::{CatchUp, Reader};
 use std::{collections::VecDeque, fmt, io, sync::Arc, time::Duration};
 use tokio::{
+    net::TcpListener,
     select,
     sync::{Semaphore, mpsc, oneshot, watch},
     task,
@@ -141,11 +142,19 @@ impl Server {
     /// its requests, and leaves the group, so that another server leads at once.
     pub async fn serve(
         self,
-        listener: impl Into<web::Acceptor>,
+        listener: TcpListener,
+        stop: impl Future<Output = ()> + Send + 'static,
+    ) -> Result<(), Error> {
+        self.serve_port(listener.into(), stop).await
+    }
+
+    /// Like [`Self::serve`], for a port with a socket for IPv4 and one for IPv6.
+    pub async fn serve_port(
+        self,
+        listener: web::Acceptor,
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), Error> {
         let Self { shared, reader } = self;
-        let listener = listener.into();
         let port = listener.local_addr().map_err(Error::Serve)?.port();
         let mut background = task::JoinSet::new();
         background.spawn(Box::pin(reader.follow()));

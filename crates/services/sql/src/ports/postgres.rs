@@ -20,7 +20,7 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    net::TcpStream,
+    net::{TcpListener, TcpStream},
     time::{sleep, timeout},
 };
 use web::BlockingConnection;
@@ -39,10 +39,18 @@ impl Server {
     /// would cross a network in plain text.
     pub fn serve_postgres(
         self,
-        listener: impl Into<web::Acceptor>,
+        listener: TcpListener,
         stop: BoxFuture<'static, ()>,
     ) -> BoxFuture<'static, io::Result<()>> {
-        let listener = listener.into();
+        self.serve_postgres_port(listener.into(), stop)
+    }
+
+    /// Like [`Self::serve_postgres`], for a port with a socket for IPv4 and one for IPv6.
+    pub fn serve_postgres_port(
+        self,
+        listener: web::Acceptor,
+        stop: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(async move {
             let security = self
                 .components

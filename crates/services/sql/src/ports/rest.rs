@@ -48,7 +48,7 @@ use sql_runtime::{
 };
 use sql_statements::statements::directory::{Detail, Directory};
 use std::convert::Infallible;
-use tokio::sync::mpsc;
+use tokio::{net::TcpListener, sync::mpsc};
 use web::{BodyLines, Need, Operation, Routes};
 
 const JSON: &str = "application/json";
@@ -68,7 +68,16 @@ pub(crate) type RestResult<T> = Result<T, Failure>;
 /// work to other servers.
 pub async fn serve(
     server: Server,
-    listener: impl Into<web::Acceptor>,
+    listener: TcpListener,
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> std::io::Result<()> {
+    serve_port(server, listener.into(), stop).await
+}
+
+/// Like [`serve`], for a port with a socket for IPv4 and one for IPv6.
+pub async fn serve_port(
+    server: Server,
+    listener: web::Acceptor,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
     let mut options = options(&server);
