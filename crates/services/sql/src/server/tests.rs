@@ -6,6 +6,7 @@ mod failures;
 mod headless;
 mod limits;
 mod partitioning;
+mod stored_definitions;
 mod tables;
 mod takeover;
 

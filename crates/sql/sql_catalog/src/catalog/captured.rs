@@ -184,7 +184,7 @@ impl Objects {
             .sources
             .iter()
             .zip(view.plan.sources())
-            .filter(|_| !view.is_frozen)
+            .filter(|_| !view.is_frozen())
         {
             let ViewSource::Table(input) = source else {
                 continue;
@@ -236,7 +236,7 @@ impl Objects {
                 && let Some(table) = input
                     .captured
                     .and_then(|id| self.relations.get(&id)?.stored())
-                && !view.is_frozen
+                && !view.is_frozen()
             {
                 let known = &input.versions.current().columns;
                 let read = planned.columns.iter().filter_map(|it| known.get(*it));

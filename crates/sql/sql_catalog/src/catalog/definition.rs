@@ -1,4 +1,6 @@
 //! What a command stores about a materialized view, so that it runs without being planned again.
+mod json;
+
 use super::{
     history::History,
     relation::Relation,
@@ -7,6 +9,7 @@ use super::{
     stored_table::TableTopics,
 };
 use incremental::ViewPlan;
+use json::StoredDefinition;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use sql_plan::{
     catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
@@ -18,7 +21,7 @@ use table::{TableId, TopicIdentity, Versions};
 
 /// One generation of a materialized view. A rebuild makes the next one.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(try_from = "StoredDefinition", into = "StoredDefinition")]
 pub struct Definition {
     /// The same for all generations that share a result log.
     pub id: String,
@@ -26,11 +29,8 @@ pub struct Definition {
     /// The generation since which equal rows have equal records in the topic.
     pub layout: u64,
     /// The last layout that did not [extend](Self::extends) the one before. Earlier readers pause.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub compatible_since: Option<u64>,
-    #[serde(default, skip_serializing_if = "History::is_empty")]
     pub history: History,
-    #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
     pub plan: ViewPlan,
     /// One for each source of the plan.
     pub sources: Vec<ViewSource>,
@@ -38,32 +38,52 @@ pub struct Definition {
     pub extents: Vec<Extent>,
     pub topic: String,
     pub topic_id: String,
-    /// It is empty for a plan that emits, which has no result log.
-    pub result_log_id: String,
+    /// Those of its topic. A kind with a [`SinkOutput`] stores them too, but does not use them.
     pub formats: Formats,
-    /// Whether it stops after its backfill.
-    pub is_frozen: bool,
     pub skips_errors: bool,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_records: Vec<String>,
-    /// Set once it was changed in place.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub revision: Option<Box<Revision>>,
     pub max_state_bytes: Option<i64>,
-    /// If set, its workers run the branch of this in the place of its plan.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub family: Option<Box<Membership>>,
-    /// If set, its topic has the records of a sink, and `formats` means nothing.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub output: Option<Box<SinkOutput>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub dead_letter_topic: Option<String>,
-    /// If set, its topic is only for the connector of this name, and is deleted with it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub connector: Option<String>,
-    /// How readers see the topic of a view with `retention`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub retained: Option<Box<DeclaredSource>>,
+    pub kind: DefinitionKind,
+}
+
+/// What the workers of a generation read and write. The plans of the last two kinds
+/// [emit](ViewPlan::emits), and so have no result log.
+#[derive(Clone, Debug, PartialEq)]
+pub enum DefinitionKind {
+    /// A materialized view that reads its sources itself. The trunk of a family is one too.
+    View {
+        result_log_id: String,
+        /// Set once it was changed in place.
+        revision: Option<Box<Revision>>,
+        /// The connector that delivers its rows, if it is a part of a sink. Its topic is then
+        /// deleted with it.
+        connector: Option<String>,
+    },
+    /// A materialized view whose workers run a branch of its family in the place of its plan.
+    Member {
+        result_log_id: String,
+        family: Box<Membership>,
+    },
+    /// A table of `CREATE TABLE AS`, which stops after its backfill.
+    Frozen { result_log_id: String },
+    /// A sink that writes each change of its result to a topic.
+    Upserts {
+        result_log_id: String,
+        output: Box<SinkOutput>,
+    },
+    /// A sink that appends events to a topic.
+    Events {
+        output: Box<SinkOutput>,
+        /// If set, the topic is only for the connector of this name, and is deleted with it.
+        connector: Option<String>,
+    },
+    /// A view with `retention`, which appends events to a topic.
+    Retained {
+        output: Box<SinkOutput>,
+        /// How readers see that topic.
+        source: Box<DeclaredSource>,
+    },
 }
 
 /// How a generation shares the work on its tables with other views.
@@ -84,7 +104,7 @@ pub struct Membership {
 impl Relation {
     /// Returns that of its generation and that of its replacement, as far as they have one.
     pub fn families(&self) -> impl Iterator<Item = &Membership> {
-        self.definitions().filter_map(|it| it.family.as_deref())
+        self.definitions().filter_map(Definition::family)
     }
 
     /// A family has one owner. So the commit defines a member again that has got another one.
@@ -120,9 +140,48 @@ impl Definition {
 
     /// Returns the number in the markers of its rows.
     pub fn marker_generation(&self) -> u64 {
-        self.revision
-            .as_ref()
-            .map_or(self.generation, |it| it.number)
+        match &self.kind {
+            DefinitionKind::View {
+                revision: Some(revision),
+                ..
+            } => revision.number,
+            _ => self.generation,
+        }
+    }
+
+    pub fn is_frozen(&self) -> bool {
+        matches!(self.kind, DefinitionKind::Frozen { .. })
+    }
+
+    /// Returns the topic id of its result log, for the kinds that have one.
+    pub fn result_log_id(&self) -> Option<&str> {
+        match &self.kind {
+            DefinitionKind::View { result_log_id, .. }
+            | DefinitionKind::Member { result_log_id, .. }
+            | DefinitionKind::Frozen { result_log_id }
+            | DefinitionKind::Upserts { result_log_id, .. } => Some(result_log_id),
+            DefinitionKind::Events { .. } | DefinitionKind::Retained { .. } => None,
+        }
+    }
+
+    /// Returns how rows become records, for the kinds whose topic has the records of a sink.
+    pub fn output(&self) -> Option<&SinkOutput> {
+        match &self.kind {
+            DefinitionKind::Upserts { output, .. }
+            | DefinitionKind::Events { output, .. }
+            | DefinitionKind::Retained { output, .. } => Some(output),
+            DefinitionKind::View { .. }
+            | DefinitionKind::Member { .. }
+            | DefinitionKind::Frozen { .. } => None,
+        }
+    }
+
+    /// Returns its place in a family, if it is a member.
+    pub fn family(&self) -> Option<&Membership> {
+        match &self.kind {
+            DefinitionKind::Member { family, .. } => Some(family),
+            _ => None,
+        }
     }
 
     /// Returns its topic as a table of ksqlDB's dialect, in which names need no quotes either.
@@ -163,7 +222,7 @@ impl Definition {
 
     /// Returns the trunk of its family, if it has one.
     pub fn trunk(&self) -> Option<&Self> {
-        Some(&self.family.as_ref()?.trunk)
+        Some(&self.family()?.trunk)
     }
 
     /// Returns the topics whose rights its sources have.

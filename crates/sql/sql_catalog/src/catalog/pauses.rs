@@ -11,7 +11,7 @@ use super::{
 impl Objects {
     /// Returns a view whose rows no longer fit the plan of this reader.
     pub fn changed_input(&self, reader: &Definition) -> Option<&Relation> {
-        let mut sources = reader.sources.iter().filter(|_| !reader.is_frozen);
+        let mut sources = reader.sources.iter().filter(|_| !reader.is_frozen());
         sources.find_map(|source| {
             let ViewSource::View { topic, layout, .. } = source else {
                 return None;

@@ -5,7 +5,7 @@
 mod json;
 
 use super::{
-    definition::Definition,
+    definition::{Definition, DefinitionKind},
     drift::EnumOrder,
     indexes::Index,
     objects::{Privileges, ksql_name},
@@ -186,10 +186,13 @@ impl Relation {
 
     /// Returns how records become its rows. Readers also see a view with retention as a source.
     pub fn source(&self) -> Option<&DeclaredSource> {
-        let RelationKind::Source(source) = &self.kind else {
-            return self.definition()?.retained.as_deref();
-        };
-        Some(source)
+        if let RelationKind::Source(source) = &self.kind {
+            return Some(source);
+        }
+        match &self.definition()?.kind {
+            DefinitionKind::Retained { source, .. } => Some(source),
+            _ => None,
+        }
     }
 
     /// Returns its source if that is a webhook with a primary key, whose rows `DELETE` can remove.

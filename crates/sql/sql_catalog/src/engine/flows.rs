@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 impl Engine {
     /// Fails if a sink, or a view with dead letters, reads what it writes.
     pub(super) fn check_flows(&self, view: &Definition) -> Result<()> {
-        if view.is_frozen
+        if view.is_frozen()
             || (self.objects.sink_views().next().is_none() && view.dead_letter_topic.is_none())
         {
             return Ok(());
@@ -37,7 +37,7 @@ impl Engine {
         }
 
         let is_on_cycle = |view: &Definition| {
-            let of_sink = view.output.as_ref().map(|_| &view.topic);
+            let of_sink = view.output().map(|_| &view.topic);
             let mut written = of_sink.into_iter().chain(&view.dead_letter_topic);
             written.any(|it| upstream.contains(it.as_str()))
                 && self.with_upstream(view.source_topics()).contains(target)
@@ -66,7 +66,7 @@ impl Engine {
             .relations
             .values()
             .flat_map(|it| it.definitions())
-            .filter(|it| !it.is_frozen && it.written_topics().any(|written| written == topic));
+            .filter(|it| !it.is_frozen() && it.written_topics().any(|written| written == topic));
         let queries = self
             .queries()
             .map(|(_, query)| &query.plan.physical_plan)

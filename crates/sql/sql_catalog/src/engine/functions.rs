@@ -232,7 +232,7 @@ impl Engine {
     pub fn materialized_views_calling(&self, function: &str) -> Option<String> {
         let views = self.materialized_views().into_iter().filter(|it| {
             it.role != ViewRole::Suspended
-                && !it.definition.is_frozen
+                && !it.definition.is_frozen()
                 && it.definition.plan.calls(function)
         });
         Some(Vec::from_iter(views.map(|it| it.name)).join(", ")).filter(|names| !names.is_empty())

@@ -5,7 +5,7 @@
 use super::{Command, CommandId, Engine, Session, Write};
 use crate::catalog::{
     connectors::{ConnectorChange, ManagedConnector},
-    definition::{Definition, ViewRole, WantedView},
+    definition::{Definition, DefinitionKind, ViewRole, WantedView},
     deployments::Deployment,
     functions::StoredFunction,
     objects::{Objects, Privileges},
@@ -59,12 +59,21 @@ impl Changes {
     }
 
     fn needs_second_format(&self) -> bool {
+        let is_revised = |view: &Definition| {
+            matches!(
+                view.kind,
+                DefinitionKind::View {
+                    revision: Some(_),
+                    ..
+                }
+            )
+        };
         let mut views = self.views.values().flatten();
         views.any(|it| {
             !it.has_query()
                 || it.is_unlisted()
                 || it.has_retention()
-                || it.definition().is_some_and(|it| it.revision.is_some())
+                || it.definition().is_some_and(is_revised)
                 || it.families().next().is_some()
         }) || !self.functions.is_empty()
             || !self.connectors.is_empty()

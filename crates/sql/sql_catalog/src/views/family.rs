@@ -8,7 +8,7 @@
 use super::state_reuse::SourceColumns;
 use crate::{
     catalog::{
-        definition::{Definition, TableInput, ViewRole, ViewSource, WantedView},
+        definition::{Definition, DefinitionKind, TableInput, ViewRole, ViewSource, WantedView},
         errors::system_error,
     },
     engine::Engine,
@@ -53,13 +53,17 @@ pub enum Obstacle {
 
 impl<'a> Candidate<'a> {
     pub fn of(view: &'a Definition) -> Result<Self, Obstacle> {
-        if view.is_frozen {
-            return Err(Obstacle::Frozen);
-        }
+        let is_sink = match view.kind {
+            DefinitionKind::Frozen { .. } => return Err(Obstacle::Frozen),
+            DefinitionKind::View { .. } | DefinitionKind::Member { .. } => false,
+            DefinitionKind::Upserts { .. }
+            | DefinitionKind::Events { .. }
+            | DefinitionKind::Retained { .. } => true,
+        };
         if view.max_state_bytes.is_some() {
             return Err(Obstacle::StateLimit);
         }
-        if view.output.is_some() || view.dead_letter_topic.is_some() {
+        if is_sink || view.dead_letter_topic.is_some() {
             return Err(Obstacle::Outputs);
         }
         if view.plan.partitions() > 1 {
@@ -261,7 +265,7 @@ pub fn trunks_and_views(engine: &Engine) -> Vec<WantedView> {
 pub fn with_trunks(views: Vec<WantedView>) -> Vec<WantedView> {
     let mut trunks = BTreeMap::new();
     for member in &views {
-        let Some(family) = &member.definition.family else {
+        let DefinitionKind::Member { family, .. } = &member.definition.kind else {
             continue;
         };
         let trunk = trunks

@@ -28,7 +28,7 @@ impl Meaning<'_> {
             .sink
             .as_ref()
             .and_then(|it| it.layout(self.plan.columns()).ok());
-        previous.output.as_ref().map(|it| &it.layout) == layout.as_ref()
+        previous.output().map(|it| &it.layout) == layout.as_ref()
             && previous.dead_letter_topic == self.options.dead_letter_topic
     }
 }
@@ -52,7 +52,7 @@ pub fn difference(previous: &Definition, new: &Meaning<'_>) -> Difference {
 }
 
 fn difference_with(previous: &Definition, new: &Meaning<'_>, plan: &ViewPlan) -> Difference {
-    let is_alike = !(previous.is_frozen || new.is_frozen)
+    let is_alike = !(previous.is_frozen() || new.is_frozen)
         && previous.plan.computes_like(plan)
         && previous.formats == new.options.formats()
         && new.has_outputs_of(previous)

@@ -196,7 +196,7 @@ impl ManagedConnectors {
                 Origin::View {
                     log: TopicIdentity {
                         name: self.materialized.result_log(definition),
-                        id: definition.result_log_id.clone(),
+                        id: definition.result_log_id().unwrap_or_default().to_owned(),
                     },
                     layout: definition.layout,
                     columns: columns.collect(),

@@ -62,7 +62,9 @@ async fn delete_results(
     if !has_topic {
         // The name may be somebody else's by now, so only the result log goes.
         let log = relations.views.result_log(definition);
-        if topic_id(cluster, &log).await?.as_ref() == Some(&definition.result_log_id) {
+        if let Some(log_id) = definition.result_log_id()
+            && topic_id(cluster, &log).await?.as_deref() == Some(log_id)
+        {
             Admin::new(cluster)
                 .delete_topic(&log)
                 .await

@@ -1,13 +1,24 @@
 //! The topic between the unlisted view of a sink and its connector.
 use super::{context::ViewContext, fencing::delete_topic};
-use sql_catalog::catalog::definition::Definition;
+use sql_catalog::catalog::definition::{Definition, DefinitionKind};
 use sql_runtime::cluster::brokers::topic_id;
 
 /// Deletes the topic of a dropped sink that had a connector.
 pub(super) async fn remove_topic(context: &ViewContext, view: &Definition) {
-    if view.connector.is_none() {
+    let has_connector = matches!(
+        view.kind,
+        DefinitionKind::View {
+            connector: Some(_),
+            ..
+        } | DefinitionKind::Events {
+            connector: Some(_),
+            ..
+        }
+    );
+    if !has_connector {
         return;
     }
+
     match topic_id(context.cluster(), &view.topic).await {
         Ok(Some(id)) if id == view.topic_id => delete_topic(context, &view.topic).await,
         Ok(_) => {}

@@ -15,6 +15,7 @@ use super::{
     fencing::delete_topics,
     indirect_sources::running_warnings,
     losses,
+    retention::source_over,
     service::MaterializedViews,
     sink_job::Encoders,
     source_starts,
@@ -24,7 +25,7 @@ use incremental::ViewPlan;
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::{
-        definition::{Definition, Extent, Membership, ViewSource},
+        definition::{Definition, DefinitionKind, Extent, Membership, ViewSource},
         errors::system_error,
         history::History,
         sink::{Handover, SinkOutput},
@@ -110,17 +111,40 @@ impl NewView {
         }
     }
 
-    fn output(&self, partitions: i32) -> Result<Option<Box<SinkOutput>>> {
+    /// Returns the kind of a generation outside a family, whose topic has so many partitions.
+    /// A plan that emits ignores the id.
+    fn kind(&self, result_log_id: String, partitions: i32) -> Result<DefinitionKind> {
+        let connector = self.options.connector.clone();
         let Some(sink) = &self.options.sink else {
-            return Ok(None);
+            return Ok(if self.is_frozen {
+                DefinitionKind::Frozen { result_log_id }
+            } else {
+                DefinitionKind::View {
+                    result_log_id,
+                    revision: None,
+                    connector,
+                }
+            });
         };
-        Ok(Some(Box::new(SinkOutput {
+
+        let output = Box::new(SinkOutput {
             layout: sink.layout(self.plan.columns())?,
             inherits_parts: self.inherits_parts,
             partitions,
             retention_ms: None,
             handover: Handover::new(),
-        })))
+        });
+        Ok(if !self.plan.emits() {
+            DefinitionKind::Upserts {
+                result_log_id,
+                output,
+            }
+        } else if self.options.retention_ms.is_some() {
+            let source = Box::new(source_over(&self.topic, &self.plan));
+            DefinitionKind::Retained { output, source }
+        } else {
+            DefinitionKind::Events { output, connector }
+        })
     }
 
     fn meaning(&self) -> Meaning<'_> {
@@ -274,7 +298,7 @@ impl MaterializedViews {
             || (keeps_history && (new.dropped_at_ms.is_some() || is_handed_over));
 
         // A family has one owner, and a limit should cover the tables. Neither is worth a history.
-        let is_member = previous.family.is_some();
+        let is_member = matches!(previous.kind, DefinitionKind::Member { .. });
         let should_leave = is_handed_over || (is_member && new.options.max_state_bytes.is_some());
         let changes_family = new.options.family.is_some_and(|it| it != is_member)
             || (should_leave && !keeps_history);
@@ -356,27 +380,29 @@ impl MaterializedViews {
                 ..History::default()
             },
             plan: new.plan.clone(),
-            output: new.output(public.partitions)?,
+
             dead_letter_topic: new.options.dead_letter_topic.clone(),
-            retained: None,
-            connector: new.options.connector.clone(),
+
             sources: new.sources.clone(),
             extents,
             topic: public.name,
             topic_id,
-            result_log_id,
             formats: new.options.formats(),
-            is_frozen: new.is_frozen,
             skips_errors: new.options.skips_errors,
             skipped_records: new.options.skipped_records.clone(),
-            revision: None,
             max_state_bytes: new.options.max_state_bytes,
-            family: family.map(Box::new),
+            kind: new.kind(result_log_id.clone(), public.partitions)?,
         };
         if let Some(previous) = previous.filter(|it| has_same_layout(it, &view)) {
             view.layout = previous.layout;
         }
-        if view.family.is_some() {
+
+        let member = |family| DefinitionKind::Member {
+            result_log_id,
+            family,
+        };
+        if let Some(family) = family {
+            view.kind = member(Box::new(family));
             return Ok(view);
         }
 
@@ -387,7 +413,11 @@ impl MaterializedViews {
             log,
         };
         match Box::pin(self.choose_family(&view, request)).await {
-            Ok(family) => Ok(Definition { family, ..view }),
+            Ok(Some(family)) => Ok(Definition {
+                kind: member(family),
+                ..view
+            }),
+            Ok(None) => Ok(view),
             Err(error) => {
                 if previous.is_none() {
                     delete_topics(&self.context, &self.context.result_log(&view.id)).await?;
@@ -407,7 +437,8 @@ impl MaterializedViews {
             &self.context.result_log(&previous.id),
         )
         .await?;
-        Ok((found.as_ref() == Some(&previous.result_log_id)).then_some(previous))
+        let has_log = found.is_some_and(|it| previous.result_log_id() == Some(&it));
+        Ok(has_log.then_some(previous))
     }
 
     async fn check_unused(&self, topic: &str) -> Result<()> {
@@ -501,7 +532,7 @@ impl MaterializedViews {
 fn has_same_layout(previous: &Definition, new: &Definition) -> bool {
     new.extends(previous)
         && previous.extends(new)
-        && previous.output == new.output
+        && previous.output() == new.output()
         && (&previous.formats, &previous.topic_id) == (&new.formats, &new.topic_id)
 }
 

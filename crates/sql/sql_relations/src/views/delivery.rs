@@ -3,7 +3,10 @@ use super::{context::ViewContext, progress::Progress};
 use client::admin::IsolationLevel;
 use parking_lot::Mutex;
 use query::Result;
-use sql_catalog::catalog::{definition::Definition, errors::system_error};
+use sql_catalog::catalog::{
+    definition::{Definition, DefinitionKind},
+    errors::system_error,
+};
 use sql_runtime::cluster::brokers::{Offsets, ends, has_unread_records};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -96,6 +99,11 @@ pub(super) async fn has_delivered(
 
 /// Returns the consumer group of its connector, if it gives events to one.
 pub(super) fn group_of(view: &Definition) -> Option<String> {
-    let connector = view.connector.as_ref().filter(|_| view.plan.emits())?;
-    Some(format!("connect-{connector}"))
+    match &view.kind {
+        DefinitionKind::Events {
+            connector: Some(connector),
+            ..
+        } => Some(format!("connect-{connector}")),
+        _ => None,
+    }
 }

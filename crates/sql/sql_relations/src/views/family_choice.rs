@@ -3,7 +3,7 @@ use super::{progress::Progress, service::MaterializedViews};
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::{
-        definition::{Definition, Membership, TrunkStart},
+        definition::{Definition, DefinitionKind, Membership, TrunkStart},
         errors::system_error,
         objects::Objects,
         relation::Relation,
@@ -59,9 +59,7 @@ impl Relatives {
 
     /// Whether a generation is in the family of another owner.
     pub(super) fn has_other_owner(&self, view: &Definition) -> bool {
-        view.family
-            .as_ref()
-            .is_some_and(|it| it.owner != self.owner)
+        view.family().is_some_and(|it| it.owner != self.owner)
     }
 
     /// Says what it means if a member stays in its family only to keep its history.
@@ -74,7 +72,7 @@ impl Relatives {
                 "{STAYS}, so the shared tables are read with a new owner's rights and budget"
             ));
         }
-        if view.family.is_some() && view.max_state_bytes.is_some() {
+        if view.family().is_some() && view.max_state_bytes.is_some() {
             warnings.push(format!(
                 "{STAYS}, so max_state_bytes does not limit the shared tables"
             ));
@@ -115,7 +113,7 @@ impl MaterializedViews {
         };
 
         // A predecessor that runs alone is about to go, and so is no reason for a trunk.
-        let predecessor = previous.filter(|it| it.family.is_some());
+        let predecessor = previous.filter(|it| it.family().is_some());
         let others = Vec::from_iter(relatives.definitions().chain(predecessor));
         let sibling = self.latest_sibling(&candidate, &others, relatives).await?;
 
@@ -193,7 +191,7 @@ impl MaterializedViews {
     ) -> Option<&'a Membership> {
         let members = others
             .iter()
-            .filter_map(|view| Some((*view, view.family.as_deref()?)));
+            .filter_map(|view| Some((*view, view.family()?)));
         let mut members = Vec::from_iter(members.filter(|(_, it)| it.owner == relatives.owner));
         members.sort_by_key(|(_, family)| family.start.listed_ms);
 
@@ -278,7 +276,11 @@ impl MaterializedViews {
             extents: candidate.ordered(&view.extents),
             topic: log.name,
             topic_id: log_id.clone(),
-            result_log_id: log_id,
+            kind: DefinitionKind::View {
+                result_log_id: log_id,
+                revision: None,
+                connector: None,
+            },
             formats: ViewOptions::default().formats(),
             ..view.clone()
         })

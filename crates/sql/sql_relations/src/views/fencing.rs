@@ -56,7 +56,7 @@ pub(super) async fn take_over(context: &ViewContext, view: &Definition) -> Resul
         .await
         .only()
         .map_err(system_error)?;
-    if view.is_frozen || Progress::of(context, view).await?.published() > 0 {
+    if view.is_frozen() || Progress::of(context, view).await?.published() > 0 {
         return Ok(None);
     }
     Err(Error::new(

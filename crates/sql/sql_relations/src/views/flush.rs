@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep};
 
 impl MaterializedViews {
     pub async fn flush(&self, view: &Definition) -> Result<()> {
-        if !view.is_frozen {
+        if !view.is_frozen() {
             self.flush_writers(&view.source_topics(), &mut BTreeSet::new())
                 .await?;
         }
@@ -41,7 +41,7 @@ impl MaterializedViews {
     pub async fn wait(&self, view: &Definition, goal: Goal) -> Result<()> {
         let topics = view.source_topics();
         let upstream = self.active(|it| {
-            !view.is_frozen
+            !view.is_frozen()
                 && it.role == ViewRole::Publishing
                 && topics.contains(&it.definition.topic.as_str())
         });
@@ -67,7 +67,7 @@ impl MaterializedViews {
                     .active(|it| it.role == ViewRole::Publishing && it.definition.topic == topic);
                 for (wanted, _) in views {
                     let view = &wanted.definition;
-                    if !view.is_frozen {
+                    if !view.is_frozen() {
                         self.flush_writers(&view.source_topics(), visited).await?;
                     }
                     self.reach(view, Goal::Published).await?;
@@ -120,7 +120,7 @@ impl MaterializedViews {
     async fn follow(&self, view: &Definition, goal: Goal) -> Result<bool> {
         let began = Instant::now();
         let now = self.context.environment.now();
-        let topics = if view.is_frozen {
+        let topics = if view.is_frozen() {
             Vec::new()
         } else {
             input_topics(view)
@@ -140,7 +140,7 @@ impl MaterializedViews {
                 .reports
                 .iter()
                 .any(|it| it.due_ms.is_some_and(|due| due <= now));
-            if view.is_frozen || (lag(&progress.offsets, &wanted) == 0 && !has_due_rows) {
+            if view.is_frozen() || (lag(&progress.offsets, &wanted) == 0 && !has_due_rows) {
                 let reached = match goal {
                     Goal::Built => progress.max(|report| report.completed),
                     Goal::Published => progress.published(),

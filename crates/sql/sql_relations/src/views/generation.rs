@@ -18,7 +18,7 @@ use super::{
 use parking_lot::Mutex;
 use query::{Error, Result};
 use sql_catalog::catalog::{
-    definition::{Definition, ViewRole, WantedView},
+    definition::{Definition, DefinitionKind, ViewRole, WantedView},
     errors::system_error,
 };
 use sql_runtime::{
@@ -88,7 +88,7 @@ impl Generation {
         view: &Arc<Definition>,
         trunk: Option<Arc<Self>>,
     ) -> Self {
-        if let (Some(trunk), Some(family)) = (&trunk, &view.family) {
+        if let (Some(trunk), DefinitionKind::Member { family, .. }) = (&trunk, &view.kind) {
             trunk
                 .latest_branch_start
                 .fetch_max(family.start.offset, Relaxed);
@@ -126,7 +126,7 @@ impl Generation {
             return Ok(());
         };
         let topic = &self.view.topic;
-        if self.view.output.is_some() {
+        if self.view.output().is_some() {
             return Err(Error::new(
                 NOT_READY,
                 format!("the sink into the topic {topic} does not run: {reason}"),
@@ -298,7 +298,7 @@ impl Generation {
 
     /// Whether it is frozen, and has written its rows. Its group is deleted then.
     pub(super) async fn is_finished(&self) -> Result<bool> {
-        if !self.view.is_frozen {
+        if !self.view.is_frozen() {
             return Ok(false);
         }
         let content = self.context.copy(&self.view).latest().await?;
@@ -333,7 +333,7 @@ impl Generation {
                 pause(began).await;
             }
         }
-        if self.view.is_frozen {
+        if self.view.is_frozen() {
             return Ok(());
         }
 
@@ -350,7 +350,7 @@ impl Generation {
 
     /// An outage counts as no, because the application outlasts it.
     async fn has_published(&self) -> bool {
-        if self.view.is_frozen {
+        if self.view.is_frozen() {
             return self.is_finished().await.unwrap_or(false);
         }
         let progress = Progress::of(&self.context, &self.view).await;

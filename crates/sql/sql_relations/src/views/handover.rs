@@ -36,8 +36,7 @@ pub(super) async fn until_drained_is(
 /// Returns how far a drained generation and those before it have emitted.
 pub(super) fn handover(view: &Definition, progress: &Progress) -> Handover {
     let mut handover = view
-        .output
-        .as_ref()
+        .output()
         .map(|it| it.handover.clone())
         .unwrap_or_default();
     let timed = Vec::from_iter(view.timed_sources().map(|(source, ..)| source));
@@ -73,7 +72,7 @@ pub(super) fn handover(view: &Definition, progress: &Progress) -> Handover {
 
 /// Returns where a generation begins to emit. It is empty for the first one.
 pub(super) fn resumptions(view: &Definition) -> BTreeMap<usize, Resumption> {
-    let Some(output) = view.output.as_ref().filter(|it| !it.handover.is_empty()) else {
+    let Some(output) = view.output().filter(|it| !it.handover.is_empty()) else {
         return BTreeMap::new();
     };
     let resumption = |source: usize| {

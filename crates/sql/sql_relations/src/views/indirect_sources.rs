@@ -64,7 +64,7 @@ fn indirect_source_warning(engine: &Engine, sources: &[ViewSource]) -> Option<St
             .relations
             .values()
             .filter_map(|it| it.definition());
-        let views = views.filter(|it| it.topic == topic && !it.is_frozen);
+        let views = views.filter(|it| it.topic == topic && !it.is_frozen());
         Vec::from_iter(
             writers
                 .flat_map(|plan| plan.topics())
@@ -86,7 +86,7 @@ fn indirect_source_warning(engine: &Engine, sources: &[ViewSource]) -> Option<St
 
 fn running_view<'a>(engine: &'a Engine, topic: &str) -> Option<&'a Definition> {
     let view = engine.objects().by_topic(topic)?;
-    view.definition().filter(|it| !it.is_frozen)
+    view.definition().filter(|it| !it.is_frozen())
 }
 
 /// Returns some topics and all from which they are made. Queries can form a cycle.

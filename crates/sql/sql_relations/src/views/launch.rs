@@ -15,7 +15,7 @@ use incremental::ChunkCache;
 use query::Result;
 use sql_catalog::{
     catalog::{
-        definition::{Definition, RecordSource, ViewSource, WantedView},
+        definition::{Definition, DefinitionKind, RecordSource, ViewSource, WantedView},
         errors::system_error,
     },
     engine::streams_settings,
@@ -85,7 +85,7 @@ pub(super) async fn launch(
         sink.is_draining = wanted.is_draining;
         sink.request_admission = view.plan.emits().then(|| admission_check(context, wanted));
     }
-    if let Some(family) = &view.family {
+    if let DefinitionKind::Member { family, .. } = &view.kind {
         job.plan = family.branch.clone();
         job.sources = vec![JobSource {
             topic: family.trunk.topic.clone(),
@@ -174,14 +174,18 @@ fn job(
     let backend = config.state.backend();
     let buffer_bytes = backend.memory_for_changes() / BUFFERS_PER_BUDGET;
     let new_cache = || Arc::new(ChunkCache::new(backend.memory_for_reads() as usize));
-    let destination = match &view.output {
+    let destination = match view.output() {
         Some(output) => Destination::Sink(sink_job(view, output, registry.as_ref())?),
         None => Destination::View(Box::new(
             PublicCodec::new(&view.plan, &view.topic, &view.formats, registry.as_ref())
                 .map_err(system_error)?,
         )),
     };
-    let earlier = view.revision.as_ref().map(|revision| {
+    let revision = match &view.kind {
+        DefinitionKind::View { revision, .. } => revision.as_deref(),
+        _ => None,
+    };
+    let earlier = revision.map(|revision| {
         let earlier = Definition {
             max_state_bytes: view.max_state_bytes,
             ..revision.earlier.clone()
@@ -217,7 +221,7 @@ fn job(
         latest_branch_start: Arc::default(),
         branch_columns: branch_columns(view)?,
         limits: OutputLimits::default(),
-        is_frozen: view.is_frozen,
+        is_frozen: view.is_frozen(),
         skips_errors: view.skips_errors,
         max_state_bytes: view.max_state_bytes,
         allowance,
@@ -282,7 +286,7 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
     for journal in view.journals() {
         settings.read_from_start(&journal.name);
     }
-    if let Some(family) = &view.family {
+    if let DefinitionKind::Member { family, .. } = &view.kind {
         settings.start_at(
             TopicPartition::new(family.trunk.topic.as_str(), 0),
             family.start.offset,

@@ -42,7 +42,7 @@ fn add_tables(source: &ViewSource, objects: &Objects, tables: &mut Tables) -> bo
                 let view = objects.by_topic(topic).and_then(|it| it.definition());
                 pending.extend(
                     view.into_iter()
-                        .filter(|it| !it.is_frozen)
+                        .filter(|it| !it.is_frozen())
                         .flat_map(|it| &it.sources),
                 );
             }
@@ -65,7 +65,7 @@ pub(super) fn request_catch_up(context: &ViewContext, view: &Definition) -> Opti
             views.push(topic.clone());
         }
     }
-    if tables.is_empty() || view.is_frozen {
+    if tables.is_empty() || view.is_frozen() {
         return None;
     }
 

@@ -10,7 +10,7 @@ use client::{
 };
 use query::{Error, Result};
 use sql_catalog::catalog::{
-    definition::{Definition, Membership},
+    definition::{Definition, DefinitionKind, Membership},
     errors::system_error,
 };
 use sql_runtime::cluster::{
@@ -21,9 +21,9 @@ use sql_runtime::cluster::{
 /// Fails with [`NOT_READY`] for a loss, and with another code if the cluster does not tell.
 pub(super) async fn check(context: &ViewContext, view: &Definition) -> Result<()> {
     check_outputs(context, view).await?;
-    match &view.family {
-        Some(family) => check_member(context, view, family).await,
-        None => check_sources(context, view).await,
+    match &view.kind {
+        DefinitionKind::Member { family, .. } => check_member(context, view, family).await,
+        _ => check_sources(context, view).await,
     }
 }
 
@@ -80,10 +80,10 @@ async fn check_member(context: &ViewContext, view: &Definition, family: &Members
 /// Streams watches the inputs of a running application, but not these.
 pub(super) async fn check_outputs(context: &ViewContext, view: &Definition) -> Result<()> {
     check_identity(context, &view.topic, &view.topic_id).await?;
-    if view.plan.emits() {
-        return Ok(());
+    match view.result_log_id() {
+        Some(id) => check_identity(context, &context.result_log(&view.id), id).await,
+        None => Ok(()),
     }
-    check_identity(context, &context.result_log(&view.id), &view.result_log_id).await
 }
 
 /// Warns if somebody has deleted records that the view has read. It outlasts retention on purpose,
@@ -93,7 +93,7 @@ pub(super) async fn deletion_warning(
     view: &Definition,
 ) -> Result<Option<String>> {
     for (source, known) in view.sources.iter().zip(&view.extents) {
-        if view.is_frozen || view.plan.emits() || !source.is_append_only() {
+        if view.is_frozen() || view.plan.emits() || !source.is_append_only() {
             continue;
         }
 

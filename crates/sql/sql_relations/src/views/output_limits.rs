@@ -14,7 +14,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) async fn look_up(context: &ViewContext, view: &Definition) -> Result<OutputLimits> {
     let mut limits = OutputLimits::default();
-    if view.output.is_some() {
+    if view.output().is_some() {
         limits.results = of_topic(context, &view.topic).await?;
     }
     if let Some(topic) = &view.dead_letter_topic {

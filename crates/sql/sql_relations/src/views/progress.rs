@@ -2,7 +2,10 @@
 use super::context::ViewContext;
 use client::admin::GroupOffsets;
 use query::Result;
-use sql_catalog::catalog::{definition::Definition, errors::system_error};
+use sql_catalog::catalog::{
+    definition::{Definition, DefinitionKind},
+    errors::system_error,
+};
 use sql_runtime::cluster::brokers::Offsets;
 use sql_topology::view::Report;
 use std::collections::BTreeMap;
@@ -90,9 +93,13 @@ impl Progress {
 
     /// Whether readers see the last change that was made to a view in place.
     pub(super) fn shows_revision(&self, view: &Definition) -> bool {
-        view.revision
-            .as_ref()
-            .is_none_or(|it| self.max(|report| report.published_revision) >= it.number)
+        match &view.kind {
+            DefinitionKind::View {
+                revision: Some(revision),
+                ..
+            } => self.max(|report| report.published_revision) >= revision.number,
+            _ => true,
+        }
     }
 
     /// Whether a sink has emitted all events of its offsets, apart from those of open windows.

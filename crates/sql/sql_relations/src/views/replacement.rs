@@ -6,7 +6,7 @@ use super::{
     service::{Goal, MaterializedViews},
 };
 use query::{Error, Result};
-use sql_catalog::catalog::definition::Definition;
+use sql_catalog::catalog::definition::{Definition, DefinitionKind};
 use sql_runtime::cluster::{
     brokers::{NOT_READY, pause},
     interface::BoxFuture,
@@ -45,10 +45,11 @@ impl MaterializedViews {
                     self.current(running)?.check()?;
                 } else if has_stopped {
                     let mut ready = next.clone();
-                    let output = ready
-                        .output
-                        .as_mut()
-                        .expect("a plan that emits has an output");
+                    let (DefinitionKind::Events { output, .. }
+                    | DefinitionKind::Retained { output, .. }) = &mut ready.kind
+                    else {
+                        unreachable!("only these kinds have a plan that emits");
+                    };
                     output.handover = handover(running, &progress);
                     return Ok(ready);
                 }

@@ -4,7 +4,7 @@ use super::{
     saved_result,
 };
 use query::Result;
-use sql_catalog::catalog::definition::Definition;
+use sql_catalog::catalog::definition::{Definition, DefinitionKind};
 use sql_runtime::cluster::brokers::{pause, until_stable};
 use sql_topology::view::Gate;
 use tokio::time::Instant;
@@ -15,7 +15,13 @@ pub(super) async fn provide_log(context: &ViewContext, view: &Definition, gate: 
     // It must stay until the publisher has read it.
     let mut content = None;
 
-    while view.revision.is_some() {
+    while matches!(
+        view.kind,
+        DefinitionKind::View {
+            revision: Some(_),
+            ..
+        }
+    ) {
         match look(context, view, &mut content).await {
             Ok(true) => break,
             Ok(false) => {}

@@ -41,12 +41,7 @@ pub(super) async fn judge(context: &ViewContext, view: &WantedView) -> Judgement
         // Two sources can have one topic, so the rights are listed anew.
         needed.retain(|it| it.operation != Operation::Read);
         needed.extend(to_read_sources(&engine, &view.definition, Some(&roles)));
-        if view
-            .definition
-            .output
-            .as_ref()
-            .is_some_and(|it| it.inherits_parts)
-        {
+        if view.definition.output().is_some_and(|it| it.inherits_parts) {
             needed.extend(
                 event_sources(&view.definition)
                     .map(|it| Operation::Read.on_topic(sources[it].topic())),

@@ -271,7 +271,7 @@ impl MaterializedViews {
         let mut seen = BTreeSet::new();
         let mut readers = vec![Arc::clone(view)];
         while let Some(reader) = readers.pop() {
-            for source in reader.sources.iter().filter(|_| !reader.is_frozen) {
+            for source in reader.sources.iter().filter(|_| !reader.is_frozen()) {
                 let ViewSource::View { id, .. } = source else {
                     continue;
                 };

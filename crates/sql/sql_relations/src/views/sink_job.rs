@@ -6,7 +6,7 @@ use incremental::ViewPlan;
 use query::{Result, Value};
 use schema::registry::Registry;
 use sql_catalog::catalog::{
-    definition::Definition,
+    definition::{Definition, DefinitionKind},
     sink::{RecordLayout, SinkOutput, ValueEncoding},
 };
 use sql_topology::{
@@ -23,12 +23,20 @@ pub(super) fn sink_job(
     registry: Option<&Arc<dyn Registry>>,
 ) -> Result<SinkJob> {
     let Encoders { key, value } = Encoders::new(&view.plan, &view.topic, &output.layout, registry)?;
+    let feeds_connector = matches!(
+        view.kind,
+        DefinitionKind::Events {
+            connector: Some(_),
+            ..
+        }
+    );
+
     Ok(SinkJob {
         value: Box::new(value),
         key: key.map(|it| Box::new(it) as Box<dyn RowWriter>),
         timestamp: output.layout.timestamp,
         headers: output.layout.headers,
-        fixed_headers: view.connector.is_some().then(|| type_headers(&view.plan)),
+        fixed_headers: feeds_connector.then(|| type_headers(&view.plan)),
         partitions: output.partitions,
         inherits_parts: output.inherits_parts,
         resumptions: resumptions(view),

@@ -17,7 +17,7 @@ pub(super) fn checkpoint_topic(context: &ViewContext, view: &Definition) -> Stri
 /// Never returns.
 pub(super) async fn keep_removing(context: &ViewContext, wanted: &WantedView) {
     let view = &wanted.definition;
-    let Some(retention_ms) = view.output.as_ref().and_then(|it| it.retention_ms) else {
+    let Some(retention_ms) = view.output().and_then(|it| it.retention_ms) else {
         return std::future::pending().await;
     };
     let replicas = find_setting(

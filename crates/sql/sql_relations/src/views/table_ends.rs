@@ -2,7 +2,7 @@
 use super::context::ViewContext;
 use client::admin::IsolationLevel;
 use query::Result;
-use sql_catalog::catalog::definition::Definition;
+use sql_catalog::catalog::definition::{Definition, DefinitionKind};
 use sql_runtime::cluster::{brokers::ends, tombstones::tombstone_retention_ms};
 use sql_topology::view::{Horizon, LatestHorizon, TableHorizon};
 use std::{sync::Arc, time::Duration};
@@ -11,7 +11,7 @@ const LIST_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Never returns. During an outage the horizon stays where it is, and so do the deleted keys.
 pub(super) async fn keep_current(context: &ViewContext, view: &Definition, latest: &LatestHorizon) {
-    if view.family.is_some() {
+    if matches!(view.kind, DefinitionKind::Member { .. }) {
         // Its trunk has the tables.
         return std::future::pending().await;
     }

@@ -5,7 +5,10 @@ use client::{
     admin::{IsolationLevel, OffsetSpec},
 };
 use query::Result;
-use sql_catalog::catalog::{definition::Definition, errors::system_error};
+use sql_catalog::catalog::{
+    definition::{Definition, DefinitionKind},
+    errors::system_error,
+};
 use sql_runtime::context::erasure::Deadline;
 use std::time::Duration;
 
@@ -34,7 +37,7 @@ async fn trim(context: &ViewContext, trunk: &Definition) -> Result<()> {
 
     let mut positions = Vec::new();
     for view in context.engine.current().materialized_views() {
-        if let Some(family) = &view.definition.family
+        if let DefinitionKind::Member { family, .. } = &view.definition.kind
             && family.trunk.id == trunk.id
             && view
                 .dropped_at_ms

@@ -12,7 +12,7 @@ use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::{
-        definition::Definition,
+        definition::{Definition, DefinitionKind},
         objects::Objects,
         relation::{Generations, Relation, RelationId, Replacement, ViewQuery},
     },
@@ -225,7 +225,7 @@ pub(crate) fn define(
     };
 
     if let Some(old) = replaced.and_then(|it| it.definition()) {
-        if view.has_retention() || old.retained.is_some() {
+        if view.has_retention() || matches!(old.kind, DefinitionKind::Retained { .. }) {
             retention::check_replacement(&old.plan, &compiled.plan)?;
         }
         sink_topics::check_envelope_stays(&old.plan, &compiled.plan)?;
@@ -538,7 +538,7 @@ pub(crate) fn await_rows(client: &Client, view: &Relation) -> Result<()> {
     control.wait(relations.views.wait(definition, Goal::Published))??;
 
     // A table keeps its errors for ever, while a view heals when its rows are corrected.
-    if definition.is_frozen {
+    if definition.is_frozen() {
         control.wait(relations.views.snapshot(definition, &Vec::new()))??;
     } else if let count @ 1.. = control
         .wait(relations.views.status(definition))?

@@ -302,7 +302,7 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
                     .map(|it| ("late rows before a rebuild", it)),
             );
         }
-        if definition.output.is_some() {
+        if definition.output().is_some() {
             let envelope = if view.emits() { "append" } else { "upsert" };
             properties.push(("envelope", envelope.to_owned()));
             properties.push(("workers", definition.plan.partitions().to_string()));

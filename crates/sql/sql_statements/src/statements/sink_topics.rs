@@ -79,7 +79,7 @@ pub(super) fn may_inherit_parts(
 
     // The rights of somebody who only changes what it reads say nothing about its owner's.
     if let Some(old) = replaced
-        && let Some(output) = old.definition().and_then(|it| it.output.as_ref())
+        && let Some(output) = old.definition().and_then(|it| it.output())
         && !scope
             .execution
             .roles()?

@@ -183,7 +183,11 @@ impl Snapshot {
         let found = follower.wait(views.snapshot(view, &Vec::new()))?;
         Ok(Self {
             moment: moment(
-                &format!("{} {}", view.result_log_id, view.layout),
+                &format!(
+                    "{} {}",
+                    view.result_log_id().unwrap_or_default(),
+                    view.layout
+                ),
                 vec![found.end],
             ),
             topic: views.result_log(view),

@@ -3,7 +3,7 @@ use super::replica::Position;
 use incremental::{Coverage, Cut};
 use query::{Error, Result, SqlState};
 use sql_catalog::catalog::{
-    definition::{Definition, ViewSource},
+    definition::{Definition, DefinitionKind, ViewSource},
     errors::system_error,
 };
 use sql_runtime::cluster::brokers::NOT_READY;
@@ -47,7 +47,9 @@ impl ViewSnapshot {
 
         let end = position.end;
         let mut coverage = position.coverage.with_tables(position.tables);
-        coverage.set(&view.result_log_id, 0, Cut::at(end));
+        if let Some(log_id) = view.result_log_id() {
+            coverage.set(log_id, 0, Cut::at(end));
+        }
         let warnings = check_failures(rows.entries(), view)?;
         Ok(Some(Self {
             rows,
@@ -91,7 +93,7 @@ fn check_failures(entries: &dyn Snapshot, view: &Definition) -> Result<Vec<Strin
 /// `key` is that of the failure in the result log.
 pub(crate) fn error_of(view: &Definition, key: &[u8], failure: Failure) -> Error {
     let hint = match failed_record(key) {
-        _ if view.is_frozen => {
+        _ if view.is_frozen() => {
             "Correct the rows, or create the table WITH (on_error = 'skip').".to_owned()
         }
         Some(record) => format!(
@@ -116,7 +118,8 @@ pub(crate) fn error_of(view: &Definition, key: &[u8], failure: Failure) -> Error
 
 fn has_unreadable_captured_rows(view: &Definition, key: &[u8]) -> bool {
     // A member's only source is the log of its trunk.
-    let source = unreadable_source(key).filter(|_| view.family.is_none());
+    let is_member = matches!(view.kind, DefinitionKind::Member { .. });
+    let source = unreadable_source(key).filter(|_| !is_member);
     let source = source.and_then(|it| view.sources.get(it));
     matches!(source, Some(ViewSource::Table(table)) if table.captured.is_some())
 }

@@ -84,7 +84,7 @@ impl MaterializedViews {
 
     async fn compacted_streams(&self, view: &Definition) -> Result<Vec<CompactedStream>> {
         let mut streams = Vec::new();
-        if view.is_frozen || view.plan.emits() {
+        if view.is_frozen() || view.plan.emits() {
             return Ok(streams);
         }
 

@@ -1,6 +1,6 @@
 //! Says what defining a view would do, and creates nothing.
 use super::{NewView, history::lost_lookups, revision::continued};
-use crate::views::{retention::source_over, service::MaterializedViews};
+use crate::views::service::MaterializedViews;
 use futures_util::future::LocalBoxFuture;
 use query::Result;
 use sql_catalog::catalog::{
@@ -25,12 +25,12 @@ impl MaterializedViews {
     pub fn forecast(&self, new: NewView) -> LocalBoxFuture<'_, Result<(Definition, Forecast)>> {
         Box::pin(async move {
             let Some(previous) = new.previous.as_deref() else {
-                return Ok((sketch(new), Forecast::New));
+                return Ok((sketch(new)?, Forecast::New));
             };
 
             if new.plan.emits() {
                 // It goes on at the same offsets, so no result is discarded.
-                return Ok((sketch(new), Forecast::KeepsState));
+                return Ok((sketch(new)?, Forecast::KeepsState));
             }
 
             let extents = self.present_extents(previous).await?;
@@ -64,7 +64,7 @@ impl MaterializedViews {
             Ok((
                 Definition {
                     layout,
-                    ..sketch(new)
+                    ..sketch(new)?
                 },
                 Forecast::Rebuild { loss },
             ))
@@ -116,33 +116,29 @@ impl MaterializedViews {
 }
 
 /// Returns a generation that has no topics.
-pub(super) fn sketch(new: NewView) -> Definition {
+pub(super) fn sketch(new: NewView) -> Result<Definition> {
     let previous = new.previous.as_deref();
-    Definition {
+    Ok(Definition {
+        kind: new.kind(String::new(), new.topic_partitions(&[]))?,
         id: previous.map_or_else(|| new.topic.clone(), |it| it.id.clone()),
         generation: 0,
         layout: 0,
         compatible_since: None,
         history: History::default(),
-        retained: new
-            .options
-            .retention_ms
-            .map(|_| Box::new(source_over(&new.topic, &new.plan))),
+
         plan: new.plan,
         sources: new.sources,
         extents: Vec::new(),
         topic: new.topic,
         topic_id: String::new(),
-        result_log_id: String::new(),
+
         formats: new.options.formats(),
-        is_frozen: new.is_frozen,
+
         skips_errors: new.options.skips_errors,
         skipped_records: Vec::new(),
-        revision: None,
+
         max_state_bytes: None,
-        family: None,
-        output: None,
+
         dead_letter_topic: new.options.dead_letter_topic,
-        connector: new.options.connector,
-    }
+    })
 }

@@ -4,7 +4,7 @@ use crate::views::{context::MAX_RECORD_BYTES, losses, service::MaterializedViews
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::{
-        definition::{Definition, Extent},
+        definition::{Definition, DefinitionKind, Extent},
         errors::system_error,
         sink::RETENTION,
     },
@@ -58,8 +58,7 @@ impl MaterializedViews {
         if let Some(previous) = &previous {
             let is_unchanged = difference(previous, &new.meaning()) == Difference::None
                 && previous
-                    .output
-                    .as_ref()
+                    .output()
                     .is_some_and(|it| it.inherits_parts == new.inherits_parts)
                 && !new.options.accepts_loss;
             if is_unchanged
@@ -73,7 +72,7 @@ impl MaterializedViews {
             }
             warnings.extend(self.check_succession(previous, &new).await?);
             warnings.extend(state_warning(&new, &extents));
-            if previous.retained.is_some() {
+            if matches!(previous.kind, DefinitionKind::Retained { .. }) {
                 warnings.push(
                     "a view with retention applies its new query only to later events".to_owned(),
                 );
@@ -83,16 +82,16 @@ impl MaterializedViews {
         self.register_schemas(&new).await?;
         let retention_ms = if has_topic {
             warnings.extend(self.check_existing_topic(&new).await?);
-            previous
-                .as_ref()
-                .and_then(|it| it.output.as_ref()?.retention_ms)
+            previous.as_ref().and_then(|it| it.output()?.retention_ms)
         } else {
             self.create_event_topic(&new, &extents).await?
         };
 
         let target = extent(self.context.cluster(), &new.topic).await?;
-        let mut output = new.output(target.ends.len() as i32)?;
-        if let Some(output) = &mut output {
+        let mut kind = new.kind(String::new(), target.ends.len() as i32)?;
+        if let DefinitionKind::Events { output, .. } | DefinitionKind::Retained { output, .. } =
+            &mut kind
+        {
             output.retention_ms = retention_ms;
         }
 
@@ -105,8 +104,8 @@ impl MaterializedViews {
             extents,
             topic_id: target.topic_id,
             max_state_bytes: new.options.max_state_bytes,
-            output,
-            ..sketch(new)
+            kind,
+            ..sketch(new)?
         })
     }
 

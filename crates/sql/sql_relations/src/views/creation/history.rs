@@ -35,7 +35,8 @@ impl MaterializedViews {
     pub(super) async fn check_abandoned_history(&self, new: &NewView) -> Result<Option<String>> {
         let is_read = |old: &ViewSource| new.sources.iter().any(|it| it.topic() == old.topic());
         let previous = new.previous.as_deref();
-        let Some(previous) = previous.filter(|it| !it.is_frozen && !it.sources.iter().all(is_read))
+        let Some(previous) =
+            previous.filter(|it| !it.is_frozen() && !it.sources.iter().all(is_read))
         else {
             return Ok(None);
         };
@@ -100,7 +101,7 @@ pub(super) fn deleted_records(new: &NewView, extents: &[Extent]) -> Option<Strin
     let earlier = new
         .previous
         .iter()
-        .filter(|it| !it.is_frozen)
+        .filter(|it| !it.is_frozen())
         .flat_map(|it| &it.extents);
     // A database source fills each new topic with all rows, and can use a name again.
     let is_captured = |topic: &str| {
@@ -129,7 +130,10 @@ pub(super) fn deleted_records(new: &NewView, extents: &[Extent]) -> Option<Strin
             now.topic
         ));
     }
-    lost_lookups(new.previous.as_deref().filter(|it| !it.is_frozen)?, extents)
+    lost_lookups(
+        new.previous.as_deref().filter(|it| !it.is_frozen())?,
+        extents,
+    )
 }
 
 /// A lookup has paired each row with a table's row of that time, which no topic keeps.

@@ -13,7 +13,7 @@ use crate::views::{
 use query::Result;
 use sql_catalog::{
     catalog::{
-        definition::Definition,
+        definition::{Definition, DefinitionKind},
         history::{KeptGeneration, UnacceptedLoss},
     },
     views::state_reuse::{Difference, difference},
@@ -96,8 +96,10 @@ impl MaterializedViews {
             return Ok(None);
         };
         let is_suitable = self.has_state(new)
-            && dropped.family.is_none()
-            && dropped.output.is_none()
+            && matches!(
+                dropped.kind,
+                DefinitionKind::View { .. } | DefinitionKind::Frozen { .. }
+            )
             && difference(dropped, &new.meaning()) == Difference::Meaning;
         if !is_suitable
             || !self.can_go_on(dropped).await?

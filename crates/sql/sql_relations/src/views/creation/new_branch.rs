@@ -3,7 +3,7 @@ use super::NewView;
 use crate::views::service::MaterializedViews;
 use query::Result;
 use sql_catalog::{
-    catalog::definition::{Definition, Extent, Membership, TrunkStart, ViewSource},
+    catalog::definition::{Definition, DefinitionKind, Extent, Membership, TrunkStart, ViewSource},
     views::family::Candidate,
 };
 use sql_runtime::cluster::brokers::extent;
@@ -20,6 +20,7 @@ impl MaterializedViews {
     pub(super) async fn new_branch(&self, new: &NewView) -> Result<Option<NewBranch>> {
         let may_stay = !new.wants_rebuild()
             && new.options.family != Some(false)
+            && !new.is_frozen
             && new.options.sink.is_none()
             && self.has_state(new);
         let Some(mut branch) = on_same_trunk(new).filter(|_| may_stay) else {
@@ -42,7 +43,9 @@ impl MaterializedViews {
 
 fn on_same_trunk(new: &NewView) -> Option<NewBranch> {
     let previous = new.previous.as_deref()?;
-    let family = previous.family.as_deref()?;
+    let DefinitionKind::Member { family, .. } = &previous.kind else {
+        return None;
+    };
     let extent_of = |source: &ViewSource| {
         previous
             .extents
@@ -55,7 +58,7 @@ fn on_same_trunk(new: &NewView) -> Option<NewBranch> {
         plan: new.plan.clone(),
         sources: new.sources.clone(),
         extents: new.sources.iter().map(extent_of).collect::<Option<_>>()?,
-        is_frozen: new.is_frozen,
+
         // A limit keeps a new view out of a family, but is not worth a history.
         max_state_bytes: None,
         dead_letter_topic: new.options.dead_letter_topic.clone(),
@@ -69,7 +72,7 @@ fn on_same_trunk(new: &NewView) -> Option<NewBranch> {
     fits.then(|| NewBranch {
         family: Membership {
             branch: candidate.part.branch(&family.trunk.plan),
-            ..family.clone()
+            ..Membership::clone(family)
         },
         extents: after.extents.clone(),
     })

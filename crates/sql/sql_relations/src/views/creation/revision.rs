@@ -5,7 +5,7 @@ use incremental::{Misfit, ViewPlan};
 use query::{Error, Result};
 use sql_catalog::{
     catalog::{
-        definition::{Definition, Revision, ViewSource},
+        definition::{Definition, DefinitionKind, Revision, ViewSource},
         history::{Cutover, History},
     },
     views::state_reuse::{Meaning, continues_source, continues_stream},
@@ -94,13 +94,16 @@ pub fn revision_warnings(view: &Definition) -> Vec<String> {
         return vec![warning];
     }
 
-    let Some(revision) = view
-        .revision
-        .as_ref()
-        .filter(|_| view.plan.refill().is_some())
+    let DefinitionKind::View {
+        revision: Some(revision),
+        ..
+    } = &view.kind
     else {
         return Vec::new();
     };
+    if view.plan.refill().is_none() {
+        return Vec::new();
+    }
 
     let topic = &view.topic;
     let mut warnings = Vec::new();
@@ -126,10 +129,8 @@ pub fn revision_warnings(view: &Definition) -> Vec<String> {
 }
 
 fn can_change_in_place(previous: &Definition, new: &Meaning<'_>) -> bool {
-    !previous.is_frozen
-        && previous.family.is_none()
+    matches!(previous.kind, DefinitionKind::View { .. })
         && !new.is_frozen
-        && previous.output.is_none()
         && new.options.sink.is_none()
 }
 
@@ -155,7 +156,7 @@ pub(super) fn continued(
     previous: &Definition,
     new: &Meaning<'_>,
 ) -> std::result::Result<ViewPlan, Refusal> {
-    if previous.family.is_some() {
+    if matches!(previous.kind, DefinitionKind::Member { .. }) {
         return Err(refusal_of_member(new));
     }
     if !can_change_in_place(previous, new) {
@@ -217,10 +218,24 @@ fn next_plan(previous: &Definition, new: &NewView) -> Option<ViewPlan> {
 
 /// Returns `None` unless the state of a generation fits the new view.
 pub(super) fn revised(previous: &Definition, new: &NewView, now_ms: u64) -> Option<Definition> {
+    let DefinitionKind::View {
+        result_log_id,
+        connector,
+        ..
+    } = &previous.kind
+    else {
+        return None;
+    };
+    let with_revision = |revision| DefinitionKind::View {
+        result_log_id: result_log_id.clone(),
+        revision,
+        connector: connector.clone(),
+    };
+
     let plan = next_plan(previous, new)?;
     let mut earlier = Definition {
         generation: previous.marker_generation(),
-        revision: None,
+        kind: with_revision(None),
         history: History::default(),
         ..previous.clone()
     };
@@ -245,7 +260,7 @@ pub(super) fn revised(previous: &Definition, new: &NewView, now_ms: u64) -> Opti
         dead_letter_topic: new.options.dead_letter_topic.clone(),
         skipped_records: new.options.skipped_records.clone(),
         max_state_bytes: new.options.max_state_bytes,
-        revision: Some(Box::new(Revision { number, earlier })),
+        kind: with_revision(Some(Box::new(Revision { number, earlier }))),
         ..previous.clone()
     };
     if !has_same_layout(previous, &view) {
