@@ -1,7 +1,9 @@
 //! The options of views and sinks, and which views can share work or keep their state.
 
+pub mod decision;
 pub mod family;
 pub mod feed_options;
+pub mod new_view;
 pub mod omissions;
 pub mod options;
 pub mod relation_options;

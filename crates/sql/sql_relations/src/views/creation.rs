@@ -1,39 +1,33 @@
 //! Turns a plan into the definition that a command stores, and creates the topics that it needs.
+//!
+//! [`sql_catalog::views::decision`] chooses what becomes of the previous generation. This module
+//! answers its questions, and carries out its way.
 mod compaction;
 pub mod dry_run;
 mod events;
 mod graft_check;
-mod history;
 mod kept_generation;
-mod new_branch;
-pub mod revision;
+mod questions;
 
 use super::{
-    context::MAX_RECORD_BYTES,
-    copy::TOMBSTONE_RETENTION_MS,
-    family_choice::{FamilyRequest, Relatives},
-    fencing::delete_topics,
-    indirect_sources::running_warnings,
-    losses,
-    retention::source_over,
-    service::MaterializedViews,
-    sink_job::Encoders,
-    source_starts,
+    context::MAX_RECORD_BYTES, copy::TOMBSTONE_RETENTION_MS, creator::ViewCreator,
+    family_choice::FamilyRequest, fencing::delete_topics, indirect_sources::running_warnings,
+    retention::source_over, sink_job::Encoders, source_starts,
 };
 use futures_util::future::LocalBoxFuture;
-use incremental::ViewPlan;
+
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::{
-        definition::{Definition, DefinitionKind, Extent, Membership, ViewSource},
+        definition::{Definition, DefinitionKind, Extent, Membership, TrunkStart, ViewSource},
         errors::system_error,
-        history::History,
+        history::{History, UnacceptedLoss},
         sink::{Handover, SinkOutput},
     },
     engine::{NewTopic, find_setting},
     views::{
-        options::ViewOptions,
-        state_reuse::{Difference, Meaning, difference},
+        decision::{Answers, NewBranch, Way, has_same_layout},
+        new_view::NewView,
     },
 };
 use sql_plan::text::SqlType;
@@ -48,122 +42,14 @@ use sql_topology::{
     topology::random_seed,
     view::{PublicCodec, PublicLayout},
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
 /// A reader of the result log that is less far behind sees every record of an epoch.
 pub const COMPACTION_LAG_MS: i64 = 600_000;
 
-pub const PROTECT_HISTORY: &str = "mainstem.sql.views.protect.history";
-pub const KEEP_HISTORY: &str = "mainstem.sql.views.keep.history";
-
-/// What a statement asks for.
-pub struct NewView {
-    pub plan: ViewPlan,
-    /// The plans that earlier releases have made of the same query.
-    pub earlier_plans: Vec<ViewPlan>,
-    /// One for each source of the plan.
-    pub sources: Vec<ViewSource>,
-    pub options: ViewOptions,
-    pub relatives: Relatives,
-    pub topic: String,
-    pub is_frozen: bool,
-    /// See [`SinkOutput::inherits_parts`].
-    pub inherits_parts: bool,
-    /// The replaced or dropped view that has this topic.
-    pub previous: Option<Arc<Definition>>,
-    /// When that was dropped.
-    pub dropped_at_ms: Option<i64>,
-    /// Whether that had the same query text and options.
-    pub repeats_statement: bool,
-    /// The value of [`PROTECT_HISTORY`].
-    pub protects_history: Option<bool>,
-    /// Whether the previous one no longer fits a view that it reads.
-    pub was_paused: bool,
-}
-
-impl NewView {
-    /// Whether somebody has asked for a result of only the records that are left.
-    fn wants_rebuild(&self) -> bool {
-        self.options.accepts_loss
-            || (self.dropped_at_ms.is_some()
-                && self.protects_history == Some(false)
-                && !self.keeps_history())
-    }
-
-    /// Whether an edit whose past cannot be computed again applies from now on.
-    fn keeps_history(&self) -> bool {
-        self.options.keeps_history == Some(true) && !self.options.accepts_loss
-    }
-
-    fn resumption_warning(&self) -> Option<String> {
-        const WARNING: &str = "the view keeps the history of the dropped one; to count only the \
-            records that are left, replace it WITH (accept_loss = true)";
-        self.dropped_at_ms.map(|_| WARNING.to_owned())
-    }
-
-    /// Returns the number of partitions of a new topic. A sink has those of its first source.
-    fn topic_partitions(&self, extents: &[Extent]) -> i32 {
-        match &self.options.sink {
-            Some(sink) => sink
-                .partitions
-                .unwrap_or_else(|| extents.first().map_or(1, |it| it.ends.len() as i32)),
-            None => self.options.partitions.cast_signed(),
-        }
-    }
-
-    /// Returns the kind of a generation outside a family, whose topic has so many partitions.
-    /// A plan that emits ignores the id.
-    fn kind(&self, result_log_id: String, partitions: i32) -> Result<DefinitionKind> {
-        let connector = self.options.connector.clone();
-        let Some(sink) = &self.options.sink else {
-            return Ok(if self.is_frozen {
-                DefinitionKind::Frozen { result_log_id }
-            } else {
-                DefinitionKind::View {
-                    result_log_id,
-                    revision: None,
-                    connector,
-                }
-            });
-        };
-
-        let output = Box::new(SinkOutput {
-            layout: sink.layout(self.plan.columns())?,
-            inherits_parts: self.inherits_parts,
-            partitions,
-            retention_ms: None,
-            handover: Handover::new(),
-        });
-        Ok(if !self.plan.emits() {
-            DefinitionKind::Upserts {
-                result_log_id,
-                output,
-            }
-        } else if self.options.retention_ms.is_some() {
-            let source = Box::new(source_over(&self.topic, &self.plan));
-            DefinitionKind::Retained { output, source }
-        } else {
-            DefinitionKind::Events { output, connector }
-        })
-    }
-
-    fn meaning(&self) -> Meaning<'_> {
-        Meaning {
-            plan: &self.plan,
-            earlier_plans: &self.earlier_plans,
-            sources: &self.sources,
-            options: &self.options,
-            is_frozen: self.is_frozen,
-        }
-    }
-}
-
-impl MaterializedViews {
+impl<'a> ViewCreator<'a> {
     /// Returns the next generation with its warnings, or the previous one if that can go on.
-    pub fn define(
-        &self,
-        mut new: NewView,
-    ) -> LocalBoxFuture<'_, Result<(Definition, Vec<String>)>> {
+    pub fn define(self, mut new: NewView) -> LocalBoxFuture<'a, Result<(Definition, Vec<String>)>> {
         Box::pin(async move {
             Box::pin(self.check_cluster()).await?;
             check_topic(&new.topic)
@@ -185,81 +71,81 @@ impl MaterializedViews {
                 return Ok((view, warnings));
             }
 
-            if let Some(view) = Box::pin(self.resume_kept(&new)).await? {
-                warnings.push("the view has its earlier history back".to_owned());
-                return Ok((view, warnings));
-            }
-
-            let mut view = Box::pin(self.define_result(&new, extents, &mut warnings)).await?;
-            if new.wants_rebuild() {
-                view.history.loss = None;
-            } else if let Some(previous) = new.previous.filter(|_| view.history.loss.is_none()) {
-                view.history.loss.clone_from(&previous.history.loss);
-            }
+            let decided = Box::pin(self.decide(&new, &extents, &mut Answers::default())).await?;
+            let (way, of_way) = decided?;
+            warnings.extend(of_way);
+            let view = Box::pin(self.carry_out(way, &new, extents)).await?;
             Ok((view, warnings))
         })
     }
 
-    /// Resumes, revises or rebuilds a view that has a result log.
-    async fn define_result(
-        &self,
-        new: &NewView,
-        extents: Vec<Extent>,
-        warnings: &mut Vec<String>,
-    ) -> Result<Definition> {
-        let loss = Box::pin(self.loss_of(new, &extents)).await?;
-        if let Some(previous) = &new.previous
-            && self.should_resume(previous, new, loss.is_some())
-            && Box::pin(self.is_intact(previous)).await?
-        {
-            let resumed = Definition {
-                max_state_bytes: new.options.max_state_bytes,
-                ..Definition::clone(previous)
-            };
-            if !previous.plan.computes_like(&new.plan) {
-                warnings.push(
-                    "the view keeps its state and the plan of an earlier release; a replacement \
-                     with another query or other partitions gets a cheaper plan"
-                        .to_owned(),
-                );
-                warnings.extend(previous.plan.closes_windows().then(|| {
-                    "with an interval of months or of local days, that earlier plan emits its \
-                     rows two or more days late"
-                        .to_owned()
-                }));
-            }
-            warnings.extend(new.relatives.warnings_for_staying(&resumed));
-            return Ok(resumed);
-        }
-
-        if let Some(revised) = Box::pin(self.revise(new, loss.is_some())).await? {
-            self.register_schemas(new).await?;
-            warnings.extend(new.resumption_warning().filter(|_| loss.is_some()));
-            warnings.extend(revision::revision_warnings(&revised));
-            return Ok(revised);
-        }
-
-        if loss.is_some()
-            && let Some(branch) = Box::pin(self.new_branch(new)).await?
-        {
-            let view =
-                Box::pin(self.next_generation(new, branch.extents, Some(branch.family))).await?;
-            warnings.extend(new.resumption_warning());
-            warnings.extend(new.relatives.warnings_for_staying(&view));
-            return Ok(view);
-        }
-
-        let Some(loss) = loss else {
-            warnings.extend(Box::pin(self.check_abandoned_history(new)).await?);
-            warnings.extend(Box::pin(self.compaction_warning(new)).await?);
-            return Box::pin(self.next_generation(new, extents, None)).await;
+    async fn carry_out(&self, way: Way, new: &NewView, extents: Vec<Extent>) -> Result<Definition> {
+        let previous = || {
+            new.previous
+                .as_deref()
+                .expect("this way has a previous generation")
         };
-        Box::pin(self.check_loss_is_wanted(new, &loss)).await?;
+        let mut view = match way {
+            // It has its own history, and so lacks the loss of the dropped one.
+            Way::ResumeKept(view) => {
+                self.register_schemas(new).await?;
+                Box::pin(self.restore_kept(previous())).await?;
+                return Ok(*view);
+            }
+            Way::Resume => Definition {
+                max_state_bytes: new.options.max_state_bytes,
+                ..previous().clone()
+            },
+            Way::Revise(view) => {
+                self.register_schemas(new).await?;
+                *view
+            }
+            Way::NewBranch(branch) => Box::pin(self.start_branch(new, *branch)).await?,
+            Way::Rebuild(_) => Box::pin(self.next_generation(new, extents, None)).await?,
+            Way::RebuildUnasked {
+                loss,
+                keeps_dropped,
+            } => {
+                let mut view = Box::pin(self.next_generation(new, extents, None)).await?;
+                let mut kept = None;
+                if keeps_dropped {
+                    kept = Some(Box::pin(self.keep(new, previous())).await?);
+                    // If a resumption is interrupted, no restored row may pass for one of this
+                    // generation.
+                    view.layout = view.generation;
+                }
+                let reason = loss.to_string();
+                view.history.loss = Some(Box::new(UnacceptedLoss { reason, kept }));
+                view
+            }
+        };
 
-        let mut view = Box::pin(self.next_generation(new, extents, None)).await?;
-        Box::pin(self.note_loss(new, &mut view, &loss)).await?;
-        warnings.push(loss);
+        // An earlier loss stays until somebody accepts it.
+        if new.wants_rebuild() {
+            view.history.loss = None;
+        } else if let Some(previous) = new
+            .previous
+            .as_ref()
+            .filter(|_| view.history.loss.is_none())
+        {
+            view.history.loss.clone_from(&previous.history.loss);
+        }
         Ok(view)
+    }
+
+    /// Returns a member that begins with a snapshot of what its trunk has now.
+    async fn start_branch(&self, new: &NewView, branch: NewBranch) -> Result<Definition> {
+        let NewBranch {
+            mut family,
+            extents,
+        } = branch;
+        let log = extent(self.context.cluster(), &family.trunk.topic).await?;
+        family.backfill_end = log.ends[0];
+        family.start = TrunkStart {
+            offset: family.backfill_end,
+            listed_ms: self.context.environment.now(),
+        };
+        Box::pin(self.next_generation(new, extents, Some(family))).await
     }
 
     async fn check_cluster(&self) -> Result<()> {
@@ -282,46 +168,12 @@ impl MaterializedViews {
         ))
     }
 
-    /// Repeating the statement of a view that has failed rebuilds it. That is not meant by a new
-    /// limit, or by a tool that drops and creates a view whose history would be lost.
-    fn should_resume(&self, previous: &Definition, new: &NewView, would_lose: bool) -> bool {
-        let fits = match difference(previous, &new.meaning()) {
-            Difference::None => true,
-            // A rebuild takes the present declarations, so it is better unless it loses something.
-            Difference::UnreadColumns => would_lose && !new.options.accepts_loss,
-            Difference::Meaning => false,
-        };
-        let is_handed_over = new.relatives.has_other_owner(previous);
-        let keeps_history = would_lose && !new.options.accepts_loss;
-        let wants_state = self.known(previous).is_some_and(|it| it.check().is_ok())
-            || previous.max_state_bytes != new.options.max_state_bytes
-            || (keeps_history && (new.dropped_at_ms.is_some() || is_handed_over));
-
-        // A family has one owner, and a limit should cover the tables. Neither is worth a history.
-        let is_member = matches!(previous.kind, DefinitionKind::Member { .. });
-        let should_leave = is_handed_over || (is_member && new.options.max_state_bytes.is_some());
-        let changes_family = new.options.family.is_some_and(|it| it != is_member)
-            || (should_leave && !keeps_history);
-        self.has_state(new) && wants_state && fits && !changes_family
-    }
-
-    fn has_state(&self, new: &NewView) -> bool {
-        let now = self.context.environment.now();
-        new.dropped_at_ms
-            .is_none_or(|time| now - time < self.context.resumption_ms())
-    }
-
-    pub(super) async fn is_intact(&self, previous: &Definition) -> Result<bool> {
-        match losses::check(&self.context, previous).await {
-            Err(loss) if loss.code() == NOT_READY => Ok(false),
-            checked => checked.map(|()| true),
-        }
-    }
-
     async fn extents(&self, new: &NewView) -> Result<Vec<Extent>> {
         if new.is_frozen {
             let topics: Vec<&str> = new.sources.iter().map(ViewSource::topic).collect();
-            self.flush_writers(&topics, &mut BTreeSet::new()).await?;
+            self.views
+                .flush_writers(&topics, &mut BTreeSet::new())
+                .await?;
         }
 
         let mut extents = Vec::new();
@@ -366,7 +218,7 @@ impl MaterializedViews {
         let generation = now.max(previous.map_or(0, Definition::marker_generation) + 1);
         let id = previous.map_or_else(|| format!("{:016x}", random_seed()), |it| it.id.clone());
         let [mut public, log] = self.topics(new, &id);
-        public.partitions = new.topic_partitions(&extents);
+        public.partitions = topic_partitions(new, &extents);
         let topic_id = self.create(&public).await?;
         let result_log_id = self.create(&log).await?;
 
@@ -391,7 +243,7 @@ impl MaterializedViews {
             skips_errors: new.options.skips_errors,
             skipped_records: new.options.skipped_records.clone(),
             max_state_bytes: new.options.max_state_bytes,
-            kind: new.kind(result_log_id.clone(), public.partitions)?,
+            kind: kind_of(new, result_log_id.clone(), public.partitions)?,
         };
         if let Some(previous) = previous.filter(|it| has_same_layout(it, &view)) {
             view.layout = previous.layout;
@@ -420,7 +272,7 @@ impl MaterializedViews {
             Ok(None) => Ok(view),
             Err(error) => {
                 if previous.is_none() {
-                    delete_topics(&self.context, &self.context.result_log(&view.id)).await?;
+                    delete_topics(self.context, &self.context.result_log(&view.id)).await?;
                 }
                 Err(error)
             }
@@ -428,7 +280,7 @@ impl MaterializedViews {
     }
 
     /// Without its result log, nothing tells which rows the previous view has left in the topic.
-    async fn predecessor<'a>(&self, new: &'a NewView) -> Result<Option<&'a Definition>> {
+    async fn predecessor<'n>(&self, new: &'n NewView) -> Result<Option<&'n Definition>> {
         let Some(previous) = new.previous.as_deref() else {
             return Ok(None);
         };
@@ -529,11 +381,50 @@ impl MaterializedViews {
     }
 }
 
-fn has_same_layout(previous: &Definition, new: &Definition) -> bool {
-    new.extends(previous)
-        && previous.extends(new)
-        && previous.output() == new.output()
-        && (&previous.formats, &previous.topic_id) == (&new.formats, &new.topic_id)
+/// Returns the number of partitions of a new topic. A sink has those of its first source.
+fn topic_partitions(new: &NewView, extents: &[Extent]) -> i32 {
+    match &new.options.sink {
+        Some(sink) => sink
+            .partitions
+            .unwrap_or_else(|| extents.first().map_or(1, |it| it.ends.len() as i32)),
+        None => new.options.partitions.cast_signed(),
+    }
+}
+
+/// Returns the kind of a generation outside a family, whose topic has so many partitions.
+/// A plan that emits ignores the id.
+fn kind_of(new: &NewView, result_log_id: String, partitions: i32) -> Result<DefinitionKind> {
+    let connector = new.options.connector.clone();
+    let Some(sink) = &new.options.sink else {
+        return Ok(if new.is_frozen {
+            DefinitionKind::Frozen { result_log_id }
+        } else {
+            DefinitionKind::View {
+                result_log_id,
+                revision: None,
+                connector,
+            }
+        });
+    };
+
+    let output = Box::new(SinkOutput {
+        layout: sink.layout(new.plan.columns())?,
+        inherits_parts: new.inherits_parts,
+        partitions,
+        retention_ms: None,
+        handover: Handover::new(),
+    });
+    Ok(if !new.plan.emits() {
+        DefinitionKind::Upserts {
+            result_log_id,
+            output,
+        }
+    } else if new.options.retention_ms.is_some() {
+        let source = Box::new(source_over(&new.topic, &new.plan));
+        DefinitionKind::Retained { output, source }
+    } else {
+        DefinitionKind::Events { output, connector }
+    })
 }
 
 fn rounding_warning(new: &NewView) -> Option<String> {

@@ -1,26 +1,24 @@
 //! Gives a new generation its [family](super::family), if it should have one.
-use super::{progress::Progress, service::MaterializedViews};
+use super::{creator::ViewCreator, progress::Progress};
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::{
         definition::{Definition, DefinitionKind, Membership, TrunkStart},
         errors::system_error,
-        objects::Objects,
-        relation::Relation,
     },
     engine::NewTopic,
     views::{
         family::{Candidate, MIN_RELATED_VIEWS, Obstacle, SpareColumns},
+        new_view::Relatives,
         options::ViewOptions,
     },
 };
 use sql_runtime::{
     cluster::{brokers::extent, topic_settings::visible_settings},
-    rights::access::Access,
     runtime::member::earlier_release,
 };
 use sql_topology::topology::random_seed;
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
 /// Views that are created within this time load the same snapshot, and the changes since.
 const SNAPSHOT_REUSE_MS: i64 = 60_000;
@@ -28,58 +26,6 @@ const SNAPSHOT_REUSE_MS: i64 = 60_000;
 const FAMILIES_VERSION: u64 = 5;
 /// A member's command has its plan twice, and must still fit into a record.
 const MAX_PLAN_BYTES: usize = 64 << 10;
-
-/// With whom a new view may share.
-pub struct Relatives {
-    owner: Option<String>,
-    /// The views of that owner, also those that the same transaction defines.
-    views: Vec<Arc<Relation>>,
-    /// Servers ask each other for their release with the caller's credentials.
-    access: Access,
-}
-
-impl Relatives {
-    pub fn of(view: &Relation, objects: &Objects, access: &Access) -> Self {
-        let owner = &view.privileges.owner;
-        let others = objects
-            .relations
-            .values()
-            .filter(|it| it.id != view.id && it.privileges.owner == *owner);
-        Self {
-            owner: owner.clone(),
-            views: others.cloned().collect(),
-            access: access.clone(),
-        }
-    }
-
-    /// Returns the latest generation of each view.
-    fn definitions(&self) -> impl Iterator<Item = &Definition> {
-        self.views.iter().filter_map(|it| it.definitions().last())
-    }
-
-    /// Whether a generation is in the family of another owner.
-    pub(super) fn has_other_owner(&self, view: &Definition) -> bool {
-        view.family().is_some_and(|it| it.owner != self.owner)
-    }
-
-    /// Says what it means if a member stays in its family only to keep its history.
-    pub(super) fn warnings_for_staying(&self, view: &Definition) -> Vec<String> {
-        const STAYS: &str = "the view stays in its family to keep its history";
-
-        let mut warnings = Vec::new();
-        if self.has_other_owner(view) {
-            warnings.push(format!(
-                "{STAYS}, so the shared tables are read with a new owner's rights and budget"
-            ));
-        }
-        if view.family().is_some() && view.max_state_bytes.is_some() {
-            warnings.push(format!(
-                "{STAYS}, so max_state_bytes does not limit the shared tables"
-            ));
-        }
-        warnings
-    }
-}
 
 /// What a statement says about the family of its view.
 pub(super) struct FamilyRequest<'a> {
@@ -92,7 +38,7 @@ pub(super) struct FamilyRequest<'a> {
     pub log: NewTopic,
 }
 
-impl MaterializedViews {
+impl ViewCreator<'_> {
     pub(super) async fn choose_family(
         &self,
         view: &Definition,
@@ -125,7 +71,7 @@ impl MaterializedViews {
 
         let mut spare = SpareColumns::new();
         if sibling.is_none() && (wanted.is_some() || related.len() >= MIN_RELATED_VIEWS) {
-            spare = Box::pin(self.spare_columns(&candidate, &relatives.access)).await?;
+            spare = Box::pin(self.spare_columns(&candidate, self.access)).await?;
         }
         if spare.is_empty() {
             related.retain(|it| candidate.has_same_captured_columns(it));
@@ -141,7 +87,7 @@ impl MaterializedViews {
         {
             return Ok(None);
         }
-        if let Some(obstacle) = self.obstacle(view, relatives).await? {
+        if let Some(obstacle) = self.obstacle(view).await? {
             return alone(&obstacle, wanted);
         }
 
@@ -208,7 +154,7 @@ impl MaterializedViews {
             if !candidate.joins_like(&member) {
                 unfit_trunks.insert(&trunk.id);
             } else if candidate.is_related(&member)
-                && self.known(view).is_none_or(|it| it.check().is_ok())
+                && self.views.known(view).is_none_or(|it| it.check().is_ok())
             {
                 if candidate.fits(trunk) && self.is_joinable(trunk) {
                     return Some(family);
@@ -221,17 +167,18 @@ impl MaterializedViews {
 
     /// Such records may be readable by now, or gone. A new view that runs alone finds that out.
     async fn has_skipped_records(&self, trunk: &Definition) -> Result<bool> {
-        let progress = Progress::of(&self.context, trunk).await?;
+        let progress = Progress::of(self.context, trunk).await?;
         Ok(progress.sum(|report| report.skipped_records) > 0)
     }
 
     /// A trunk without running members may have lost its state. An unknown one is not committed yet.
     fn is_joinable(&self, trunk: &Definition) -> bool {
-        self.known(trunk)
-            .is_none_or(|it| it.check().is_ok() && self.family_size(trunk) > 0)
+        self.views
+            .known(trunk)
+            .is_none_or(|it| it.check().is_ok() && self.views.family_size(trunk) > 0)
     }
 
-    async fn obstacle(&self, view: &Definition, relatives: &Relatives) -> Result<Option<Obstacle>> {
+    async fn obstacle(&self, view: &Definition) -> Result<Option<Obstacle>> {
         // With retention, a member would have a history that only its trunk knows.
         for source in &view.sources {
             let settings = visible_settings(self.context.cluster(), source.topic())
@@ -245,7 +192,7 @@ impl MaterializedViews {
             }
         }
 
-        let statuses = self.context.member.statuses(&relatives.access).await;
+        let statuses = self.context.member.statuses(self.access).await;
         Ok(earlier_release(&statuses, FAMILIES_VERSION).map(|_| Obstacle::EarlierRelease))
     }
 

@@ -2,7 +2,7 @@
 //!
 //! A trunk cannot get further columns, and each panel of a dashboard reads other ones. So it takes
 //! all that are short. A `text` can be a city or a document, which only a sample tells.
-use super::service::MaterializedViews;
+use super::creator::ViewCreator;
 use query::{Result, Type};
 use sql_catalog::{
     catalog::definition::TableInput,
@@ -29,7 +29,7 @@ const MAX_ROW_BYTES: usize = 256;
 /// What a number or a time counts for.
 const FIXED_BYTES: usize = 8;
 
-impl MaterializedViews {
+impl ViewCreator<'_> {
     /// It is empty while a server may run a release that knows no optional columns.
     pub(super) async fn spare_columns(
         &self,
@@ -44,7 +44,7 @@ impl MaterializedViews {
 
         let statuses = self.context.member.statuses(access).await;
         if earlier_release(&statuses, OPTIONAL_COLUMNS_VERSION).is_some()
-            || self.may_have_unknown_releases().await?
+            || self.views.may_have_unknown_releases().await?
         {
             return Ok(spare);
         }

@@ -31,9 +31,10 @@ use sql_catalog::{
         relation::{Relation, RelationId},
     },
     engine::{Engine, Session, Topics},
+    views::new_view::KEEP_HISTORY,
 };
 use sql_plan::text;
-use sql_relations::views::creation::KEEP_HISTORY;
+
 use sql_runtime::request::{dialect::Dialect, script::zone_of};
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -18,19 +18,14 @@ use sql_catalog::{
     },
     engine::{Session, object_changes::Edit},
     views::{
+        new_view::{KEEP_HISTORY, NewView, PROTECT_HISTORY, Relatives},
         omissions,
         options::{LOOKUP_TIMEOUT, is_history_choice, parse_retention_ms},
     },
 };
 use sql_relations::{
     view_swaps::{self, Ending},
-    views::{
-        creation::{KEEP_HISTORY, NewView, PROTECT_HISTORY},
-        family_choice::Relatives,
-        releases::JOIN_SECONDS,
-        retention,
-        service::Goal,
-    },
+    views::{releases::JOIN_SECONDS, retention, service::Goal},
 };
 use sql_runtime::{commands::objects, rights::read_only::check_topic};
 use std::sync::Arc;
@@ -65,7 +60,7 @@ pub(super) fn commit_below_readers(
             .is_some_and(|old| old.query == view.query);
         let make = |new| -> Result<(Definition, Vec<String>)> {
             let (definition, warnings) =
-                client.control.wait(client.relations.views.define(new))??;
+                client.control.wait(client.view_creator().define(new))??;
             held_warnings.extend(warnings);
             Ok((definition, Vec::new()))
         };
@@ -267,7 +262,7 @@ pub(crate) fn define(
         plan: compiled.plan,
         earlier_plans: compiled.earlier_plans,
         sources: compiled.sources,
-        relatives: Relatives::of(&view, scope.objects(), &scope.client.access),
+        relatives: Relatives::of(&view, scope.objects()),
         options,
         is_frozen: view.is_frozen_table(),
         previous: previous

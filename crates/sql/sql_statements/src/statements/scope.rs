@@ -12,7 +12,7 @@ use sql_catalog::{
     engine::{Engine, Session, Topics, object_changes::Edit},
     views::options::ViewOptions,
 };
-use sql_relations::running::Relations;
+use sql_relations::{running::Relations, views::creator::ViewCreator};
 use sql_runtime::{
     connect_worker::Worker, context::ksql_planning::KsqlPlanning, request::failure::Failure,
     rights::access::Access, service::Service,
@@ -55,6 +55,10 @@ impl Client {
     /// Returns the committed catalog, without the edits of the client's transaction.
     pub fn engine(&self) -> Arc<Engine> {
         self.service.engine.current()
+    }
+
+    pub(crate) fn view_creator(&self) -> ViewCreator<'_> {
+        ViewCreator::new(&self.relations.views, &self.access)
     }
 
     pub(crate) fn planning(&self) -> &'static dyn KsqlPlanning {

@@ -17,11 +17,9 @@ use sql_catalog::{
         relation::{Relation, RelationId},
     },
     engine::{Engine, object_changes::Edit},
+    views::new_view::NewView,
 };
-use sql_relations::views::{
-    creation::{NewView, dry_run::Forecast},
-    service::Goal,
-};
+use sql_relations::views::{creation::dry_run::Forecast, service::Goal};
 use sql_runtime::rights::access::Access;
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -212,10 +210,7 @@ pub(super) fn forecast(
         .and_then(|it| it.definition());
     new.previous = running.cloned().map(Arc::new);
 
-    let Client {
-        relations, control, ..
-    } = client;
-    match control.wait(relations.views.forecast(new))?? {
+    match client.control.wait(client.view_creator().forecast(new))?? {
         (_, Forecast::Rebuild { loss: Some(loss) }) => {
             let message = format!(
                 "{} would have to be rebuilt too, but {loss}",

@@ -2,13 +2,16 @@
 //!
 //! Gaps among the offsets prove nothing: they can be older than the view, or come from aborted
 //! transactions. So the workers count their records, and an edit counts those that are left.
-use super::NewView;
-use crate::views::{progress::Progress, service::MaterializedViews};
+use super::ViewCreator;
+use crate::views::progress::Progress;
 use client::TopicPartition;
 use query::Result;
-use sql_catalog::catalog::{
-    definition::{Definition, Extent},
-    errors::system_error,
+use sql_catalog::{
+    catalog::{
+        definition::{Definition, Extent},
+        errors::system_error,
+    },
+    views::new_view::NewView,
 };
 use sql_runtime::cluster::{brokers::topic_id, topic_settings::visible_settings};
 use std::ops::Range;
@@ -21,7 +24,7 @@ struct CompactedStream {
     records: i64,
 }
 
-impl MaterializedViews {
+impl ViewCreator<'_> {
     /// Returns a proven loss in one of the `present` topics, whose starts must not have moved.
     pub(super) async fn compacted_records(
         &self,
@@ -90,7 +93,7 @@ impl MaterializedViews {
 
         for (index, extent) in view.extents.iter().enumerate() {
             if view.sources[index].is_append_only() && self.is_compacted(extent).await? {
-                let progress = Progress::stable(&self.context, view).await?;
+                let progress = Progress::stable(self.context, view).await?;
                 streams.push(stream_of(index, extent, &progress));
             }
         }

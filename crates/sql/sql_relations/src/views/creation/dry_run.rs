@@ -1,11 +1,16 @@
 //! Says what defining a view would do, and creates nothing.
-use super::{NewView, history::lost_lookups, revision::continued};
-use crate::views::service::MaterializedViews;
+use super::{ViewCreator, kind_of, topic_partitions};
 use futures_util::future::LocalBoxFuture;
 use query::Result;
-use sql_catalog::catalog::{
-    definition::{Definition, Extent},
-    history::History,
+use sql_catalog::{
+    catalog::{
+        definition::{Definition, Extent},
+        history::History,
+    },
+    views::{
+        decision::{Answers, Refusal, Way, lost_lookups},
+        new_view::NewView,
+    },
 };
 use sql_runtime::cluster::brokers::{extent, topic_id};
 
@@ -20,9 +25,9 @@ pub enum Forecast {
     },
 }
 
-impl MaterializedViews {
+impl<'a> ViewCreator<'a> {
     /// The definition is only good for planning the readers of the view.
-    pub fn forecast(&self, new: NewView) -> LocalBoxFuture<'_, Result<(Definition, Forecast)>> {
+    pub fn forecast(self, new: NewView) -> LocalBoxFuture<'a, Result<(Definition, Forecast)>> {
         Box::pin(async move {
             let Some(previous) = new.previous.as_deref() else {
                 return Ok((sketch(new)?, Forecast::New));
@@ -34,29 +39,32 @@ impl MaterializedViews {
             }
 
             let extents = self.present_extents(previous).await?;
-            let loss = Box::pin(self.loss_of(&new, &extents)).await?;
-            if self.should_resume(previous, &new, loss.is_some())
-                && self.is_intact(previous).await?
-            {
-                return Ok((previous.clone(), Forecast::KeepsState));
-            }
-            if let Some(revised) = self.revise(&new, loss.is_some()).await? {
-                return Ok((revised, Forecast::KeepsState));
-            }
+            // A plan does not try a kept generation.
+            let mut answers = Answers {
+                has_saved_result: Some(false),
+                ..Answers::default()
+            };
+            let way = match Box::pin(self.decide(&new, &extents, &mut answers)).await? {
+                Ok((way, _)) => way,
+                // A plan lists the loss, and whoever applies it can accept that.
+                Err(Refusal::LosesHistory { loss, .. }) => Way::Rebuild(Some(loss)),
+                Err(refusal) => return Err(refusal.into()),
+            };
 
-            let loss = match loss {
-                Some(_) if self.new_branch(&new).await?.is_some() => None,
-                Some(loss)
-                    if new.keeps_history()
-                        && let Err(reason) = continued(previous, &new.meaning()) =>
-                {
-                    Some(format!(
-                        "{loss}; keep_history cannot apply, because {reason}"
-                    ))
+            let loss = match way {
+                Way::Resume => return Ok((previous.clone(), Forecast::KeepsState)),
+                Way::ResumeKept(view) | Way::Revise(view) => {
+                    return Ok((*view, Forecast::KeepsState));
                 }
-                Some(loss) => Some(loss),
+                Way::NewBranch(_) => None,
+                Way::Rebuild(Some(loss)) | Way::RebuildUnasked { loss, .. } => {
+                    Some(loss.for_plan(&new))
+                }
                 // A topic that is gone has no extent.
-                None => self.sole_history(previous).await?,
+                Way::Rebuild(None) => match answers.sole_history {
+                    Some(answer) => answer,
+                    None => self.sole_history(previous).await?,
+                },
             };
 
             // Its readers tell from the layout whether they must follow.
@@ -75,7 +83,7 @@ impl MaterializedViews {
     /// its target lacks.
     pub async fn sole_history(&self, view: &Definition) -> Result<Option<String>> {
         if view.plan.emits() {
-            let has_events = Box::pin(self.has_waiting_events(view)).await?;
+            let has_events = Box::pin(self.views.has_waiting_events(view)).await?;
             return Ok(has_events.then(|| "it has events that are not delivered yet".to_owned()));
         }
 
@@ -119,7 +127,7 @@ impl MaterializedViews {
 pub(super) fn sketch(new: NewView) -> Result<Definition> {
     let previous = new.previous.as_deref();
     Ok(Definition {
-        kind: new.kind(String::new(), new.topic_partitions(&[]))?,
+        kind: kind_of(&new, String::new(), topic_partitions(&new, &[]))?,
         id: previous.map_or_else(|| new.topic.clone(), |it| it.id.clone()),
         generation: 0,
         layout: 0,

@@ -1,6 +1,6 @@
 //! Defines a generation that emits events, and provides the topics for those and for dead letters.
-use super::{NewView, dry_run::sketch, history::deleted_records};
-use crate::views::{context::MAX_RECORD_BYTES, losses, service::MaterializedViews};
+use super::{ViewCreator, dry_run::sketch, kind_of, topic_partitions};
+use crate::views::{context::MAX_RECORD_BYTES, losses};
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::{
@@ -10,6 +10,8 @@ use sql_catalog::{
     },
     engine::NewTopic,
     views::{
+        decision::deleted_records,
+        new_view::NewView,
         options::MAX_PARTITIONS,
         state_reuse::{Difference, difference},
     },
@@ -23,7 +25,7 @@ use sql_runtime::{
 };
 use sql_topology::topology::random_seed;
 
-impl MaterializedViews {
+impl ViewCreator<'_> {
     /// Returns the next generation, or the previous one if nothing has changed.
     pub(super) async fn define_events(
         &self,
@@ -49,8 +51,12 @@ impl MaterializedViews {
             .is_some();
         if let Some(retention_ms) = new.options.retention_ms.filter(|_| has_topic) {
             match new.previous {
-                Some(_) => self.extend_retention(&new.topic, retention_ms).await?,
-                None => self.check_new_topic(&new.topic, retention_ms).await?,
+                Some(_) => {
+                    self.views
+                        .extend_retention(&new.topic, retention_ms)
+                        .await?
+                }
+                None => self.views.check_new_topic(&new.topic, retention_ms).await?,
             }
         }
 
@@ -88,7 +94,7 @@ impl MaterializedViews {
         };
 
         let target = extent(self.context.cluster(), &new.topic).await?;
-        let mut kind = new.kind(String::new(), target.ends.len() as i32)?;
+        let mut kind = kind_of(&new, String::new(), target.ends.len() as i32)?;
         if let DefinitionKind::Events { output, .. } | DefinitionKind::Retained { output, .. } =
             &mut kind
         {
@@ -115,7 +121,7 @@ impl MaterializedViews {
         previous: &Definition,
         new: &NewView,
     ) -> Result<Option<String>> {
-        let loss = match losses::check_sources(&self.context, previous).await {
+        let loss = match losses::check_sources(self.context, previous).await {
             Err(loss) if loss.code() == NOT_READY => loss.message().to_owned(),
             Err(outage) => return Err(outage),
             Ok(()) if self.has_foreign_offsets(previous) => {
@@ -135,13 +141,13 @@ impl MaterializedViews {
 
     /// Only the workers can tell deleted offsets from those that were never committed.
     fn has_foreign_offsets(&self, view: &Definition) -> bool {
-        let failure = self.known(view).and_then(|it| it.failure());
+        let failure = self.views.known(view).and_then(|it| it.failure());
         failure.is_some_and(|it| it.contains(sql_topology::view::FOREIGN_OFFSETS))
     }
 
     /// Returns the retention that the sink must apply itself.
     async fn create_event_topic(&self, new: &NewView, extents: &[Extent]) -> Result<Option<i64>> {
-        let mut topic = self.appended_topic(new, &new.topic, new.topic_partitions(extents));
+        let mut topic = self.appended_topic(new, &new.topic, topic_partitions(new, extents));
         topic.configs.extend(
             new.options
                 .sink

@@ -1,6 +1,6 @@
 //! Tries a graft on the result that it replaces. A row that failed in it could never come back.
-use crate::views::service::MaterializedViews;
-use incremental::{Screen, decode_row};
+use super::ViewCreator;
+use incremental::{Screen, ViewPlan, decode_row};
 use query::{Error, Result};
 use sql_catalog::catalog::{definition::Definition, errors::system_error};
 use sql_runtime::context::blocking::blocking;
@@ -11,36 +11,41 @@ use tokio::task::yield_now;
 /// The statement can be canceled after so many rows.
 const PAGE_ROWS: usize = 4096;
 
-impl MaterializedViews {
-    /// Refuses a revision that would drop rows which only the result of the `previous` one has.
-    pub(super) async fn check_graft(
+/// How the check of some rows has ended.
+enum Page {
+    /// All have passed, and the next page begins at this key.
+    Passed(Vec<u8>),
+    Empty,
+    Failed(Error),
+}
+
+impl ViewCreator<'_> {
+    /// Returns the error of the first row in the result of `previous` for which a plan fails.
+    pub(super) async fn failing_row(
         &self,
         previous: &Definition,
-        revised: &Definition,
-    ) -> Result<()> {
-        let screen = Screen::of_earlier_result(&revised.plan, self.context.max_memory_bytes);
+        plan: &ViewPlan,
+    ) -> Result<Option<Error>> {
+        let screen = Screen::of_earlier_result(plan, self.context.max_memory_bytes);
         let Some(mut screen) = screen else {
-            return Ok(());
+            return Ok(None);
         };
 
         let content = self.context.copy(previous).latest().await?;
         let log = content.namespace.state.backend();
-        let mut cursor = Some(vec![ROW]);
-        while let Some(from) = cursor {
-            cursor = blocking(|| check_page(log, from, previous.layout, &mut screen))?;
+        let mut from = vec![ROW];
+        loop {
+            from = match blocking(|| check_page(log, from, previous.layout, &mut screen))? {
+                Page::Passed(next) => next,
+                Page::Empty => return Ok(None),
+                Page::Failed(error) => return Ok(Some(error)),
+            };
             yield_now().await;
         }
-        Ok(())
     }
 }
 
-/// Returns the key at which the next page begins, unless this one is empty.
-fn check_page(
-    log: &dyn Backend,
-    from: Vec<u8>,
-    layout: u64,
-    screen: &mut Screen,
-) -> Result<Option<Vec<u8>>> {
+fn check_page(log: &dyn Backend, from: Vec<u8>, layout: u64, screen: &mut Screen) -> Result<Page> {
     let entries = log.scan(from.into(), vec![ROW + 1].into(), Order::Ascending);
     let mut last_key = None;
     for entry in entries.take(PAGE_ROWS) {
@@ -51,19 +56,9 @@ fn check_page(
 
         let mut row = decode_row(logged.columns).map_err(system_error)?;
         if let Some(error) = screen.error_of(&mut row) {
-            return Err(refusal(&error));
+            return Ok(Page::Failed(error));
         }
         last_key = Some(key);
     }
-    Ok(last_key.map(|key| [&key[..], &[0]].concat()))
-}
-
-fn refusal(error: &Error) -> Error {
-    let message = format!(
-        "the new query fails for a row of the view, which would be lost: {}",
-        error.message()
-    );
-    Error::new(error.code(), message).with_hint(
-        "The view is unchanged. Guard the expression with CASE, or leave such rows out with WHERE.",
-    )
+    Ok(last_key.map_or(Page::Empty, |key| Page::Passed([&key[..], &[0]].concat())))
 }

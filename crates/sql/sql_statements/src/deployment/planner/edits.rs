@@ -16,11 +16,9 @@ use query::{
 use sql_catalog::{
     catalog::relation::Relation,
     engine::{Engine, object_changes::Edit},
+    views::{decision::revision_warnings, new_view::NewView},
 };
-use sql_relations::views::{
-    creation::{NewView, dry_run::Forecast, revision::revision_warnings},
-    indirect_sources::running_warnings,
-};
+use sql_relations::views::{creation::dry_run::Forecast, indirect_sources::running_warnings};
 use std::sync::Arc;
 
 impl Planner<'_> {
@@ -180,9 +178,9 @@ impl Planner<'_> {
             warnings.extend(running_warnings(engine, &new.plan, &new.sources));
 
             let control = &self.client.control;
-            let views = &self.client.relations.views;
-            let compaction = control.wait(Box::pin(views.compaction_warning(&new)))??;
-            let (definition, forecast) = control.wait(views.forecast(new))??;
+            let creator = self.client.view_creator();
+            let compaction = control.wait(Box::pin(creator.compaction_warning(&new)))??;
+            let (definition, forecast) = control.wait(creator.forecast(new))??;
             warnings.extend(compaction.filter(|_| forecast == Forecast::Rebuild { loss: None }));
             if running != Some(definition.marker_generation()) {
                 warnings.extend(revision_warnings(&definition));

@@ -148,7 +148,7 @@ impl Planner<'_> {
             Some(running) => self
                 .client
                 .control
-                .wait(Box::pin(self.client.relations.views.sole_history(running)))?,
+                .wait(Box::pin(self.client.view_creator().sole_history(running)))?,
             None => Ok(None),
         }
     }

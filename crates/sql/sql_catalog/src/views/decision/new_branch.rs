@@ -1,51 +1,41 @@
 //! Rebuilds a member of a family from its trunk, which still has the rows that the topics have lost.
-use super::NewView;
-use crate::views::service::MaterializedViews;
-use query::Result;
-use sql_catalog::{
-    catalog::definition::{Definition, DefinitionKind, Extent, Membership, TrunkStart, ViewSource},
-    views::family::Candidate,
+use super::{Decider, Step, Which};
+use crate::{
+    catalog::definition::{Definition, DefinitionKind, Extent, Membership, ViewSource},
+    views::{family::Candidate, new_view::NewView},
 };
-use sql_runtime::cluster::brokers::extent;
 
 /// The place of a new generation in the family of the previous one.
-pub(super) struct NewBranch {
+pub struct NewBranch {
+    /// It still has the previous generation's offsets in the trunk's log.
     pub family: Membership,
     /// Those of the previous generation, whose history it has.
     pub extents: Vec<Extent>,
 }
 
-impl MaterializedViews {
+impl<'a> Decider<'a, '_> {
     /// Returns `None` unless the trunk has the joins and the columns of the new query.
-    pub(super) async fn new_branch(&self, new: &NewView) -> Result<Option<NewBranch>> {
+    pub(super) fn new_branch(&self) -> Step<'a, Option<NewBranch>> {
+        let Self { new, previous, .. } = *self;
+        let DefinitionKind::Member { family, .. } = &previous.kind else {
+            return Ok(None);
+        };
         let may_stay = !new.wants_rebuild()
             && new.options.family != Some(false)
             && !new.is_frozen
             && new.options.sink.is_none()
-            && self.has_state(new);
-        let Some(mut branch) = on_same_trunk(new).filter(|_| may_stay) else {
-            return Ok(None);
-        };
-        let family = &mut branch.family;
-        if !self.is_intact(&family.trunk).await? {
-            return Ok(None);
-        }
+            && self.has_state();
 
-        let log = extent(self.context.cluster(), &family.trunk.topic).await?;
-        family.backfill_end = log.ends[0];
-        family.start = TrunkStart {
-            offset: family.backfill_end,
-            listed_ms: self.context.environment.now(),
-        };
-        Ok(Some(branch))
+        match on_same_trunk(new, previous, family) {
+            Some(branch) if may_stay && self.is_intact(Which::Trunk, &family.trunk)? => {
+                Ok(Some(branch))
+            }
+            _ => Ok(None),
+        }
     }
 }
 
-fn on_same_trunk(new: &NewView) -> Option<NewBranch> {
-    let previous = new.previous.as_deref()?;
-    let DefinitionKind::Member { family, .. } = &previous.kind else {
-        return None;
-    };
+fn on_same_trunk(new: &NewView, previous: &Definition, family: &Membership) -> Option<NewBranch> {
     let extent_of = |source: &ViewSource| {
         previous
             .extents
@@ -72,7 +62,7 @@ fn on_same_trunk(new: &NewView) -> Option<NewBranch> {
     fits.then(|| NewBranch {
         family: Membership {
             branch: candidate.part.branch(&family.trunk.plan),
-            ..Membership::clone(family)
+            ..family.clone()
         },
         extents: after.extents.clone(),
     })

@@ -1,20 +1,20 @@
 //! Decides whether a statement changes a view in place, which keeps the history in its state.
-use super::{NewView, has_same_layout};
-use crate::views::{progress::Progress, service::MaterializedViews};
-use incremental::{Misfit, ViewPlan};
-use query::{Error, Result};
-use sql_catalog::{
+use super::{Decider, Decision, Publication, Refusal, Step, Which};
+use crate::{
     catalog::{
         definition::{Definition, DefinitionKind, Revision, ViewSource},
         history::{Cutover, History},
     },
-    views::state_reuse::{Meaning, continues_source, continues_stream},
+    views::{
+        new_view::NewView,
+        state_reuse::{Meaning, continues_source, continues_stream},
+    },
 };
-use sql_runtime::cluster::brokers::NOT_READY;
+use incremental::{Misfit, ViewPlan};
 
 /// Why an edit cannot apply from now on.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Refusal {
+pub(super) enum Hindrance {
     #[error(
         "only the trunk of its family still has its rows, and that lacks a join, a column or a type \
          of the new query"
@@ -30,50 +30,45 @@ pub(super) enum Refusal {
     Plan(#[from] Misfit),
 }
 
-impl MaterializedViews {
+impl<'a> Decider<'a, '_> {
     /// Returns the previous generation with the new plan and options, if that is possible and better.
     ///
     /// A rebuild also reads the records again that have failed, so it is better unless it loses some.
-    pub(super) async fn revise(
-        &self,
-        new: &NewView,
-        would_lose: bool,
-    ) -> Result<Option<Definition>> {
-        let Some(previous) = new.previous.as_deref() else {
-            return Ok(None);
-        };
+    pub(super) fn revision(&self, would_lose: bool) -> Step<'a, Option<Definition>> {
+        let Self {
+            new,
+            previous,
+            facts,
+        } = *self;
 
         // A rebuild can get another plan, as in a family, whose rows have other ids.
         let mut skipped = new.options.skipped_records.iter();
         let skips_rows = skipped.any(|it| it.starts_with(incremental::ROW_ID_PREFIX));
         let skips_others = previous.skipped_records != new.options.skipped_records
             && (skips_rows || previous.sources.iter().any(ViewSource::is_append_only));
-        if new.wants_rebuild() || !(would_lose || skips_others) || !self.has_state(new) {
+        if new.wants_rebuild() || !(would_lose || skips_others) || !self.has_state() {
             return Ok(None);
         }
 
-        let now = self.context.environment.now().unsigned_abs();
+        let now = facts.now_ms.unsigned_abs();
         let is_worthwhile = |it: &Definition| {
             would_lose || (it.plan.refill().is_none() && it.plan.new_columns().is_none())
         };
         let Some(revised) = revised(previous, new, now).filter(is_worthwhile) else {
             return Ok(None);
         };
-        let progress = Progress::of(&self.context, previous).await?;
-        if progress.published() == 0 || !self.is_intact(previous).await? {
+        let publication = self.publication(Which::Previous, previous)?;
+        if publication == Publication::Nothing || !self.is_intact(Which::Previous, previous)? {
             return Ok(None);
         }
 
-        if !progress.shows_revision(previous) {
-            return Err(
-                Error::new(NOT_READY, "the view has yet to publish its last change").with_hint(
-                    "Let it run with its last statement until FLUSH returns, and try again.",
-                ),
-            );
+        if publication == Publication::EarlierRevision {
+            return Err(Decision::Refuse(Refusal::Unpublished));
         }
-
-        Box::pin(self.check_graft(previous, &revised)).await?;
-        Ok(Some(revised))
+        match self.failing_row(&revised.plan)? {
+            Some(error) => Err(Decision::Refuse(Refusal::FailingRow(error))),
+            None => Ok(Some(revised)),
+        }
     }
 }
 
@@ -152,15 +147,12 @@ fn recomputed(previous: &Definition, new: &Meaning<'_>) -> Option<ViewPlan> {
 }
 
 /// Returns a plan that applies the new query from now on.
-pub(super) fn continued(
-    previous: &Definition,
-    new: &Meaning<'_>,
-) -> std::result::Result<ViewPlan, Refusal> {
+pub(super) fn continued(previous: &Definition, new: &Meaning<'_>) -> Result<ViewPlan, Hindrance> {
     if matches!(previous.kind, DefinitionKind::Member { .. }) {
-        return Err(refusal_of_member(new));
+        return Err(hindrance_of_member(new));
     }
     if !can_change_in_place(previous, new) {
-        return Err(Refusal::Kind);
+        return Err(Hindrance::Kind);
     }
 
     // A view of an earlier release has the operators of that release's plans.
@@ -180,21 +172,21 @@ pub(super) fn continued(
             || continues_source(previous, &running, index)
     };
     if !(0..new.sources.len()).all(goes_on) {
-        return Err(Refusal::Records);
+        return Err(Hindrance::Records);
     }
     Ok(plan)
 }
 
 /// A member takes every edit of its own part from its trunk (`new_branch.rs`), with all of its past.
-fn refusal_of_member(new: &Meaning<'_>) -> Refusal {
+fn hindrance_of_member(new: &Meaning<'_>) -> Hindrance {
     if new.options.family == Some(false) {
-        Refusal::LeavesFamily("family = false")
+        Hindrance::LeavesFamily("family = false")
     } else if new.options.dead_letter_topic.is_some() {
-        Refusal::LeavesFamily("a dead_letter_topic")
+        Hindrance::LeavesFamily("a dead_letter_topic")
     } else if new.plan.partitions() > 1 {
-        Refusal::LeavesFamily("further partitions")
+        Hindrance::LeavesFamily("further partitions")
     } else {
-        Refusal::Trunk
+        Hindrance::Trunk
     }
 }
 
@@ -273,4 +265,12 @@ pub(super) fn revised(previous: &Definition, new: &NewView, now_ms: u64) -> Opti
         });
     }
     Some(view)
+}
+
+/// Whether equal rows of both have equal records in the same topic.
+pub fn has_same_layout(previous: &Definition, new: &Definition) -> bool {
+    new.extends(previous)
+        && previous.extends(new)
+        && previous.output() == new.output()
+        && (&previous.formats, &previous.topic_id) == (&new.formats, &new.topic_id)
 }
