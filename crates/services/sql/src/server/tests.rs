@@ -4,6 +4,7 @@ mod definitions;
 mod exactly_once;
 mod failures;
 mod headless;
+mod kept_generation;
 mod limits;
 mod partitioning;
 mod stored_definitions;

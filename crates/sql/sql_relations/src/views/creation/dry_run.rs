@@ -39,11 +39,7 @@ impl<'a> ViewCreator<'a> {
             }
 
             let extents = self.present_extents(previous).await?;
-            // A plan does not try a kept generation.
-            let mut answers = Answers {
-                has_saved_result: Some(false),
-                ..Answers::default()
-            };
+            let mut answers = Answers::default();
             let way = match Box::pin(self.decide(&new, &extents, &mut answers)).await? {
                 Ok((way, _)) => way,
                 // A plan lists the loss, and whoever applies it can accept that.
