@@ -13,6 +13,7 @@ mod encryption;
 pub(crate) mod forward;
 pub(crate) mod link;
 mod part;
+pub(crate) mod release_level;
 pub mod state;
 pub(crate) mod topics;
 mod transactional;

@@ -5,6 +5,7 @@
 //!   fails with 500.
 //! - Passwords are shown as `[hidden]`. In a new configuration, `[hidden]` stands for the known
 //!   password.
+//! - `GET /` also has `release_level`, which tells SQL what all workers of the group understand.
 //! - `GET /metrics` has the worker's metrics for Prometheus.
 //! - It can include the connectors of Apache Kafka's worker; see `java` and `installation`.
 //!
@@ -29,7 +30,7 @@ mod redaction;
 mod rights;
 mod tables;
 
-use crate::{config_def::Config, control::Connect};
+use crate::{config_def::Config, control::Connect, distributed::release_level};
 use api::{Api, ApiResult, Call, ErrorResponse, endpoint, wrong_method};
 use axum::{
     Json,
@@ -160,9 +161,17 @@ async fn unknown() -> ErrorResponse {
 
 async fn root(Call { api, .. }: Call) -> Json<Value> {
     let cluster = api.connect.cluster_id().await;
-    Json(
-        json!({ "version": KAFKA_VERSION, "commit": env!("CARGO_PKG_VERSION"), "kafka_cluster_id": cluster }),
-    )
+    let level = match api.connect.group_view() {
+        Some(group_view) => group_view.lowest_level,
+        None => Some(release_level::OWN),
+    };
+
+    Json(json!({
+        "version": KAFKA_VERSION,
+        "commit": env!("CARGO_PKG_VERSION"),
+        "kafka_cluster_id": cluster,
+        "release_level": level,
+    }))
 }
 
 async fn health(Call { api, .. }: Call) -> Response {

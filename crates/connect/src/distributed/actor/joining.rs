@@ -13,6 +13,7 @@ use crate::{
         config::{GroupConfig, GroupTopic, RETRY_BACKOFF, worker_id},
         encryption::Encryption,
         forward::GroupView,
+        release_level,
         state::{
             configs::{Change, Configs},
             statuses::Statuses,
@@ -54,6 +55,8 @@ pub(super) struct Workers {
     /// Hosts and ports of the workers in the last round that this one led.
     pub(super) present: BTreeSet<String>,
     pub(super) last_completed: Option<i32>,
+    /// The lowest release level of the workers in the last round.
+    pub(super) lowest_level: Option<u16>,
 }
 
 impl Workers {
@@ -77,8 +80,13 @@ impl client::group::Protocol for Workers {
     }
 
     fn metadata(&mut self) -> Vec<(String, Bytes)> {
-        self.membership
-            .offers(self.protocol, &self.url, self.configs.offset())
+        let mut offers = self
+            .membership
+            .offers(self.protocol, &self.url, self.configs.offset());
+        for (protocol, (_, metadata)) in self.protocol.and_older().zip(&mut offers) {
+            *metadata = release_level::add_to_metadata(metadata, protocol);
+        }
+        offers
     }
 
     fn assign(&mut self, round: &Round, members: &[JoinedMember]) -> Vec<(String, Bytes)> {
@@ -90,6 +98,9 @@ impl client::group::Protocol for Workers {
                 None
             }
         };
+
+        let levels = members.iter().map(|it| release_level::read(&it.metadata));
+        let lowest_level = levels.fold(release_level::OWN, u16::min);
 
         let members: BTreeMap<_, _> = members.iter().filter_map(read).collect_map();
         self.present = members
@@ -107,7 +118,13 @@ impl client::group::Protocol for Workers {
 
         let told = self.leader.decide(Instant::now(), joined, &self.configs);
         told.into_iter()
-            .map(|(member, assignment)| (member, assignment.encode(protocol)))
+            .map(|(member, assignment)| {
+                let bytes = assignment.encode(protocol);
+                (
+                    member,
+                    release_level::add_to_assignment(&bytes, protocol, lowest_level),
+                )
+            })
             .collect()
     }
 }
@@ -196,6 +213,7 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
         leader: Leader::new(config.max_delay),
         present: BTreeSet::new(),
         last_completed: None,
+        lowest_level: None,
     };
 
     // Restarts and log levels that were asked for earlier mean nothing any longer. This does not

@@ -12,6 +12,7 @@ use crate::{
         config::RETRY_BACKOFF,
         forward::GroupView,
         part::Part,
+        release_level,
     },
 };
 use base::CollectOrdered;
@@ -41,6 +42,7 @@ impl Actor {
                 assignment,
             } => {
                 self.is_rejoining = false;
+                let lowest_level = release_level::read(&assignment);
                 let Ok(assignment) = Assignment::decode(assignment) else {
                     tracing::warn!(
                         "the leader of the group has given this worker nothing that it understands"
@@ -68,6 +70,7 @@ impl Actor {
 
                 let workers = self.member.protocol_mut();
                 workers.last_completed = Some(generation);
+                workers.lowest_level = Some(lowest_level);
                 let stops = workers
                     .membership
                     .receive(Instant::now(), self.protocol, assignment);
@@ -190,6 +193,7 @@ impl Actor {
             parts: workers.membership.parts().iter().cloned().collect_set(),
             owners,
             workers: workers.leader.workers.clone(),
+            lowest_level: workers.lowest_level,
             key: workers.configs.session_key().cloned(),
             is_sessioned: self.protocol == Protocol::Sessioned,
             tls: self.shared.security.client_tls(),
