@@ -24,6 +24,12 @@ pub struct Group {
     pub streams: Option<StreamsGroupDescription>,
 }
 
+/// Whether SQL servers tell each other their release levels in this group. It reads nothing, and
+/// no work waits for it.
+pub fn is_of_sql_servers(group: &GroupListing) -> bool {
+    group.protocol_type == "mainstem-sql"
+}
+
 /// Describes a group of any kind. The error for a group that does not exist is GROUP_ID_NOT_FOUND.
 pub async fn describe(admin: &Admin, group_id: &str) -> Result<Group, Error> {
     let ids = [group_id.to_owned()];

@@ -105,7 +105,8 @@ impl Sampler {
 
         // The ends come last. Otherwise a busy group would appear to be beyond them.
         let mut committed = Vec::new();
-        let listed = admin.list_groups(&GroupFilter::default()).await?.found;
+        let mut listed = admin.list_groups(&GroupFilter::default()).await?.found;
+        listed.retain(|it| !groups::is_of_sql_servers(it));
         for (listed, positions) in groups::positions_of_all(&admin, listed).await {
             committed.extend(positions.map(|positions| (listed, positions)));
         }

@@ -210,7 +210,10 @@ impl VisibleCluster {
             Sampler::ensure_running(&access.console),
         );
         let topics = topics?;
-        let listed = listed?;
+        let mut listed = listed?;
+        listed
+            .found
+            .retain(|it| !inspect::groups::is_of_sql_servers(it));
 
         // With Describe on the cluster, a broker lists groups whose offsets the caller may not see.
         let rights = listed

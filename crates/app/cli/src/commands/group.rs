@@ -104,7 +104,7 @@ pub(crate) struct List {
     /// Only groups in this state, such as stable or empty. Repeatable.
     #[arg(long = "state", value_name = "STATE", value_parser = |text: &str| GroupState::from_str(text))]
     states: Vec<GroupState>,
-    /// On a terminal, include the groups of views.
+    /// Include the group of SQL servers, and on a terminal the groups of views.
     #[arg(long)]
     internal: bool,
     #[command(flatten)]
@@ -448,7 +448,8 @@ pub(super) async fn admin(arguments: &ClusterArguments) -> Result<Admin, Failure
 
 async fn list(arguments: List) -> Result<(), Failure> {
     let admin = admin(&arguments.cluster).await?;
-    let listed = admin.list_groups(&GroupFilter::default()).await?.all()?;
+    let mut listed = admin.list_groups(&GroupFilter::default()).await?.all()?;
+    listed.retain(|it| arguments.internal || !groups::is_of_sql_servers(it));
 
     // Older brokers cannot filter. All their groups are classic.
     let is_wanted = |group: &GroupListing| {

@@ -106,7 +106,8 @@ impl ClusterState {
     /// Fetches log start offsets, committed offsets and end offsets in this order. All of them
     /// grow, so an offset that is in range never appears to be outside.
     async fn fetch_groups(&mut self, admin: &Admin, counter: &mut Counter) -> Result<(), Error> {
-        let listed = admin.list_groups(&GroupFilter::default()).await?;
+        let mut listed = admin.list_groups(&GroupFilter::default()).await?;
+        listed.found.retain(|it| !groups::is_of_sql_servers(it));
         listed
             .failed
             .iter()
@@ -181,7 +182,7 @@ pub(super) async fn stuck_groups(admin: &Admin) -> Result<Vec<StuckGroup>, Error
     let mut rebalancing = Vec::new();
     let mut found = Vec::new();
     for listed in admin.list_groups(&GroupFilter::default()).await?.found {
-        if listed.state.is_some_and(is_rebalancing) {
+        if listed.state.is_some_and(is_rebalancing) && !groups::is_of_sql_servers(&listed) {
             rebalancing.extend(
                 groups::describe(admin, &listed.group_id)
                     .await

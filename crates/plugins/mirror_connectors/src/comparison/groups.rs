@@ -19,9 +19,9 @@ use connect_api::Result;
 use connector_support::kafka::failure;
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
-/// The protocols of schema registries and Connect workers. Each cluster can have such a group under
-/// the same name.
-pub(crate) const WITHOUT_OFFSETS: [&str; 2] = ["sr", "connect"];
+/// The protocols of schema registries, Connect workers and SQL servers. Each cluster can have such a
+/// group under the same name.
+pub(crate) const WITHOUT_OFFSETS: [&str; 3] = ["sr", "connect", "mainstem-sql"];
 
 /// What the offsets of all groups are compared with.
 #[derive(Default)]
