@@ -12,6 +12,7 @@ mod follower;
 pub(crate) mod grant_expiry;
 mod info;
 mod metrics;
+mod registration;
 mod restores;
 mod rollout;
 mod script_tests;
@@ -142,8 +143,18 @@ impl Server {
         if let Some(rollout) = &self.components.rollout {
             rollout.stop().await;
         }
+
+        let left = async {
+            if let Some(registration) = &self.components.registration {
+                registration.stop().await;
+            }
+        };
         if let Some(applications) = self.components.queries.applications() {
-            tokio::join!(applications.close(), self.components.materialized.close());
+            tokio::join!(
+                applications.close(),
+                self.components.materialized.close(),
+                left
+            );
         }
     }
 

@@ -37,7 +37,6 @@ mod output_limits;
 mod placement;
 mod progress;
 mod rejected_records;
-pub mod releases;
 mod replacement;
 pub mod retention;
 mod revised_log;

@@ -1,6 +1,10 @@
 //! Connectors in SQL: each statement becomes requests to the Connect worker at `ksql.connect.url`.
 use crate::{
     context::{environment::Environment, shared_engine::SharedEngine},
+    releases::{
+        earlier_peers,
+        level::{Level, Peer, Probes, Readiness, readiness},
+    },
     request::failure::{Failure, FailureKind},
     rights::credentials::credentials_for_connect,
 };
@@ -252,6 +256,16 @@ impl Worker {
     }
 }
 
+/// Tells whether all workers of a group have a level, from the response of one to `GET /`.
+pub fn readiness_of_workers(needed: Level, about: &Value) -> Readiness {
+    let Ok(level) = Level::deserialize(&about["release_level"]) else {
+        return readiness(needed, &[], &earlier_peers::of_worker(about));
+    };
+
+    let name = "the oldest of its group".to_owned();
+    readiness(needed, &[Peer { name, level }], &Probes::default())
+}
+
 /// Returns the WITH clause of CREATE CONNECTOR as Connect takes it.
 pub fn settings_of(properties: &[Property]) -> Map<String, Value> {
     let text = |value: &Expression| match value {
@@ -330,6 +344,28 @@ mod tests {
             "ksql.connect.ssl.truststore.location"
         ]));
         assert!(!uses_port(&["ssl.truststore.location"]));
+    }
+
+    #[test]
+    fn the_level_of_the_group_counts_before_the_release_of_the_asked_worker() {
+        let check = |needed, about: Value| readiness_of_workers(needed, &about);
+        let behind = |peer: &str| Readiness::Behind { peer: peer.into() };
+
+        let mixed = json!({ "commit": "0.5.0", "release_level": 6 });
+        assert_eq!(check(Level::EVENTS, mixed.clone()), Readiness::Ready);
+        assert_eq!(check(Level::OWN, mixed), behind("the oldest of its group"));
+
+        let of_release = |release| json!({ "commit": release });
+        assert_eq!(check(Level::EVENTS, of_release("0.3.0")), behind("0.3.0"));
+        assert_eq!(check(Level::OWN, of_release("0.4.0")), behind("0.4.0"));
+        assert_eq!(
+            check(Level::EVENTS, of_release("0.4.0")),
+            Readiness::Unknown
+        );
+        assert_eq!(
+            check(Level::EVENTS, of_release("0a1b2c3d")),
+            Readiness::Unknown
+        );
     }
 
     #[test]

@@ -31,6 +31,7 @@ mod operations;
 mod outage;
 mod pages;
 mod readme;
+mod release_levels;
 mod retried;
 mod schemas;
 mod security;

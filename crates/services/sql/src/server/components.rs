@@ -33,6 +33,7 @@ use sql_runtime::{
         environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
     },
     inference::Inference,
+    releases::roster::Roster,
     rights::user_limits::UserLimits,
     runtime::{member::ServiceMember, selects::Selects, services::Services},
     service::Service,
@@ -60,6 +61,9 @@ pub(crate) struct Components {
     pub headless: HeadlessScript,
     /// Set on a headless server that stores its catalog.
     pub rollout: Option<super::background::BackgroundTask>,
+    pub roster: Arc<Roster>,
+    /// Set on a server with a command topic in Kafka.
+    pub registration: Option<super::background::BackgroundTask>,
     pub selects: Arc<Selects>,
     pub adhoc: Arc<QueryRunner>,
     pub entrance: Entrance,
@@ -105,6 +109,13 @@ impl Components {
             &queries,
         ));
         let member: Arc<dyn ServiceMember> = Arc::<ServiceStatus>::clone(&status);
+        let roster = Arc::new(Roster::default());
+        let features = Arc::new(FeatureChecks {
+            environment: Arc::clone(&environment),
+            member: Arc::clone(&member),
+            roster: Arc::clone(&roster),
+            command_topic: command_topic.clone(),
+        });
         let statistics = Statistics {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
@@ -147,6 +158,7 @@ impl Components {
                 engine: Arc::clone(&engine),
                 services: Arc::clone(&services),
                 member: Arc::clone(&member),
+                features: Arc::clone(&features),
                 command_topic: command_topic.clone(),
                 server_id: sql_topology::topology::random_seed(),
                 open_decoder: view_source::decoder,
@@ -187,9 +199,6 @@ impl Components {
             user_limits: Arc::clone(&user_limits),
             guarantees: Arc::clone(&guarantees),
             inference: Arc::clone(&inference),
-        });
-        let features = Arc::new(FeatureChecks {
-            member: Arc::clone(&member),
         });
         let writer = CommandWriter {
             environment: Arc::clone(&environment),
@@ -344,6 +353,8 @@ impl Components {
             log_stream,
             headless,
             rollout: None,
+            roster,
+            registration: None,
             selects,
             adhoc,
             entrance,

@@ -1,12 +1,12 @@
 //! Starts a server, either on its command topic or on a file of statements.
-use super::{components::Components, rollout};
+use super::{components::Components, registration, rollout};
 use ksql::{headless::transition_topic, persistent::applications::Queries};
 use sql_catalog::engine::{NewTopic, find_setting};
-use sql_relations::views::releases::NEW_SERVICE_MARK;
 use sql_runtime::{
     cluster::{interface::ClusterError, kafka::await_brokers},
     commands::log::ServiceFile,
     context::environment::Environment,
+    releases::earlier_peers::NEW_SERVICE_MARK,
     request::{failure::Failure, script::needs_catalog},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -39,13 +39,14 @@ async fn follow_topic(
     await_brokers(&*cluster, &topic, Instant::now() + BROKERS_TIMEOUT).await;
     cluster.create_topic(&topic).await?;
 
-    let components = Components::new(environment, queries, Some(topic.name.clone())).await;
+    let mut components = Components::new(environment, queries, Some(topic.name.clone())).await;
     if let Some(file) = file {
         components.commands.file.get_or_init(|| file);
     }
     let reader = cluster.read_new_topic(topic.name);
     tokio::spawn(Arc::clone(&components.follower).supervise_commands(reader));
     if let Some(client) = cluster.client() {
+        components.registration = Some(registration::start(&components, client.clone()));
         tokio::spawn(Box::pin(
             sql_statements::statements::database_sources::follow_sources(Arc::downgrade(
                 &components.adhoc,

@@ -9,10 +9,11 @@ use serde_json::{Map, Value, json};
 use sql_runtime::{
     cluster::interface::BoxFuture,
     context::{environment::Environment, shared_engine::SharedEngine},
+    releases::{earlier_peers::LEVEL_FIELD, level::Level},
     rights::{access::Access, credentials::PeerCredentials},
     runtime::{
         applications::{ApplicationHost, Instance},
-        member::{PLAN_VERSION, PLAN_VERSION_FIELD, ServiceMember},
+        member::ServiceMember,
         services::Services,
     },
 };
@@ -123,7 +124,7 @@ impl ServiceStatus {
     pub fn own_status(&self, access: &Access) -> Value {
         let mut status = host_status(true, self.environment.now(), &self.queries.instances());
         status["queries"] = self.own_queries(access);
-        status[PLAN_VERSION_FIELD] = PLAN_VERSION.into();
+        status[LEVEL_FIELD] = json!(Level::OWN);
         status
     }
 }

@@ -5,10 +5,8 @@ use sql_catalog::engine::{
 };
 use sql_plan::plan::{Plan, Step};
 use sql_runtime::{
-    commands::new_features::{FeatureChecks, OPERATORS_VERSION, REBUILDS_VERSION},
-    request::failure::Failure,
+    commands::new_features::FeatureChecks, releases::level::Level, request::failure::Failure,
     rights::access::Access,
-    runtime::member::earlier_release,
 };
 
 /// Refuses a command that another server cannot apply. Servers know each other once they share
@@ -23,7 +21,7 @@ pub(crate) async fn check_releases(
         return Ok(());
     };
     features
-        .require(access, piece, feature, OPERATORS_VERSION)
+        .require(access, piece, feature, Level::OPERATORS)
         .await
 }
 
@@ -38,7 +36,7 @@ pub(crate) async fn fit_releases(
 ) -> Result<(), Failure> {
     if let Some(feature) = KsqlPlanner::new(engine).newest_feature(write) {
         return features
-            .require(access, piece, feature, REBUILDS_VERSION)
+            .require(access, piece, feature, Level::REBUILDS)
             .await;
     }
 
@@ -56,10 +54,7 @@ pub(crate) async fn fit_releases(
         || command.stored(CURRENT_TABLES).is_some()
         || has_dead_letters(&command.streams_properties)
         || has_dead_letters(&command.original_properties);
-    if differs
-        && let Some(host) =
-            earlier_release(&features.member.statuses(access).await, REBUILDS_VERSION)
-    {
+    if differs && let Some(host) = features.server_below(access, Level::REBUILDS).await {
         tracing::warn!(
             "query {} has the rules of the earlier release on {host} until it is rebuilt",
             query.query_id

@@ -1,5 +1,5 @@
 //! The requests to Kafka Connect about one managed connector.
-use super::old_worker;
+use super::setting_levels;
 use connect_api::{
     config_def::Settings,
     managed::{self, TableComparison, TableRequest, TableStatus},
@@ -10,7 +10,10 @@ use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use serde_json::{Value, json};
 use sql_catalog::catalog::connectors::ManagedConnector;
-use sql_runtime::connect_worker::{Worker, has_settings};
+use sql_runtime::{
+    connect_worker::{Worker, has_settings, readiness_of_workers},
+    releases::level::Readiness,
+};
 use sql_topology::topology::random_seed;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -82,9 +85,9 @@ impl ConnectorClient<'_> {
         Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message))
     }
 
-    /// Fails if the worker is too old for the settings.
+    /// Fails if a worker is known to be too old for the settings.
     async fn check_worker_release(&self) -> Result<()> {
-        let Some(feature) = old_worker::new_feature(&self.connector.settings) else {
+        let Some((needed, feature)) = setting_levels::highest(&self.connector.settings) else {
             return Ok(());
         };
 
@@ -94,14 +97,12 @@ impl ConnectorClient<'_> {
             response => success(response)?,
         };
 
-        // Our workers name their release in this field, because `version` is that of Kafka.
-        let release = about["commit"].as_str().unwrap_or_default();
-        if !old_worker::is_earlier_release(release) {
+        let Readiness::Behind { peer } = readiness_of_workers(needed, &about) else {
             return Ok(());
-        }
+        };
 
         let message = format!(
-            "cannot configure {}: {feature} needs a later Connect worker than {release}",
+            "cannot configure {}: {feature} needs a later Connect worker than {peer}",
             self.title()
         );
         Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message)

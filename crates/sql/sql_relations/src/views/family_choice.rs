@@ -15,15 +15,13 @@ use sql_catalog::{
 };
 use sql_runtime::{
     cluster::{brokers::extent, topic_settings::visible_settings},
-    runtime::member::earlier_release,
+    releases::level::Level,
 };
 use sql_topology::topology::random_seed;
 use std::collections::BTreeSet;
 
 /// Views that are created within this time load the same snapshot, and the changes since.
 const SNAPSHOT_REUSE_MS: i64 = 60_000;
-/// The first plan version of servers that run families.
-const FAMILIES_VERSION: u64 = 5;
 /// A member's command has its plan twice, and must still fit into a record.
 const MAX_PLAN_BYTES: usize = 64 << 10;
 
@@ -192,8 +190,9 @@ impl ViewCreator<'_> {
             }
         }
 
-        let statuses = self.context.member.statuses(self.access).await;
-        Ok(earlier_release(&statuses, FAMILIES_VERSION).map(|_| Obstacle::EarlierRelease))
+        let features = &self.context.features;
+        let earlier = features.server_below(self.access, Level::TABLES).await;
+        Ok(earlier.map(|_| Obstacle::EarlierRelease))
     }
 
     async fn new_trunk<'a>(

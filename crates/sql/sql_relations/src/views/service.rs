@@ -17,7 +17,11 @@ use sql_catalog::{
     engine::Engine,
     views::family::with_trunks,
 };
-use sql_runtime::cluster::brokers::{NOT_READY, pause};
+use sql_runtime::{
+    cluster::brokers::{NOT_READY, pause},
+    releases::level::{Level, Readiness},
+    rights::access::Access,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -221,11 +225,11 @@ impl MaterializedViews {
         active_among(own.map(|(_, entry)| entry), is_wanted)
     }
 
-    /// Whether such a generation exists, and is not dropped.
-    pub(super) fn has_active(&self, is_wanted: impl Fn(&WantedView) -> bool) -> bool {
-        let entries = self.entries.lock();
-        let mut all = entries.iter().flat_map(Entries::values);
-        all.any(|entry| entry.if_active(|it| Some(is_wanted(it))) == Some(true))
+    /// Tells whether all servers have a level, for a format that a view can do without.
+    pub async fn readiness(&self, access: &Access, needed: Level) -> Result<Readiness> {
+        let active = self.active(|_| true).into_iter();
+        let views = Vec::from_iter(active.map(|(wanted, _)| wanted.definition));
+        Box::pin(self.context.features.readiness(access, needed, &views)).await
     }
 
     /// Returns how many generations that are not dropped share a trunk.

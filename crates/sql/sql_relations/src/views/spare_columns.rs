@@ -10,15 +10,12 @@ use sql_catalog::{
 };
 use sql_runtime::{
     cluster::interface::{Read, StartAt},
+    releases::level::{Level, Readiness},
     rights::access::Access,
-    runtime::member::earlier_release,
 };
 use std::time::Duration;
 use table::{RowCodec, RowRecord};
 use tokio::time::{Instant, timeout_at};
-
-/// The first plan version of servers whose trunks have optional columns.
-const OPTIONAL_COLUMNS_VERSION: u64 = 6;
 
 const SAMPLE_ROWS: usize = 100;
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,10 +39,7 @@ impl ViewCreator<'_> {
             return Ok(spare);
         }
 
-        let statuses = self.context.member.statuses(access).await;
-        if earlier_release(&statuses, OPTIONAL_COLUMNS_VERSION).is_some()
-            || self.views.may_have_unknown_releases().await?
-        {
+        if self.views.readiness(access, Level::EVENTS).await? != Readiness::Ready {
             return Ok(spare);
         }
 

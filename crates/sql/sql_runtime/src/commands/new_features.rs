@@ -1,59 +1,49 @@
-//! What the cluster must offer before a statement may use a feature that ksqlDB and earlier
-//! releases lack.
+//! Checks that all servers understand a format, before a statement stores it.
 use crate::{
+    context::environment::Environment,
+    releases::{
+        earlier_peers,
+        level::{Level, Readiness, readiness},
+        roster::Roster,
+    },
     request::failure::Failure,
     rights::access::Access,
-    runtime::member::{PLAN_VERSION, ServiceMember, earlier_release},
+    runtime::member::ServiceMember,
 };
+use sql_catalog::catalog::definition::Definition;
 use sql_plan::text::Error;
 use std::sync::Arc;
 
-/// The first [`PLAN_VERSION`] with operators, views, functions and envelopes.
-pub const OPERATORS_VERSION: u64 = 2;
-/// The first one with rebuilds and declared timings.
-pub const REBUILDS_VERSION: u64 = 3;
-/// The first one with schemas and views in PostgreSQL's dialect.
-const VIEWS_VERSION: u64 = 4;
-/// The first one with tables, sources and sinks in that dialect.
-const TABLES_VERSION: u64 = 5;
-
 /// Checks a command against the other servers.
 pub struct FeatureChecks {
+    pub environment: Arc<Environment>,
     pub member: Arc<dyn ServiceMember>,
+    pub roster: Arc<Roster>,
+    pub command_topic: Option<String>,
 }
 
 impl FeatureChecks {
     /// Refuses schemas and views in PostgreSQL's dialect while another server lacks them.
     pub async fn require_views(&self, access: &Access) -> Result<(), Failure> {
-        self.require(
-            access,
-            "",
-            "schemas and views in PostgreSQL's dialect",
-            VIEWS_VERSION,
-        )
-        .await
+        let feature = "schemas and views in PostgreSQL's dialect";
+        self.require(access, "", feature, Level::VIEWS).await
     }
 
     /// The same for stored tables.
     pub async fn require_tables(&self, access: &Access) -> Result<(), Failure> {
-        self.require(access, "", "tables in PostgreSQL's dialect", TABLES_VERSION)
-            .await
+        let feature = "tables in PostgreSQL's dialect";
+        self.require(access, "", feature, Level::TABLES).await
     }
 
-    /// The same for a feature of sources and sinks of events.
-    pub async fn require_events(&self, access: &Access, feature: &str) -> Result<(), Failure> {
-        self.require(access, "", feature, PLAN_VERSION).await
-    }
-
-    /// Refuses a feature while another server has an earlier plan version.
+    /// Refuses a feature while a server is known to have a lower level.
     pub async fn require(
         &self,
         access: &Access,
         piece: &str,
         feature: &str,
-        version: u64,
+        needed: Level,
     ) -> Result<(), Failure> {
-        let Some(host) = earlier_release(&self.member.statuses(access).await, version) else {
+        let Some(host) = self.server_below(access, needed).await else {
             return Ok(());
         };
         let error = Error::new(format!(
@@ -62,21 +52,35 @@ impl FeatureChecks {
         ));
         Err(Failure::statement(piece, &error))
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
+    /// Returns a server that is known to have a lower level.
+    pub async fn server_below(&self, access: &Access, needed: Level) -> Option<String> {
+        let probes = earlier_peers::of_servers(&self.member.statuses(access).await);
+        match readiness(needed, &self.roster.peers(), &probes) {
+            Readiness::Behind { peer } => Some(peer),
+            Readiness::Ready | Readiness::Unknown => None,
+        }
+    }
 
-    #[test]
-    fn only_a_live_server_without_the_version_is_an_earlier_release() {
-        let mut statuses = json!({ "new": { "hostAlive": true, "planVersion": 2 }, "old": { "hostAlive": false } });
-        assert_eq!(earlier_release(&statuses, OPERATORS_VERSION), None);
-        statuses["old"]["hostAlive"] = true.into();
-        assert_eq!(
-            earlier_release(&statuses, OPERATORS_VERSION).as_deref(),
-            Some("old")
-        );
+    /// Also looks for unknown servers, for a format that a statement can do without.
+    /// `views` are those that are not dropped.
+    pub async fn readiness(
+        &self,
+        access: &Access,
+        needed: Level,
+        views: &[Arc<Definition>],
+    ) -> query::Result<Readiness> {
+        let lowest_unknown = match (self.member.applications(), &self.command_topic) {
+            (Some(applications), Some(topic)) => {
+                let now_ms = self.environment.now().unsigned_abs();
+                earlier_peers::lowest_unknown_server(applications, topic, views, now_ms).await?
+            }
+            _ => None,
+        };
+
+        // This comes second, so that it reaches every server that has been met by now.
+        let mut probes = earlier_peers::of_servers(&self.member.statuses(access).await);
+        probes.lowest_unknown = lowest_unknown;
+        Ok(readiness(needed, &self.roster.peers(), &probes))
     }
 }

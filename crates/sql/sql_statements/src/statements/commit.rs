@@ -25,9 +25,16 @@ use sql_catalog::{
 };
 use sql_relations::{
     view_swaps::{self, Ending},
-    views::{releases::JOIN_SECONDS, retention, service::Goal},
+    views::{retention, service::Goal},
 };
-use sql_runtime::{commands::objects, rights::read_only::check_topic};
+use sql_runtime::{
+    commands::objects,
+    releases::{
+        earlier_peers::JOIN_SECONDS,
+        level::{Level, Readiness},
+    },
+    rights::read_only::check_topic,
+};
 use std::sync::Arc;
 use web::Operation;
 
@@ -344,22 +351,22 @@ fn require_time_features(client: &Client, view: &Relation, compiled: &CompiledVi
     if client.has_file() {
         return Ok(());
     }
-    client.require_release(feature)
+    client.require_release(Level::EVENTS, feature)
 }
 
 fn reason_for_earlier_plan(client: &Client) -> Result<Option<String>> {
-    let Client {
-        relations, control, ..
-    } = client;
-    if control.wait(Box::pin(relations.views.may_have_unknown_releases()))?? {
-        return Ok(Some(format!(
+    let asked = client
+        .relations
+        .views
+        .readiness(&client.access, Level::EVENTS);
+    Ok(match client.control.wait(Box::pin(asked))?? {
+        Readiness::Ready => None,
+        Readiness::Behind { peer } => Some(format!("the server {peer} runs an earlier release")),
+        Readiness::Unknown => Some(format!(
             "another server may still run that. Views get cheaper plans once any view has run \
              for {JOIN_SECONDS} seconds, and all servers are upgraded"
-        )));
-    }
-
-    let check = client.require_release("a cheaper plan");
-    Ok(check.err().map(|error| error.to_string()))
+        )),
+    })
 }
 
 /// A server of 0.3.0 cannot apply an edit from now on, and would delete a kept generation.
@@ -369,11 +376,13 @@ fn suit_history_to_servers(
     next: &mut Definition,
 ) -> Result<()> {
     if next.history.cutovers.len() > running.history.cutovers.len() {
-        client.require_release("keep_history")?;
+        client.require_release(Level::EVENTS, "keep_history")?;
     }
     if next.history.loss != running.history.loss
         && let Some(loss) = &mut next.history.loss
-        && client.require_release("a kept generation").is_err()
+        && client
+            .require_release(Level::EVENTS, "a kept generation")
+            .is_err()
     {
         client.control.check()?;
         loss.kept = None;

@@ -14,8 +14,8 @@ use sql_catalog::{
 };
 use sql_relations::{running::Relations, views::creator::ViewCreator};
 use sql_runtime::{
-    connect_worker::Worker, context::ksql_planning::KsqlPlanning, request::failure::Failure,
-    rights::access::Access, service::Service,
+    connect_worker::Worker, context::ksql_planning::KsqlPlanning, releases::level::Level,
+    request::failure::Failure, rights::access::Access, service::Service,
 };
 use std::sync::Arc;
 use table::{TopicIdentity, Writer};
@@ -101,9 +101,13 @@ impl Client {
         outcome.map_err(|failure| error_of(&self.access, &failure))
     }
 
-    /// Refuses a feature of this release while another server runs an earlier one.
-    pub(crate) fn require_release(&self, feature: &str) -> Result<()> {
-        self.wait(self.service.features.require_events(&self.access, feature))
+    /// Refuses a feature while another server has a lower level.
+    pub(crate) fn require_release(&self, needed: Level, feature: &str) -> Result<()> {
+        self.wait(
+            self.service
+                .features
+                .require(&self.access, "", feature, needed),
+        )
     }
 
     /// Returns the Connect worker, with the caller's login.

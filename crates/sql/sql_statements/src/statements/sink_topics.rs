@@ -8,7 +8,7 @@ use sql_catalog::{
     catalog::{definition::ViewSource, relation::Relation},
     views::options::ViewOptions,
 };
-use sql_runtime::rights::read_only::check_topic;
+use sql_runtime::{releases::level::Level, rights::read_only::check_topic};
 use web::Operation;
 
 pub(super) fn check_outputs(
@@ -19,7 +19,7 @@ pub(super) fn check_outputs(
 ) -> Result<()> {
     let client = scope.client;
     let sources = Vec::from_iter(view.sources.iter().map(ViewSource::topic));
-    let require = |feature| client.require_release(feature);
+    let require = |feature| client.require_release(Level::EVENTS, feature);
 
     if options.sink.is_some() || options.connector.is_some() {
         require(

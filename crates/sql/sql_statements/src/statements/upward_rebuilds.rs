@@ -20,7 +20,7 @@ use sql_catalog::{
     views::new_view::NewView,
 };
 use sql_relations::views::{creation::dry_run::Forecast, service::Goal};
-use sql_runtime::rights::access::Access;
+use sql_runtime::{releases::level::Level, rights::access::Access};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// What a transaction means for the views above those that it defines.
@@ -68,7 +68,9 @@ pub(super) fn note_layout(
             "Drop the reader, and create it again afterwards.".to_owned(),
         ),
         (None, Some(reader))
-            if let Err(error) = scope.client.require_release("rebuilding readers") =>
+            if let Err(error) = scope
+                .client
+                .require_release(Level::EVENTS, "rebuilding readers") =>
         {
             (reader, error.message().to_owned())
         }

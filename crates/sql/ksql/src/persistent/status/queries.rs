@@ -5,9 +5,9 @@ use crate::persistent::applications::Phase;
 use serde_json::{Map, Value, json};
 use sql_catalog::engine::{QueryState, QueryStatus, RebuildStatus, Response};
 use sql_runtime::{
+    releases::{earlier_peers::LEVEL_FIELD, level::Level},
     request::failure::Failure,
     rights::{access::Access, credentials::PeerCredentials, required},
-    runtime::member::{PLAN_VERSION, PLAN_VERSION_FIELD},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -77,7 +77,7 @@ impl ServiceStatus {
             }
             visible.insert(id.to_owned(), entry);
         }
-        Ok(json!({ "hostAlive": true, "queries": visible, PLAN_VERSION_FIELD: PLAN_VERSION }))
+        Ok(json!({ "hostAlive": true, "queries": visible, LEVEL_FIELD: Level::OWN }))
     }
 
     pub(crate) async fn add_query_status(&self, access: &Access, response: &mut Response) {

@@ -15,6 +15,7 @@ use sql_relations::relations::sources::{
 };
 use sql_runtime::{
     cluster::range::{BUFFER_BYTES, RangeReader},
+    releases::level::Level,
     runtime::{row_memory::Reservation, source_findings::Findings},
 };
 use std::{
@@ -90,12 +91,9 @@ impl Execution {
             if source.has_raw_part(&read.columns) {
                 self.require_raw_parts(source, &read.columns)?;
                 let feature = "rowkey, rowheaders and rowvalue of a source";
-                self.wait(pin!(
-                    self.runner
-                        .service
-                        .features
-                        .require_events(&self.access, feature)
-                ))?;
+                let features = &self.runner.service.features;
+                let check = features.require(&self.access, "", feature, Level::EVENTS);
+                self.wait(pin!(check))?;
             }
         }
 

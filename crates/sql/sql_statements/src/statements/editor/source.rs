@@ -18,7 +18,9 @@ use sql_catalog::{
     sources::options::{declare, plain_option},
 };
 use sql_relations::relations::sources::secrets;
-use sql_runtime::{rights::read_only::check_topic, runtime::source_findings::Findings};
+use sql_runtime::{
+    releases::level::Level, rights::read_only::check_topic, runtime::source_findings::Findings,
+};
 use sql_topology::topology::random_seed;
 use web::Operation;
 
@@ -135,7 +137,7 @@ impl Editor<'_> {
         if let Some(feature) = source.new_feature()
             && !client.has_file()
         {
-            client.require_release(feature)?;
+            client.require_release(Level::EVENTS, feature)?;
         }
 
         let sources = &client.relations.sources;

@@ -1,0 +1,30 @@
+//! Finds the settings that a Connect worker of an earlier release would accept and then ignore.
+//!
+//! During a rolling upgrade, the SQL servers can be newer than the workers.
+use super::source_settings::{CONNECTIONS, REPLICA_IDENTITY};
+use connect_api::{
+    config_def::Settings,
+    table_sink::{DECIMALS, EVENT_TARGET, ZERO_DATES},
+};
+use sql_runtime::releases::level::Level;
+
+/// Each setting with its level and with what a user calls it. The highest levels come first.
+const LEVELS: [(&str, Level, &str); 5] = [
+    (EVENT_TARGET, Level::EVENTS, "a sink of events"),
+    (DECIMALS, Level::EVENTS, "the option decimals"),
+    (ZERO_DATES, Level::EVENTS, "the option zero_dates"),
+    (CONNECTIONS, Level::EVENTS, "the option connections"),
+    (
+        REPLICA_IDENTITY,
+        Level::EVENTS,
+        "the option replica_identity",
+    ),
+];
+
+/// Returns the highest level that the settings need, and the feature that needs it.
+pub(super) fn highest(settings: &Settings) -> Option<(Level, &'static str)> {
+    LEVELS
+        .into_iter()
+        .find(|(key, ..)| settings.contains_key(*key))
+        .map(|(_, level, feature)| (level, feature))
+}

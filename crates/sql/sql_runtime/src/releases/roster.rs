@@ -1,0 +1,107 @@
+//! Registers the level of this server, and learns those of the others.
+//!
+//! The servers of a service are the members of one classic group. Each joins with its name and
+//! level, and the leader gives the whole list to all. So a statement sends no request for it.
+//!
+//! The group has a protocol type of its own and no offsets, so tools for consumers do not list it.
+use super::level::{Level, Peer};
+use bytes::Bytes;
+use client::{
+    Cluster, ErrorCode,
+    group::{Config, Event, JoinedMember, Member, Protocol, Round},
+};
+use parking_lot::Mutex;
+use serde_json::json;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// `inspect` and the mirror recognize the group by this.
+const PROTOCOL_TYPE: &str = "mainstem-sql";
+
+/// Each attempt logs a warning, and its cause is mostly a setting of the brokers.
+const RETRY_INTERVAL: Duration = Duration::from_secs(600);
+/// A stop does not wait for a cluster that is down. The session then times out.
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// The registered servers of the service.
+#[derive(Default)]
+pub struct Roster {
+    peers: Mutex<Vec<Peer>>,
+}
+
+impl Roster {
+    /// Returns the servers of the group's last round, or none while this one is no member.
+    pub fn peers(&self) -> Vec<Peer> {
+        self.peers.lock().clone()
+    }
+
+    /// Keeps this server in the group until `stop` is ready, or an ACL refuses it.
+    pub async fn register(
+        &self,
+        cluster: &Cluster,
+        service_id: &str,
+        name: String,
+        stop: impl Future<Output = ()>,
+    ) {
+        // The ACLs of the service cover this name. It is not that of any service's query, for whose
+        // members a server waits before it deletes a topic.
+        let mut config = Config::new(format!("_confluent-ksql-{service_id}.servers"));
+        config.rebalance_timeout = config.session_timeout;
+        let level = Level::OWN;
+        let mut member = Member::join(cluster, config, Registration(Peer { name, level }));
+
+        tokio::select! {
+            () = self.follow(&mut member) => {}
+            () = stop => {}
+        }
+        let _ = timeout(LEAVE_TIMEOUT, member.leave()).await;
+    }
+
+    async fn follow(&self, member: &mut Member<Registration>) {
+        loop {
+            match member.next().await {
+                Event::Joined { assignment, .. } => {
+                    *self.peers.lock() = serde_json::from_slice(&assignment).unwrap_or_default();
+                }
+                Event::Rejoining => {}
+                Event::Lost => self.peers.lock().clear(),
+                Event::Failed(error) => {
+                    self.peers.lock().clear();
+                    tracing::info!(%error, "this server works without the group of its service");
+
+                    // Each further attempt would be a denial in the audit log.
+                    if error.code() == Some(ErrorCode::GROUP_AUTHORIZATION_FAILED) {
+                        return;
+                    }
+                    sleep(RETRY_INTERVAL).await;
+                }
+            }
+        }
+    }
+}
+
+/// What a server tells the group. Later releases read this JSON, and may only add fields.
+struct Registration(Peer);
+
+impl Protocol for Registration {
+    fn kind(&self) -> &str {
+        PROTOCOL_TYPE
+    }
+
+    fn metadata(&mut self) -> Vec<(String, Bytes)> {
+        vec![("levels".to_owned(), json!(self.0).to_string().into())]
+    }
+
+    fn assign(&mut self, _: &Round, members: &[JoinedMember]) -> Vec<(String, Bytes)> {
+        let peers: Vec<Peer> = members
+            .iter()
+            .filter_map(|member| serde_json::from_slice(&member.metadata).ok())
+            .collect();
+
+        let list = Bytes::from(json!(peers).to_string());
+        members
+            .iter()
+            .map(|member| (member.member_id.clone(), list.clone()))
+            .collect()
+    }
+}
