@@ -1,6 +1,6 @@
 """Views of earlier releases go on in this one.
 
-MAINSTEM_OLD_BINARY names release 0.2.0 for the test of the conversion, and else the last release.
+MAINSTEM_OLD_BINARY names release 0.2.0 for the test of the conversion, and else 0.3.0.
 """
 
 import os

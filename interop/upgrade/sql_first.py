@@ -1,9 +1,11 @@
 """sql_first.py OLD NEW
 
 Upgrades the SQL servers before the Connect workers, as the manual says for a source that follows a
-database. In between, new servers give their settings to old workers. PostgreSQL judges the rows.
+database. In between, new servers give their settings to old workers. Then both go back to OLD,
+unless that is release 0.3.0, which has no such way. PostgreSQL judges the rows.
 """
 
+import json
 import sys
 
 import database
@@ -19,6 +21,7 @@ ORDERS = "SELECT id, shop, amount FROM {}"
 ORIGIN = f"POSTGRES (url = '{url('shop')}')"
 TARGET = f"JDBC (url = '{url('copy')}')"
 WITHOUT_CARD = "EXCEPT COLUMNS (orders.card)"
+SERVERS_GROUP = "_confluent-ksql-default_.servers"
 
 
 class Upgrade:
@@ -113,10 +116,27 @@ class Upgrade:
         self.platform.sql(f"CREATE SOURCE chosen FROM {ORIGIN} {WITHOUT_CARD};")
         assert self.rows("SELECT * FROM chosen.orders") == psql("shop", ORDERS.format("orders"))
 
+    def the_servers_register(self) -> None:
+        """The ACLs are those that the last release has written."""
+
+        def has_members() -> None:
+            described = json.loads(self.platform.run(f"group describe {SERVERS_GROUP} -o json"))
+            assert len(described["members"]) == len(SQL_PORTS), described
+
+        eventually(has_members)
+        assert SERVERS_GROUP not in self.platform.run("audit --event denial")
+
+    def the_options_of_old_workers_work(self) -> None:
+        target = f"url = '{url('copy')}', table = 'rounded', decimals = 'round'"
+        self.platform.sql(f"CREATE SINK rounded FROM later.orders INTO JDBC ({target});")
+        self.copies["rounded"] = "later.orders"
+        self.work_goes_on()
+
 
 def main(old_binary: str, new_binary: str) -> None:
     processes.run("ip", "link", "set", "lo", "up")
     database.start("shop", "copy")
+    is_from_0_3 = processes.run(old_binary, "--version").split()[1].startswith("0.3.")
     platform = Platform(old_binary)
     platform.start()
     upgrade = Upgrade(platform, new_binary)
@@ -129,15 +149,23 @@ def main(old_binary: str, new_binary: str) -> None:
     check("the last release copies a database", upgrade.work_goes_on)
     check("new nodes", upgrade.restart, earlier, new_binary)
     check("new SQL servers", upgrade.restart, platform.sql_servers, new_binary)
+    check("new SQL servers register their level", upgrade.the_servers_register)
 
     check("old workers start again", upgrade.restart, platform.workers, old_binary)
     check("old workers follow a migration", upgrade.a_migration_arrives)
     check("old workers run a new source and sink", upgrade.a_new_source_and_sink_work)
-    check("old workers refuse to leave out a column", upgrade.no_column_can_be_left_out)
-    check("old workers get no option that they would ignore", upgrade.nothing_new_is_ignored)
+    if is_from_0_3:
+        check("old workers refuse to leave out a column", upgrade.no_column_can_be_left_out)
+        check("old workers get no option that they would ignore", upgrade.nothing_new_is_ignored)
+    else:
+        check("old workers get the options that they know", upgrade.the_options_of_old_workers_work)
 
     check("new workers", upgrade.restart, platform.workers, new_binary)
     check("new workers leave out a column", upgrade.a_column_can_be_left_out)
+
+    if not is_from_0_3:
+        services = [*platform.workers, *platform.sql_servers]
+        check("workers and SQL servers go back", upgrade.restart, services, old_binary)
 
 
 if __name__ == "__main__":

@@ -140,12 +140,12 @@ pub(super) fn run_upgrade(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn compile_last_release(tools: &Tools) -> Result<()> {
-    last_release_binary(tools).map(drop)
+    release_binary(tools, None).map(drop)
 }
 
-/// Compiles it if necessary.
-pub(super) fn last_release_binary(tools: &Tools) -> Result<PathBuf> {
-    release_binary(tools, None)
+/// Returns release 0.3.0, whose views have the earlier plans. Compiles it if necessary.
+pub(super) fn binary_before_events(tools: &Tools) -> Result<PathBuf> {
+    release_binary(tools, Some("aa90cf05"))
 }
 
 /// The same for release 0.2.0, whose views keep their state without chunks.

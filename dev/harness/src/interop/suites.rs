@@ -806,7 +806,7 @@ const SUITES: &[Suite] = &[
         needs: &[
             Need::PostgresClients,
             Need::Pytest,
-            Need::LastRelease,
+            Need::ReleaseBeforeEvents,
             Need::ReleaseBeforeChunks,
         ],
         minutes: 8,

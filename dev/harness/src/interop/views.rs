@@ -161,11 +161,11 @@ pub(super) fn run_upgrade(session: &mut Session<'_>) -> Result<()> {
         ),
         (
             "test_view_upgrade.py::test_an_aggregate_over_a_join_keeps_the_plan_of_the_last_release",
-            released::last_release_binary(session.tools)?,
+            released::binary_before_events(session.tools)?,
         ),
         (
             "test_sleeping_views.py::TestUpgrade",
-            released::last_release_binary(session.tools)?,
+            released::binary_before_events(session.tools)?,
         ),
     ] {
         let mut python = python(session.tools);

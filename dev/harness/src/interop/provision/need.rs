@@ -90,6 +90,8 @@ pub(crate) enum Need {
     TestPrograms,
     /// The binary of the last release.
     LastRelease,
+    /// The binary of release 0.3.0.
+    ReleaseBeforeEvents,
     /// The binary of release 0.2.0.
     ReleaseBeforeChunks,
     Pytest,
@@ -194,6 +196,7 @@ impl Need {
             | Self::TestPrograms
             | Self::UpdatedPostgres
             | Self::LastRelease
+            | Self::ReleaseBeforeEvents
             | Self::ReleaseBeforeChunks => &[],
             Self::Loopback => &[("/usr/sbin/ip", "iproute2")],
             Self::WasmCompilers | Self::PublicFiles => &[("/usr/bin/npm", "npm")],
@@ -289,6 +292,7 @@ impl Need {
             Self::Deployment => interop::deployment::install(tools),
             Self::Packaging => interop::dist::fetch_crates(),
             Self::LastRelease => interop::released::compile_last_release(tools),
+            Self::ReleaseBeforeEvents => interop::released::binary_before_events(tools).map(drop),
             Self::ReleaseBeforeChunks => interop::released::binary_before_chunks(tools).map(drop),
             Self::Pytest => interop::pytest::install(tools),
             Self::SampleDatabase => unpack_debian(tools, "samples", &["zabbix-server-pgsql"]),
