@@ -89,6 +89,13 @@ impl Worker {
         path: &str,
         body: Option<&Value>,
     ) -> Result<(u16, Value), Failure> {
+        // Nothing can listen on port 0. It stands for a platform that was started without Connect.
+        if self.url.authority().ends_with(":0") {
+            return Err(Failure::internal(
+                "this needs Kafka Connect, which does not run; add `connect` to the parts",
+            ));
+        }
+
         let mut request = self.client.request(method, &self.url, path);
         if let Some(credentials) = &self.credentials {
             request = request.header("Authorization", &credentials.to_header());

@@ -371,6 +371,19 @@ fn a_topic_of_the_variable_that_needs_more_brokers_is_named() {
 }
 
 #[test]
+fn sql_says_when_it_lacks_connect() {
+    let (mut child, ready) = start_with_stdin("--free-ports --parts sql", &[]);
+
+    let mut list = binary();
+    list.args(["sql", "--url", ready["sql"].as_str().unwrap()]);
+    list.args(["-e", "SHOW CONNECTORS"]);
+    finish(list, b"").failed(1, &["add `connect` to the parts"]);
+
+    drop(child.stdin.take());
+    assert_eq!(wait(&mut child).code(), Some(0));
+}
+
+#[test]
 fn a_bad_part_or_topic_is_refused() {
     for (option, value, says) in [
         ("--parts", "sql,ksql", "unknown part `ksql`"),
