@@ -27,7 +27,19 @@ const PARALLEL_PARTS: usize = 4;
 
 /// The commit of each release, and what it has stored. The parts with views stand apart,
 /// because together they would use up the suite's share of the processor.
-const RELEASES: [(&str, &[&str]); 5] = [
+const RELEASES: [(&str, &[&str]); 6] = [
+    (
+        "99084e58",
+        &[
+            "events",
+            "chosen",
+            "erasure",
+            "events-killed",
+            "zones",
+            "machine",
+            "events-moved",
+        ],
+    ),
     (
         "aa90cf05",
         &[

@@ -115,6 +115,7 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
     ShortForm {
         name: "released-quick",
         checks: &[
+            "99084e58: events-killed",
             "aa90cf05: tables-killed",
             "aa90cf05: captured",
             "aa90cf05: rights",
