@@ -188,6 +188,11 @@ impl Declarations {
     }
 }
 
+/// A catalog that also has the topics of a query, and the session in which to plan it.
+type InferredScope = (Arc<Engine>, Session);
+/// Records with their partitions, and how much of the topic they are.
+type SampledRecords = (Vec<(i32, InputRecord)>, Coverage);
+
 /// Infers the columns of topics from their records and schemas.
 pub struct Inference {
     pub environment: Arc<Environment>,
@@ -205,7 +210,7 @@ impl Inference {
         query: &'a Query,
         session: &'a Session,
         warnings: &'a Warnings,
-    ) -> BoxFuture<'a, Result<Option<(Arc<Engine>, Session)>, Failure>> {
+    ) -> BoxFuture<'a, Result<Option<InferredScope>, Failure>> {
         Box::pin(async move {
             let engine = self.engine.current();
             let topics = self.environment.cluster.topics().await?;
@@ -393,7 +398,7 @@ impl Inference {
     pub fn sample<'a>(
         &'a self,
         topic: &'a str,
-    ) -> BoxFuture<'a, Result<(Vec<(i32, InputRecord)>, Coverage), ClusterError>> {
+    ) -> BoxFuture<'a, Result<SampledRecords, ClusterError>> {
         Box::pin(async move {
             let sample = timeout(SAMPLE_TIMEOUT, Box::pin(self.read_ends(topic))).await;
             sample.map_err(|_| {

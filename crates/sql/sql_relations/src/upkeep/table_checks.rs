@@ -138,7 +138,8 @@ impl JournalCheck {
             let mut check = earlier.remove(id).unwrap_or_default();
             match Box::pin(check.run(relations, table, &mut self.inspector)).await {
                 Ok(()) => {
-                    problems.extend(check.stray_warning(table, relations.service.environment.now()))
+                    let now = relations.service.environment.now();
+                    problems.extend(check.stray_warning(table, now));
                 }
                 Err(error) if error.code() == codes::NOT_IN_PREREQUISITE_STATE => {
                     problems.push(table.broken(&error));

@@ -11,17 +11,21 @@ use tokio::time::Instant;
 
 /// Sets the gate when the publisher has left the earlier revision. It never returns.
 pub(super) async fn provide_log(context: &ViewContext, view: &Definition, gate: &Gate) {
+    if let DefinitionKind::View {
+        revision: Some(_), ..
+    } = view.kind
+    {
+        provide_until_published(context, view, gate).await;
+    }
+    std::future::pending::<()>().await;
+}
+
+async fn provide_until_published(context: &ViewContext, view: &Definition, gate: &Gate) {
     let began = Instant::now();
     // It must stay until the publisher has read it.
     let mut content = None;
 
-    while matches!(
-        view.kind,
-        DefinitionKind::View {
-            revision: Some(_),
-            ..
-        }
-    ) {
+    loop {
         match look(context, view, &mut content).await {
             Ok(true) => break,
             Ok(false) => {}
@@ -32,9 +36,6 @@ pub(super) async fn provide_log(context: &ViewContext, view: &Definition, gate: 
         }
         pause(began).await;
     }
-
-    drop(content);
-    std::future::pending::<()>().await;
 }
 
 /// Returns whether the revision is published.

@@ -447,7 +447,7 @@ fn no_command_lacks_its_reader_schema_because_of_an_outage() {
     let text = "CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, value_format='AVRO');";
     let parsed = sql_plan::text::parse(text).unwrap().remove(0);
     let prepare = |engine: &Engine| {
-        KsqlPlanner::new(&engine)
+        KsqlPlanner::new(engine)
             .prepare(&parsed, &mut Session::default(), &Topics::new(), 0)
             .map(drop)
             .map_err(|error| error.to_string())

@@ -20,7 +20,7 @@ fn a_plan_foresees_that_a_kept_generation_resumes() {
         node.write(
             "clicks",
             [(Some(0), 1, String::new(), r#"{"id":1}"#.to_owned())],
-        )
+        );
     };
     let delete_before = |offset: i64| {
         let before = [(TopicPartition::new("clicks", 0), offset)].into();

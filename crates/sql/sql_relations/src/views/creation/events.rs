@@ -54,7 +54,7 @@ impl ViewCreator<'_> {
                 Some(_) => {
                     self.views
                         .extend_retention(&new.topic, retention_ms)
-                        .await?
+                        .await?;
                 }
                 None => self.views.check_new_topic(&new.topic, retention_ms).await?,
             }
