@@ -8,7 +8,8 @@
 //! | layer | what it has |
 //! |---|---|
 //! | `catalog`, `engine` (each one module) | The objects as commands store them, and the state machine that applies commands. |
-//! | `sources`, `views` | The options of statements, and which views can share work or keep their state. |
+//! | `options` (each one module) | Each option of a statement, with its type, default and prose. |
+//! | `sources`, `views` | The rules among options, and which views can share work or keep their state. |
 //!
 //! This crate is internal. Programs depend on `mainstem-sql`.
 #![forbid(unsafe_code)]
@@ -19,5 +20,6 @@
 
 pub mod catalog;
 pub mod engine;
+pub mod options;
 pub mod sources;
 pub mod views;

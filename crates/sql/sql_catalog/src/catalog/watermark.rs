@@ -3,25 +3,9 @@ use super::{
     definition::{Definition, ViewSource},
     source::TopicSource,
 };
-use incremental::{ClockRule, WatermarkRules};
+use incremental::WatermarkRules;
 use query::{Interval, Type, quote_identifier};
 use serde::{Deserialize, Serialize};
-
-/// As for the watermarks of Streams.
-pub(crate) const DEFAULT_IDLE_TIMEOUT_MICROS: i64 = 3_000_000;
-
-/// A local time without a zone can be 14 hours ahead.
-pub(crate) const DEFAULT_MAX_AHEAD_MICROS: i64 = 86_400_000_000;
-
-/// The value of an option that sets no limit.
-pub(crate) const UNLIMITED: &str = "unlimited";
-
-/// The values of the option `clock`.
-pub(crate) const CLOCK_RULES: [(&str, ClockRule); 3] = [
-    ("limit", ClockRule::Limit),
-    ("follow", ClockRule::Follow),
-    ("ignore", ClockRule::Ignore),
-];
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SourceWatermark {
@@ -51,42 +35,9 @@ impl TopicSource {
             "WATERMARK FOR {column} AS {column} - INTERVAL '{lateness}'"
         ))
     }
-
-    /// Returns the options of its watermark that differ from their defaults.
-    pub(crate) fn watermark_options(&self) -> Vec<(&'static str, String)> {
-        let Some(SourceWatermark { rules, .. }) = &self.watermark else {
-            return Vec::new();
-        };
-        let clock = CLOCK_RULES
-            .into_iter()
-            .find(|(_, rule)| Some(*rule) == rules.clock);
-
-        [
-            (
-                "idle_timeout",
-                rules.idle_timeout_micros,
-                DEFAULT_IDLE_TIMEOUT_MICROS,
-            ),
-            (
-                "max_ahead",
-                rules.max_ahead_micros,
-                DEFAULT_MAX_AHEAD_MICROS,
-            ),
-        ]
-        .into_iter()
-        .filter(|(_, value, default)| *value != Some(*default))
-        .map(|(name, value, _)| {
-            (
-                name,
-                value.map_or_else(|| UNLIMITED.to_owned(), interval_text),
-            )
-        })
-        .chain(clock.map(|(name, _)| ("clock", name.to_owned())))
-        .collect()
-    }
 }
 
-fn interval_text(micros: i64) -> String {
+pub(crate) fn interval_text(micros: i64) -> String {
     Interval {
         months: 0,
         days: 0,

@@ -1,27 +1,20 @@
 //! Pure: the options of the unlisted view of a sink that has a connector.
-use super::{
-    options::{Given, ViewOptions},
-    sink_options::parse_kafka_sink,
-};
-use crate::catalog::{
-    sink::{RETENTION, ValueEncoding},
-    source::Envelope,
+use super::{options::ViewOptions, sink_options::parse_kafka_sink};
+use crate::{
+    catalog::{
+        sink::{RETENTION, ValueEncoding},
+        source::Envelope,
+    },
+    options::values::{Choice, Given, ValueType},
 };
 use query::Result;
 
-/// The options of `CREATE SINK` that belong to the view. All others belong to the connector.
-pub const VIEW_OPTIONS: [&str; 10] = [
-    "accept_loss",
-    "clock_interval",
-    "dead_letter_topic",
-    "envelope",
-    "lookup_timeout",
-    "max_state_bytes",
-    "on_error",
-    "partitions",
-    "replicas",
-    "workers",
-];
+/// The values of `delivery`, which only the server writes.
+const DELIVERIES: Choice<Delivery> = Choice::of(&[
+    ("table", Delivery::Table),
+    ("events", Delivery::Events),
+    ("columnar", Delivery::ColumnarEvents),
+]);
 
 /// What a connector gets from its view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,24 +27,14 @@ pub enum Delivery {
 }
 
 impl Delivery {
-    const ALL: [Self; 3] = [Self::Table, Self::Events, Self::ColumnarEvents];
-
     /// Returns the options that the view stores beside those of the statement.
     pub fn options(self, connector: &str, topic: &str) -> [(String, String); 3] {
         [
-            ("delivery", self.name()),
+            ("delivery", DELIVERIES.word_for(&self)),
             ("connector", connector),
             ("topic", topic),
         ]
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
-    }
-
-    fn name(self) -> &'static str {
-        match self {
-            Self::Table => "table",
-            Self::Events => "events",
-            Self::ColumnarEvents => "columnar",
-        }
     }
 }
 
@@ -61,10 +44,7 @@ pub(super) fn parse_options(with: &[(String, String)]) -> Result<ViewOptions> {
     let mut others = Vec::new();
     for (name, value) in with {
         match name.as_str() {
-            "delivery" => {
-                delivery =
-                    Given { name, value }.one_of(&Delivery::ALL.map(|it| (it.name(), it)))?;
-            }
+            "delivery" => delivery = DELIVERIES.read(Given::plain(name, value))?,
             "connector" => connector = Some(value.clone()),
             _ => others.push((name.clone(), value.clone())),
         }

@@ -1,5 +1,8 @@
 //! Pure: finds what a replacement changes without saying so, because its statement does not repeat it.
-use crate::catalog::relation::{Relation, ViewQuery};
+use crate::{
+    catalog::relation::{Relation, ViewQuery},
+    options::declared,
+};
 
 /// These count only when a topic is created, or the server has chosen them.
 const LASTING_OPTIONS: [&str; 4] = ["kafka_topic", "topic", "replicas", "connector"];
@@ -41,11 +44,15 @@ pub fn warnings(old: &ViewQuery, view: &Relation) -> Vec<String> {
 
 fn default_of<'a>(option: &str, view: &'a Relation) -> Option<&'a str> {
     match option {
-        "format" => Some("json"),
+        "format" if view.is_unlisted() => declared::SINK_FORMAT.default,
+        "format" => declared::VIEW_FORMAT.default,
         _ if view.is_unlisted() => None,
-        "key_format" | "value_format" => view.query.option("format").or(Some("json")),
-        "partitions" => Some("1"),
-        "on_error" => Some("fail"),
+        "key_format" | "value_format" => view
+            .query
+            .option("format")
+            .or(declared::VIEW_FORMAT.default),
+        "partitions" => declared::VIEW_WORKERS.default,
+        "on_error" => declared::VIEW_ON_ERROR.default,
         _ => None,
     }
 }

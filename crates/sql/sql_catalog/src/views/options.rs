@@ -3,22 +3,15 @@ use crate::{
     catalog::{
         sink::ValueEncoding,
         source::{Envelope, RecordFormat},
-        watermark::UNLIMITED,
     },
-    sources::options::duration,
+    options::{Options, declared, statements},
 };
-use query::{Error, Result, SqlState};
+use query::Result;
 use sql_plan::catalogue::{Format, FormatInfo, Formats};
-use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
-/// Each stage of an epoch costs a message from every worker to every other one.
-pub const MAX_PARTITIONS: i64 = 64;
-pub const LOOKUP_TIMEOUT: &str = "lookup_timeout";
-pub const DEFAULT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
-const SECOND_MICROS: i64 = 1_000_000;
-const NAMES: &str = "kafka_topic, partitions, replicas, format, key_format, value_format, \
-    on_error, dead_letter_topic, skip_records, keep_history, accept_loss, family, retention, \
-    clock_interval, lookup_timeout and max_state_bytes";
+pub const MAX_PARTITIONS: i64 = declared::MAX_WORKERS;
+pub const LOOKUP_TIMEOUT: &str = declared::LOOKUP_TIMEOUT.name;
 
 #[derive(Clone, Debug)]
 pub struct ViewOptions {
@@ -51,14 +44,14 @@ impl Default for ViewOptions {
     fn default() -> Self {
         Self {
             topic: None,
-            partitions: 1,
+            partitions: declared::VIEW_WORKERS.default_value() as u32,
             replicas: None,
-            format: Format::Json,
+            format: declared::VIEW_FORMAT.default_value(),
             key_format: None,
             value_format: None,
-            skips_errors: false,
+            skips_errors: declared::VIEW_ON_ERROR.default_value(),
             skipped_records: Vec::new(),
-            accepts_loss: false,
+            accepts_loss: declared::ACCEPT_LOSS.default_value(),
             keeps_history: None,
             family: None,
             max_state_bytes: None,
@@ -92,7 +85,7 @@ impl Default for SinkOptions {
     fn default() -> Self {
         Self {
             envelope: None,
-            encoding: ValueEncoding::Format(RecordFormat::Json),
+            encoding: ValueEncoding::Format(declared::SINK_FORMAT.default_value()),
             key_format: None,
             key: Vec::new(),
             timestamp: None,
@@ -105,51 +98,34 @@ impl Default for SinkOptions {
 }
 
 impl ViewOptions {
-    pub(super) fn check_unique(with: &[(String, String)]) -> Result<()> {
-        for (index, (name, _)) in with.iter().enumerate() {
-            if with[..index]
-                .iter()
-                .any(|(earlier, _)| earlier.eq_ignore_ascii_case(name))
-            {
-                let message = format!("parameter \"{name}\" specified more than once");
-                return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
-            }
-        }
-        Ok(())
+    pub(super) fn of_view(with: &[(String, String)]) -> Result<Self> {
+        let given = Options::of_view(&statements::VIEW, with)?;
+        Ok(Self {
+            topic: given.get(&declared::VIEW_TOPIC)?,
+            partitions: given.get_or_default(&declared::VIEW_WORKERS)? as u32,
+            format: given.get_or_default(&declared::VIEW_FORMAT)?,
+            key_format: given.get(&declared::VIEW_KEY_FORMAT)?,
+            value_format: given.get(&declared::VIEW_VALUE_FORMAT)?,
+            skips_errors: given.get_or_default(&declared::VIEW_ON_ERROR)?,
+            skipped_records: given.get(&declared::SKIP_RECORDS)?.unwrap_or_default(),
+            keeps_history: given.get(&declared::KEEP_HISTORY)?,
+            family: given.get(&declared::FAMILY)?,
+            retention_ms: given.get(&declared::RETENTION)?.map(|micros| micros / 1000),
+            ..Self::shared_with_sinks(&given)?
+        })
     }
 
-    pub(super) fn set(&mut self, given: Given<'_>) -> Result<()> {
-        match given.name.to_ascii_lowercase().as_str() {
-            "kafka_topic" => self.topic = Some(given.value.to_owned()),
-            "partitions" => self.partitions = given.number(1..=MAX_PARTITIONS)? as u32,
-            "replicas" => self.replicas = Some(given.number(1..=i16::MAX.into())? as i16),
-            "format" => self.format = given.format()?,
-            "key_format" => self.key_format = Some(given.format()?),
-            "value_format" => self.value_format = Some(given.format()?),
-            "on_error" => self.skips_errors = given.one_of(&[("fail", false), ("skip", true)])?,
-            "dead_letter_topic" => self.dead_letter_topic = Some(given.value.to_owned()),
-            "skip_records" => self.skipped_records = given.records()?,
-            "keep_history" => {
-                self.keeps_history = Some(given.one_of(&[("false", false), ("true", true)])?);
-            }
-            "accept_loss" => {
-                self.accepts_loss = given.one_of(&[("false", false), ("true", true)])?;
-            }
-            "retention" => self.retention_ms = Some(parse_retention_ms(given.value)?),
-            "clock_interval" => self.clock_interval_micros = Some(given.long_duration()?),
-            // A running view reads it from the catalog.
-            LOOKUP_TIMEOUT => {
-                parse_lookup_timeout(given.value)?;
-            }
-            "family" => self.family = Some(given.one_of(&[("false", false), ("true", true)])?),
-            "max_state_bytes" => self.max_state_bytes = Some(given.number(1..=i64::MAX)?),
-            name => {
-                let message = format!("unrecognized parameter \"{name}\"");
-                return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
-                    .with_hint(format!("A materialized view has {NAMES}.")));
-            }
-        }
-        Ok(())
+    /// Reads the options that views and sinks both have. `lookup_timeout` has no field, because a
+    /// running view reads it from the catalog.
+    pub(super) fn shared_with_sinks(given: &Options<'_>) -> Result<Self> {
+        Ok(Self {
+            replicas: given.get(&declared::REPLICAS)?.map(|it| it as i16),
+            accepts_loss: given.get_or_default(&declared::ACCEPT_LOSS)?,
+            max_state_bytes: given.get(&declared::MAX_STATE_BYTES)?,
+            clock_interval_micros: given.get(&declared::CLOCK_INTERVAL)?,
+            dead_letter_topic: given.get(&declared::DEAD_LETTER_TOPIC)?,
+            ..Self::default()
+        })
     }
 
     pub fn formats(&self) -> Formats {
@@ -162,103 +138,20 @@ impl ViewOptions {
     }
 }
 
-#[derive(Clone, Copy)]
-pub(super) struct Given<'a> {
-    pub name: &'a str,
-    pub value: &'a str,
-}
-
-impl Given<'_> {
-    pub(super) fn number(self, range: RangeInclusive<i64>) -> Result<i64> {
-        let (min, max) = range.into_inner();
-        match self.value.parse::<i64>() {
-            Ok(number) if (min..=max).contains(&number) => Ok(number),
-            _ => Err(self.invalid(format!("Give a number from {min} to {max}."))),
-        }
-    }
-
-    /// Reads an interval of at least a second, as microseconds.
-    fn long_duration(self) -> Result<i64> {
-        match duration(self.name, self.value)? {
-            ..SECOND_MICROS => Err(self.invalid("Give at least one second.".to_owned())),
-            micros => Ok(micros),
-        }
-    }
-
-    fn records(self) -> Result<Vec<String>> {
-        let parse = |record: &str| {
-            if let Some(hash) = record.trim().strip_prefix(incremental::ROW_ID_PREFIX) {
-                return u64::from_str_radix(hash, 16)
-                    .is_ok()
-                    .then(|| record.trim().to_owned());
-            }
-
-            let (place, offset) = record.trim().split_once('@')?;
-            let (topic, partition) = place.rsplit_once('-')?;
-            Some(format!(
-                "{topic}-{}@{}",
-                partition.parse::<u32>().ok()?,
-                offset.parse::<u64>().ok()?
-            ))
-        };
-
-        let records: Option<_> = self
-            .value
-            .split(',')
-            .filter(|it| !it.is_empty())
-            .map(parse)
-            .collect();
-        records.ok_or_else(|| {
-            self.invalid(
-                "Name each record as its error does: TOPIC-PARTITION@OFFSET, or row:ID.".to_owned(),
-            )
-        })
-    }
-
-    /// The other formats cannot tell NULL from an empty value, or hold only one column.
-    fn format(self) -> Result<Format> {
-        self.one_of(&[
-            ("json", Format::Json),
-            ("json_sr", Format::JsonSr),
-            ("avro", Format::Avro),
-        ])
-    }
-
-    pub(super) fn one_of<T: Copy>(self, choices: &[(&str, T)]) -> Result<T> {
-        let found = choices
-            .iter()
-            .find(|(name, _)| name.eq_ignore_ascii_case(self.value));
-        found.map(|(_, value)| *value).ok_or_else(|| {
-            let names = Vec::from_iter(choices.iter().map(|(name, _)| *name));
-            self.invalid(format!("The values are: {}.", names.join(", ")))
-        })
-    }
-
-    pub(super) fn invalid(self, hint: String) -> Error {
-        let message = format!(
-            "invalid value for parameter \"{}\": {}",
-            self.name, self.value
-        );
-        Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_hint(hint)
-    }
-}
-
 pub fn parse_retention_ms(value: &str) -> Result<i64> {
-    let name = "retention";
-    Ok(Given { name, value }.long_duration()? / 1000)
+    Ok(declared::RETENTION.parse(value)? / 1000)
 }
 
-/// Returns `None` for no limit.
-pub fn parse_lookup_timeout(value: &str) -> Result<Option<Duration>> {
-    if value.eq_ignore_ascii_case(UNLIMITED) {
-        return Ok(None);
-    }
-    let name = LOOKUP_TIMEOUT;
-    let micros = Given { name, value }.long_duration()?;
-    Ok(Some(Duration::from_micros(micros.unsigned_abs())))
+/// Returns the limit that a stored option sets, or else the default. `None` is no limit.
+pub fn lookup_timeout(stored: Option<&str>) -> Option<Duration> {
+    let option = declared::LOOKUP_TIMEOUT;
+    let given = stored.and_then(|text| option.parse(text).ok());
+    let micros = given.unwrap_or_else(|| option.default_value())?;
+    Some(Duration::from_micros(micros.unsigned_abs()))
 }
 
 /// Whether an option decides about the history in one edit. No view stores such an option.
 pub fn is_history_choice(name: &str) -> bool {
-    name.eq_ignore_ascii_case("accept_loss") || name.eq_ignore_ascii_case("keep_history")
+    name.eq_ignore_ascii_case(declared::ACCEPT_LOSS.name)
+        || name.eq_ignore_ascii_case(declared::KEEP_HISTORY.name)
 }

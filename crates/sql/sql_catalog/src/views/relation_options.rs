@@ -1,24 +1,27 @@
 //! Pure: chooses the rules by which the stored options of a relation are read.
 use super::{
     feed_options,
-    options::{Given, SinkOptions, ViewOptions},
+    options::{SinkOptions, ViewOptions},
     sink_options::parse_kafka_sink,
 };
-use crate::catalog::{
-    relation::Relation,
-    sink::{RETENTION, ValueEncoding},
-    source::Envelope,
+use crate::{
+    catalog::{
+        relation::Relation,
+        sink::{RETENTION, ValueEncoding},
+        source::Envelope,
+    },
+    options::{check_unique, declared, invalid},
 };
-use query::{Error, Result, SqlState};
+use query::Result;
 use std::collections::BTreeMap;
 
 /// The options that are about a stored result, which a view with `retention` lacks.
 const UNUSABLE_OPTIONS: [&str; 5] = [
-    "family",
-    "format",
-    "key_format",
-    "skip_records",
-    "value_format",
+    declared::FAMILY.name,
+    declared::VIEW_FORMAT.name,
+    declared::VIEW_KEY_FORMAT.name,
+    declared::SKIP_RECORDS.name,
+    declared::VIEW_VALUE_FORMAT.name,
 ];
 
 /// Brokers delete whole segments. Some services allow no shorter ones.
@@ -28,7 +31,7 @@ const MAX_SEGMENT_MS: i64 = 7 * 86_400_000;
 impl ViewOptions {
     pub fn of(view: &Relation) -> Result<Self> {
         let with = &view.query.options;
-        Self::check_unique(with)?;
+        check_unique(with)?;
         if view.is_kafka_sink() {
             return parse_kafka_sink(with);
         }
@@ -36,14 +39,10 @@ impl ViewOptions {
             return feed_options::parse_options(with);
         }
 
-        let mut options = Self::default();
-        for (name, value) in with {
-            options.set(Given { name, value })?;
-        }
+        let options = Self::of_view(with)?;
         if options.accepts_loss && options.keeps_history == Some(true) {
             let message = "keep_history and accept_loss exclude each other";
-            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
-                .with_hint("Remove one of them."));
+            return Err(invalid(message).with_hint("Remove one of them."));
         }
 
         match options.retention_ms {
@@ -55,12 +54,9 @@ impl ViewOptions {
 
 /// Adds the sink that a view with `retention` is.
 fn with_sink(mut options: ViewOptions, view: &Relation, retention_ms: i64) -> Result<ViewOptions> {
-    let invalid = |message: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, message);
     let has = |name: &str| view.query.option(name).is_some();
     if !view.is_materialized_view() {
-        return Err(invalid(
-            "only a materialized view has the option retention".to_owned(),
-        ));
+        return Err(invalid("only a materialized view has the option retention"));
     }
     if let Some(name) = UNUSABLE_OPTIONS.into_iter().find(|it| has(it)) {
         return Err(
@@ -69,8 +65,8 @@ fn with_sink(mut options: ViewOptions, view: &Relation, retention_ms: i64) -> Re
         );
     }
 
-    options.skips_errors |= !has("on_error");
-    let workers = has("partitions").then_some(options.partitions);
+    options.skips_errors |= !has(declared::VIEW_ON_ERROR.name);
+    let workers = has(declared::VIEW_WORKERS.name).then_some(options.partitions);
     options.sink = Some(SinkOptions {
         envelope: Some(Envelope::Append),
         encoding: ValueEncoding::TableRows,

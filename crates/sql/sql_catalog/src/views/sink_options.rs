@@ -1,23 +1,17 @@
 //! Pure: the options after `INTO KAFKA`.
-use super::options::{Given, MAX_PARTITIONS, SinkOptions, ViewOptions};
+use super::options::{SinkOptions, ViewOptions};
 use crate::{
     catalog::{
         sink::{RecordLayout, ValueEncoding},
         source::{Envelope, RecordFormat},
     },
-    sources::options::FORMATS,
+    options::{Options, declared, invalid, statements},
 };
 use incremental::SinkRequest;
 use query::{
     Column, Error, Result, SqlState, Type,
     definition::{CreateSink, OptionValue},
 };
-
-const NAMES: &str = "topic, partitions, replicas, format, key, key_format, timestamp, headers, \
-    envelope, workers, on_error, dead_letter_topic, clock_interval, lookup_timeout, \
-    max_state_bytes and accept_loss";
-
-const MAX_TOPIC_PARTITIONS: i64 = 10_000;
 
 /// Returns the options of a statement as its unlisted view stores them.
 pub fn plain_options(create: &CreateSink) -> Result<Vec<(String, String)>> {
@@ -29,36 +23,22 @@ pub fn plain_options(create: &CreateSink) -> Result<Vec<(String, String)>> {
 }
 
 pub(super) fn parse_kafka_sink(with: &[(String, String)]) -> Result<ViewOptions> {
-    let mut sink = SinkOptions::default();
-    let mut view = ViewOptions::default();
-    view.skips_errors = true;
+    let given = Options::of_view(&statements::KAFKA_SINK, with)?;
+    let sink = SinkOptions {
+        envelope: given.get(&declared::SINK_ENVELOPE)?,
+        encoding: ValueEncoding::Format(given.get_or_default(&declared::SINK_FORMAT)?),
+        key_format: given.get(&declared::SINK_KEY_FORMAT)?,
+        key: given.get(&declared::SINK_KEY)?.unwrap_or_default(),
+        timestamp: given.get(&declared::SINK_TIMESTAMP)?,
+        headers: given.get(&declared::SINK_HEADERS)?,
+        partitions: given.get(&declared::SINK_PARTITIONS)?.map(|it| it as i32),
+        workers: given.get(&declared::SINK_WORKERS)?.map(|it| it as u32),
+        ..SinkOptions::default()
+    };
 
-    for (name, value) in with {
-        let given = Given { name, value };
-        match name.as_str() {
-            "topic" => view.topic = Some(value.clone()),
-            "partitions" => sink.partitions = Some(given.number(1..=MAX_TOPIC_PARTITIONS)? as i32),
-            "workers" => sink.workers = Some(given.number(1..=MAX_PARTITIONS)? as u32),
-            "format" => sink.encoding = ValueEncoding::Format(given.one_of(&FORMATS)?),
-            "key_format" => sink.key_format = Some(given.one_of(&FORMATS)?),
-            "key" => sink.key = value.split(',').map(|it| it.trim().to_owned()).collect(),
-            "timestamp" => sink.timestamp = Some(value.clone()),
-            "headers" => sink.headers = Some(value.clone()),
-            "envelope" => {
-                sink.envelope = Some(
-                    given.one_of(&[("append", Envelope::Append), ("upsert", Envelope::Upsert)])?,
-                );
-            }
-            "replicas" | "clock_interval" | "lookup_timeout" | "on_error" | "dead_letter_topic"
-            | "max_state_bytes" | "accept_loss" => {
-                view.set(given)?;
-            }
-            _ => {
-                return Err(invalid(format!("there is no option {name}"))
-                    .with_hint(format!("A sink INTO KAFKA has {NAMES}.")));
-            }
-        }
-    }
+    let mut view = ViewOptions::shared_with_sinks(&given)?;
+    view.topic = given.get(&declared::SINK_TOPIC)?;
+    view.skips_errors = given.get_or_default(&declared::SINK_ON_ERROR)?;
 
     if view.topic.is_none() {
         return Err(
@@ -156,8 +136,4 @@ fn find_column(option: &str, name: &str, columns: &[Column]) -> Result<usize> {
             )
             .with_hint(format!("Its columns are {names}."))
         })
-}
-
-fn invalid(message: impl std::fmt::Display) -> Error {
-    Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
 }

@@ -1,6 +1,7 @@
 //! Pure: reads the options of a source or a sink.
 use connect_api::{config_def::Settings, secrets::has_plain_secret};
 use query::{Error, Result, SqlState, definition::OptionValue};
+use sql_catalog::options::{Declaration, statements::Statement, values::ValueType};
 
 /// The statement decides which rows a connector moves, and it moves all of them unchanged.
 const RESERVED_PREFIXES: [&str; 11] = [
@@ -44,25 +45,38 @@ impl Options {
         Ok(Self(options))
     }
 
-    pub(super) fn take(&mut self, name: &str) -> Option<String> {
-        self.0.remove(name)
+    /// Returns the text of an option, which a connector may get as it is.
+    pub(super) fn take(&mut self, option: &Declaration) -> Option<String> {
+        self.0.remove(option.name)
     }
 
-    pub(super) fn require(&mut self, name: &str) -> Result<String> {
-        self.take(name)
-            .ok_or_else(|| invalid(format!("the option {name} is missing")))
+    pub(super) fn require(&mut self, option: &Declaration) -> Result<String> {
+        self.take(option)
+            .ok_or_else(|| invalid(format!("the option {} is missing", option.name)))
+    }
+
+    pub(super) fn take_value<T: ValueType>(
+        &mut self,
+        option: &Declaration<T>,
+    ) -> Result<Option<T::Value>> {
+        let text = self.0.remove(option.name);
+        text.map(|it| option.parse(&it)).transpose()
+    }
+
+    pub(super) fn take_or_default<T: ValueType>(
+        &mut self,
+        option: &Declaration<T>,
+    ) -> Result<T::Value> {
+        Ok(self
+            .take_value(option)?
+            .unwrap_or_else(|| option.default_value()))
     }
 
     /// Returns the rest, which must be settings of the connector. Their names have a dot.
-    pub(super) fn finish(self, known: &[&str]) -> Result<Settings> {
+    pub(super) fn finish(self, statement: &Statement) -> Result<Settings> {
         for name in self.0.keys() {
             if !name.contains('.') {
-                return Err(
-                    invalid(format!("there is no option {name}")).with_hint(format!(
-                        "Use {}, or a setting of the connector in double quotes.",
-                        known.join(", ")
-                    )),
-                );
+                return Err(statement.unknown(name));
             }
             if RESERVED_PREFIXES.iter().any(|it| name.starts_with(it)) {
                 return Err(only_for_plain_connectors(name));

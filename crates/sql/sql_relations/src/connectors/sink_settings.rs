@@ -11,7 +11,14 @@ use query::{
     Result, Type,
     definition::{CreateSink, SinkInput},
 };
-use sql_catalog::catalog::relation::Relation;
+use sql_catalog::{
+    catalog::relation::Relation,
+    options::{
+        Declaration,
+        declared::{self, FileFormat, HttpPayload},
+        statements::{self, Statement},
+    },
+};
 use std::collections::BTreeMap;
 
 const CLASS: &str = "connector.class";
@@ -41,11 +48,10 @@ const PLACE_SETTINGS: &str = "connector.class azblob.account.name azblob.contain
 pub fn sink_settings(create: &CreateSink, schema: &str) -> Result<(Settings, Option<String>)> {
     let mut sink = Translation {
         options: Options::new(&create.options)?,
-        known: Vec::new(),
         defaults: Settings::new(),
         fixed: Settings::new(),
     };
-    match create.system.as_str() {
+    let statement = match create.system.as_str() {
         "jdbc" => sink.jdbc()?,
         "iceberg" => sink.iceberg(schema),
         "files" => sink.files()?,
@@ -59,24 +65,26 @@ pub fn sink_settings(create: &CreateSink, schema: &str) -> Result<(Settings, Opt
             return Err(invalid(format!("there is no sink INTO {other}"))
                 .with_hint(format!("Use {SYSTEMS}.")));
         }
-    }
+    };
 
-    if let Some(interval) = sink.take("interval_ms") {
-        interval.parse::<u32>().map_err(|_| {
-            invalid(format!(
-                "interval_ms is {interval}, and must be a number of milliseconds"
-            ))
-        })?;
+    if let Some(interval) = sink.options.take(&declared::INTERVAL_MS) {
+        declared::INTERVAL_MS.parse(&interval)?;
         sink.fix(INTERVAL, &interval);
     }
-    sink.choice("decimals", DECIMALS, &["exact", "round", "number"])?;
-    sink.choice("zero_dates", ZERO_DATES, &["keep", "null"])?;
-    let table = sink.take("table");
+    for (option, key) in [
+        (declared::DECIMALS, DECIMALS),
+        (declared::ZERO_DATES, ZERO_DATES),
+    ] {
+        if let Some(word) = sink.options.take_value(&option)? {
+            sink.fix(key, &word);
+        }
+    }
+    let table = sink.options.take(&declared::TABLE);
     if table.as_deref() == Some("") {
         return Err(invalid("the option table is empty".to_owned()));
     }
 
-    let settings = sink.finish()?;
+    let settings = sink.finish(&statement)?;
     if let Some((key, _)) = create
         .options
         .iter()
@@ -143,38 +151,37 @@ fn database_of(url: &str) -> &str {
     url.rsplit_once('@').map_or(url, |(_, rest)| rest)
 }
 
+/// The method for each kind of sink takes its options, and returns the statement that lists them.
 struct Translation {
     options: Options,
-    /// The options that this kind of sink has.
-    known: Vec<&'static str>,
     /// The settings that the statement can replace by their own names.
     defaults: Settings,
     fixed: Settings,
 }
 
 impl Translation {
-    fn jdbc(&mut self) -> Result<()> {
+    fn jdbc(&mut self) -> Result<Statement> {
         self.fix(CLASS, "io.confluent.connect.jdbc.JdbcSinkConnector");
-        self.required("url", "connection.url")?;
-        self.optional("user", "connection.user");
-        self.optional("password", "connection.password");
-        self.optional("schema", NAMESPACE);
-        Ok(())
+        self.required(&declared::URL, "connection.url")?;
+        self.optional(&declared::USER, "connection.user");
+        self.optional(&declared::PASSWORD, "connection.password");
+        self.optional(&declared::SCHEMA, NAMESPACE);
+        Ok(statements::JDBC_SINK)
     }
 
-    fn iceberg(&mut self, schema: &str) {
+    fn iceberg(&mut self, schema: &str) -> Statement {
         self.fix(CLASS, ICEBERG_SINK);
-        self.optional("warehouse", "iceberg.catalog.warehouse");
-        self.optional("url", "iceberg.catalog.uri");
-        self.optional("catalog", "iceberg.catalog.type");
-        self.optional("namespace", NAMESPACE);
+        self.optional(&declared::WAREHOUSE, "iceberg.catalog.warehouse");
+        self.optional(&declared::URL, "iceberg.catalog.uri");
+        self.optional(&declared::CATALOG, "iceberg.catalog.type");
+        self.optional(&declared::NAMESPACE, NAMESPACE);
         self.prefer(NAMESPACE, schema);
         self.prefer(INTERVAL, "60000");
+        statements::ICEBERG_SINK
     }
 
-    fn files(&mut self) -> Result<()> {
-        self.known.push("url");
-        let url = self.options.require("url")?;
+    fn files(&mut self) -> Result<Statement> {
+        let url = self.options.require(&declared::URL)?;
         let (scheme, place) = url.split_once("://").unwrap_or_default();
         let (bucket, folder) = place.split_once('/').unwrap_or((place, ""));
         let (class, root_key, root, folder) = match scheme {
@@ -197,74 +204,64 @@ impl Translation {
             format!("{folder}/_logs").trim_start_matches('/'),
         );
 
-        let (format, values) = match self.take("format").map(|it| it.to_lowercase()).as_deref() {
-            None | Some("json") => {
+        let (format, values) = match self.options.take_or_default(&declared::FILE_FORMAT)? {
+            FileFormat::Json => {
                 self.fix("json.decimal.format", "NUMERIC");
                 ("JsonFormat", "json")
             }
-            Some("csv") => ("CsvFormat", "json"),
-            Some("parquet") => ("ParquetFormat", "columnar"),
-            Some(other) => {
-                return Err(invalid(format!(
-                    "the format is {other}, and must be json, csv or parquet"
-                )));
-            }
+            FileFormat::Csv => ("CsvFormat", "json"),
+            FileFormat::Parquet => ("ParquetFormat", "columnar"),
         };
         self.fix("format.class", format);
         self.records("events", values);
         self.prefer("flush.size", "1000000");
         self.prefer(INTERVAL, "60000");
-        Ok(())
+        Ok(statements::FILES_SINK)
     }
 
-    fn http(&mut self, input: &SinkInput) -> Result<()> {
+    fn http(&mut self, input: &SinkInput) -> Result<Statement> {
         self.fix(CLASS, "io.confluent.connect.http.HttpSinkConnector");
-        self.required("url", "http.api.url")?;
-        self.optional("headers", "headers");
+        self.required(&declared::URL, "http.api.url")?;
+        self.optional(&declared::HTTP_HEADERS, "headers");
         self.fix("request.body.format", "json");
         self.fix("behavior.on.error", "fail");
         if matches!(input, SinkInput::Schema(_)) {
             self.fix(TABLE_FIELD, "_table");
         }
 
-        match self.take("send").map(|it| it.to_lowercase()).as_deref() {
-            None | Some("changes") => {
+        match self.options.take_or_default(&declared::SEND)? {
+            HttpPayload::Changes => {
                 self.records("events", "json");
                 self.prefer("batch.max.size", "500");
             }
-            Some("new_rows") => {
+            HttpPayload::NewRows => {
                 self.records("alerts", "json");
                 self.prefer("batch.json.as.array", "false");
             }
-            Some(other) => {
-                return Err(invalid(format!(
-                    "send is {other}, and must be changes or new_rows"
-                )));
-            }
         }
-        Ok(())
+        Ok(statements::HTTP_SINK)
     }
 
-    fn search_index(&mut self) -> Result<()> {
+    fn search_index(&mut self) -> Result<Statement> {
         self.fix(
             CLASS,
             "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector",
         );
-        self.required("url", "connection.url")?;
-        self.optional("user", "connection.username");
-        self.optional("password", "connection.password");
+        self.required(&declared::URL, "connection.url")?;
+        self.optional(&declared::USER, "connection.username");
+        self.optional(&declared::PASSWORD, "connection.password");
         self.fix("key.ignore", "false");
         self.fix("behavior.on.null.values", "delete");
         self.fix("behavior.on.malformed.documents", "fail");
         self.fix("drop.invalid.message", "false");
         self.records("documents", "bson");
-        Ok(())
+        Ok(statements::SEARCH_SINK)
     }
 
-    fn mongodb(&mut self) -> Result<()> {
+    fn mongodb(&mut self) -> Result<Statement> {
         self.fix(CLASS, "com.mongodb.kafka.connect.MongoSinkConnector");
-        self.required("url", "connection.uri")?;
-        self.required("database", "database")?;
+        self.required(&declared::URL, "connection.uri")?;
+        self.required(&declared::DATABASE, "database")?;
         self.fix(
             "document.id.strategy",
             "com.mongodb.kafka.connect.sink.processor.id.strategy.ProvidedInKeyStrategy",
@@ -273,39 +270,40 @@ impl Translation {
         self.fix("delete.on.null.values", "true");
         self.fix(KEY_FIELD, "_id");
         self.records("documents", "bson");
-        Ok(())
+        Ok(statements::MONGODB_SINK)
     }
 
-    fn firestore(&mut self) {
+    fn firestore(&mut self) -> Statement {
         self.fix(CLASS, "io.mainstem.connect.firebase.FirestoreSinkConnector");
-        self.optional("project", "gcp.firebase.project.id");
-        self.optional("url", "firestore.url");
-        self.optional("credentials", "gcp.firebase.credentials.json");
+        self.optional(&declared::PROJECT, "gcp.firebase.project.id");
+        self.optional(&declared::URL, "firestore.url");
+        self.optional(&declared::CREDENTIALS, "gcp.firebase.credentials.json");
         self.records("documents", "bson");
+        statements::FIRESTORE_SINK
     }
 
-    fn firebase(&mut self) -> Result<()> {
+    fn firebase(&mut self) -> Result<Statement> {
         self.fix(CLASS, "io.confluent.connect.firebase.FirebaseSinkConnector");
-        self.required("url", "gcp.firebase.database.reference")?;
-        self.optional("credentials", "gcp.firebase.credentials.json");
+        self.required(&declared::URL, "gcp.firebase.database.reference")?;
+        self.optional(&declared::CREDENTIALS, "gcp.firebase.credentials.json");
         self.fix("insert.mode", "set");
         self.records("documents", "json");
-        Ok(())
+        Ok(statements::FIREBASE_SINK)
     }
 
-    fn snowflake(&mut self) -> Result<()> {
+    fn snowflake(&mut self) -> Result<Statement> {
         self.fix(
             CLASS,
             "com.snowflake.kafka.connector.SnowflakeStreamingSinkConnector",
         );
-        self.required("url", "snowflake.url.name")?;
-        self.required("user", "snowflake.user.name")?;
-        self.required("private_key", "snowflake.private.key")?;
-        self.required("database", "snowflake.database.name")?;
-        self.required("schema", "snowflake.schema.name")?;
-        self.optional("role", "snowflake.role.name");
+        self.required(&declared::URL, "snowflake.url.name")?;
+        self.required(&declared::USER, "snowflake.user.name")?;
+        self.required(&declared::PRIVATE_KEY, "snowflake.private.key")?;
+        self.required(&declared::DATABASE, "snowflake.database.name")?;
+        self.required(&declared::SCHEMA, "snowflake.schema.name")?;
+        self.optional(&declared::ROLE, "snowflake.role.name");
         self.records("events", "json");
-        Ok(())
+        Ok(statements::SNOWFLAKE_SINK)
     }
 
     fn records(&mut self, records: &str, values: &str) {
@@ -313,36 +311,16 @@ impl Translation {
         self.fix(VALUES, values);
     }
 
-    fn take(&mut self, option: &'static str) -> Option<String> {
-        self.known.push(option);
-        self.options.take(option)
-    }
-
-    fn required(&mut self, option: &'static str, key: &str) -> Result<()> {
-        self.known.push(option);
+    fn required(&mut self, option: &Declaration, key: &str) -> Result<()> {
         let value = self.options.require(option)?;
         self.fix(key, &value);
         Ok(())
     }
 
-    fn optional(&mut self, option: &'static str, key: &str) {
-        if let Some(value) = self.take(option) {
+    fn optional(&mut self, option: &Declaration, key: &str) {
+        if let Some(value) = self.options.take(option) {
             self.fix(key, &value);
         }
-    }
-
-    fn choice(&mut self, option: &'static str, key: &str, allowed: &[&str]) -> Result<()> {
-        let Some(value) = self.take(option).map(|it| it.to_lowercase()) else {
-            return Ok(());
-        };
-        if !allowed.contains(&value.as_str()) {
-            return Err(invalid(format!(
-                "{option} is {value}, and must be one of {}",
-                allowed.join(", ")
-            )));
-        }
-        self.fix(key, &value);
-        Ok(())
     }
 
     fn fix(&mut self, key: &str, value: &str) {
@@ -353,8 +331,8 @@ impl Translation {
         self.defaults.insert(key.to_owned(), value.to_owned());
     }
 
-    fn finish(self) -> Result<Settings> {
-        let given = self.options.finish(&self.known)?;
+    fn finish(self, statement: &Statement) -> Result<Settings> {
+        let given = self.options.finish(statement)?;
         if let Some(key) = given.keys().find(|key| self.fixed.contains_key(*key)) {
             return Err(invalid(format!("the sink sets {key} itself")).with_hint("Leave it out."));
         }

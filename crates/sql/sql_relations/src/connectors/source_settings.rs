@@ -5,7 +5,10 @@ use query::{
     Error, Result, SqlState,
     definition::{CreateDatabaseSource, DatabaseSystem},
 };
-use sql_catalog::catalog::connectors::ManagedConnector;
+use sql_catalog::{
+    catalog::connectors::ManagedConnector,
+    options::{Declaration, declared, statements},
+};
 use table::source::{CHOICE_SETTING, choice::Choice, choice_from_setting, choice_to_setting};
 
 pub(super) const CONNECTIONS: &str = "mainstem.source.connections";
@@ -13,35 +16,39 @@ pub(super) const REPLICA_IDENTITY: &str = "mainstem.source.replica.identity";
 
 pub fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<Settings> {
     let mut options = Options::new(&create.options)?;
-    let mut optional = vec![
-        ("user", "database.user"),
-        ("password", "database.password"),
-        ("connections", CONNECTIONS),
+    let mut optional: Vec<(&Declaration, &str)> = vec![
+        (&declared::USER, "database.user"),
+        (&declared::PASSWORD, "database.password"),
+        (&declared::CONNECTIONS, CONNECTIONS),
     ];
-    let class = match create.system {
+    let (statement, class) = match create.system {
         DatabaseSystem::Postgres => {
-            optional.push(("publication", "mainstem.source.publication"));
-            optional.push(("replica_identity", REPLICA_IDENTITY));
-            "io.debezium.connector.postgresql.PostgresConnector"
+            optional.push((&declared::PUBLICATION, "mainstem.source.publication"));
+            optional.push((&declared::REPLICA_IDENTITY, REPLICA_IDENTITY));
+            (
+                statements::POSTGRES_SOURCE,
+                "io.debezium.connector.postgresql.PostgresConnector",
+            )
         }
-        DatabaseSystem::Mysql => "io.debezium.connector.mysql.MySqlConnector",
+        DatabaseSystem::Mysql => (
+            statements::MYSQL_SOURCE,
+            "io.debezium.connector.mysql.MySqlConnector",
+        ),
     };
 
     let mut own = vec![
         ("connector.class", class.to_owned()),
         ("mainstem.source.name", create.name.clone()),
         ("mainstem.source.id", format!("{id:016x}")),
-        ("mainstem.source.url", options.require("url")?),
+        ("mainstem.source.url", options.require(&declared::URL)?),
     ];
-    let mut known = vec!["url"];
     for (option, key) in optional {
         own.extend(options.take(option).map(|value| (key, value)));
-        known.push(option);
     }
 
     own.extend(choice_to_setting(&create.choice).map(|it| (CHOICE_SETTING, it)));
 
-    let mut settings = options.finish(&known)?;
+    let mut settings = options.finish(&statement)?;
     settings.extend(own.into_iter().map(|(key, value)| (key.to_owned(), value)));
 
     // The connector requires these keys. This value lets the URL count, which may be a secret.
@@ -70,14 +77,16 @@ pub fn choice_of(source: &ManagedConnector) -> Result<Choice> {
 }
 
 fn check_replica_identity(settings: &Settings) -> Result<()> {
-    match settings.get(REPLICA_IDENTITY).map(String::as_str) {
-        Some("full") if settings.contains_key("mainstem.source.publication") => Err(invalid(
-            "a source with the option publication alters no table".to_owned(),
-        )
-        .with_hint("Leave replica_identity out, and set it in PostgreSQL.")),
-        None | Some("keep" | "full") => Ok(()),
-        Some(other) => Err(invalid(format!(
-            "replica_identity is {other}, and must be keep or full"
-        ))),
+    let Some(text) = settings.get(REPLICA_IDENTITY) else {
+        return Ok(());
+    };
+
+    let alters_tables = declared::REPLICA_IDENTITY.parse(text)?;
+    if alters_tables && settings.contains_key("mainstem.source.publication") {
+        return Err(
+            invalid("a source with the option publication alters no table".to_owned())
+                .with_hint("Leave replica_identity out, and set it in PostgreSQL."),
+        );
     }
+    Ok(())
 }

@@ -7,7 +7,7 @@ use sql_catalog::{
         errors::system_error,
         objects::Objects,
     },
-    views::options::{DEFAULT_LOOKUP_TIMEOUT, LOOKUP_TIMEOUT, parse_lookup_timeout},
+    views::options::{LOOKUP_TIMEOUT, lookup_timeout},
 };
 use sql_runtime::context::shared_engine::SharedEngine;
 use sql_topology::view::{CatchUp, CatchUpProgress, RequestCatchUp};
@@ -160,10 +160,7 @@ impl ViewLookups {
     fn timeout(&self) -> Option<Duration> {
         let engine = self.engine.current();
         let mut relations = engine.objects().relations.values();
-        relations
-            .find(|view| view.definitions().any(|it| it.id == self.id))
-            .and_then(|view| view.latest_query().option(LOOKUP_TIMEOUT))
-            .and_then(|text| parse_lookup_timeout(text).ok())
-            .unwrap_or(Some(DEFAULT_LOOKUP_TIMEOUT))
+        let view = relations.find(|view| view.definitions().any(|it| it.id == self.id));
+        lookup_timeout(view.and_then(|it| it.latest_query().option(LOOKUP_TIMEOUT)))
     }
 }

@@ -20,7 +20,7 @@ use sql_catalog::{
         source::{DeclaredSource, ProofMethod},
         stored_table::StoredTable,
     },
-    sources::options::{ENVELOPES, SOURCE_FORMATS, name_in},
+    options::declared::{SOURCE_ENVELOPE, SOURCE_FORMAT},
     views::sink_options::plain_options,
 };
 use sql_relations::{running::Relations, views::indirect_sources::running_warnings};
@@ -137,8 +137,8 @@ fn source_summary(source: &DeclaredSource) -> [(&'static str, &str); 4] {
     [
         ("from", source.webhook().map_or("kafka", |_| "webhook")),
         ("topic", &source.rows.topic),
-        ("format", name_in(&SOURCE_FORMATS, &source.rows.format)),
-        ("envelope", name_in(&ENVELOPES, &source.rows.envelope)),
+        ("format", SOURCE_FORMAT.word_for(&source.rows.format)),
+        ("envelope", SOURCE_ENVELOPE.word_for(&source.rows.envelope)),
     ]
 }
 
@@ -148,7 +148,7 @@ fn source_details(source: &DeclaredSource) -> Vec<(&'static str, String)> {
     if source.rows.is_keyed() {
         properties.push((
             "key_format",
-            name_in(&SOURCE_FORMATS, &source.rows.key_format).to_owned(),
+            SOURCE_FORMAT.word_for(&source.rows.key_format).to_owned(),
         ));
     }
 

@@ -134,6 +134,47 @@ fn each_kind_is_stored_with_the_fields_of_earlier_releases() {
     });
 }
 
+#[test]
+fn an_alias_is_stored_as_earlier_releases_spell_it_and_changes_nothing() {
+    const STORED: &str = "
+        CREATE SOURCE hook (id int) FROM WEBHOOK (topic = 'calls');
+        CREATE SOURCE calls (id int) FROM KAFKA (topic = 'calls', format = 'json_schema');
+        CREATE MATERIALIZED VIEW counted WITH (kafka_topic = 'counts', partitions = 2)
+            AS SELECT count(*) AS n FROM hook;
+        CREATE SINK copied FROM hook INTO KAFKA (topic = 'copies');";
+    const ALIASES: &str = "
+        CREATE SOURCE hook (id int) FROM WEBHOOK (kafka_topic = 'calls');
+        CREATE SOURCE calls (id int) FROM KAFKA (kafka_topic = 'calls', format = 'json_sr');
+        CREATE MATERIALIZED VIEW counted WITH (topic = 'counts', workers = 2)
+            AS SELECT count(*) AS n FROM hook;
+        CREATE SINK copied FROM hook INTO KAFKA (kafka_topic = 'copies');";
+
+    with_catalog(|session| {
+        let file = |statements: &str| format!("{FILE}{statements}");
+        session.apply_file(&request(&file(ALIASES))).unwrap();
+
+        let engine = session.client.engine();
+        let names = |topic: &str| {
+            let writer = engine.objects().writers_of(topic).next().unwrap();
+            Vec::from_iter(writer.query.options.iter().map(|(name, _)| name.clone()))
+        };
+        assert_eq!(names("counts"), ["kafka_topic", "partitions"]);
+        assert_eq!(names("copies"), ["topic"]);
+        assert_eq!(plan(session, &file(STORED)).unwrap(), "");
+        assert_eq!(plan(session, &file(ALIASES)).unwrap(), "");
+
+        edit(
+            session,
+            "ALTER MATERIALIZED VIEW counted SET (workers = 3);",
+        )
+        .unwrap();
+        let edited = Arc::clone(&engine).with_edits(session.edits).unwrap();
+        let view = edited.objects().relation("public", "counted").unwrap();
+        assert_eq!(view.query.option("partitions"), Some("3"));
+        assert_eq!(view.query.option("workers"), None);
+    });
+}
+
 fn with_catalog(test: fn(&mut ViewSession<'_>)) {
     let broker = quick_broker();
     let node = Node::start(&broker);

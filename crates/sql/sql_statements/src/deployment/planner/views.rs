@@ -10,6 +10,7 @@ use query::{
 };
 use sql_catalog::{
     catalog::relation::{Relation, ViewQuery},
+    options::statements::stored_options,
     views::options::is_history_choice,
 };
 use std::{collections::BTreeMap, sync::Arc};
@@ -17,6 +18,9 @@ use std::{collections::BTreeMap, sync::Arc};
 impl Planner<'_> {
     pub(super) fn view(&mut self, text: &str, mut create: CreateView) -> Result<()> {
         let (label, old) = self.declare_relation(create.kind, &create.name)?;
+
+        // The steps below look for options by their stored names.
+        create.options = stored_options(&create)?;
 
         // In a statement, the option asks for a rebuild. In a file, it only allows one.
         let loss_options = Vec::from_iter(

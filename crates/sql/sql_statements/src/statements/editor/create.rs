@@ -13,6 +13,7 @@ use sql_catalog::{
         relation::{Generations, Relation, RelationKind, ViewColumn, ViewQuery},
     },
     engine::object_changes::duplicate,
+    options::statements::stored_options,
 };
 use sql_relations::relations::sources::service::expires;
 use sql_runtime::cluster::topic_settings::topic_settings;
@@ -235,11 +236,14 @@ impl Editor<'_> {
                 format!("a plain view has no option {name}"),
             ));
         }
-        self.scope.execution.resolve_query(
+
+        let options = stored_options(create)?;
+        let query = self.scope.execution.resolve_query(
             &self.scope.context,
             create,
             self.scope.client.state.zone_name(),
-        )
+        )?;
+        Ok(ViewQuery { options, ..query })
     }
 
     fn replace(&mut self, mut view: Relation, create: &CreateView) -> Result<Relation> {

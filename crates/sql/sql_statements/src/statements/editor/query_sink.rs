@@ -11,10 +11,8 @@ use sql_catalog::{
         connectors::{ManagedConnector, Role},
         relation::Relation,
     },
-    views::{
-        feed_options::{Delivery, VIEW_OPTIONS},
-        sink_options::plain_options,
-    },
+    options::statements::SINK_QUERY,
+    views::{feed_options::Delivery, sink_options::plain_options},
 };
 use sql_relations::connectors::{
     event_settings::{
@@ -92,7 +90,7 @@ impl Editor<'_> {
     /// A replacement has the topic of the sink that exists.
     pub(crate) fn new_query_sink(&self, create: &CreateSink) -> Result<QuerySink> {
         let mut for_connector = create.clone();
-        let chosen = take_options(&mut for_connector, |name| VIEW_OPTIONS.contains(&name))?;
+        let chosen = take_options(&mut for_connector, |name| SINK_QUERY.find(name).is_some())?;
         let mut view = self.new_sink_view(create, chosen)?;
 
         let (schema, name) = match &create.input {

@@ -6,10 +6,14 @@ use query::{
     Error, Result, SqlState,
     definition::{CreateSource, Existing, Kind, OptionValue},
 };
-use sql_catalog::{catalog::relation::Relation, views::options::is_history_choice};
+use sql_catalog::{
+    catalog::relation::Relation,
+    options::{declared, statements},
+    views::options::is_history_choice,
+};
 use sql_runtime::context::erasure::Deadline;
 
-const SKIP_RECORDS: &str = "skip_records";
+const SKIP_RECORDS: &str = declared::SKIP_RECORDS.name;
 
 impl Editor<'_> {
     pub(super) fn with_options(
@@ -17,6 +21,7 @@ impl Editor<'_> {
         mut view: Relation,
         options: &[(String, String)],
     ) -> Result<Relation> {
+        let options = statements::VIEW.stored_spelling(options)?;
         view.plan_again();
 
         let is_kept = |name: &str| {
@@ -25,7 +30,7 @@ impl Editor<'_> {
                 .all(|(new, _)| !new.eq_ignore_ascii_case(name))
         };
         view.query.options.retain(|(name, _)| is_kept(name));
-        view.query.options.extend_from_slice(options);
+        view.query.options.extend(options);
 
         // The plan is made at COMMIT, but a mistake belongs to this statement.
         self.objects.put(view.clone());

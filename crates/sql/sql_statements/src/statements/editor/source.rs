@@ -15,6 +15,7 @@ use sql_catalog::{
         source::{DeclaredSource, TopicSource, Webhook},
     },
     engine::object_changes::duplicate,
+    options::declared::SOURCE_TOPIC,
     sources::options::{declare, plain_option},
 };
 use sql_relations::relations::sources::secrets;
@@ -179,7 +180,7 @@ impl Editor<'_> {
 /// A replacement must keep its topic, and inherits no option. This comes before the checks of the
 /// usual topic, which would blame one that nobody has meant.
 fn check_omitted_topic(create: &CreateSource, old_topic: &str, usual_topic: &str) -> Result<()> {
-    if old_topic == usual_topic || plain_option(create, "topic")?.is_some() {
+    if old_topic == usual_topic || plain_option(create, &SOURCE_TOPIC)?.is_some() {
         return Ok(());
     }
 

@@ -8,7 +8,11 @@ use query::{
 };
 use sql_catalog::{
     catalog::source::{RecordFormat, TopicSource},
-    sources::options::{SOURCE_FORMATS, name_in, plain_option},
+    options::{
+        Declaration,
+        declared::{SOURCE_ENVELOPE, SOURCE_FORMAT, SOURCE_TOPIC},
+    },
+    sources::options::plain_option,
 };
 use sql_runtime::cluster::brokers::topic_id;
 use web::Operation;
@@ -30,8 +34,9 @@ impl Editor<'_> {
         usual_topic: &str,
         replaced: Option<&TopicSource>,
     ) -> Result<ExpandedSource> {
-        let is_option = |name, value: &str| {
-            plain_option(create, name).map(|it| it.is_some_and(|it| it.eq_ignore_ascii_case(value)))
+        let is_option = |option: &Declaration, value: &str| {
+            plain_option(create, option)
+                .map(|it| it.is_some_and(|it| it.eq_ignore_ascii_case(value)))
         };
         if create.system == SourceSystem::Webhook {
             return Err(unsupported(
@@ -39,14 +44,14 @@ impl Editor<'_> {
             )
             .with_hint("List the columns that you need. rowvalue has all fields of each row."));
         }
-        if is_option("envelope", "debezium")? {
+        if is_option(&SOURCE_ENVELOPE, "debezium")? {
             return Err(
                 unsupported("a source with the envelope debezium needs its columns")
                     .with_hint("SELECT after FROM topics.NAME shows the fields."),
             );
         }
 
-        let topic = plain_option(create, "topic")?.unwrap_or(usual_topic);
+        let topic = plain_option(create, &SOURCE_TOPIC)?.unwrap_or(usual_topic);
         let mut shape = match replaced {
             // The same file must give the same catalog, whatever the topic has by now.
             Some(old) if self.scope.client.access.applies_file => stored_shape(old, create),
@@ -55,7 +60,7 @@ impl Editor<'_> {
             }
             _ => self.sampled_shape(topic)?,
         };
-        if is_option("format", "text")? && shape.format != RecordFormat::Text {
+        if is_option(&SOURCE_FORMAT, "text")? && shape.format != RecordFormat::Text {
             shape.format = RecordFormat::Text;
             shape.columns.clear();
         }
@@ -145,11 +150,11 @@ fn with_shape(create: &CreateSource, shape: &TopicShape) -> CreateSource {
 
     let mut constraints = create.table.constraints.iter();
     let mut defaults = vec![
-        ("format", name_in(&SOURCE_FORMATS, &shape.format)),
+        ("format", SOURCE_FORMAT.word_for(&shape.format)),
         ("new_fields", "warn"),
     ];
     if constraints.any(|it| matches!(it, TableConstraint::PrimaryKey(_))) {
-        defaults.push(("key_format", name_in(&SOURCE_FORMATS, &shape.key_format)));
+        defaults.push(("key_format", SOURCE_FORMAT.word_for(&shape.key_format)));
     }
 
     for (name, value) in defaults {
@@ -199,7 +204,7 @@ fn summary(create: &CreateSource, shape: &TopicShape) -> Result<String> {
     });
     let mut summary = format!(
         " It reads {}, with the columns ({}).",
-        plain_option(create, "format")?.unwrap_or_default(),
+        plain_option(create, &SOURCE_FORMAT)?.unwrap_or_default(),
         Vec::from_iter(declared).join(", ")
     );
 

@@ -11,14 +11,11 @@ use query::{
     quote_identifier,
     write::Identity,
 };
-use sql_catalog::{
-    catalog::{
-        connectors::{ManagedConnector, Role},
-        objects::{EVERYBODY, Objects, Privileges, ksql_name},
-        relation::{Relation, RelationKind, Target, ViewQuery},
-        source::{DeclaredSource, ProofMethod, TopicSource},
-    },
-    sources::options::{ENVELOPES, SOURCE_FORMATS, name_in},
+use sql_catalog::catalog::{
+    connectors::{ManagedConnector, Role},
+    objects::{EVERYBODY, Objects, Privileges, ksql_name},
+    relation::{Relation, RelationKind, Target, ViewQuery},
+    source::{RecordFormat, TopicSource},
 };
 use sql_relations::connectors::clause::{literal, options_clause};
 use sql_runtime::rights::roles::spelled_role;
@@ -108,8 +105,8 @@ pub(super) fn relation(scope: &Scope<'_>, view: &Relation) -> Item {
         RelationKind::Source(source) => {
             let system = source.webhook().map_or("KAFKA", |_| "WEBHOOK");
             // Only a webhook without a list of columns takes each body as one value.
-            let takes_bodies = source.webhook().is_some()
-                && name_in(&SOURCE_FORMATS, &source.rows.format) == "text";
+            let takes_bodies =
+                source.webhook().is_some() && source.rows.format == RecordFormat::Text;
             let list = if takes_bodies {
                 String::new()
             } else {
@@ -121,7 +118,7 @@ pub(super) fn relation(scope: &Scope<'_>, view: &Relation) -> Item {
             let check = check.map_or(String::new(), |it| format!("\nCHECK ({})", it.text));
             format!(
                 "CREATE SOURCE {name} {list}FROM {system}{}{check};",
-                options_clause(&view.name, &source_options(source))
+                options_clause(&view.name, &source.exported_options())
             )
         }
         RelationKind::Sink(_) => format!(
@@ -276,42 +273,6 @@ fn column(column: &TableColumn) -> String {
         None if column.rules.is_required => " NOT NULL",
         None => "",
     }
-}
-
-fn source_options(source: &DeclaredSource) -> Vec<(String, OptionValue)> {
-    let rows = &source.rows;
-    let plain = |name: &str, value: &str| (name.to_owned(), OptionValue::Plain(value.to_owned()));
-    let mut options = vec![plain("topic", &rows.topic)];
-
-    if let Some(webhook) = source.webhook() {
-        options.push(plain("max_body_bytes", &webhook.max_body_bytes.to_string()));
-        if let Some(proof) = &webhook.proof {
-            let method = match proof.method {
-                ProofMethod::Token => "token",
-                ProofMethod::Hmac => "hmac",
-            };
-            options.push((method.to_owned(), OptionValue::Secret(proof.secret.clone())));
-            for (name, value) in proof.further_options() {
-                options.push(plain(name, &value));
-            }
-        }
-    } else {
-        options.push(plain("format", name_in(&SOURCE_FORMATS, &rows.format)));
-        options.extend(
-            (rows.key_format != rows.format)
-                .then(|| plain("key_format", name_in(&SOURCE_FORMATS, &rows.key_format))),
-        );
-        options.extend(
-            rows.is_keyed()
-                .then(|| plain("envelope", name_in(&ENVELOPES, &rows.envelope))),
-        );
-    }
-    options.extend(
-        rows.further_options()
-            .iter()
-            .map(|(name, value)| plain(name, value)),
-    );
-    options
 }
 
 /// Returns the indexes and the comments.

@@ -1,0 +1,277 @@
+//! Every option, with its type, name, default and prose.
+//!
+//! A name that has another meaning or default in another statement, such as `partitions`, has a
+//! declaration for each.
+use super::{
+    Declaration,
+    values::{
+        Choice, Columns, Interval, Limit, LongInterval, Milliseconds, Number, Records, Secret,
+        SettingWord, Size, Start, Text, Word,
+    },
+};
+use crate::catalog::source::{Envelope, RecordFormat, SecretEncoding, TimestampUnit};
+use incremental::ClockRule;
+use sql_plan::catalogue::Format;
+
+/// Each stage of an epoch costs a message from every worker to every other one.
+pub const MAX_WORKERS: i64 = 64;
+
+/// The limit of any request to the port.
+const MAX_REQUEST_BYTES: usize = 16 << 20;
+
+const BOOLEAN: Choice<bool> = Choice::of(&[("false", false), ("true", true)]);
+
+const SKIPS_ERRORS: Choice<bool> = Choice::of(&[("fail", false), ("skip", true)]);
+
+/// The other formats cannot tell NULL from an empty value, or hold only one column.
+const VIEW_FORMATS: Choice<Format> = Choice::of(&[
+    ("json", Format::Json),
+    ("json_sr", Format::JsonSr),
+    ("avro", Format::Avro),
+])
+.with_alias("json_sr", "json_schema");
+
+const SINK_FORMATS: Choice<RecordFormat> = Choice::of(&[
+    ("json", RecordFormat::Json),
+    ("avro", RecordFormat::Avro),
+    ("text", RecordFormat::Text),
+    ("protobuf", RecordFormat::Protobuf),
+]);
+
+/// A source also reads a format that no sink writes.
+const SOURCE_FORMATS: Choice<RecordFormat> = Choice::of(&[
+    ("json", RecordFormat::Json),
+    ("avro", RecordFormat::Avro),
+    ("text", RecordFormat::Text),
+    ("protobuf", RecordFormat::Protobuf),
+    ("json_schema", RecordFormat::JsonSchema),
+])
+.with_alias("json_schema", "json_sr");
+
+/// What a sink `INTO FILES` writes.
+#[derive(Clone, Copy)]
+pub enum FileFormat {
+    Json,
+    Csv,
+    Parquet,
+}
+
+/// What a sink `INTO HTTP` sends.
+#[derive(Clone, Copy)]
+pub enum HttpPayload {
+    Changes,
+    NewRows,
+}
+
+/// Declares each option as `CONSTANT: Type = type, "name" [or "alias"] [, default "text"];`. Its
+/// doc comment is its prose.
+macro_rules! options {
+    ($(
+        $(#[doc = $prose:literal])+
+        $constant:ident: $type:ty = $value_type:expr,
+        $name:literal $(or $alias:literal)? $(, default $default:literal)?;
+    )*) => {$(
+        $(#[doc = $prose])+
+        pub const $constant: Declaration<$type> = Declaration {
+            name: $name,
+            alias: first(&[$($alias)?]),
+            default: first(&[$($default)?]),
+            prose: concat!($($prose),+).trim_ascii(),
+            value_type: $value_type,
+        };
+    )*};
+}
+
+const fn first(texts: &[&'static str]) -> Option<&'static str> {
+    texts.first().copied()
+}
+
+// Sources from Kafka and webhooks.
+options! {
+    /// The topic that has the rows. By default it has the source's name, or `SCHEMA-NAME` outside
+    /// the schema `public`.
+    SOURCE_TOPIC: Text = Text, "topic" or "kafka_topic";
+    /// The format of the records' values. By default it is `json` if the statement lists all
+    /// columns, and otherwise what the topic has.
+    SOURCE_FORMAT: Choice<RecordFormat> = SOURCE_FORMATS, "format";
+    /// The format of the records' keys. By default it is that of the values if the statement lists
+    /// all columns, and otherwise what the topic has.
+    SOURCE_KEY_FORMAT: Choice<RecordFormat> = SOURCE_FORMATS, "key_format";
+    /// How records become rows. By default it is `upsert` with a primary key, and else `append`.
+    SOURCE_ENVELOPE: Choice<Envelope> = Choice::of(&[
+        ("append", Envelope::Append),
+        ("upsert", Envelope::Upsert),
+        ("debezium", Envelope::Debezium),
+    ]), "envelope";
+    /// Where a source without a primary key begins: `earliest`, `latest`, or a past time.
+    START: Start = Start, "start", default "earliest";
+    /// Whether a field without a column causes a warning. With `*` among the columns, the default
+    /// is `warn`.
+    NEW_FIELDS: Choice<bool> = Choice::of(&[("warn", true), ("ignore", false)]),
+        "new_fields", default "ignore";
+    // The default is that of the watermarks of Streams.
+    /// How long a partition without records holds the watermark back.
+    IDLE_TIMEOUT: Limit<Interval> = Limit(Interval), "idle_timeout", default "3 seconds";
+    // A local time without a zone can be 14 hours ahead.
+    /// How far in the future the time of an event may lie.
+    MAX_AHEAD: Limit<Interval> = Limit(Interval), "max_ahead", default "1 day";
+    /// What the clock does to the watermark.
+    CLOCK: Choice<ClockRule> = Choice::of(&[
+        ("limit", ClockRule::Limit),
+        ("follow", ClockRule::Follow),
+        ("ignore", ClockRule::Ignore),
+    ]), "clock";
+    /// The unit of a number since 1970 that is read as a timestamp.
+    TIMESTAMP_UNIT: Choice<TimestampUnit> = Choice::of(&[
+        ("seconds", TimestampUnit::Seconds),
+        ("milliseconds", TimestampUnit::Milliseconds),
+        ("microseconds", TimestampUnit::Microseconds),
+        ("nanoseconds", TimestampUnit::Nanoseconds),
+    ]), "timestamp_unit";
+    /// The secret that a request must have in its header, with or without `Bearer`.
+    TOKEN: Secret = Secret, "token";
+    /// The key of the HMAC-SHA256 that a request must have in its header.
+    HMAC: Secret = Secret, "hmac";
+    /// The header of the token or the signature. By default it is `Authorization` for a token,
+    /// and `X-Hub-Signature-256` for a signature.
+    PROOF_HEADER: Text = Text, "header";
+    /// How the secret spells the key of `hmac`.
+    SECRET_ENCODING: Choice<SecretEncoding> = Choice::of(&[
+        ("text", SecretEncoding::Text),
+        ("base64", SecretEncoding::Base64),
+        ("hex", SecretEncoding::Hex),
+    ]), "secret_encoding", default "text";
+    /// The largest body of a request, both before and after it is unpacked.
+    MAX_BODY_BYTES: Size = Size { max: MAX_REQUEST_BYTES }, "max_body_bytes", default "1048576";
+}
+
+// Materialized views, and the tables of `CREATE TABLE ... AS`. Sinks have some of them too.
+options! {
+    /// The topic of the result. By default it has the view's name, or `SCHEMA-NAME` outside the
+    /// schema `public`.
+    VIEW_TOPIC: Text = Text, "kafka_topic" or "topic";
+    /// The number of workers that compute the result. A new topic gets as many partitions.
+    VIEW_WORKERS: Number = Number(1..=MAX_WORKERS), "partitions" or "workers", default "1";
+    /// The replication factor of a new topic. By default it is `ksql.internal.topic.replicas`.
+    REPLICAS: Number = Number(1..=i16::MAX as i64), "replicas";
+    /// The format of the result's keys and values.
+    VIEW_FORMAT: Choice<Format> = VIEW_FORMATS, "format", default "json";
+    /// The format of the result's keys, if it differs from `format`.
+    VIEW_KEY_FORMAT: Choice<Format> = VIEW_FORMATS, "key_format";
+    /// The format of the result's values, if it differs from `format`.
+    VIEW_VALUE_FORMAT: Choice<Format> = VIEW_FORMATS, "value_format";
+    /// Whether a failing row is an error or a warning. With `retention`, the default is `skip`.
+    VIEW_ON_ERROR: Choice<bool> = SKIPS_ERRORS, "on_error", default "fail";
+    /// The topic that gets the bad records.
+    DEAD_LETTER_TOPIC: Text = Text, "dead_letter_topic";
+    /// The records whose errors are only a warning, as in `'sales-0@17,sales-0@20'`.
+    SKIP_RECORDS: Records = Records, "skip_records";
+    /// Whether an edit keeps the results of records that the sources have lost. By default the
+    /// session decides.
+    KEEP_HISTORY: Choice<bool> = BOOLEAN, "keep_history";
+    /// Whether an edit may lose the results of records that the sources have lost.
+    ACCEPT_LOSS: Choice<bool> = BOOLEAN, "accept_loss", default "false";
+    /// Whether the view shares its tables with other views. By default the server decides.
+    FAMILY: Choice<bool> = BOOLEAN, "family";
+    /// How long the view keeps events.
+    RETENTION: LongInterval = LongInterval, "retention";
+    /// How often `now()` changes where it is a value.
+    CLOCK_INTERVAL: LongInterval = LongInterval, "clock_interval";
+    /// How long a lookup waits for its database.
+    LOOKUP_TIMEOUT: Limit<LongInterval> = Limit(LongInterval),
+        "lookup_timeout", default "30 seconds";
+    /// A limit on the keys and values in the state, which is divided among the workers.
+    MAX_STATE_BYTES: Number = Number(1..=i64::MAX), "max_state_bytes";
+}
+
+// Sinks into Kafka. Other sinks of a query have some of them too.
+options! {
+    /// The topic that gets the records. It is required, and created if it is missing.
+    SINK_TOPIC: Text = Text, "topic" or "kafka_topic";
+    /// The number of partitions of a new topic. By default it is that of the first source.
+    SINK_PARTITIONS: Number = Number(1..=10_000), "partitions";
+    /// The format of the records' values.
+    SINK_FORMAT: Choice<RecordFormat> = SINK_FORMATS, "format", default "json";
+    /// The columns of the key. By default a record has the key of its event, or that of the query.
+    SINK_KEY: Columns = Columns, "key";
+    /// The format of the records' keys, if it differs from `format`.
+    SINK_KEY_FORMAT: Choice<RecordFormat> = SINK_FORMATS, "key_format";
+    /// The column with the timestamp of a record. By default it has that of its event.
+    SINK_TIMESTAMP: Text = Text, "timestamp";
+    /// The `jsonb` column with the headers of a record. By default it has those of its event.
+    SINK_HEADERS: Text = Text, "headers";
+    /// Whether the sink appends events or writes upserts. By default its query decides.
+    SINK_ENVELOPE: Choice<Envelope> = Choice::of(&[
+        ("append", Envelope::Append),
+        ("upsert", Envelope::Upsert),
+    ]), "envelope";
+    /// The number of workers. By default there is one for each partition of the source, and only
+    /// one if the sink stores something.
+    SINK_WORKERS: Number = Number(1..=MAX_WORKERS), "workers";
+    /// Whether a bad record stops the sink.
+    SINK_ON_ERROR: Choice<bool> = SKIPS_ERRORS, "on_error", default "skip";
+}
+
+// Sources and sinks that have a connector. Each of these can be a `SECRET`.
+options! {
+    /// The address of the other system.
+    URL: Text = Text, "url";
+    /// The user to log in as.
+    USER: Text = Text, "user";
+    /// The password of that user.
+    PASSWORD: Text = Text, "password";
+    /// The number of connections that copy the tables of a database.
+    CONNECTIONS: Text = Text, "connections";
+    /// An existing publication to follow. The source then alters no table.
+    PUBLICATION: Text = Text, "publication";
+    /// With `full`, the source sets `REPLICA IDENTITY FULL` on its tables.
+    REPLICA_IDENTITY: Word<bool> = Word {
+        subject: "replica_identity",
+        words: &[("keep", false), ("full", true)],
+        ignores_case: false,
+    }, "replica_identity";
+    /// The database that gets the rows.
+    DATABASE: Text = Text, "database";
+    /// The schema that gets the tables.
+    SCHEMA: Text = Text, "schema";
+    /// The location of Iceberg's warehouse.
+    WAREHOUSE: Text = Text, "warehouse";
+    /// The type of Iceberg's catalog.
+    CATALOG: Text = Text, "catalog";
+    /// The namespace that gets the tables. By default it is the schema of the sink's input.
+    NAMESPACE: Text = Text, "namespace";
+    /// The format of the files.
+    FILE_FORMAT: Word<FileFormat> = Word {
+        subject: "the format",
+        words: &[
+            ("json", FileFormat::Json),
+            ("csv", FileFormat::Csv),
+            ("parquet", FileFormat::Parquet),
+        ],
+        ignores_case: true,
+    }, "format", default "json";
+    /// The headers of each request, as in `'Name: value|Other: value'`.
+    HTTP_HEADERS: Text = Text, "headers";
+    /// Whether the requests have all changes, or each new row as an alert.
+    SEND: Word<HttpPayload> = Word {
+        subject: "send",
+        words: &[("changes", HttpPayload::Changes), ("new_rows", HttpPayload::NewRows)],
+        ignores_case: true,
+    }, "send", default "changes";
+    /// The project in Google Cloud.
+    PROJECT: Text = Text, "project";
+    /// The credentials for Google Cloud, as JSON.
+    CREDENTIALS: Text = Text, "credentials";
+    /// The private key of Snowflake's user.
+    PRIVATE_KEY: Text = Text, "private_key";
+    /// The role of Snowflake's user.
+    ROLE: Text = Text, "role";
+    /// The time between two deliveries. The default depends on the kind of sink.
+    INTERVAL_MS: Milliseconds = Milliseconds, "interval_ms";
+    /// Whether a `numeric` stays exact, keeps at most 20 places, or becomes a `float8`.
+    DECIMALS: SettingWord = SettingWord(&["exact", "round", "number"]), "decimals";
+    /// Whether MySQL's zero dates and `-infinity` become NULL.
+    ZERO_DATES: SettingWord = SettingWord(&["keep", "null"]), "zero_dates";
+    /// The name of the table in the target. By default it is that of the sink's input.
+    TABLE: Text = Text, "table";
+}

@@ -1,0 +1,180 @@
+//! Which statement has which options, in the order in which its hint lists them.
+use super::{Declaration, declared, enumeration, invalid, repeated, values::Given, with_alias};
+use query::{
+    Error, Result,
+    definition::{CreateView, Kind},
+};
+
+pub struct Statement {
+    kind: StatementKind,
+    own_options: &'static [&'static Declaration],
+}
+
+/// It decides how names are compared, and the wording of refusals.
+#[derive(Clone, Copy, PartialEq)]
+enum StatementKind {
+    Source,
+    DatabaseSource,
+    View,
+    KafkaSink,
+    ConnectorSink,
+}
+
+macro_rules! statements {
+    ($($(#[$doc:meta])* $constant:ident: $kind:ident = [$($option:ident),+ $(,)?];)*) => {
+        $(
+            $(#[$doc])*
+            pub const $constant: Statement = Statement {
+                kind: StatementKind::$kind,
+                own_options: &[$(&declared::$option),+],
+            };
+        )*
+
+        #[cfg(test)]
+        pub(super) const ALL: &[Statement] = &[$($constant),*];
+    };
+}
+
+statements! {
+    KAFKA_SOURCE: Source = [
+        SOURCE_TOPIC, SOURCE_FORMAT, SOURCE_KEY_FORMAT, SOURCE_ENVELOPE, START, NEW_FIELDS,
+        IDLE_TIMEOUT, MAX_AHEAD, CLOCK, TIMESTAMP_UNIT,
+    ];
+    WEBHOOK_SOURCE: Source = [
+        SOURCE_TOPIC, TOKEN, HMAC, PROOF_HEADER, SECRET_ENCODING, NEW_FIELDS, MAX_BODY_BYTES,
+        IDLE_TIMEOUT, MAX_AHEAD, CLOCK, TIMESTAMP_UNIT,
+    ];
+    POSTGRES_SOURCE: DatabaseSource = [URL, USER, PASSWORD, CONNECTIONS, PUBLICATION, REPLICA_IDENTITY];
+    MYSQL_SOURCE: DatabaseSource = [URL, USER, PASSWORD, CONNECTIONS];
+    /// A materialized view, or the table of `CREATE TABLE ... AS`.
+    VIEW: View = [
+        VIEW_TOPIC, VIEW_WORKERS, REPLICAS, VIEW_FORMAT, VIEW_KEY_FORMAT, VIEW_VALUE_FORMAT,
+        VIEW_ON_ERROR, DEAD_LETTER_TOPIC, SKIP_RECORDS, KEEP_HISTORY, ACCEPT_LOSS, FAMILY,
+        RETENTION, CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES,
+    ];
+    KAFKA_SINK: KafkaSink = [
+        SINK_TOPIC, SINK_PARTITIONS, REPLICAS, SINK_FORMAT, SINK_KEY, SINK_KEY_FORMAT,
+        SINK_TIMESTAMP, SINK_HEADERS, SINK_ENVELOPE, SINK_WORKERS, SINK_ON_ERROR, DEAD_LETTER_TOPIC,
+        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS,
+    ];
+    /// What any other sink of a query has for its unlisted view, beside the options of its connector.
+    SINK_QUERY: KafkaSink = [
+        SINK_PARTITIONS, REPLICAS, SINK_ENVELOPE, SINK_WORKERS, SINK_ON_ERROR, DEAD_LETTER_TOPIC,
+        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS,
+    ];
+    JDBC_SINK: ConnectorSink = [URL, USER, PASSWORD, SCHEMA];
+    ICEBERG_SINK: ConnectorSink = [WAREHOUSE, URL, CATALOG, NAMESPACE];
+    FILES_SINK: ConnectorSink = [URL, FILE_FORMAT];
+    HTTP_SINK: ConnectorSink = [URL, HTTP_HEADERS, SEND];
+    /// A sink into Elasticsearch or OpenSearch.
+    SEARCH_SINK: ConnectorSink = [URL, USER, PASSWORD];
+    MONGODB_SINK: ConnectorSink = [URL, DATABASE];
+    FIRESTORE_SINK: ConnectorSink = [PROJECT, URL, CREDENTIALS];
+    FIREBASE_SINK: ConnectorSink = [URL, CREDENTIALS];
+    SNOWFLAKE_SINK: ConnectorSink = [URL, USER, PRIVATE_KEY, DATABASE, SCHEMA, ROLE];
+}
+
+/// Every sink with a connector has these after its own.
+const DELIVERY_OPTIONS: &[&Declaration] = &[
+    &declared::INTERVAL_MS,
+    &declared::DECIMALS,
+    &declared::ZERO_DATES,
+    &declared::TABLE,
+];
+
+/// Returns the options of a view or a sink in their [stored spelling](Statement::stored_spelling).
+pub fn stored_options(create: &CreateView) -> Result<Vec<(String, String)>> {
+    match create.kind {
+        Kind::MaterializedView | Kind::Table => VIEW.stored_spelling(&create.options),
+        Kind::Sink => KAFKA_SINK.stored_spelling(&create.options),
+        _ => Ok(create.options.clone()),
+    }
+}
+
+impl Statement {
+    pub fn options(&self) -> impl Iterator<Item = &'static Declaration> {
+        let shared = match self.kind {
+            StatementKind::ConnectorSink => DELIVERY_OPTIONS,
+            _ => &[],
+        };
+        self.own_options.iter().chain(shared).copied()
+    }
+
+    /// Returns the option with this name or alias.
+    pub fn find(&self, name: &str) -> Option<&'static Declaration> {
+        self.options()
+            .find(|it| self.is_same_name(it.name, name) || self.is_alias(it, name))
+    }
+
+    /// Returns the refusal of a name that it lacks.
+    pub fn unknown(&self, name: &str) -> Error {
+        let names = Vec::from_iter(self.options().map(|it| with_alias(it.name, it.alias)));
+        let (message, hint) = match self.kind {
+            StatementKind::Source => (
+                format!("unrecognized parameter \"{name}\""),
+                format!("This source has: {}.", names.join(", ")),
+            ),
+            StatementKind::View => (
+                format!("unrecognized parameter \"{}\"", name.to_ascii_lowercase()),
+                format!("A materialized view has {}.", enumeration(&names, "and")),
+            ),
+            StatementKind::KafkaSink => (
+                format!("there is no option {name}"),
+                format!("A sink INTO KAFKA has {}.", enumeration(&names, "and")),
+            ),
+            StatementKind::DatabaseSource | StatementKind::ConnectorSink => (
+                format!("there is no option {name}"),
+                format!(
+                    "Use {}, or a setting of the connector in double quotes.",
+                    names.join(", ")
+                ),
+            ),
+        };
+        invalid(message).with_hint(hint)
+    }
+
+    /// Replaces each alias by the name or the value that a command stores. So earlier releases can
+    /// apply the command, and another spelling is no change. All else stays as it is written.
+    pub fn stored_spelling(&self, with: &[(String, String)]) -> Result<Vec<(String, String)>> {
+        let mut stored = Vec::new();
+        for (name, value) in with {
+            let Some(option) = self.find(name) else {
+                stored.push((name.clone(), value.clone()));
+                continue;
+            };
+
+            let stored_name = if self.is_alias(option, name) {
+                // Later checks could only blame a name that the statement does not have.
+                self.check_given_once(option, with)?;
+                option.value_type.check(Given::plain(name, value))?;
+                option.name
+            } else {
+                name
+            };
+            let stored_value = option.value_type.stored_text(value);
+            stored.push((stored_name.to_owned(), stored_value.to_owned()));
+        }
+        Ok(stored)
+    }
+
+    fn check_given_once(&self, option: &Declaration, with: &[(String, String)]) -> Result<()> {
+        let mut names = with
+            .iter()
+            .map(|(name, _)| name)
+            .filter(|name| self.is_same_name(option.name, name) || self.is_alias(option, name));
+        match (names.next(), names.next()) {
+            (Some(first), Some(second)) => Err(repeated(first, second)),
+            _ => Ok(()),
+        }
+    }
+
+    fn is_alias(&self, option: &Declaration, name: &str) -> bool {
+        option.alias.is_some_and(|it| self.is_same_name(it, name))
+    }
+
+    /// Only a name in double quotes can have capitals, and only a view accepts them.
+    fn is_same_name(&self, declared: &str, given: &str) -> bool {
+        declared == given
+            || (self.kind == StatementKind::View && declared.eq_ignore_ascii_case(given))
+    }
+}

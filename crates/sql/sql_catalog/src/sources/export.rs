@@ -1,0 +1,113 @@
+//! Pure: the options by which a statement would declare a stored source.
+use crate::{
+    catalog::{
+        source::{DeclaredSource, Proof, ProofMethod, TopicSource},
+        watermark::{SourceWatermark, interval_text},
+    },
+    options::{
+        Declaration, declared,
+        values::{Choice, UNLIMITED},
+    },
+};
+use query::{Type, Value, Zone, definition::OptionValue};
+
+type PlainOption = (&'static str, String);
+
+impl DeclaredSource {
+    /// Returns the options of the statement that creates it again.
+    pub fn exported_options(&self) -> Vec<(String, OptionValue)> {
+        let plain = |(name, value): PlainOption| (name.to_owned(), OptionValue::Plain(value));
+        let rows = &self.rows;
+        let mut options = vec![plain((declared::SOURCE_TOPIC.name, rows.topic.clone()))];
+
+        if let Some(webhook) = self.webhook() {
+            let max_bytes = webhook.max_body_bytes.to_string();
+            options.push(plain((declared::MAX_BODY_BYTES.name, max_bytes)));
+            if let Some(proof) = &webhook.proof {
+                let method = match proof.method {
+                    ProofMethod::Token => declared::TOKEN.name,
+                    ProofMethod::Hmac => declared::HMAC.name,
+                };
+                options.push((method.to_owned(), OptionValue::Secret(proof.secret.clone())));
+                options.extend(proof.further_options().into_iter().map(plain));
+            }
+        } else {
+            options.push(plain(chosen(&declared::SOURCE_FORMAT, &rows.format)));
+            if rows.key_format != rows.format {
+                options.push(plain(chosen(
+                    &declared::SOURCE_KEY_FORMAT,
+                    &rows.key_format,
+                )));
+            }
+            if rows.is_keyed() {
+                options.push(plain(chosen(&declared::SOURCE_ENVELOPE, &rows.envelope)));
+            }
+        }
+
+        options.extend(rows.further_options().into_iter().map(plain));
+        options
+    }
+}
+
+impl TopicSource {
+    /// Returns its options beside topic, formats and envelope that differ from their defaults.
+    pub fn further_options(&self) -> Vec<(&'static str, String)> {
+        let mut options = self.watermark_options();
+        options.extend(
+            self.timestamp_unit
+                .map(|it| chosen(&declared::TIMESTAMP_UNIT, &it)),
+        );
+
+        if let Some(start) = &self.start {
+            let text = match start.time_micros {
+                Some(micros) => Value::Timestamp(micros).to_text(Type::TimestampTz, &Zone::utc()),
+                None => "latest".to_owned(),
+            };
+            options.push((declared::START.name, text));
+        }
+        options.extend(unless_default(
+            &declared::NEW_FIELDS,
+            self.warns_of_new_fields,
+        ));
+        options
+    }
+
+    fn watermark_options(&self) -> Vec<PlainOption> {
+        let Some(SourceWatermark { rules, .. }) = &self.watermark else {
+            return Vec::new();
+        };
+
+        let mut options = Vec::new();
+        for (option, micros) in [
+            (declared::IDLE_TIMEOUT, rules.idle_timeout_micros),
+            (declared::MAX_AHEAD, rules.max_ahead_micros),
+        ] {
+            if micros != option.default_value() {
+                let text = micros.map_or_else(|| UNLIMITED.to_owned(), interval_text);
+                options.push((option.name, text));
+            }
+        }
+        options.extend(rules.clock.map(|it| chosen(&declared::CLOCK, &it)));
+        options
+    }
+}
+
+impl Proof {
+    /// Returns its options beside the secret.
+    pub fn further_options(&self) -> Vec<(&'static str, String)> {
+        let mut options = vec![(declared::PROOF_HEADER.name, self.header.clone())];
+        options.extend(unless_default(&declared::SECRET_ENCODING, self.encoding));
+        options
+    }
+}
+
+fn chosen<T: PartialEq>(option: &Declaration<Choice<T>>, value: &T) -> PlainOption {
+    (option.name, option.word_for(value).to_owned())
+}
+
+fn unless_default<T: Copy + PartialEq>(
+    option: &Declaration<Choice<T>>,
+    value: T,
+) -> Option<PlainOption> {
+    (value != option.default_value()).then(|| chosen(option, &value))
+}
