@@ -113,7 +113,7 @@ options! {
     /// How long a partition without records holds the watermark back.
     IDLE_TIMEOUT: Limit<Interval> = Limit(Interval), "idle_timeout", default "3 seconds";
     // A local time without a zone can be 14 hours ahead.
-    /// How far in the future the time of an event may lie.
+    /// A row whose time is further ahead of its record's timestamp does not move the watermark.
     MAX_AHEAD: Limit<Interval> = Limit(Interval), "max_ahead", default "1 day";
     /// What the clock does to the watermark.
     CLOCK: Choice<ClockRule> = Choice::of(&[
@@ -220,11 +220,11 @@ options! {
     USER: Text = Text, "user";
     /// The password of that user.
     PASSWORD: Text = Text, "password";
-    /// The number of connections that copy the tables of a database.
+    /// How many tables are read at once. The connector reads 4 by default.
     CONNECTIONS: Text = Text, "connections";
-    /// An existing publication to follow. The source then alters no table.
+    /// An existing publication, which then chooses the tables, columns and rows.
     PUBLICATION: Text = Text, "publication";
-    /// With `full`, the source sets `REPLICA IDENTITY FULL` on its tables.
+    /// With `full`, the source sets `REPLICA IDENTITY FULL` on its tables with a primary key.
     REPLICA_IDENTITY: Word<bool> = Word {
         subject: "replica_identity",
         words: &[("keep", false), ("full", true)],
