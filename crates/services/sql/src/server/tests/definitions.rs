@@ -138,16 +138,16 @@ fn each_kind_is_stored_with_the_fields_of_earlier_releases() {
 fn an_alias_is_stored_as_earlier_releases_spell_it_and_changes_nothing() {
     const STORED: &str = "
         CREATE SOURCE hook (id int) FROM WEBHOOK (topic = 'calls');
-        CREATE SOURCE calls (id int) FROM KAFKA (topic = 'calls', format = 'json_schema');
         CREATE MATERIALIZED VIEW counted WITH (kafka_topic = 'counts', partitions = 2)
             AS SELECT count(*) AS n FROM hook;
-        CREATE SINK copied FROM hook INTO KAFKA (topic = 'copies');";
+        CREATE SINK copied FROM hook INTO KAFKA (topic = 'copies');
+        CREATE SOURCE reread (id int) FROM KAFKA (topic = 's-events', format = 'json_schema');";
     const ALIASES: &str = "
         CREATE SOURCE hook (id int) FROM WEBHOOK (kafka_topic = 'calls');
-        CREATE SOURCE calls (id int) FROM KAFKA (kafka_topic = 'calls', format = 'json_sr');
         CREATE MATERIALIZED VIEW counted WITH (topic = 'counts', workers = 2)
             AS SELECT count(*) AS n FROM hook;
-        CREATE SINK copied FROM hook INTO KAFKA (kafka_topic = 'copies');";
+        CREATE SINK copied FROM hook INTO KAFKA (kafka_topic = 'copies');
+        CREATE SOURCE reread (id int) FROM KAFKA (kafka_topic = 's-events', format = 'json_sr');";
 
     with_catalog(|session| {
         let file = |statements: &str| format!("{FILE}{statements}");
