@@ -157,7 +157,11 @@ def test_dev_shows_that_warning_on_the_terminal():
     command = [MAINSTEM, "dev", "--ephemeral", "--free-ports", "--stop-with-stdin"]
     with socket.create_server(("::1", port), family=socket.AF_INET6):
         ended = subprocess.run(
-            [*command, f"--console-port={port}"], input="", capture_output=True, text=True, check=True
+            [*command, f"--console-port={port}"],
+            input="",
+            capture_output=True,
+            text=True,
+            check=True,
         )
     assert f"another program listens on [::1]:{port}" in ended.stderr
 
