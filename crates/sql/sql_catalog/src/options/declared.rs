@@ -14,7 +14,7 @@ use incremental::ClockRule;
 use sql_plan::catalogue::Format;
 
 /// Each stage of an epoch costs a message from every worker to every other one.
-pub const MAX_WORKERS: i64 = 64;
+pub(crate) const MAX_WORKERS: i64 = 64;
 
 /// The limit of any request to the port.
 const MAX_REQUEST_BYTES: usize = 16 << 20;

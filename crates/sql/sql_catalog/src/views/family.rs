@@ -80,7 +80,7 @@ impl<'a> Candidate<'a> {
     }
 
     /// A member can have got options since, with which it would not have joined.
-    pub fn of_plan(view: &'a Definition) -> Result<Self, Obstacle> {
+    pub(crate) fn of_plan(view: &'a Definition) -> Result<Self, Obstacle> {
         let mut order = Vec::from_iter(0..view.sources.len());
         order.sort_by_key(|source| view.sources[*source].topic());
         let part = SharedPart::of(&view.plan, &order).ok_or(Obstacle::Sources)?;

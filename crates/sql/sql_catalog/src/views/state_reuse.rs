@@ -179,7 +179,7 @@ impl SourceColumns<'_> {
 
 /// Whether both are streams of the same records. From now on, those may be read for other columns,
 /// and with another watermark.
-pub fn continues_stream(before: &ViewSource, now: &ViewSource) -> bool {
+pub(crate) fn continues_stream(before: &ViewSource, now: &ViewSource) -> bool {
     before.is_append_only()
         && match (before, now) {
             (ViewSource::Topic(before), ViewSource::Topic(now)) => read_alike(before, now),
