@@ -9,6 +9,8 @@ const MOVED: &[(&str, &str)] = &[
     ("mainstem_connector_support", "mainstem_connectors"),
     ("mainstem_database_connectors", "mainstem_connectors"),
     ("mainstem_file_io", "mainstem_files"),
+    // Its only lines are about sockets.
+    ("mainstem_host", "mainstem_transport"),
     ("mainstem_http_connectors", "mainstem_connectors"),
     ("mainstem_iceberg_sink", "mainstem_files::iceberg"),
     ("mainstem_mirror_connectors", "mainstem_connectors::mirror"),
