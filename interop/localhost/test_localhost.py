@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 import psycopg
 import pytest
+
 from suitekit.ports import free_port, is_listening
 from suitekit.processes import CommandError, run, running
 from suitekit.servers import MAINSTEM, until
