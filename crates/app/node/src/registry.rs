@@ -48,8 +48,8 @@ impl Settings {
     /// Such a server starts with its first client, or at once if the cluster has schemas. It is
     /// ready at once, because clients wait for it. Until its first write it creates no topic and
     /// joins no group.
-    pub fn embedded(bootstrap_servers: &str) -> Result<Self, Error> {
-        let server = registry::Settings::embedded(bootstrap_servers)?;
+    pub fn embedded(kafka: impl std::fmt::Display) -> Result<Self, Error> {
+        let server = registry::Settings::embedded(&kafka.to_string())?;
         Ok(Self {
             address: server.listener().resolve()?,
             server,

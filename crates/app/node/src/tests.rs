@@ -88,13 +88,9 @@ async fn start_all(node: &mut Node, log_dir: &tempfile::TempDir) -> [SocketAddr;
             .unwrap(),
     );
     let listener = |role| Listener::bind(role, any_port()).unwrap();
-    let bootstrap = ("bootstrap.servers".to_owned(), kafka.to_string());
-    let offsets = log_dir.path().join("connect.offsets").display().to_string();
-    let offsets = ("offset.storage.file.filename".to_owned(), offsets);
-    let settings = connect::Settings::review([bootstrap.clone(), offsets].into()).unwrap();
+    let settings = connect::Settings::embedded(kafka, &log_dir.path().join("connect.offsets"));
     let connect = node.add(connect::start(&settings, listener(connect::NAME)).unwrap());
-    let worker = ("ksql.connect.url".to_owned(), format!("http://{connect}"));
-    let settings = sql::Settings::review([bootstrap, worker].into()).unwrap();
+    let settings = sql::Settings::embedded(kafka, connect).unwrap();
     let sql = node.add(sql::start(settings, listener(sql::NAME), sql::Mode::OnDemand).unwrap());
     node.ready().await.unwrap();
     [kafka, connect, sql]
