@@ -10,6 +10,7 @@ mod adhoc;
 mod all;
 mod buckets;
 mod connectors;
+mod device;
 mod failover;
 mod http;
 mod jdbc;
@@ -25,6 +26,7 @@ mod script;
 mod sources;
 mod sql_queries;
 mod sql_server;
+mod threads;
 mod trickle;
 mod views;
 

@@ -57,10 +57,10 @@ cargo xtask COMMAND
           --minutes N               stop after this time, and stop a group that takes far too long; 0 only reports
           --smoke                   install the peers, and run each group at a tiny size
           --commit COMMIT           the commit that MAINSTEM_BINARY is a release build of
-  bench broker           the broker's headline rows, ours beside Apache Kafka and a plain copy; about 15 minutes
+  bench broker           the broker's headline rows, ours beside Apache Kafka and a plain copy; about 30 minutes
           --runs N  --mib N  --seconds N  --partitions N  --broker mainstem|kafka|both
           --warm-up SECONDS         the limit for each row, while the JVM still compiles
-          --only GROUP,...          requests, throughput, latency, partitions, cluster
+          --only GROUP,...          requests, throughput, latency, partitions, cluster, production, tls-cluster
           --rows TEXT               of the rows that have rounds, only those with this in their name
   bench jdbc             the JDBC source and sink beside PostgreSQL's own COPY and INSERT
   bench buckets          tiered storage beside Apache Kafka and a plain download; backup and restore

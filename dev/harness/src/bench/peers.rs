@@ -15,6 +15,7 @@ mod cluster;
 mod latency;
 mod partitions;
 mod plain_copy;
+mod production;
 mod requests;
 mod thin;
 mod throughput;
@@ -37,7 +38,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-const GROUPS: [&str; 5] = ["requests", "throughput", "latency", "partitions", "cluster"];
+const GROUPS: [&str; 7] = [
+    "requests",
+    "throughput",
+    "latency",
+    "partitions",
+    "cluster",
+    "production",
+    "tls-cluster",
+];
+/// The groups that share one node with default settings.
+const ONE_NODE: [&str; 4] = ["requests", "throughput", "latency", "partitions"];
 /// The records of a topic with this in its name are on the disk when they are acknowledged.
 const FLUSHED: &str = ".flushed";
 
@@ -117,6 +128,10 @@ impl Options {
     fn wants(&self, group: &str) -> bool {
         self.groups.iter().any(|wanted| wanted == group)
     }
+
+    fn wants_row(&self, name: &str) -> bool {
+        name.contains(&self.rows)
+    }
 }
 
 /// One node or a cluster, as its clients and the kernel see it.
@@ -188,14 +203,25 @@ impl Server {
     /// Creates a topic, and writes one record to each partition. Returns the address of each one's
     /// leader.
     fn create(&self, topic: &str, partitions: u32) -> Result<Vec<String>> {
+        let setting = match (self.kind, topic.contains(FLUSHED)) {
+            (Kind::Kafka, true) => Some("flush.messages=1"),
+            (Kind::Mainstem, false) if self.pids.len() == 1 => Some("mainstem.durability=os"),
+            _ => None,
+        };
+        self.create_with(topic, partitions, setting)
+    }
+
+    /// Like [`Self::create`], but the topic has at most this setting, whatever its name.
+    fn create_with(
+        &self,
+        topic: &str,
+        partitions: u32,
+        setting: Option<&str>,
+    ) -> Result<Vec<String>> {
         let count = partitions.to_string();
         let mut arguments = vec!["--create", "--topic", topic, "--partitions", &count];
-        match (self.kind, topic.contains(FLUSHED)) {
-            (Kind::Kafka, true) => arguments.extend(["--config", "flush.messages=1"]),
-            (Kind::Mainstem, false) if self.pids.len() == 1 => {
-                arguments.extend(["--config", "mainstem.durability=os"]);
-            }
-            _ => {}
+        if let Some(setting) = setting {
+            arguments.extend(["--config", setting]);
         }
         self.tool("kafka-topics", &arguments)?;
         thin::write_to_each(&self.addresses, topic, partitions)
@@ -223,6 +249,10 @@ impl Server {
     /// Waits until the files are gone, so that the next round finds the page cache as this one did.
     fn delete(&self, topic: &str) -> Result<()> {
         self.tool("kafka-topics", &["--delete", "--topic", topic])?;
+        self.wait_until_deleted(topic)
+    }
+
+    fn wait_until_deleted(&self, topic: &str) -> Result<()> {
         let prefix = format!("{topic}-");
         thin::retry("the files of a deleted topic stay", || {
             let mut folders = fs::read_dir(&self.data)?.flatten();
@@ -264,7 +294,7 @@ impl Bench<'_> {
         rows: &[Row],
         mut measure: impl FnMut(&Server, u32) -> Result<Vec<f64>>,
     ) -> Result<()> {
-        if !rows.iter().any(|row| row.name.contains(&self.options.rows)) {
+        if !rows.iter().any(|row| self.options.wants_row(&row.name)) {
             return Ok(());
         }
         for round in 0..=runs {
@@ -297,7 +327,7 @@ impl Bench<'_> {
 }
 
 pub(super) fn run(options: &Options) -> Result<()> {
-    let tools = provision::provision(&[Need::Kafka, Need::Librdkafka])?;
+    let tools = provision::provision(&[Need::Kafka, Need::Librdkafka, Need::Openssl])?;
     broker::build()?;
     let results = Results::new(Part {
         name: "broker",
@@ -312,11 +342,17 @@ pub(super) fn run(options: &Options) -> Result<()> {
         results,
     };
     let begun = Instant::now();
-    if options.groups.iter().any(|group| group != "cluster") {
+    if ONE_NODE.iter().any(|group| options.wants(group)) {
         one_node(&mut bench)?;
     }
     if options.wants("cluster") {
         cluster::run(&mut bench)?;
+    }
+    if options.wants("production") {
+        production::run(&mut bench)?;
+    }
+    if options.wants("tls-cluster") {
+        production::run_cluster(&mut bench)?;
     }
 
     bench.results.finish()?;

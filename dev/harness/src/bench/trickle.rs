@@ -6,6 +6,7 @@
 //! unless the totals are exact.
 
 use super::{
+    device::DeviceWrites,
     milliseconds, processor_seconds,
     results::{Part, Results, Row, Side},
 };
@@ -23,7 +24,6 @@ use std::{
     collections::BTreeMap,
     fs,
     io::{BufRead, BufReader, Write},
-    os::unix::fs::MetadataExt,
     path::Path,
     process::{ChildStdin, Stdio},
     sync::mpsc::{self, Receiver},
@@ -312,33 +312,6 @@ impl Usage {
             processor_seconds: processor_seconds(pid)?,
             anonymous_mib,
             device: DeviceWrites::read(folder),
-        })
-    }
-}
-
-struct DeviceWrites {
-    bytes: f64,
-    flushes: f64,
-}
-
-impl DeviceWrites {
-    fn read(folder: &Path) -> Option<Self> {
-        let device = fs::metadata(folder).ok()?.dev();
-        let major = rustix::fs::major(device);
-        let minor = rustix::fs::minor(device);
-        let device = format!("/sys/dev/block/{major}:{minor}");
-
-        // Flushes are counted only for a whole disk.
-        let file = if Path::new(&device).join("partition").exists() {
-            "../stat"
-        } else {
-            "stat"
-        };
-        let stat = fs::read_to_string(Path::new(&device).join(file)).ok()?;
-        let field = |index| stat.split_whitespace().nth(index)?.parse::<f64>().ok();
-        Some(Self {
-            bytes: field(6)? * 512.0,
-            flushes: field(15)?,
         })
     }
 }

@@ -95,6 +95,22 @@ pub(super) const GROUPS: &[Group] = &[
         seconds: 500,
     },
     Group {
+        name: "production",
+        title: "One broker in production",
+        command: "broker --only production",
+        size: "--runs 2 --seconds 1 --warm-up 15",
+        smoke_size: "--runs 1 --mib 8 --seconds 0.1 --warm-up 0 --partitions 40",
+        seconds: 600,
+    },
+    Group {
+        name: "tls-cluster",
+        title: "Three brokers with TLS",
+        command: "broker --only tls-cluster",
+        size: "--runs 2 --warm-up 60",
+        smoke_size: "--runs 1 --mib 8 --warm-up 0",
+        seconds: 240,
+    },
+    Group {
         name: "tpch",
         title: "TPC-H",
         command: "adhoc --only tpch",

@@ -5,7 +5,7 @@ use super::{Bench, Server, latency, throughput};
 use crate::{
     bench::{FAST_FILE_DELETION, failover, resident, results::Row},
     interop::{
-        broker::JAVA_RUNS_LONG,
+        broker::{JAVA_RUNS_LONG, Kind},
         nodes::{COUNT, DEFAULT, Nodes, Setup},
     },
 };
@@ -30,27 +30,8 @@ const PREFIX: &str = "3 replicas: ";
 pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
     let tools = bench.tools;
     let options = bench.options;
-    let mut clusters = Vec::new();
-    let mut servers = Vec::new();
-    for &kind in &options.kinds {
-        let setup = Setup {
-            java: JAVA_RUNS_LONG,
-            settings: SETTINGS,
-            ..Setup::of(kind)
-        };
-        let nodes = Nodes::start(
-            tools,
-            &bench.folder.join(format!("cluster-{}", kind.name())),
-            setup,
-        )?;
-        servers.push(Server {
-            kind,
-            addresses: nodes.addresses.clone(),
-            pids: nodes.pids(),
-            data: nodes.data(1),
-        });
-        clusters.push(nodes);
-    }
+    let started = options.kinds.iter().map(|kind| start(bench, *kind, &[]));
+    let (clusters, servers): (Vec<_>, Vec<_>) = started.collect::<Result<_>>()?;
 
     let turns = (&servers[..], options.runs.div_ceil(2));
     let mib = options.mib.div_ceil(4);
@@ -106,4 +87,27 @@ pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
         bench.results.save()?;
     }
     Ok(())
+}
+
+/// Starts three nodes with these further settings.
+pub(super) fn start(
+    bench: &Bench<'_>,
+    kind: Kind,
+    settings: &[(&str, &str)],
+) -> Result<(Nodes, Server)> {
+    let setup = Setup {
+        java: JAVA_RUNS_LONG,
+        settings: &[SETTINGS, settings].concat(),
+        ..Setup::of(kind)
+    };
+    let folder = bench.folder.join(format!("cluster-{}", kind.name()));
+    let nodes = Nodes::start(bench.tools, &folder, setup)?;
+
+    let server = Server {
+        kind,
+        addresses: nodes.addresses.clone(),
+        pids: nodes.pids(),
+        data: nodes.data(1),
+    };
+    Ok((nodes, server))
 }

@@ -59,7 +59,7 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
         };
         let mut meanwhile = Vec::new();
         for _ in 0..COLD_PASSES {
-            evict(server)?;
+            evict(server, COLD_TOPIC)?;
             let ((), cost) = thread::scope(|scope| {
                 let reader = scope
                     .spawn(|| server.measure(|| throughput::read_all(server, COLD_TOPIC, mib)));
@@ -114,9 +114,9 @@ pub(super) fn prepare(server: &Server, round_time: Duration) -> Result<()> {
     Ok(())
 }
 
-/// Takes the records of the cold topic out of the page cache.
-fn evict(server: &Server) -> Result<()> {
-    for entry in fs::read_dir(server.data.join(format!("{COLD_TOPIC}-0")))? {
+/// Takes the records of a topic's first partition out of the page cache.
+pub(super) fn evict(server: &Server, topic: &str) -> Result<()> {
+    for entry in fs::read_dir(server.data.join(format!("{topic}-0")))? {
         // Other files, such as snapshots, come and go while the broker runs.
         let path = entry?.path();
         if path

@@ -14,7 +14,7 @@ use anyhow::{Result, ensure};
 use std::{fs, time::Instant};
 
 /// Apache Kafka refuses a topic whose creation takes more than 10,000 records of metadata.
-const PER_TOPIC: u32 = 1000;
+pub(super) const PER_TOPIC: u32 = 1000;
 
 /// The broker is gone afterwards, with its data.
 pub(super) fn run(bench: &mut Bench<'_>, mut broker: Broker) -> Result<()> {

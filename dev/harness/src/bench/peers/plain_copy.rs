@@ -2,19 +2,33 @@
 
 use super::Cost;
 use anyhow::{Context, Result, anyhow, ensure};
+use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use std::{
     fs::{self, File},
     io::{Read, Write},
     net::{Ipv4Addr, TcpListener, TcpStream},
+    os::unix::fs::FileExt,
     path::Path,
     thread,
     time::Instant,
 };
 
 const MIB: usize = 1 << 20;
+/// The most that a record of TLS holds.
+const TLS_RECORD_BYTES: usize = 16 << 10;
 
 /// What it costs the side of the file to receive so many MiB, and to send them with `sendfile`.
 pub(super) fn there_and_back(path: &Path, mib: u64) -> Result<[Cost; 2]> {
+    copy(path, mib, None)
+}
+
+/// The same with AES-GCM in both directions, for which the bytes must leave the kernel.
+pub(super) fn encrypted_there_and_back(path: &Path, mib: u64) -> Result<[Cost; 2]> {
+    let key = UnboundKey::new(&AES_128_GCM, &[0; 16]).map_err(|_| anyhow!("the key is refused"))?;
+    copy(path, mib, Some(&LessSafeKey::new(key)))
+}
+
+fn copy(path: &Path, mib: u64, key: Option<&LessSafeKey>) -> Result<[Cost; 2]> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let mut client = TcpStream::connect(listener.local_addr()?)?;
     let client = thread::spawn(move || {
@@ -33,26 +47,44 @@ pub(super) fn there_and_back(path: &Path, mib: u64) -> Result<[Cost; 2]> {
     fs::remove_file(path)?;
 
     let received = measure(|| {
-        Ok((0..mib).try_for_each(|_| {
-            socket
-                .read_exact(&mut chunk)
-                .and_then(|()| file.write_all(&chunk))
-        })?)
+        for _ in 0..mib {
+            socket.read_exact(&mut chunk)?;
+            // To decrypt costs as much as to encrypt.
+            key.map_or(Ok(()), |key| encrypt(key, &mut chunk))?;
+            file.write_all(&chunk)?;
+        }
+        Ok(())
     })?;
 
     let sent = measure(|| {
         let mut position = 0;
         while position < mib << 20 {
-            ensure!(
-                rustix::fs::sendfile(&socket, &file, Some(&mut position), MIB)? > 0,
-                "the file is too short"
-            );
+            if let Some(key) = key {
+                file.read_exact_at(&mut chunk, position)?;
+                encrypt(key, &mut chunk)?;
+                socket.write_all(&chunk)?;
+                position += MIB as u64;
+            } else {
+                let count = rustix::fs::sendfile(&socket, &file, Some(&mut position), MIB)?;
+                ensure!(count > 0, "the file is too short");
+            }
         }
         Ok(client
             .join()
             .map_err(|_| anyhow!("the client has panicked"))??)
     })?;
     Ok([received, sent])
+}
+
+/// Nobody decrypts these bytes, so the nonce may repeat.
+fn encrypt(key: &LessSafeKey, chunk: &mut [u8]) -> Result<()> {
+    for record in chunk.chunks_mut(TLS_RECORD_BYTES) {
+        let nonce = Nonce::assume_unique_for_key([0; 12]);
+        let _tag = key
+            .seal_in_place_separate_tag(nonce, Aad::empty(), record)
+            .map_err(|_| anyhow!("the record is too long"))?;
+    }
+    Ok(())
 }
 
 /// With the processor time of this thread.

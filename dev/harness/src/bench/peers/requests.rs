@@ -139,7 +139,7 @@ pub(super) fn drive(
     ))
 }
 
-/// Sends single records to its partitions in turn.
+/// Sends single records, or another batch, to its partitions in turn.
 pub(super) struct Producer {
     requests: Vec<Vec<u8>>,
     sent: usize,
@@ -147,10 +147,16 @@ pub(super) struct Producer {
 
 impl Producer {
     pub(super) fn new<'a>(partitions: impl Iterator<Item = (&'a str, u32)>) -> Self {
-        let record = thin::batch(1, None);
+        Self::of_batch(partitions, &thin::batch(1, None))
+    }
+
+    pub(super) fn of_batch<'a>(
+        partitions: impl Iterator<Item = (&'a str, u32)>,
+        batch: &[u8],
+    ) -> Self {
         Self {
             requests: partitions
-                .map(|(topic, index)| thin::produce(topic, &[index], &record))
+                .map(|(topic, index)| thin::produce(topic, &[index], batch))
                 .collect(),
             sent: 0,
         }

@@ -81,9 +81,8 @@ impl Connection {
         response.skip_to_partition()?.no_error()?.skip(8)?.number(8)
     }
 
-    /// Fetches from partition 0, and returns the offset after the last whole batch and the number
-    /// of bytes.
-    pub(super) fn fetch(&mut self, topic: &str, offset: i64) -> Result<(i64, usize)> {
+    /// Returns the batches of partition 0 from this offset on. The last may be cut off.
+    pub(super) fn fetch_records(&mut self, topic: &str, offset: i64) -> Result<&[u8]> {
         let body = fields![
             (-1_i32),
             100_i32,
@@ -98,12 +97,18 @@ impl Connection {
         let mut response = self.ask(&request((1, 4), &body))?;
         // High watermark, last stable offset, no aborted transactions, and the length of the
         // records.
-        let records = response
+        response
             .skip(4)?
             .skip_to_partition()?
             .no_error()?
-            .skip(8 + 8 + 4 + 4)?
-            .0;
+            .skip(8 + 8 + 4 + 4)?;
+        Ok(response.0)
+    }
+
+    /// Fetches from partition 0, and returns the offset after the last whole batch and the number
+    /// of bytes.
+    pub(super) fn fetch(&mut self, topic: &str, offset: i64) -> Result<(i64, usize)> {
+        let records = self.fetch_records(topic, offset)?;
         let mut at = 0;
         let mut next = offset;
 
@@ -150,6 +155,16 @@ impl Response<'_> {
     /// Goes behind the index of the first partition of the first topic.
     pub(super) fn skip_to_partition(&mut self) -> Result<&mut Self> {
         self.skip(4)?.skip_text()?.skip(4 + 4)
+    }
+
+    /// Reads the response to [`produce`]: each partition with its error code.
+    pub(super) fn produce_codes(&mut self) -> Result<Vec<(usize, i64)>> {
+        let mut codes = Vec::new();
+        for _ in 0..self.skip(4)?.skip_text()?.number(4)? {
+            codes.push((self.number(4)? as usize, self.number(2)?));
+            self.skip(3 * 8)?;
+        }
+        Ok(codes)
     }
 
     pub(super) fn no_error(&mut self) -> Result<&mut Self> {
@@ -266,10 +281,7 @@ pub(super) fn write_to_each(
 
             let mut connection = Connection::to(address)?;
             let mut response = connection.ask(&produce(topic, &left, &record))?;
-            for _ in 0..response.skip(4)?.skip_text()?.number(4)? {
-                let index = response.number(4)? as usize;
-                let code = response.number(2)?;
-                response.skip(3 * 8)?;
+            for (index, code) in response.produce_codes()? {
                 if code == 0 {
                     leaders
                         .get_mut(index)

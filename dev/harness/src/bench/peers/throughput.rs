@@ -77,7 +77,7 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
 }
 
 /// The records of so many MiB.
-fn count(mib: u64) -> u64 {
+pub(super) fn count(mib: u64) -> u64 {
     (mib << 20) / RECORD
 }
 
