@@ -72,7 +72,7 @@ fn log_in(address: SocketAddr, user: &str) -> Wire {
 }
 
 /// Reads `ALLOW alice READ TOPIC orders`. A name that ends with `+` is a prefix.
-fn acl(line: &str) -> AclCreation {
+pub(crate) fn acl(line: &str) -> AclCreation {
     let [permission, user, operation, resource_type, name] =
         line.split(' ').collect::<Vec<_>>()[..]
     else {
@@ -103,14 +103,14 @@ fn acl(line: &str) -> AclCreation {
 }
 
 #[track_caller]
-fn create_acls(admin: &mut Wire, creations: Vec<AclCreation>) {
+pub(crate) fn create_acls(admin: &mut Wire, creations: Vec<AclCreation>) {
     for result in admin.latest(&CreateAclsRequest { creations }).results {
         assert_eq!(result.error_code, 0, "{:?}", result.error_message);
     }
 }
 
 /// Deletes the ACLs of topics whose pattern has this name. Returns their number.
-fn delete_acls(admin: &mut Wire, name: &str) -> usize {
+pub(crate) fn delete_acls(admin: &mut Wire, name: &str) -> usize {
     let mut request = DeleteAclsRequest::default();
     let filter = add(&mut request.filters);
     (filter.resource_type_filter, filter.resource_name_filter) = (2, Some(text(name)));

@@ -6,6 +6,7 @@ mod lost_tails;
 mod offsets;
 mod power_cuts;
 mod producer;
+mod sessions;
 
 use producer::*;
 use protocol::{

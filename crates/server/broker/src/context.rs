@@ -188,6 +188,11 @@ impl NodeContext {
         former
     }
 
+    /// The number of threads that serve connections. Other pools grow with it.
+    pub(crate) fn shard_count(&self) -> usize {
+        self.metrics.shards.len()
+    }
+
     /// Whether other brokers may lead this one's partitions by now. It then serves only those
     /// without other replicas.
     pub(crate) fn is_isolated(&self) -> bool {

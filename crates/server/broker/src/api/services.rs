@@ -16,7 +16,6 @@ use crate::{
         validation::DecompressionPool,
     },
 };
-use parking_lot::Mutex;
 use std::sync::Arc;
 use storage::LogManager;
 
@@ -34,7 +33,7 @@ pub(crate) struct Services {
     pub topic_creator: Arc<TopicCreator>,
     pub storage: Arc<LogManager>,
     pub topics: Arc<Topics>,
-    pub fetch_sessions: Mutex<FetchSessions>,
+    pub fetch_sessions: FetchSessions,
     pub replication: Arc<ReplicationState>,
     pub cleaning: Arc<Cleaning>,
     /// `None` without a remote store.

@@ -51,7 +51,7 @@ impl BatchWriter {
     pub(crate) fn new(node: Arc<NodeContext>, topics: Arc<Topics>) -> Self {
         let timeout = Duration::from_millis(u64::from(TIMEOUT_MS) + 1000);
         let other_brokers = OtherBrokers::with_timeout(node.clone(), timeout);
-        let pool = DecompressionPool::new(node.host.threads.clone());
+        let pool = DecompressionPool::new(&node);
         Self {
             node,
             topics,

@@ -207,6 +207,8 @@ impl Partition {
             *present = Some(leader);
         }
         self.leader_epoch.store(epoch.0, Release);
+        // The epoch that a consumer's session has is outdated now.
+        self.waiters.wake_all();
 
         // Records that were recovered after a crash are committed like new ones, once they are
         // flushed.
@@ -241,6 +243,7 @@ impl Partition {
     /// Removes the records below `offset` from view, here and then on the followers.
     pub(crate) fn delete_records(&self, offset: Offset) -> Result<(), storage::Error> {
         self.log.increment_log_start_offset(offset)?;
+        self.waiters.wake_all();
         self.followers.wake_all();
         Ok(())
     }
@@ -422,8 +425,9 @@ impl Partition {
         }
 
         if high_watermark.is_some() {
-            self.complete_commits();
+            // Sessions learn it first, so that a fetch after the acknowledgement has the record.
             self.waiters.wake_all();
+            self.complete_commits();
 
             if self.tells_commits.load(Relaxed) {
                 self.followers.wake_all();

@@ -122,9 +122,15 @@ impl Topic {
 pub(crate) struct TopicTable {
     by_id: HashMap<TopicId, Arc<Topic>>,
     by_name: OrdMap<Text, TopicId>,
+    version: u64,
 }
 
 impl TopicTable {
+    /// Returns a number that grows with each change of the table.
+    pub(crate) fn version(&self) -> u64 {
+        self.version
+    }
+
     pub(crate) fn by_id(&self, id: TopicId) -> Option<&Arc<Topic>> {
         self.by_id.get(&id)
     }
@@ -141,10 +147,12 @@ impl TopicTable {
     pub(crate) fn insert(&mut self, topic: Arc<Topic>) {
         self.by_name.insert(topic.name.clone(), topic.id);
         self.by_id.insert(topic.id, topic);
+        self.version += 1;
     }
 
     pub(crate) fn remove(&mut self, id: TopicId) -> Option<Arc<Topic>> {
         let topic = self.by_id.remove(&id)?;
+        self.version += 1;
         // The name may belong to a newer topic already.
         if self.by_name.get(&*topic.name) == Some(&id) {
             self.by_name.remove(&*topic.name);

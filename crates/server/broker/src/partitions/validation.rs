@@ -8,6 +8,7 @@
 //! [`MAX_INLINE_BYTES`] bytes of a batch are inflated, and for no longer than [`MAX_INLINE_TIME`]
 //! in a row; what needs more is validated by [`ProducedBatch::validate_on_pool`] on a thread of its
 //! own.
+use crate::context::NodeContext;
 use bytes::{Bytes, BytesMut};
 use config::{TimestampType, TopicCompression, TopicConfig};
 use host::threads::Threads;
@@ -46,10 +47,11 @@ pub(crate) struct DecompressionPool {
 }
 
 impl DecompressionPool {
-    pub(crate) fn new(threads: Threads) -> Self {
-        let count = (threads.cores() / 2).clamp(1, 4);
+    /// It takes at most half of the cores that the node is meant to use.
+    pub(crate) fn new(node: &NodeContext) -> Self {
+        let count = (node.shard_count() / 2).max(1);
         Self {
-            threads,
+            threads: node.host.threads.clone(),
             permits: Arc::new(Semaphore::new(count)),
         }
     }

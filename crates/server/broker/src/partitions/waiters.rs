@@ -2,11 +2,14 @@
 //! partition.
 //!
 //! A waiter is woken at most once per registration, and learns which of its partitions have
-//! changed. So a fetch of many partitions need not look at the others again. Registrations of
-//! waiters that have gone are swept when the list grows, so a partition that never changes holds a
-//! bounded number.
+//! changed. So a fetch of many partitions need not look at the others again. Repeated
+//! registrations, and those of waiters that have gone, are swept when the list grows. So a partition
+//! that never changes holds a bounded number.
 use parking_lot::Mutex;
-use std::sync::{Arc, Weak};
+use std::{
+    collections::HashSet,
+    sync::{Arc, Weak},
+};
 use tokio::sync::Notify;
 
 /// Waits for one or more partitions, which it knows by numbers of its own.
@@ -49,12 +52,15 @@ impl Waiters {
     /// that a change in between is not missed.
     pub(crate) fn register(&self, waiter: &Arc<Waiter>, number: usize) {
         let mut waiting = self.waiting.lock();
-        if waiting.len() == waiting.capacity() {
+        if waiting.len() == waiting.capacity() && !waiting.is_empty() {
+            let mut seen = HashSet::with_capacity(waiting.len());
             waiting.retain(|(other, other_number)| {
-                let is_same =
-                    std::ptr::eq(other.as_ptr(), Arc::as_ptr(waiter)) && *other_number == number;
-                other.strong_count() > 0 && !is_same
+                other.strong_count() > 0 && seen.insert((other.as_ptr(), *other_number))
             });
+
+            // With as much room again, a sweep costs a constant time for each registration.
+            let kept = waiting.len();
+            waiting.reserve(kept);
         }
         waiting.push((Arc::downgrade(waiter), number));
     }
@@ -111,6 +117,19 @@ mod tests {
             waiters.register(&Arc::default(), 0);
         }
         assert!(waiters.waiting.lock().len() < 10);
+    }
+
+    #[test]
+    fn sessions_that_register_again_and_again_take_bounded_room() {
+        let waiters = Waiters::default();
+        let sessions: [Arc<Waiter>; 100] = std::array::from_fn(|_| Arc::default());
+        for session in sessions.iter().cycle().take(100_000) {
+            waiters.register(session, 0);
+        }
+        assert!(waiters.waiting.lock().capacity() <= 4 * sessions.len());
+
+        waiters.wake_all();
+        assert!(sessions.iter().all(|it| !it.take_changed().is_empty()));
     }
 
     #[tokio::test]

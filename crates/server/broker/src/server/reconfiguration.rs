@@ -42,7 +42,7 @@ impl Reconfigurer {
             .configure(Limits::of(&config, &self.node.listener_names));
         self.node.security.configure(&config);
         self.cleaning.configure(&config.cleaner);
-        self.fetchers.configure(&config.replication);
+        self.fetchers.configure(&config);
         self.replication.configure(&config);
         self.transactions.set_verification(
             config

@@ -40,8 +40,8 @@ use crate::{
     partitions::{
         capabilities::Capabilities,
         fetch_sessions::{
-            AdmittedFetch, Error as SessionError, INITIAL_EPOCH, Interest, NO_SESSION,
-            PartitionKey, Request as SessionRequest, TopicKey,
+            AdmittedFetch, Circumstances, Error as SessionError, INITIAL_EPOCH, Interest,
+            NO_SESSION, PartitionKey, Request as SessionRequest, TopicKey,
         },
         relay::crosses_racks,
     },
@@ -94,11 +94,11 @@ pub(crate) async fn handle(
         Err(_) => {}
     }
 
-    let admitted = {
-        let mut sessions = services.fetch_sessions.lock();
-        let request = session_request(context, &request, from_follower);
-        sessions.admit(services.node.now_ms(), request, rand::random)
-    };
+    let admitted = services.fetch_sessions.admit(
+        services.node.now_ms(),
+        session_request(context, &request, &limits),
+        rand::random,
+    );
     let admitted = match admitted {
         Ok(admitted) => admitted,
         Err(error) => {
@@ -113,18 +113,13 @@ pub(crate) async fn handle(
         return throttled(throttle_time_ms, admitted.session_id);
     }
 
-    let registration = services.fetch_sessions.lock().registration(&admitted);
-    limits.topic_access = topic_access(context, &admitted, &limits);
-    let fetch = Arc::new(Fetch {
-        context: context.clone(),
-        admitted,
-        limits: Arc::new(limits),
-    });
-
     let cold_reads = &context.connection.cold_reads;
     cold_reads.catch_up().await;
-    let (fetch, parts) = match registration {
-        Some(registration) => fetch.read_changes(registration).await,
+
+    let waiter = admitted.waiter().cloned();
+    let fetch = Fetch::new(context, admitted, Arc::new(limits));
+    let (fetch, parts) = match waiter {
+        Some(waiter) => fetch.read_changes(&waiter).await,
         None => {
             let parts = fetch.read_when_ready().await;
             (fetch, parts)
@@ -165,6 +160,20 @@ struct Fetch {
     context: RequestContext,
     admitted: AdmittedFetch,
     limits: Arc<Limits>,
+    /// For each wanted topic of a consumer, whether it may read it. `None` if the fetcher may read
+    /// all topics.
+    topic_access: Option<BTreeMap<TopicKey, Result<(), ErrorCode>>>,
+}
+
+impl Fetch {
+    fn new(context: &RequestContext, admitted: AdmittedFetch, limits: Arc<Limits>) -> Arc<Self> {
+        Arc::new(Self {
+            topic_access: topic_access(context, &admitted, &limits),
+            context: context.clone(),
+            admitted,
+            limits,
+        })
+    }
 }
 
 /// The limits and options of one fetch.
@@ -179,12 +188,9 @@ struct Limits {
     from_any_replica: bool,
     /// The consumer's rack, if this broker selects replicas by rack.
     rack: Option<Text>,
-    /// For each topic of a consumer, whether it may read it. `None` if the fetcher may read all
-    /// topics.
-    topic_access: Option<BTreeMap<TopicKey, Result<(), ErrorCode>>>,
 }
 
-/// Checks all topics of the session in each fetch, so that a session does not outlast an ACL. The
+/// Checks each topic before each read, so that a session does not outlast an ACL. The
 /// rule of Fetch has checked a follower.
 fn topic_access(
     context: &RequestContext,
@@ -198,7 +204,8 @@ fn topic_access(
     let access = context.access();
     let read = permission!(Read on Topic);
     let mut topics = BTreeMap::new();
-    for (PartitionKey { topic, .. }, _) in &admitted.wanted {
+    for wanted in &admitted.wanted {
+        let topic = &wanted.key.topic;
         if !topics.contains_key(topic) {
             let allowed = match topic {
                 TopicKey::Name(name) => access.require(read, name),
@@ -278,8 +285,6 @@ impl Limits {
             follower,
             from_any_replica,
             rack: (knows_racks && !request.rack_id.is_empty()).then(|| request.rack_id.clone()),
-            // Nothing is allowed until the session has said which topics must be checked.
-            topic_access: Some(BTreeMap::new()),
         }
     }
 }
@@ -287,7 +292,7 @@ impl Limits {
 fn session_request(
     context: &RequestContext,
     request: &FetchRequest,
-    from_follower: bool,
+    limits: &Limits,
 ) -> SessionRequest {
     let by_id = context.version() >= TOPIC_IDS_FROM_VERSION;
     let key = |name: &Text, id, partition| {
@@ -328,9 +333,26 @@ fn session_request(
         session_id: request.session_id,
         epoch: request.session_epoch,
         by_id,
-        from_follower,
+        circumstances: limits
+            .follower
+            .is_none()
+            .then(|| circumstances(context, limits)),
         partitions,
         forgotten,
+    }
+}
+
+/// They are taken before any partition is read, so the next fetch notices whatever changes later.
+fn circumstances(context: &RequestContext, limits: &Limits) -> Circumstances {
+    let node = context.node();
+    Circumstances {
+        metadata_offset: node.image().next_offset(),
+        topic_table: context.services().topics.load().version(),
+        is_isolated: node.is_isolated(),
+        peer: context.connection.peer,
+        read_committed: limits.read_committed,
+        from_any_replica: limits.from_any_replica,
+        rack: limits.rack.as_ref().map(Text::detached),
     }
 }
 

@@ -2,9 +2,9 @@
 //!
 //! For each leader there are `num.replica.fetchers` loops, each with a connection and an
 //! incremental fetch session of its own. A loop asks for all its partitions at once, stores what
-//! comes, and asks again: by the offsets that it names, the leader learns what is here. Loops with
-//! the same number share a thread, on which they may wait for the disk. There is no thread as long
-//! as nothing is followed.
+//! comes, and asks again: by the offsets that it names, the leader learns what is here. They run on
+//! threads on which they may wait for the disk; `spread` says how many loops and threads there are.
+//! There is no thread as long as nothing is followed.
 //!
 //! Replicas that are being moved or throttled have loops and threads of their own until they have
 //! caught up (see [`Lane`]). So the replicas that producers wait for never wait for them. Replicas
@@ -15,6 +15,7 @@ mod log_starts;
 mod requests;
 mod resting;
 mod space;
+mod spread;
 
 use super::{FollowerPartition, Key};
 use crate::{
@@ -29,7 +30,7 @@ use crate::{
 };
 use ::metadata::MetadataImage;
 use base::{BrokerEpoch, CollectOrdered, NodeId};
-use config::ReplicationConfig;
+use config::{ReplicationConfig, ServerConfig};
 use fetch_loop::FetchLoop;
 use host::threads::{TaskThread, Threads};
 use imbl::OrdMap;
@@ -59,7 +60,7 @@ const LOOKUPS: usize = 4;
 #[derive(Debug)]
 pub(crate) struct Fetchers {
     common: Arc<Common>,
-    /// `num.replica.fetchers`
+    /// The number of loops for each leader.
     count: AtomicU32,
 }
 
@@ -68,6 +69,8 @@ struct Running {
     /// By number, and name.
     threads: BTreeMap<(u32, &'static str), TaskThread>,
     loops: BTreeMap<(NodeId, u32, Lane), Arc<Fetcher>>,
+    /// The leaders, in the order in which they were first followed.
+    leaders: Vec<NodeId>,
     /// No thread is started any more.
     is_stopped: bool,
 }
@@ -85,6 +88,7 @@ struct Common {
     tiering: Option<Arc<Tiering>>,
     storage: Weak<LogManager>,
     threads: Threads,
+    shards: u32,
     /// Held while a partition comes to a fetcher or leaves it.
     running: Mutex<Running>,
 }
@@ -144,6 +148,7 @@ impl Fetchers {
             tiering,
             storage: Arc::downgrade(storage),
             threads: host.threads.clone(),
+            shards: u32::try_from(node.shard_count()).unwrap_or(u32::MAX),
             running: Mutex::default(),
         };
 
@@ -151,18 +156,19 @@ impl Fetchers {
             common: Arc::new(common),
             count: AtomicU32::new(1),
         };
-        fetchers.configure(&config.replication);
+        fetchers.configure(config);
         fetchers
     }
 
     /// Takes over changed settings. They hold for partitions that are followed from now on.
-    pub(crate) fn configure(&self, config: &ReplicationConfig) {
-        self.count.store(
-            u32::try_from(config.num_replica_fetchers)
-                .unwrap_or(1)
-                .max(1),
-            Relaxed,
-        );
+    pub(crate) fn configure(&self, config: &ServerConfig) {
+        let is_set = config.properties.contains_key("num.replica.fetchers");
+        let count = if is_set {
+            config.replication.num_replica_fetchers.unsigned_abs()
+        } else {
+            spread::default_loops(self.common.shards)
+        };
+        self.count.store(count.max(1), Relaxed);
     }
 
     /// Takes over where the other brokers are, and under which epoch this one is registered.
@@ -289,6 +295,7 @@ impl Running {
             return;
         }
         let (leader, number, lane) = id;
+        let thread_number = spread::thread_number(self.position_of(leader), number, common.shards);
         let fetcher = self.loops.entry(id).or_insert_with(|| {
             let common = common.clone();
             let partitions = Mutex::default();
@@ -304,13 +311,13 @@ impl Running {
 
             let thread = self
                 .threads
-                .entry((number, lane.thread_name()))
+                .entry((thread_number, lane.thread_name()))
                 .or_insert_with(|| {
                     let name = lane.thread_name();
                     let thread = fetcher
                         .common
                         .threads
-                        .tasks(format!("{name}-{number}"), LOOKUPS);
+                        .tasks(format!("{name}-{thread_number}"), LOOKUPS);
                     thread.expect("the system has room for a thread")
                 });
             thread.spawn(FetchLoop::new(fetcher.clone()).run());
@@ -325,6 +332,15 @@ impl Running {
             partitions.all.insert(followed.key, followed);
         }
         fetcher.notify.notify_one();
+    }
+
+    fn position_of(&mut self, leader: NodeId) -> u32 {
+        let known = self.leaders.iter().position(|it| *it == leader);
+        let position = known.unwrap_or_else(|| {
+            self.leaders.push(leader);
+            self.leaders.len() - 1
+        });
+        position as u32
     }
 }
 

@@ -117,10 +117,8 @@ impl<'a> HostedPartitions<'a> {
 }
 
 fn broker(services: &Services, encoder: &mut Encoder) {
-    let (sessions, partitions) = {
-        let sessions = services.fetch_sessions.lock();
-        (sessions.len(), sessions.partition_count())
-    };
+    let sessions = services.fetch_sessions.len();
+    let partitions = services.fetch_sessions.partition_count();
     let cache = "kafka_server_fetchsessioncache";
     let help = "Incremental fetch sessions.";
     encoder.gauge(

@@ -389,7 +389,7 @@ impl Fetch {
         topics: &'a TopicTable,
         key: &PartitionKey,
     ) -> Result<Source<'a>, ErrorCode> {
-        if let Some(access) = &self.limits.topic_access {
+        if let Some(access) = &self.topic_access {
             access
                 .get(&key.topic)
                 .copied()

@@ -6,7 +6,7 @@ use crate::{
         request::{RequestContext, ResponseWithFiles},
     },
     partitions::{
-        fetch_sessions::{LastResponse, PartitionKey, PartitionResponse, TopicKey},
+        fetch_sessions::{LastResponse, PartitionKey, PartitionResponse, TopicKey, Wanted},
         topics::Topic,
     },
 };
@@ -31,10 +31,10 @@ pub(super) fn assemble(fetch: &Fetch, parts: Vec<Part>) -> ResponseWithFiles<Fet
         session_id: admitted.session_id,
         ..Default::default()
     };
-    let mut sessions = context.services().fetch_sessions.lock();
 
-    for ((key, _), mut part) in admitted.wanted.iter().zip(parts) {
-        let is_included = sessions.record_response(admitted, key, summary(&part));
+    let included = admitted.record_responses(parts.iter().map(summary));
+    for ((wanted, mut part), is_included) in admitted.wanted.iter().zip(parts).zip(included) {
+        let key = &wanted.key;
         if is_included {
             add_leader_hint(context, key, &mut part.data, &mut response.node_endpoints);
             add_part(&mut response.responses, &key.topic, part.data);
@@ -45,7 +45,7 @@ pub(super) fn assemble(fetch: &Fetch, parts: Vec<Part>) -> ResponseWithFiles<Fet
 }
 
 /// Returns what the session needs to know of a part.
-fn summary(part: &Part) -> PartitionResponse {
+pub(super) fn summary(part: &Part) -> PartitionResponse {
     let data = &part.data;
     let has_error = ErrorCode(data.error_code) != ErrorCode::NONE;
     let has_diverged = data.diverging_epoch.epoch >= 0;
@@ -140,7 +140,7 @@ pub(super) fn record_metrics(fetch: &Fetch, parts: &[Part]) {
     let counters = &context.connection.counters;
     let mut last: Option<(&TopicKey, &Arc<Topic>)> = None;
 
-    for ((key, _), part) in admitted.wanted.iter().zip(parts) {
+    for (Wanted { key, .. }, part) in admitted.wanted.iter().zip(parts) {
         // Partitions of a topic mostly follow each other.
         let topic = match last.filter(|(last, _)| **last == key.topic) {
             Some((_, topic)) => topic,

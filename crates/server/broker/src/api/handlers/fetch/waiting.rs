@@ -10,11 +10,13 @@ use super::{
     Fetch,
     parts::{Part, Parts},
     reading::{ReadBounds, Source},
+    response::summary,
 };
 use crate::{
     context::read_threads::on_read_thread,
     partitions::{
-        fetch_sessions::{Interest, LastResponse, PartitionKey, Registration},
+        fetch_sessions::{LastResponse, Wanted},
+        partition::Partition,
         waiters::Waiter,
     },
 };
@@ -67,95 +69,100 @@ impl Fetch {
         }
     }
 
-    /// Serves the incremental fetch of a follower: reads only the partitions that its session knows
-    /// to have changed, and adds others as they change.
+    /// Serves an incremental fetch: reads only the partitions that its session knows to have
+    /// changed, and adds others as they change.
     ///
     /// Returns the parts, and a fetch whose list of partitions matches them.
     pub(super) async fn read_changes(
         mut self: Arc<Self>,
-        mut registration: Registration,
+        waiter: &Arc<Waiter>,
     ) -> (Arc<Self>, Vec<Part>) {
-        let deadline = Instant::now() + self.limits.max_wait;
+        let begun = Instant::now();
         loop {
             let everything: Vec<usize> = (0..self.admitted.wanted.len()).collect();
             // Registering before the read misses no append.
-            let not_led = self.register(&registration);
+            let not_served = self.register(waiter);
             let mut found = self.read_partitions(Parts::default(), &everything).await;
 
-            // This broker may have begun to lead them between the two steps. Their records would
+            // This broker may have begun to serve them between the two steps. Their records would
             // not wake the session, so they stay due.
-            for index in &not_led {
+            for index in &not_served {
                 found.parts[*index].has_more = true;
             }
 
-            if !not_led.is_empty()
+            let deadline = begun + self.max_wait(&found);
+            if !not_served.is_empty()
                 || self.is_enough(&found)
-                || self.has_offsets_to_report(&found, &registration)
+                || self.has_offsets_to_report(&found)
                 || Instant::now() >= deadline
             {
                 return (self, found.parts);
             }
 
             // Records are not held while the fetch waits.
+            self.admitted.settle(found.parts.iter().map(summary));
             let until = found.wait_until(deadline);
             drop(found);
-            let _ = timeout_at(until, registration.waiter.woken()).await;
+            let _ = timeout_at(until, waiter.woken()).await;
 
-            let mut sessions = self.context.services().fetch_sessions.lock();
-            let Some(admitted) = sessions.with_changes(&self.admitted) else {
-                continue;
-            };
-            let Some(next) = sessions.registration(&admitted) else {
-                continue;
-            };
-            drop(sessions);
-
-            registration = next;
-            self = Arc::new(Self {
-                context: self.context.clone(),
-                admitted,
-                limits: self.limits.clone(),
-            });
+            let admitted = self.admitted.with_changes();
+            self = Self::new(&self.context, admitted, self.limits.clone());
         }
     }
 
-    /// Registers a follower's session with its partitions. Returns the indexes of those that are
-    /// not led here, and so cannot wake it.
-    fn register(&self, registration: &Registration) -> Vec<usize> {
-        let mut not_led = Vec::new();
+    /// Registers a session with its partitions. Returns the indexes of those that are not served
+    /// here, and so cannot wake it.
+    fn register(&self, waiter: &Arc<Waiter>) -> Vec<usize> {
+        let mut not_served = Vec::new();
         let topics = self.context.services().topics.load();
-        for (index, (key, interest)) in self.admitted.wanted.iter().enumerate() {
-            let Ok(Source::Leader(partition)) = self.find_source(&topics, key) else {
-                not_led.push(index);
-                continue;
-            };
-
-            // More records are of no use to a follower that waits for the throttle or an upload.
-            let is_behind = || interest.fetch_offset < partition.log.log_end_offset();
-            let waits_for_throttle = self.is_throttled(partition) && is_behind();
-            if self.takes_extents() && is_behind() {
-                partition.watch_uploads(&registration.waiter, registration.number(index));
-            } else if !waits_for_throttle {
-                partition.watch_end(&registration.waiter, registration.number(index));
+        for (index, wanted) in self.admitted.wanted.iter().enumerate() {
+            match (
+                self.find_source(&topics, &wanted.key),
+                &self.limits.follower,
+            ) {
+                (Ok(Source::Leader(partition)), None) => partition.watch(waiter, wanted.number),
+                (Ok(Source::Leader(partition)), Some(_)) => {
+                    self.register_follower(waiter, partition, wanted);
+                }
+                (Ok(Source::Follower(followed)), _) => followed.watch(waiter, wanted.number),
+                (Err(_), _) => not_served.push(index),
             }
         }
-        not_led
+        not_served
+    }
+
+    fn register_follower(&self, waiter: &Arc<Waiter>, partition: &Partition, wanted: &Wanted) {
+        // More records are of no use to a follower that waits for the throttle or an upload.
+        let is_behind = || wanted.interest.fetch_offset < partition.log.log_end_offset();
+        let waits_for_throttle = self.is_throttled(partition) && is_behind();
+        if self.takes_extents() && is_behind() {
+            partition.watch_uploads(waiter, wanted.number);
+        } else if !waits_for_throttle {
+            partition.watch_end(waiter, wanted.number);
+        }
     }
 
     /// Whether a follower must learn of an offset at once: of the log start offset, because a
     /// deletion of records waits for it, or of the high watermark, because consumers read from
     /// followers.
-    fn has_offsets_to_report(&self, found: &Parts, registration: &Registration) -> bool {
+    fn has_offsets_to_report(&self, found: &Parts) -> bool {
+        if self.limits.follower.is_none() {
+            return false;
+        }
         let config = &self.context.node().config.replication;
         let serves_consumers = config.replica_selector_class.is_some();
 
-        found.parts.iter().enumerate().any(|(index, part)| {
-            let reported = registration.last_response(index);
-            let has_new_start = reported.log_start_offset.0 != part.data.log_start_offset;
-            let has_new_watermark = reported.high_watermark.0 != part.data.high_watermark;
-            reported != LastResponse::NOTHING
-                && (has_new_start || (serves_consumers && has_new_watermark))
-        })
+        self.admitted
+            .wanted
+            .iter()
+            .zip(&found.parts)
+            .any(|(wanted, part)| {
+                let reported = wanted.reported;
+                let has_new_start = reported.log_start_offset.0 != part.data.log_start_offset;
+                let has_new_watermark = reported.high_watermark.0 != part.data.high_watermark;
+                reported != LastResponse::NOTHING
+                    && (has_new_start || (serves_consumers && has_new_watermark))
+            })
     }
 
     fn is_enough(&self, found: &Parts) -> bool {
@@ -181,7 +188,7 @@ impl Fetch {
     fn watch(&self, waiter: &Arc<Waiter>, indexes: &[usize]) {
         let topics = self.context.services().topics.load();
         for &index in indexes {
-            let (key, _) = &self.admitted.wanted[index];
+            let key = &self.admitted.wanted[index].key;
             match (self.find_source(&topics, key), &self.limits.follower) {
                 (Ok(Source::Leader(partition)), None) => partition.watch(waiter, index),
                 (Ok(Source::Leader(partition)), Some(_)) => partition.watch_end(waiter, index),
@@ -195,7 +202,7 @@ impl Fetch {
     /// gone.
     fn changed_since(&self, found: &Parts) -> Vec<usize> {
         let topics = self.context.services().topics.load();
-        let has_changed = |((key, interest), part): (&(PartitionKey, Interest), &Part)| {
+        let has_changed = |(Wanted { key, interest, .. }, part): (&Wanted, &Part)| {
             let Ok(source) = self.find_source(&topics, key) else {
                 return true;
             };
@@ -246,7 +253,7 @@ impl Fetch {
 
         let topics = self.context.services().topics.load();
         for &index in indexes {
-            let (key, interest) = &self.admitted.wanted[index];
+            let Wanted { key, interest, .. } = &self.admitted.wanted[index];
             let mut part = self.read_partition(&topics, key, interest, found);
 
             // The records may have left the disk for the remote tier during the read.
