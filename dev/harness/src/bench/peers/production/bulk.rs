@@ -104,7 +104,10 @@ fn compressed(bench: &mut Bench<'_>, site: &Site, codec: &str) -> Result<()> {
                 .run(&site.listener(server, false), &topic, write)?;
 
             let mut connection = Connection::to(&server.addresses[0])?;
-            let batch = connection.fetch_records(&topic, 1)?.to_vec();
+            let mut batch = connection.fetch_records(&topic, 1)?.to_vec();
+            // A producer's batch begins at offset 0.
+            batch[..8].fill(0);
+
             let producer = |_| Producer::of_batch([(topic.as_str(), 0)].into_iter(), &batch);
             let mut producers = Vec::from_iter((0..CONNECTIONS).map(producer));
             let (count, values) = requests::drive(server, &mut producers, time)?;
