@@ -138,8 +138,10 @@ impl Options {
         }
         ensure!(
             options.width == Width::Narrow
-                || (options.format == Format::Json && !options.wants("pass-through")),
-            "`--bids wide` needs JSON, and an `--only` without the pass-through"
+                || (options.format == Format::Json
+                    && !options.wants("pass-through")
+                    && !options.wants(workload::UNCHANGED)),
+            "`--bids wide` needs JSON, and an `--only` without the queries of whole bids"
         );
         ensure!(
             options.events >= 10 * FEW,
@@ -491,7 +493,7 @@ impl Bench {
         let mut broker_before = self.broker_seconds()?;
         let create = match (self.dialect, sinks::text_of(query)) {
             (Dialect::Postgres, Some(select)) => {
-                sinks::create(&input.text_of(select), &output, self.format)
+                sinks::create(query, &input.text_of(select), &output, self.format)
             }
             _ => format!(
                 "CREATE {kind} result WITH (kafka_topic='{output}') AS {};",

@@ -23,6 +23,14 @@ pub(super) const GROUPS: &[Group] = &[
         seconds: 200,
     },
     Group {
+        name: "events-avro",
+        title: "Sinks from topic to topic, in Avro",
+        command: "sql-queries --dialect postgres --format avro --only filter,unchanged",
+        size: "--runs 2",
+        smoke_size: "--runs 1 --events 10000",
+        seconds: 60,
+    },
+    Group {
         name: "event-delay",
         title: "The delay of sinks",
         command: "event-delay",

@@ -3,13 +3,13 @@
 use super::{
     format::Format,
     width::Width,
-    workload::{AUCTION_COLUMNS, Query},
+    workload::{AUCTION_COLUMNS, Query, UNCHANGED},
 };
 
 /// Returns the text of a query for `CREATE SINK`, if the benchmark has one.
 pub(super) fn text_of(query: &Query) -> Option<&'static str> {
     Some(match query.name {
-        "pass-through" | "filter" => query.mainstem,
+        "pass-through" | "filter" | UNCHANGED => query.mainstem,
         "tumbling count" => {
             "SELECT auction, window_start, count(*) AS n \
              FROM TUMBLE(timed_bids, made, INTERVAL '10 seconds') GROUP BY auction, window_start"
@@ -41,8 +41,11 @@ pub(super) fn sources(input: &str, format: Format, width: Width) -> [String; 3] 
     ]
 }
 
-pub(super) fn create(select: &str, topic: &str, format: Format) -> String {
-    let format = format.name().to_lowercase();
+pub(super) fn create(query: &Query, select: &str, topic: &str, format: Format) -> String {
+    let format = match query.name {
+        UNCHANGED => "original".to_owned(),
+        _ => format.name().to_lowercase(),
+    };
     format!(
         "CREATE SINK result FROM ({select}) INTO KAFKA (topic = '{topic}', format = '{format}');"
     )

@@ -53,7 +53,10 @@ const MOVING_SUM: &str = "SELECT auction, SUM(price) OVER (PARTITION BY auction 
 const EARLY_BIDS: &str = "SELECT auction, bidder, price, seller, category FROM bids b JOIN openings a \
             ON b.auction = a.id AND b.ts BETWEEN a.ts AND a.ts + 2000";
 
-pub(super) const QUERIES: [Query; 15] = [
+/// The name of the filter whose sink has the format `original`.
+pub(super) const UNCHANGED: &str = "chosen records, unchanged";
+
+pub(super) const QUERIES: [Query; 16] = [
     Query {
         name: "pass-through",
         is_table: false,
@@ -231,6 +234,18 @@ pub(super) const QUERIES: [Query; 15] = [
         duckdb: "SELECT auction, bidder, price, seller, category FROM bids b ASOF JOIN auctions a ON \
              auction = id AND b.ts >= a.ts",
     },
+    Query {
+        name: UNCHANGED,
+        is_table: false,
+        mainstem: "SELECT * FROM bids WHERE bidder % 123 = 0",
+        flink: (
+            "auction STRING, bidder BIGINT, price BIGINT, channel STRING, url STRING, ts BIGINT, \
+             extra STRING",
+            "SELECT auction, bidder, price, channel, url, ts, extra FROM bids \
+             WHERE MOD(bidder, 123) = 0",
+        ),
+        duckdb: "SELECT * FROM bids WHERE bidder % 123 = 0",
+    },
 ];
 
 /// What tells a result from a wrong one, in whatever order its rows are.
@@ -356,6 +371,7 @@ pub(super) fn generate(
     }
 
     let [mut all, mut filtered, mut joined, mut sessions, mut early] = [Digest::default(); 5];
+    let mut unchanged = Digest::default();
     let mut by_auction: HashMap<u64, Vec<Bid>> = HashMap::new();
     let mut slices = HashMap::new();
     let mut open_sessions = HashMap::new();
@@ -374,11 +390,12 @@ pub(super) fn generate(
             r#"{{"auction":"{auction}","bidder":{bidder},"price":{price},"channel":"{channel}","url":"https://auctions.example/items/{auction}/bid?from={channel}","ts":{ts},"extra":"{random:032x}{number:032x}"}}"#
         );
         writeln!(bids, "{auction} {bid}")?;
-        all.add_row(price, || bid);
+        all.add_row(price, || bid.clone());
 
         let offer = || format!(r#""auction":"{auction}","price":{price}"#);
         if bidder.is_multiple_of(123) {
             filtered.add_row(price, offer);
+            unchanged.add_row(price, || bid);
         }
 
         let pair = || format!(r#"{},"bidder":{bidder},{}"#, offer(), details(auction));
@@ -418,7 +435,7 @@ pub(super) fn generate(
     Ok([
         &[all, filtered, tumbling, hopping, sessions, joined][..],
         &of_auctions(&by_auction, closed_until(events, start_ms)),
-        &[early, joined],
+        &[early, joined, unchanged],
     ]
     .concat())
 }
