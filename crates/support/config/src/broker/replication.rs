@@ -30,7 +30,8 @@ config! {
     /// Copying records to followers.
     pub struct ReplicationConfig: Scope::Broker {
         /// Number of connections over which this broker copies from each other broker. More connections copy faster
-        /// and use more memory. After a change, they are used for partitions that this broker begins to copy.
+        /// and use more memory. If it is not set, there is one for every four of `mainstem.shards`, from one to eight.
+        /// After a change, they are used for partitions that this broker begins to copy.
         "num.replica.fetchers" => num_replica_fetchers: i32 = 1, at_least(1), HIGH, CLUSTER_WIDE;
         /// Longest pause after a failed fetch from a leader.
         "replica.fetch.backoff.ms" => replica_fetch_backoff_ms: Duration = Duration::from_secs(1), at_least(0), INT;
