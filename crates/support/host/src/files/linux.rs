@@ -26,6 +26,14 @@ pub(super) fn sync_all(folder: &Path) -> io::Result<()> {
     Ok(rustix::fs::syncfs(&folder)?)
 }
 
+/// Whether a sandbox lacks the system call, or forbids it.
+fn is_unavailable(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::NOSYS | Errno::PERM | Errno::OPNOTSUPP)
+    )
+}
+
 #[derive(Debug)]
 pub(super) struct LinuxFile(pub(super) File);
 
@@ -137,16 +145,15 @@ impl LogFile for LinuxFile {
     }
 
     fn check_written(&self) -> io::Result<()> {
-        match linux::write_back(self.0.as_fd()) {
-            // Sandboxes may lack the call, or forbid it.
-            Err(error)
-                if matches!(
-                    Errno::from_io_error(&error),
-                    Some(Errno::NOSYS | Errno::PERM)
-                ) =>
-            {
-                self.sync()
-            }
+        match linux::write_back(self.0.as_fd(), 0, None) {
+            Err(error) if is_unavailable(&error) => self.sync(),
+            written => written,
+        }
+    }
+
+    fn write_back(&self, position: u64, length: NonZeroU64) -> io::Result<()> {
+        match linux::write_back(self.0.as_fd(), position, Some(length)) {
+            Err(error) if is_unavailable(&error) => Ok(()),
             written => written,
         }
     }
@@ -194,6 +201,7 @@ mod tests {
         let file = OsFileSystem.open(&path, Access::Fresh).unwrap();
         fs::remove_file(&path).unwrap();
         file.write_at(&[IoSlice::new(b"0123456789")], 0).unwrap();
+        file.write_back(4, NonZeroU64::MIN).unwrap();
         file.check_written().unwrap();
         let (_reader, writer) = io::pipe().unwrap();
         assert!(

@@ -750,6 +750,10 @@ impl LogFile for MemoryFile {
         Ok(())
     }
 
+    fn check_written(&self) -> io::Result<()> {
+        enter(&self.state).check(Operation::Sync, &self.path)
+    }
+
     fn mark(&self, is_marked: bool) -> io::Result<()> {
         enter(&self.state)
             .inodes

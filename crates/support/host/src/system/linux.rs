@@ -49,12 +49,20 @@ pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64, length: u64) -> io:
 
 /// Writes the changed pages of a file and waits for that, without a flush of the disk's cache. It
 /// reports the same errors of earlier writes as `fsync` (`man 2 sync_file_range`).
-pub(crate) fn write_back(file: BorrowedFd<'_>) -> io::Result<()> {
+///
+/// Without a length, it goes to the end of the file.
+pub(crate) fn write_back(
+    file: BorrowedFd<'_>,
+    position: u64,
+    length: Option<std::num::NonZeroU64>,
+) -> io::Result<()> {
+    let position = position.cast_signed();
+    let length = length.map_or(0, |length| length.get().cast_signed());
     let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
         | libc::SYNC_FILE_RANGE_WRITE
         | libc::SYNC_FILE_RANGE_WAIT_AFTER;
-    // SAFETY: the file is open, and the call takes no pointer. A length of zero is the whole file.
-    check(unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, flags) })
+    // SAFETY: the file is open, and the call takes no pointer.
+    check(unsafe { libc::sync_file_range(file.as_raw_fd(), position, length, flags) })
 }
 
 /// Sets how many bytes a socket must have before it counts as readable (`SO_RCVLOWAT` in
