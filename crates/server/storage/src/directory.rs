@@ -8,6 +8,7 @@
 //! that too.) A file that another program blocks, as it can on Windows, counts as a shortage.
 use crate::{
     DirectoryId, Error, TopicPartition,
+    barrier::{Barrier, Syncs},
     checkpoint::{self, Offsets},
     cleaner::CleanedOffsets,
     damaged_places::report,
@@ -63,6 +64,7 @@ pub(crate) struct Directory {
     /// Whether logs keep their removed records for an undo.
     pub(crate) keeps_removed: AtomicBool,
     pub(crate) wal: WriteAheadLog,
+    pub(crate) barrier: Barrier,
     doomed: Mutex<Vec<PendingDeletion>>,
     recovery_points: Mutex<RecoveryPoints>,
     pub(crate) cleaned_offsets: CleanedOffsets,
@@ -117,7 +119,12 @@ impl fmt::Debug for Directory {
 }
 
 impl Directory {
-    pub(crate) fn new(path: PathBuf, fs: Arc<dyn FileSystem>, wal: WriteAheadLog) -> Arc<Self> {
+    pub(crate) fn new(
+        path: PathBuf,
+        fs: Arc<dyn FileSystem>,
+        wal: WriteAheadLog,
+        barrier: Barrier,
+    ) -> Arc<Self> {
         Arc::new(Self {
             path,
             fs,
@@ -130,6 +137,7 @@ impl Directory {
             has_lost: AtomicBool::new(false),
             keeps_removed: AtomicBool::new(false),
             wal,
+            barrier,
             doomed: Mutex::default(),
             recovery_points: Mutex::default(),
             cleaned_offsets: CleanedOffsets::default(),
@@ -439,10 +447,7 @@ impl Directory {
 
     /// Makes a file of a segment durable, unless retention has removed it.
     pub(crate) fn sync_if_exists(&self, path: &Path) -> Result<(), Error> {
-        match fs::sync_file(&*self.fs, path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            synced => synced.map_err(|error| self.failed_to_sync(path, &error)),
-        }
+        Syncs::Separate.apply_if_exists(self, path)
     }
 
     /// Reads a whole file, if there is one.

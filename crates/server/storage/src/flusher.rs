@@ -8,20 +8,29 @@
 //!
 //! Logs with few new bytes share one flush, a *round* of the [write-ahead log](crate::wal). While a
 //! round is written, the next one gathers.
-use crate::{Error, FlushCallback, Log, directory::Directory, log::flush_together, wal::FileSize};
+//!
+//! Background work is three more targets, however many logs it concerns, and each has one thread
+//! at most. So those who wait always have threads of their own, and never queue behind it.
+use crate::{
+    Error, FlushCallback, Log,
+    directory::Directory,
+    log::{checkpoint_all, flush_together},
+    parallel,
+    wal::FileSize,
+};
 use base::Offset;
 use host::threads::Threads;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
     cell::RefCell,
-    collections::{HashMap, HashSet, VecDeque},
+    collections::{BTreeMap, HashMap, HashSet, VecDeque},
     fmt, io,
     sync::Arc,
     thread::{self, JoinHandle},
 };
 
-/// Logs that are flushed at the same time.
-const THREADS: usize = 4;
+/// Four for those who wait, and one for each target in the background.
+const THREADS: usize = 4 + 3;
 
 /// Requests for a round, by flusher.
 type RoundRequests = Vec<(Arc<Flusher>, Vec<Waiter>)>;
@@ -69,8 +78,6 @@ struct Queue {
     /// Those that have work and no thread.
     targets: VecDeque<FlushTarget>,
     busy: HashSet<FlushTarget>,
-    /// Asked for, or being written.
-    checkpoints: usize,
     /// Also tasks that have not begun.
     threads: usize,
     idle: usize,
@@ -83,14 +90,20 @@ enum FlushTarget {
     /// The log of this number, in its own files.
     Log(u64),
     Round,
+    /// In the background: the drain of the write-ahead log.
     Drain,
+    /// In the background: the records of logs whose `flush.ms` has passed. They do not wait for a
+    /// checkpoint of other logs.
+    Overdue,
+    /// In the background: the logs whose recovery points are to move.
+    Checkpoints,
 }
 
 /// All that is requested for one target.
 #[derive(Debug, Default)]
 struct Work {
-    /// The log, if its recovery point is to move.
-    checkpoint: Option<Arc<Log>>,
+    /// The logs of a target in the background, by their numbers.
+    logs: BTreeMap<u64, Arc<Log>>,
     waiting: Vec<Waiter>,
 }
 
@@ -183,25 +196,30 @@ impl Flusher {
         }
     }
 
-    /// Moves the log's recovery point up.
-    pub(crate) fn checkpoint(self: &Arc<Self>, log: Arc<Log>) {
-        let mut queue = self.queue.lock();
-        if !queue.stopped {
-            let is_new = queue
-                .work_for(FlushTarget::Log(log.number()))
-                .checkpoint
-                .replace(log)
-                .is_none();
-            queue.checkpoints += usize::from(is_new);
-            self.wake_one(queue);
-        }
+    /// Moves the recovery points of these logs up.
+    pub(crate) fn checkpoint(self: &Arc<Self>, logs: impl IntoIterator<Item = Arc<Log>>) {
+        self.enqueue_background(FlushTarget::Checkpoints, logs);
+    }
+
+    /// Makes the records of these logs durable soon, and then moves their recovery points up.
+    pub(crate) fn flush_overdue(self: &Arc<Self>, logs: Vec<Arc<Log>>) {
+        self.enqueue_background(FlushTarget::Overdue, logs);
     }
 
     /// Drains the write-ahead log.
     pub(crate) fn drain(self: &Arc<Self>) {
+        self.enqueue_background(FlushTarget::Drain, []);
+    }
+
+    fn enqueue_background(
+        self: &Arc<Self>,
+        target: FlushTarget,
+        logs: impl IntoIterator<Item = Arc<Log>>,
+    ) {
         let mut queue = self.queue.lock();
         if !queue.stopped {
-            queue.work_for(FlushTarget::Drain);
+            let numbered = logs.into_iter().map(|log| (log.number(), log));
+            queue.work_for(target).logs.extend(numbered);
             self.wake_one(queue);
         }
     }
@@ -212,13 +230,16 @@ impl Flusher {
             // A thread is at work for the log and will look again.
             return;
         }
-        if queue.idle > 0 || queue.threads == THREADS {
+        // A thread counts as idle until it runs, and may then take background work. So each target
+        // needs its own.
+        if queue.idle >= queue.targets.len() || queue.threads == THREADS {
             drop(queue);
             self.wake.notify_one();
             return;
         }
         queue.threads += 1;
         drop(queue);
+        self.wake.notify_one();
         if let Err(error) = self.add_thread() {
             tracing::debug!(%error, "no further thread to flush logs");
             self.queue.lock().threads -= 1;
@@ -280,62 +301,54 @@ impl Flusher {
             .works
             .remove(&target)
             .expect("a queued target has work");
-        let checkpoint = work.checkpoint.clone();
         queue.busy.insert(target);
-        MutexGuard::unlocked(queue, || match target {
-            FlushTarget::Log(_) => self.flush_log(work),
-            FlushTarget::Round => self.flush_round(work.waiting),
-            FlushTarget::Drain => self.drain_now(),
+        MutexGuard::unlocked(queue, || {
+            let logs: Vec<_> = work.logs.into_values().collect();
+            match target {
+                FlushTarget::Log(_) => self.flush_log(work.waiting),
+                FlushTarget::Round => self.flush_round(work.waiting),
+                FlushTarget::Drain => self.drain_now(),
+                FlushTarget::Overdue => self.flush_overdue_now(logs),
+                FlushTarget::Checkpoints => checkpoint_all(&self.directory, &logs),
+            }
         });
         queue.busy.remove(&target);
         if queue.works.contains_key(&target) {
-            queue.targets.push_back(target);
+            queue.push(target);
         }
 
         // This thread takes one of them.
         if queue.targets.len() > 1 {
             self.wake.notify_one();
         }
+    }
 
-        let Some(log) = checkpoint else { return };
-        queue.checkpoints -= 1;
-        if queue.checkpoints == 0 {
-            // A recovery point that is not written down is not there after a crash.
-            let written = MutexGuard::unlocked(queue, || log.directory().write_recovery_points());
-            if let Err(error) = written {
-                tracing::warn!(%error, "recovery points were not written");
+    fn flush_log(self: &Arc<Self>, waiting: Vec<Waiter>) {
+        let Some(log) = waiting.first().map(|waiter| Arc::clone(&waiter.log)) else {
+            return;
+        };
+        log.wait_for_flush_lock();
+        let waiting = answer_flushed(waiting);
+
+        // A log that has missed a round because it was busy goes back. Else its own flushes would
+        // keep it busy for good.
+        if log.fits_round(&self.directory) {
+            self.pass_on(waiting, |_| FlushTarget::Round);
+        } else if !waiting.is_empty() {
+            let outcome = log.flush_data();
+            for Waiter { up_to, done, .. } in waiting {
+                done(outcome.clone().and_then(|()| log.check_flushed(up_to)));
             }
         }
     }
 
-    fn flush_log(
-        self: &Arc<Self>,
-        Work {
-            checkpoint,
-            waiting,
-        }: Work,
-    ) {
-        // Whoever waits does not wait for the files beside the log.
-        if let Some(log) = waiting.first().map(|waiter| Arc::clone(&waiter.log)) {
-            log.wait_for_flush_lock();
-            let waiting = answer_flushed(waiting);
-            // A log that has missed a round because it was busy goes back. Else its own flushes
-            // would keep it busy for good.
-            if checkpoint.is_none() && log.fits_round(&self.directory) {
-                self.pass_on(waiting, |_| FlushTarget::Round);
-            } else if !waiting.is_empty() {
-                let outcome = log.flush_data();
-                for Waiter { up_to, done, .. } in waiting {
-                    done(outcome.clone().and_then(|()| log.check_flushed(up_to)));
-                }
-            }
-        }
-
-        if let Some(log) = checkpoint
-            && let Err(error) = log.flush()
-        {
-            tracing::warn!(partition = %log.partition(), %error, "the recovery point stays where it is");
-        }
+    fn flush_overdue_now(self: &Arc<Self>, logs: Vec<Arc<Log>>) {
+        let threads = self.directory.barrier.threads_for(logs.len());
+        parallel::for_each(logs.iter().collect(), threads, |log| {
+            // The checkpoint meets the same failure, and reports it.
+            let _ = log.write_back(threads).and_then(|_| log.flush_data());
+        });
+        self.checkpoint(logs);
     }
 
     fn flush_round(self: &Arc<Self>, mut waiting: Vec<Waiter>) {
@@ -393,11 +406,19 @@ impl Waiter {
 impl Queue {
     /// Returns the work for a target, and queues the target unless a thread is flushing it.
     fn work_for(&mut self, target: FlushTarget) -> &mut Work {
-        self.works.entry(target).or_insert_with(|| {
-            if !self.busy.contains(&target) {
-                self.targets.push_back(target);
-            }
-            Work::default()
-        })
+        if !self.works.contains_key(&target) && !self.busy.contains(&target) {
+            self.push(target);
+        }
+        self.works.entry(target).or_default()
+    }
+
+    /// A round serves many logs with one sync, so it does not wait for logs that need their own.
+    /// With a single thread, it takes its turn, because it could keep that thread busy for good.
+    fn push(&mut self, target: FlushTarget) {
+        if target == FlushTarget::Round && self.threads > 1 {
+            self.targets.push_front(target);
+        } else {
+            self.targets.push_back(target);
+        }
     }
 }

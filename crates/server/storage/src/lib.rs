@@ -39,6 +39,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 mod api;
+mod barrier;
 mod batch_check;
 mod checked;
 mod checkpoint;

@@ -14,6 +14,7 @@
 mod abandoned;
 mod aborted;
 mod append;
+mod checkpointing;
 mod cleaning;
 mod closing;
 mod correct;
@@ -41,8 +42,10 @@ mod scrub;
 mod tiered;
 mod transactions;
 mod truncate;
+mod write_back;
 
 pub use abandoned::AbandonedOffsets;
+pub(crate) use checkpointing::checkpoint_all;
 pub(crate) use closing::close_all;
 pub use known_damage::DamageSummary;
 pub(crate) use open::OpenLog;
@@ -54,6 +57,7 @@ pub use repair::Gap;
 pub(crate) use round::flush_together;
 pub(crate) use scrub::ScrubCursor;
 pub use tiered::{Resumption, SegmentFacts};
+pub(crate) use write_back::write_back_in_pieces;
 
 use crate::{
     ActiveProducer, Append, AppendInfo, DirectoryId, Durability, EpochEndOffset, Error, LogConfig,
@@ -104,6 +108,9 @@ pub struct Log {
     /// Where the flushed offset lies in the files, if that is known. Changed under the flush lock;
     /// no other lock is taken under it.
     flushed_position: Mutex<Option<flush::SegmentPosition>>,
+    /// How far the records were sent to the disk ahead of a sync. It is only a hint, and no other
+    /// lock is taken under it.
+    written_back: Mutex<Option<flush::SegmentPosition>>,
     /// Memory only.
     manifest: Mutex<manifest::ManifestState>,
     writer: Mutex<Writer>,
@@ -204,6 +211,8 @@ struct Offsets {
     folder_unsynced: AtomicBool,
     /// Changes whenever segments or parts of them are removed. Odd while a truncation is at work.
     removals: AtomicU64,
+    /// Counts the changes that a [checkpoint in the background](checkpointing) cannot outlast.
+    voided_checkpoints: AtomicU64,
 }
 
 impl Offsets {

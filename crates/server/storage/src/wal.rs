@@ -20,7 +20,8 @@
 //! - An orderly stop leaves no file of it.
 //!
 //! Locks are taken in this order: those of a log, `draining`, `writer`, `contents`. Under them,
-//! only a log whose flush lock is held is asked for a file.
+//! a log is asked for a file only by the holder of its flush lock, or by a
+//! [barrier](crate::barrier), which does so as a reader does.
 mod entry;
 mod replay;
 mod spare;
@@ -30,6 +31,7 @@ pub(crate) use replay::replay;
 
 use crate::{
     Error,
+    barrier::Syncs,
     directory::Directory,
     fs::{self, LogFile, SECTOR_BYTES},
     names::{self, suffix},
@@ -67,16 +69,17 @@ const ZEROS_AHEAD: RangeInclusive<u64> = 4 << 10..=256 << 10;
 /// A round of this size gains less by zeros than it costs to write them.
 const LARGE_ROUND_BYTES: usize = 64 << 10;
 
+/// While the former file is drained, the next one can grow to so many times the size for a drain.
+const OVERDUE_FACTOR: u64 = 4;
+
 // Values of `flushed_logs` that are not the number of a log.
 const NO_LOG: u64 = u64::MAX;
 const SEVERAL_LOGS: u64 = u64::MAX - 1;
 
 #[derive(Debug)]
 pub(crate) struct WriteAheadLog {
-    /// A file of this size is drained. At twice that, it takes no more.
+    /// A file of this size is drained.
     file_bytes: u64,
-    /// How many segments are synced at the same time.
-    threads: usize,
     is_enabled: AtomicBool,
     /// A round has failed. It is tried again with the next maintenance.
     is_paused: AtomicBool,
@@ -136,12 +139,11 @@ pub(crate) enum FileSize {
 }
 
 impl WriteAheadLog {
-    pub(crate) fn new(file_bytes: u64, threads: usize) -> Self {
+    pub(crate) fn new(file_bytes: u64) -> Self {
         let (is_enabled, is_paused, draining, writer, contents) = Default::default();
         let flushed_logs = AtomicU64::new(NO_LOG);
         Self {
             file_bytes,
-            threads,
             is_enabled,
             is_paused,
             flushed_logs,
@@ -199,7 +201,7 @@ impl WriteAheadLog {
         let Some(open) = writer
             .open
             .as_mut()
-            .filter(|open| open.end / 2 < self.file_bytes)
+            .filter(|open| open.end / OVERDUE_FACTOR < self.file_bytes)
         else {
             return Err(Error::NoSpace(directory.path.clone()));
         };
@@ -257,40 +259,39 @@ impl WriteAheadLog {
         log: u64,
         bases: RangeInclusive<Offset>,
     ) -> Result<(), Error> {
-        let keys = (log, *bases.start(), 0)..=(log, *bases.end(), u64::MAX);
-        let has_entries = || {
-            self.contents
-                .lock()
-                .segments
-                .range(keys.clone())
-                .next()
-                .is_some()
-        };
-
-        if !has_entries() {
+        if !self.has_entries(log, &bases) {
             return Ok(());
         }
         let _draining = self.draining.lock();
 
         // A drain that was under way may have done it.
-        if has_entries() {
-            self.sync_and_remove(directory, |_| false)
+        if self.has_entries(log, &bases) {
+            self.sync_and_remove(directory, Syncs::Separate, |_| false)
         } else {
             Ok(())
         }
+    }
+
+    /// Whether any of these segments has entries.
+    pub(crate) fn has_entries(&self, log: u64, bases: &RangeInclusive<Offset>) -> bool {
+        let keys = (log, *bases.start(), 0)..=(log, *bases.end(), u64::MAX);
+        self.contents.lock().segments.range(keys).next().is_some()
     }
 
     /// Syncs the segments that have entries, and removes the files. New entries go to a new file
     /// meanwhile.
     pub(crate) fn drain(&self, directory: &Directory) -> Result<(), Error> {
         let _draining = self.draining.lock();
-        self.sync_and_remove(directory, |_| false)
+        self.sync_and_remove(directory, Syncs::Separate, |_| false)
     }
 
-    /// Like [`Self::drain`], but a file that was busy becomes the spare.
+    /// Like [`Self::drain`], for the background: many segments share a barrier, and a file that
+    /// was busy becomes the spare.
     pub(crate) fn drain_keeping_spare(&self, directory: &Directory) -> Result<(), Error> {
         let _draining = self.draining.lock();
-        self.sync_and_remove(directory, |file| self.is_worth_keeping(directory, file))
+        self.sync_and_remove(directory, Syncs::Shared, |file| {
+            self.is_worth_keeping(directory, file)
+        })
     }
 
     /// Writes the copies of segments again whose descriptors were closed. To be called before logs
@@ -322,6 +323,7 @@ impl WriteAheadLog {
     fn sync_and_remove(
         &self,
         directory: &Directory,
+        preferred: Syncs,
         keeps: impl FnOnce(&OpenFile) -> bool,
     ) -> Result<(), Error> {
         let mut writer = self.writer.lock();
@@ -347,7 +349,7 @@ impl WriteAheadLog {
             return Ok(());
         }
         directory.check()?;
-        self.sync_segments(directory, segments, &files)?;
+        sync_segments(directory, segments, &files, preferred)?;
 
         // The system reports a failed write of a segment only once, and somebody else may have been
         // told.
@@ -365,33 +367,6 @@ impl WriteAheadLog {
             .retain(|(_, _, file), _| *file >= next_number);
         contents.since_ms = None;
         Ok(())
-    }
-
-    fn sync_segments(
-        &self,
-        directory: &Directory,
-        segments: Vec<CopiedSegment>,
-        files: &[FileName],
-    ) -> Result<(), Error> {
-        let threads = self.threads_for(segments.len());
-        let closed = Mutex::new(BTreeSet::new());
-        parallel::try_each(segments, threads, |CopiedSegment { path, file }| {
-            let Some(file) = file.as_ref().and_then(Weak::upgrade) else {
-                closed.lock().insert(path);
-                return Ok(());
-            };
-            file.sync().map_err(|error| directory.fatal(&path, &error))
-        })?;
-        let closed = closed.into_inner();
-        replay::write_again(directory, files, &closed)?;
-        parallel::try_each(Vec::from_iter(closed), threads, |path| {
-            directory.sync_if_exists(&path)
-        })
-    }
-
-    /// A few segments are not worth a thread.
-    fn threads_for(&self, segments: usize) -> usize {
-        self.threads.min(segments.div_ceil(8))
     }
 
     /// To be called every second or so. Returns whether it is time for a drain.
@@ -429,6 +404,45 @@ impl Contents {
                 });
         }
     }
+}
+
+/// Makes segments durable whose copies are in these files.
+fn sync_segments(
+    directory: &Directory,
+    segments: Vec<CopiedSegment>,
+    files: &[FileName],
+    preferred: Syncs,
+) -> Result<(), Error> {
+    let barrier = &directory.barrier;
+    let threads = barrier.threads_for(segments.len());
+    let syncs = if preferred == Syncs::Shared && barrier.is_worthwhile(segments.len()) {
+        barrier.sync(directory)?
+    } else {
+        Syncs::Separate
+    };
+
+    let closed = Mutex::new(BTreeSet::new());
+    parallel::try_each(segments, threads, |CopiedSegment { path, file }| {
+        let Some(file) = file.as_ref().and_then(Weak::upgrade) else {
+            closed.lock().insert(path);
+            return Ok(());
+        };
+        syncs
+            .apply(&*file)
+            .map_err(|error| directory.fatal(&path, &error))
+    })?;
+
+    // These copies are written after the barrier, so they need another.
+    let closed = closed.into_inner();
+    replay::write_again(directory, files, &closed)?;
+    let syncs = if syncs == Syncs::Shared && barrier.is_worthwhile(closed.len()) {
+        barrier.sync(directory)?
+    } else {
+        Syncs::Separate
+    };
+    parallel::try_each(Vec::from_iter(closed), threads, |path| {
+        syncs.apply_if_exists(directory, &path)
+    })
 }
 
 /// Removes those of the files that exist, and makes all names of the directory durable.

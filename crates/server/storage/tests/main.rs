@@ -2,6 +2,7 @@
 //! running them.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
+mod checkpoints;
 mod closing;
 mod compaction;
 mod damage;

@@ -4,8 +4,10 @@
 //! old records costs only the reading.
 use crate::{
     AbortedTransaction, Error,
+    barrier::IN_FLIGHT_BYTES,
     fs::{self, Access, LogFile},
     index,
+    log::write_back_in_pieces,
     names::suffix,
     segment::{Active, Closed, Files},
     txn_index,
@@ -32,6 +34,8 @@ pub(crate) struct Output<'a> {
     aborted: Vec<u8>,
     /// Bytes written to the file since [`Output::take_written`] was last called.
     written: usize,
+    /// Up to where the file was sent to the disk.
+    written_back: u64,
 }
 
 impl<'a> Output<'a> {
@@ -50,6 +54,7 @@ impl<'a> Output<'a> {
             pending: Vec::new(),
             aborted: Vec::new(),
             written: 0,
+            written_back: 0,
         }
     }
 
@@ -107,6 +112,19 @@ impl<'a> Output<'a> {
         };
         self.file = Some(copy().map_err(|error| self.files.directory.failed(&path, &error))?);
         self.written += self.segment.size as usize;
+        self.write_back(u64::from(self.segment.size))
+    }
+
+    /// Sends the file to the disk while it grows. Otherwise its sync would put a whole segment
+    /// into the disk's queue, ahead of the flushes of producers.
+    fn write_back(&mut self, end: u64) -> Result<(), Error> {
+        if let Some(file) = &self.file
+            && end >= self.written_back + IN_FLIGHT_BYTES
+        {
+            write_back_in_pieces(&**file, self.written_back..end, 1)
+                .map_err(|error| self.files.directory.failed(&self.path(suffix::LOG), &error))?;
+            self.written_back = end;
+        }
         Ok(())
     }
 
@@ -145,7 +163,7 @@ impl<'a> Output<'a> {
             .map_err(|error| self.files.directory.failed(&self.path(suffix::LOG), &error))?;
         self.written += self.pending.len();
         self.pending.clear();
-        Ok(())
+        self.write_back(end as u64)
     }
 
     /// Makes the files durable. `None` if the segment is what its one source was, which had

@@ -149,6 +149,13 @@ impl Log {
         new: Closed,
         truncations: u64,
     ) -> Result<bool, Error> {
+        // Ahead of the lock, for which this log's producers would wait during the drain.
+        let bases = new.base..=old.last().map_or(new.base, |last| last.base);
+        let directory = self.directory();
+        if directory.wal.has_entries(self.number(), &bases) {
+            directory.wal.drain_keeping_spare(directory)?;
+        }
+
         // Segments are neither removed nor truncated meanwhile, and appends go on.
         let flush = self.flush_lock.lock();
         self.check_usable()?;
@@ -166,7 +173,7 @@ impl Log {
             return Ok(false);
         }
 
-        self.leave_write_ahead_log(new.base..=old.last().map_or(new.base, |last| last.base))?;
+        self.leave_write_ahead_log(bases)?;
         self.remove_snapshots_before(new.end);
         self.withdraw_manifest(&flush)?;
         self.prepare_replacement(new.base)?;

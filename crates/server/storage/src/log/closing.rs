@@ -5,17 +5,15 @@
 //! then the files that describe them, then the renames and the manifests. So a loss of power in
 //! between leaves nothing that a flush could not have left.
 use super::{Log, Writer, manifest::SyncMode};
-use crate::{Error, directory::Directory, fs, names, parallel::try_each};
+use crate::{
+    Error,
+    barrier::{MIN_LOGS_FOR_ONE_SYNC, Syncs, sync_file_system},
+    directory::Directory,
+    parallel::try_each,
+};
 use base::Offset;
 use parking_lot::Mutex;
-use std::{
-    io,
-    sync::{Arc, atomic::Ordering::Release},
-};
-
-/// For fewer changed logs it is not worth waiting for all that other programs have written to the
-/// file system.
-const MIN_LOGS_FOR_ONE_SYNC: usize = 100;
+use std::sync::{Arc, atomic::Ordering::Release};
 
 /// A log that is closed, and whose files are written but not durable.
 struct UnsyncedLog<'a> {
@@ -44,7 +42,7 @@ pub(crate) fn close_all(
         .iter()
         .map(|log| (*log, log.end_and_truncations()))
         .collect();
-    if changed < MIN_LOGS_FOR_ONE_SYNC || !sync_all(directory)? {
+    if changed < MIN_LOGS_FOR_ONE_SYNC || sync_file_system(directory)? == Syncs::Separate {
         return try_each(logs, threads, Log::close);
     }
 
@@ -53,27 +51,17 @@ pub(crate) fn close_all(
         log.close_unsynced(end).map(|log| unsynced.lock().push(log))
     });
     let unsynced = unsynced.into_inner();
-    sync_all(directory)?;
+    sync_file_system(directory)?;
     try_each(
         unsynced.iter().collect(),
         threads,
         UnsyncedLog::rename_and_remove,
     )?;
-    sync_all(directory)?;
+    sync_file_system(directory)?;
     unsynced
         .iter()
         .for_each(|closed| closed.log.set_recovery_point(closed.end));
     written
-}
-
-/// Returns false if the file system cannot do it.
-fn sync_all(directory: &Directory) -> Result<bool, Error> {
-    directory.check()?;
-    match directory.fs.sync_all(&directory.path) {
-        Ok(()) => Ok(true),
-        Err(error) if error.kind() == io::ErrorKind::Unsupported => Ok(false),
-        Err(error) => Err(directory.failed_to_sync(&directory.path, &error)),
-    }
 }
 
 impl Log {
@@ -136,10 +124,7 @@ impl Log {
 impl UnsyncedLog<'_> {
     fn rename_and_remove(&self) -> Result<(), Error> {
         if self.has_new_epochs {
-            let path = self.log.files.named(names::LEADER_EPOCHS);
-            let directory = self.log.directory();
-            let renamed = directory.fs.rename(&fs::temporary_path(&path), &path);
-            renamed.map_err(|error| directory.failed(&path, &error))?;
+            self.log.rename_temporary_epochs()?;
         }
         self.log.remove_passed_snapshots(self.end);
         let _flush = self.log.flush_lock.lock();

@@ -3,6 +3,7 @@
 use super::{Log, manifest::SyncMode};
 use crate::{
     Error, FlushCallback,
+    barrier::IN_FLIGHT_BYTES,
     epochs::LeaderEpochs,
     fs,
     index::Indexes,
@@ -13,22 +14,22 @@ use crate::{
 };
 use base::Offset;
 use std::{
-    path::Path,
+    path::PathBuf,
     sync::atomic::Ordering::{AcqRel, Acquire, Release},
     time::Instant,
 };
 
 /// All that must be on the disk before the recovery point is `end`, as it was at one moment.
-struct Checkpoint {
-    end: Offset,
-    active: Offset,
-    indexes: Indexes,
-    written: WrittenEntries,
+pub(super) struct Checkpoint {
+    pub(super) end: Offset,
+    pub(super) active: Offset,
+    pub(super) indexes: Indexes,
+    pub(super) written: WrittenEntries,
     /// Files beside the log of segments that were closed since.
-    unsynced: Vec<(Offset, &'static str)>,
-    epochs: Option<LeaderEpochs>,
+    pub(super) unsynced: Vec<(Offset, &'static str)>,
+    pub(super) epochs: Option<LeaderEpochs>,
     /// Encoded, if there is none at this offset yet.
-    snapshot: Option<Vec<u8>>,
+    pub(super) snapshot: Option<Vec<u8>>,
 }
 
 /// A place between two batches.
@@ -64,7 +65,7 @@ impl Log {
     /// Has the recovery point moved in the background.
     pub(crate) fn request_checkpoint(&self) {
         if let Some(this) = self.this.upgrade() {
-            self.files.directory.flusher().checkpoint(this);
+            self.files.directory.flusher().checkpoint([this]);
         }
     }
 
@@ -105,10 +106,16 @@ impl Log {
 
     /// Makes everything durable and moves the recovery point to the log end offset.
     pub fn flush(&self) -> Result<(), Error> {
+        // The cleaner and the tier come here with whole segments.
+        if self.unwritten_bytes() > IN_FLIGHT_BYTES {
+            self.write_back(1)?;
+        }
+
         let mut state = self.flush_lock.lock();
         let (since_ms, checkpoint) = {
             let mut writer = self.writer.lock();
             self.check_usable()?;
+            self.void_checkpoint();
             (writer.unflushed_bytes, writer.unflushed_messages) = (0, 0);
             (writer.unflushed_since_ms.take(), self.checkpoint(&writer))
         };
@@ -137,11 +144,11 @@ impl Log {
         }
     }
 
-    fn synced_offset(&self) -> Offset {
+    pub(super) fn synced_offset(&self) -> Offset {
         Offset(self.offsets.synced.load(Acquire))
     }
 
-    fn sync_data(&self, state: &mut super::FlushState) -> Result<(), Error> {
+    pub(super) fn sync_data(&self, state: &mut super::FlushState) -> Result<(), Error> {
         // Before the names, so that these include every segment that it has.
         let unsynced = self.unsynced();
         if self.offsets.folder_unsynced.swap(false, AcqRel)
@@ -190,21 +197,45 @@ impl Log {
         } = unsynced;
         if end != self.synced_offset() {
             let begun = Instant::now();
-            for base in bases {
-                let Some(file) = self.files.log_file_if_exists(base)? else {
-                    continue;
-                };
-                sync(&*file).map_err(|error| {
-                    self.directory()
-                        .fatal(&self.files.path(base, suffix::LOG), &error)
-                })?;
-            }
+            self.sync_each(&bases, sync)?;
             self.directory().flushed(begun.elapsed());
             self.offsets.synced.store(end.0, Release);
         }
 
         self.set_flushed(end, end_position);
         Ok(())
+    }
+
+    /// Takes note that a barrier has covered these segments, unless a write of one has failed. The
+    /// caller holds the flush lock. Producers may have had more flushed since they were listed.
+    pub(super) fn confirm_segments(&self, covered: &UnsyncedSegments) -> Result<(), Error> {
+        if covered.end > self.synced_offset() {
+            self.sync_each(&covered.bases, |file| file.check_written())?;
+            self.offsets.synced.store(covered.end.0, Release);
+        }
+        if covered.end > self.flushed_offset() {
+            self.set_flushed(covered.end, covered.end_position);
+        }
+        Ok(())
+    }
+
+    fn sync_each(
+        &self,
+        bases: &[Offset],
+        sync: impl Fn(&dyn fs::LogFile) -> std::io::Result<()>,
+    ) -> Result<(), Error> {
+        for &base in bases {
+            let Some(file) = self.files.log_file_if_exists(base)? else {
+                continue;
+            };
+            sync(&*file).map_err(|error| {
+                self.directory()
+                    .fatal(&self.files.path(base, suffix::LOG), &error)
+            })?;
+        }
+
+        // A write-back in the background may have been told of a failure in place of this sync.
+        self.directory().check()
     }
 
     pub(super) fn set_flushed(&self, end: Offset, position: SegmentPosition) {
@@ -238,7 +269,7 @@ impl Log {
             .map_err(|error| directory.failed_to_sync(&folder, &error))
     }
 
-    fn checkpoint(&self, writer: &super::Writer) -> Checkpoint {
+    pub(super) fn checkpoint(&self, writer: &super::Writer) -> Checkpoint {
         let end = self.log_end_offset();
         let snapshot = (!writer.snapshots.contains(&end.0) && end > self.log_start_offset())
             .then(|| producer_snapshot::encode(&self.producers.lock()));
@@ -262,6 +293,10 @@ impl Log {
 
         let has_new_markers = view.active.txn_index.length() > 0 && end > recovery_point;
         unsynced.extend(has_new_markers.then_some((view.active.base, suffix::TXN_INDEX)));
+
+        // A roll, or a checkpoint that is void now, has written it without a sync.
+        let has_new_snapshot = end > recovery_point && writer.snapshots.contains(&end.0);
+        unsynced.extend(has_new_snapshot.then_some((end, suffix::SNAPSHOT)));
         Checkpoint {
             end,
             active: view.active.base,
@@ -341,30 +376,47 @@ impl Log {
             ..
         } = self.checkpoint(writer);
 
-        let directory = self.directory();
-        let write = |path: &Path, content: &[u8]| {
-            fs::write_unsynced(&*directory.fs, path, content)
-                .map_err(|error| directory.failed(path, &error))
-        };
         let written = self.files.write_indexes(active, &indexes, written)?;
         self.view.write().active.written = written;
         if let Some(snapshot) = snapshot {
-            write(&self.files.path(end, suffix::SNAPSHOT), &snapshot)?;
+            let directory = self.directory();
+            let path = self.files.path(end, suffix::SNAPSHOT);
+            fs::write_unsynced(&*directory.fs, &path, &snapshot)
+                .map_err(|error| directory.failed(&path, &error))?;
             writer.snapshots.insert(end.0);
         }
 
-        let Some((epochs, _)) = epochs.map(|epochs| self.epochs_with_records(epochs, end)) else {
-            return Ok(false);
-        };
+        match epochs {
+            Some(epochs) => Ok(self.write_temporary_epochs(epochs, end)?.is_some()),
+            None => Ok(false),
+        }
+    }
+
+    /// Writes the epochs that have records under a temporary name and without a sync, if their file
+    /// says otherwise. Returns that path.
+    pub(super) fn write_temporary_epochs(
+        &self,
+        epochs: LeaderEpochs,
+        end: Offset,
+    ) -> Result<Option<PathBuf>, Error> {
+        let (epochs, _) = self.epochs_with_records(epochs, end);
         if self.file_has_epochs(&epochs)? {
-            return Ok(false);
+            return Ok(None);
         }
 
-        write(
-            &fs::temporary_path(&self.files.named(names::LEADER_EPOCHS)),
-            epochs.encode().as_bytes(),
-        )?;
-        Ok(true)
+        let directory = self.directory();
+        let path = fs::temporary_path(&self.files.named(names::LEADER_EPOCHS));
+        fs::write_unsynced(&*directory.fs, &path, epochs.encode().as_bytes())
+            .map_err(|error| directory.failed(&path, &error))?;
+        Ok(Some(path))
+    }
+
+    /// Gives that file its name, once it is durable.
+    pub(super) fn rename_temporary_epochs(&self) -> Result<(), Error> {
+        let directory = self.directory();
+        let path = self.files.named(names::LEADER_EPOCHS);
+        let renamed = directory.fs.rename(&fs::temporary_path(&path), &path);
+        renamed.map_err(|error| directory.failed(&path, &error))
     }
 
     pub(super) fn set_recovery_point(&self, end: Offset) {
@@ -375,14 +427,19 @@ impl Log {
     /// Writes the epochs that have records, if the file says otherwise. Each start of a server
     /// begins a new epoch in every log; where nothing is appended, that is nothing to remember.
     fn write_changed_epochs(&self, epochs: &LeaderEpochs, end: Offset) -> Result<(), Error> {
-        let (with_records, has_empty) = self.epochs_with_records(epochs.clone(), end);
+        let (with_records, _) = self.epochs_with_records(epochs.clone(), end);
         if !self.file_has_epochs(&with_records)? {
             self.write_epochs(&with_records)?;
         }
+        self.note_epochs_written(epochs, end);
+        Ok(())
+    }
+
+    pub(super) fn note_epochs_written(&self, epochs: &LeaderEpochs, end: Offset) {
+        let (_, has_empty) = self.epochs_with_records(epochs.clone(), end);
         let mut view = self.view.write();
         // Unless they changed while they were written.
         view.epochs_unwritten = has_empty || view.epochs != *epochs;
-        Ok(())
     }
 
     /// Also returns whether any were left out.
@@ -420,8 +477,11 @@ impl Log {
             .filter(|offset| !bases.contains(offset))
             .copied()
             .collect();
+        writer.snapshots.retain(|offset| !passed.contains(offset));
+
+        // A removal can wait for the disk, and appends must not.
+        drop(writer);
         for offset in passed {
-            writer.snapshots.remove(&offset);
             self.remove_snapshot(Offset(offset));
         }
     }

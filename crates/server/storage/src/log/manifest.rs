@@ -20,8 +20,10 @@ use std::io::IoSlice;
 pub(super) struct ManifestState {
     /// The checksum of its text; `None` if it may be missing or damaged.
     written: Option<u32>,
-    /// The log start offset in it.
+    /// The log start offset in it that is durable.
     start: Option<Offset>,
+    /// The log start offset in it, while it is written but not durable.
+    unsynced_start: Option<Offset>,
     /// Where the last compaction ended.
     cleaned: Option<Offset>,
 }
@@ -32,6 +34,7 @@ impl ManifestState {
         Self {
             written,
             start: Some(manifest.start),
+            unsynced_start: None,
             cleaned: manifest.cleaned,
         }
     }
@@ -40,6 +43,7 @@ impl ManifestState {
         Self {
             written: None,
             start: Some(Offset::ZERO),
+            unsynced_start: None,
             cleaned: Some(Offset::ZERO),
         }
     }
@@ -49,7 +53,7 @@ impl ManifestState {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum SyncMode {
     Now,
-    /// The caller syncs the whole file system.
+    /// The caller, who syncs the file or the whole file system.
     Later,
 }
 
@@ -61,9 +65,10 @@ impl Log {
         let before = *self.manifest.lock();
         self.write_remote_prefix()?;
         self.write_removed_prefix()?;
-        let after = ManifestState::of(&manifest);
+        let mut after = ManifestState::of(&manifest);
         let is_needless = manifest.start.max(end) == Offset::ZERO && before.written.is_none();
-        if after.written == before.written || is_needless {
+        let is_unsynced = before.unsynced_start.is_some();
+        if (after.written == before.written && !is_unsynced) || is_needless {
             return Ok(());
         }
 
@@ -78,9 +83,12 @@ impl Log {
 
         if mode == SyncMode::Now {
             file.sync().map_err(failed)?;
-            if before.written.is_none() {
+            if before.written.is_none() || is_unsynced {
                 self.sync_folder()?;
             }
+        } else {
+            after.unsynced_start = after.start;
+            after.start = before.start.filter(|start| *start == manifest.start);
         }
 
         *self.manifest.lock() = after;
@@ -107,7 +115,23 @@ impl Log {
 
     fn forget_manifest(&self) {
         let mut state = self.manifest.lock();
-        (state.written, state.start) = (None, None);
+        state.written = None;
+        state.start = None;
+        state.unsynced_start = None;
+    }
+
+    pub(super) fn manifest_checksum(&self) -> Option<u32> {
+        self.manifest.lock().written
+    }
+
+    pub(super) fn has_unsynced_manifest(&self) -> bool {
+        self.manifest.lock().unsynced_start.is_some()
+    }
+
+    /// Takes note that what was written with [`SyncMode::Later`] is durable.
+    pub(super) fn note_manifest_synced(&self) {
+        let mut state = self.manifest.lock();
+        state.start = state.unsynced_start.take().or(state.start);
     }
 
     /// Whether the manifest lacks the present log start offset.

@@ -20,7 +20,7 @@ use crate::{
     headers::IfDamaged,
     index::{self, OffsetEntry, TimeEntry},
     names::{self, suffix},
-    properties,
+    producer_snapshot, properties,
     segment::{Files, HeaderScan},
     tail::{Tail, TailCache},
 };
@@ -185,6 +185,7 @@ impl Log {
         files.write_missing()?;
         let mut snapshots = std::mem::take(&mut listing.snapshots);
         remove_outdated_snapshots(&files, &mut snapshots, trusted)?;
+        remove_torn_snapshots(&files, &mut snapshots, trusted)?;
         if open.clean && start < end && !snapshots.contains(&end.0) {
             let path = files.path(end, suffix::SNAPSHOT);
             report(
@@ -223,6 +224,7 @@ impl Log {
                 topic_id_unsynced: false,
             }),
             flushed_position: Mutex::default(),
+            written_back: Mutex::default(),
             manifest: Mutex::new(manifest),
             writer: Mutex::new(Writer {
                 snapshots,
@@ -257,6 +259,7 @@ impl Log {
                 first_unstable: AtomicI64::new(i64::MAX),
                 folder_unsynced: AtomicBool::new(!open.clean || begins_segment),
                 removals: AtomicU64::new(0),
+                voided_checkpoints: AtomicU64::new(0),
             },
             checked: Default::default(),
             known_damage: Mutex::default(),
@@ -393,6 +396,27 @@ fn remove_outdated_snapshots(
             &files.directory,
             &files.path(Offset(offset), suffix::SNAPSHOT),
         )?;
+    }
+    Ok(())
+}
+
+/// Removes snapshots beyond `trusted` that a crash has left half written. The next checkpoint would
+/// take such a file for its own, and remove the good one before it.
+fn remove_torn_snapshots(
+    files: &Files,
+    snapshots: &mut BTreeSet<i64>,
+    trusted: Offset,
+) -> Result<(), Error> {
+    let untrusted: Vec<_> = snapshots.range(trusted.next().0..).copied().collect();
+    for offset in untrusted {
+        let content = files.read_or_empty(Offset(offset), suffix::SNAPSHOT)?;
+        if producer_snapshot::decode(&content).is_err() {
+            snapshots.remove(&offset);
+            remove(
+                &files.directory,
+                &files.path(Offset(offset), suffix::SNAPSHOT),
+            )?;
+        }
     }
     Ok(())
 }

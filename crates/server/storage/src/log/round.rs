@@ -146,6 +146,7 @@ impl Log {
     /// To be called with the flush lock, before these segments change otherwise than by growing, or
     /// change their path.
     pub(super) fn leave_write_ahead_log(&self, bases: RangeInclusive<Offset>) -> Result<(), Error> {
+        self.void_checkpoint();
         let directory = self.directory();
         directory.wal.release(directory, self.number(), bases)
     }

@@ -272,6 +272,7 @@ impl<'a> Truncation<'a> {
         log.leave_write_ahead_log(wal::ALL_SEGMENTS)?;
         log.withdraw_manifest(flush)?;
         *log.flushed_position.lock() = None;
+        *log.written_back.lock() = None;
         log.offsets.removals.fetch_add(1, AcqRel);
         log.truncations.fetch_add(1, AcqRel);
         Ok(Self {

@@ -3,7 +3,9 @@ use super::{
     DirectorySlot, LogManager,
     marks::{HIGH_WATERMARKS, LOG_START_OFFSETS},
 };
-use crate::{Error, Log, fs, log::close_all, names, policy, properties};
+use crate::{
+    Error, Log, barrier::MIN_LOGS_FOR_ONE_SYNC, fs, log::close_all, names, policy, properties,
+};
 use base::{BrokerEpoch, ColdSort};
 use std::sync::{
     Arc,
@@ -71,10 +73,16 @@ impl LogManager {
         }
 
         let logs = self.logs();
-        for log in &logs {
-            if log.is_flush_due(now_ms) {
-                log.request_checkpoint();
+        for slot in self.online() {
+            slot.directory.barrier.set_logs(slot.own(&logs));
+            let overdue = slot.own(&logs).filter(|log| log.is_flush_due(now_ms));
+            let overdue: Vec<_> = overdue.cloned().collect();
+            if !overdue.is_empty() {
+                slot.flusher.flush_overdue(overdue);
             }
+        }
+
+        for log in &logs {
             // The log is closed, or its directory has said why it failed.
             let _ = log.update_damage();
             if check_producers {
@@ -100,11 +108,28 @@ impl LogManager {
         }
 
         unflushed.cold_sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
+        let mut chosen = Vec::new();
         for (bytes, log) in unflushed {
-            log.request_checkpoint();
+            chosen.push(Arc::clone(log));
             total -= bytes;
-            if total <= bound / 2 {
-                return;
+
+            // Many logs take others along, so that all share barriers. These write the records of
+            // all logs anyway.
+            let is_enough = if chosen.len() < MIN_LOGS_FOR_ONE_SYNC / 2 {
+                total <= bound / 2
+            } else {
+                chosen.len() >= MIN_LOGS_FOR_ONE_SYNC && total <= bound / 64
+            };
+            if is_enough {
+                break;
+            }
+        }
+
+        // All at once, so that they are one batch.
+        for slot in self.online() {
+            let here: Vec<_> = slot.own(&chosen).cloned().collect();
+            if !here.is_empty() {
+                slot.flusher.checkpoint(here);
             }
         }
     }
@@ -128,7 +153,7 @@ impl LogManager {
 
         let logs = self.logs();
         self.on_each(|slot| {
-            let here: Vec<_> = logs.iter().filter(|log| log.directory_id() == slot.directory.id()).collect();
+            let here: Vec<_> = slot.own(&logs).collect();
             let closed = self.close_logs(slot, &here).and_then(|()| self.leave_in_order(slot, broker_epoch));
             slot.directory.close();
             *slot.lock.lock() = None;

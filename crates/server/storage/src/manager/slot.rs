@@ -1,7 +1,8 @@
 //! A log directory as the manager has it: locked, and with its owner known.
 use super::{MetaProperties, scrubber::Scrubber};
 use crate::{
-    Error, StorageOptions,
+    Error, Log, StorageOptions,
+    barrier::Barrier,
     directory::Directory,
     flusher::Flusher,
     fs::{self, Lock},
@@ -18,8 +19,6 @@ use std::{
 /// The write-ahead log is drained at this part of the bytes that one log may have to read after a
 /// crash.
 const WAL_PART: u64 = 4;
-/// Segments that a drain syncs at the same time.
-const PARALLEL_SYNCS: usize = 8;
 
 /// A directory and what belongs to it.
 #[derive(Debug)]
@@ -40,13 +39,9 @@ impl DirectorySlot {
         number: usize,
         options: &StorageOptions,
     ) -> Result<Self, Error> {
-        let threads = if options.threads.is_simulated() {
-            1
-        } else {
-            PARALLEL_SYNCS
-        };
-        let wal = WriteAheadLog::new(options.unflushed_bytes.0 / WAL_PART, threads);
-        let directory = Directory::new(path.to_owned(), file_system, wal);
+        let barrier = Barrier::new(options.threads.is_simulated());
+        let wal = WriteAheadLog::new(options.unflushed_bytes.0 / WAL_PART);
+        let directory = Directory::new(path.to_owned(), file_system, wal, barrier);
         let flusher = Flusher::start(
             format!("flush-{number}"),
             Arc::clone(&directory),
@@ -65,6 +60,12 @@ impl DirectorySlot {
             lock,
             scrubber,
         })
+    }
+
+    /// Returns those of the logs that lie here.
+    pub(super) fn own<'a>(&self, logs: &'a [Arc<Log>]) -> impl Iterator<Item = &'a Arc<Log>> {
+        let id = self.directory.id();
+        logs.iter().filter(move |log| log.directory_id() == id)
     }
 
     pub(super) fn claim(&self) -> Result<(), Error> {

@@ -218,7 +218,7 @@ impl Replay<'_> {
         let (copies, is_damaged) = read(directory, name)?;
         self.has_met_damage |= is_damaged;
 
-        let threads = directory.wal.threads_for(copies.len());
+        let threads = directory.barrier.threads_for(copies.len());
         parallel::try_each(Vec::from_iter(copies), threads, |((folder, base), copy)| {
             let path = segment_path(directory, &folder, base);
             let fits = self.restore(&directory.path.join(&folder), base, &copy);
