@@ -87,13 +87,8 @@ fn inflate_block(frame: &Frame, block: &[u8], out: &mut Output<'_>) -> Result<()
     let end = out.bytes.len();
     let room_left = out.room_left();
 
-    // A byte of a block stands for at most 255. One more than is left tells a full block from one
-    // that is too large.
-    let most = block
-        .len()
-        .saturating_mul(255)
-        .min(frame.max_block_len)
-        .min(room_left.saturating_add(1));
+    // One more than is left tells a full block from one that is too large.
+    let most = frame.most_inflated(block).min(room_left.saturating_add(1));
     out.bytes.resize(end + most, 0);
 
     let (before, room) = out.bytes.split_at_mut(end);
@@ -113,12 +108,7 @@ fn inflate_block(frame: &Frame, block: &[u8], out: &mut Output<'_>) -> Result<()
         Err(DecompressError::OutputTooSmall { .. }) if most > room_left => {
             return Err(Fault::TooLarge);
         }
-        Err(error) => {
-            return Err(Fault::Broken(io::Error::new(
-                io::ErrorKind::InvalidData,
-                error,
-            )));
-        }
+        Err(error) => return Err(broken(error)),
     }
     Ok(())
 }
@@ -145,24 +135,35 @@ impl<'a> Stream<'a> {
 
 impl Pieces for Stream<'_> {
     fn next(&mut self, buffer: &mut Vec<u8>) -> Result<Range<usize>, Fault> {
-        buffer.clear();
         // An empty block is not the end.
-        while !self.is_done && buffer.is_empty() {
+        let mut length = 0;
+        while !self.is_done && length == 0 {
             match self.frame.next_block(&mut self.input)? {
                 None => self.is_done = true,
-                Some(Block::Stored(bytes)) => buffer.extend_from_slice(bytes),
+                Some(Block::Stored(bytes)) => {
+                    length = bytes.len();
+                    room(buffer, length).copy_from_slice(bytes);
+                }
                 Some(Block::Compressed(block)) => {
-                    let mut out = Output {
-                        start: 0,
-                        bytes: buffer,
-                        limit: usize::MAX,
-                    };
-                    inflate_block(&self.frame, block, &mut out)?;
+                    let most = self.frame.most_inflated(block);
+                    length = decompress_into(block, room(buffer, most)).map_err(broken)?;
                 }
             }
         }
-        Ok(0..buffer.len())
+        Ok(0..length)
     }
+}
+
+/// Returns the start of a buffer, which only grows. To clear it would cost more than a small block.
+fn room(buffer: &mut Vec<u8>, length: usize) -> &mut [u8] {
+    if buffer.len() < length {
+        buffer.resize(length, 0);
+    }
+    &mut buffer[..length]
+}
+
+fn broken(error: DecompressError) -> Fault {
+    Fault::Broken(io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 enum Block<'a> {
@@ -180,6 +181,11 @@ struct Frame {
 }
 
 impl Frame {
+    /// A byte of a block stands for at most 255.
+    fn most_inflated(&self, block: &[u8]) -> usize {
+        block.len().saturating_mul(255).min(self.max_block_len)
+    }
+
     /// `None` at the mark that ends the frame.
     fn next_block<'a>(&self, input: &mut Input<'a>) -> Result<Option<Block<'a>>, Fault> {
         let length = input.u32()?;
