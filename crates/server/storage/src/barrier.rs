@@ -4,8 +4,8 @@
 //! - `sync_file_range` writes a file's pages, but neither its length nor the disk's cache. So it
 //!   only paces the work, and nothing counts as durable by it.
 //! - `syncfs` makes everything durable on ext4, XFS and Btrfs. It hands all dirty pages to the disk
-//!   at once, and a producer's flush would queue behind them. So the logs are written back first, a
-//!   few MiB at a time. That also bounds the data for which a commit of ext4's journal can wait.
+//!   at once, and a producer's flush would queue behind them. So the logs are written back first, at
+//!   a [pace](crate::pacing). That also bounds the data for which a commit of ext4's journal can wait.
 //! - `syncfs` reports failed writes only since Linux 5.8, and not those that another caller was
 //!   told of. So whoever relies on a barrier also asks each file, by `check_written`.
 //! - Without a journal, ext4 writes some metadata after it has flushed the disk's cache. So a sync
@@ -38,12 +38,10 @@ const MIN_SIMULATED_LOGS: usize = 2;
 const THREADS: usize = 8;
 /// A few files are not worth a thread.
 const FILES_PER_THREAD: usize = 8;
-/// What one background job has in the disk's queue, at most.
-pub(crate) const IN_FLIGHT_BYTES: u64 = 4 << 20;
 /// Producers go on while the logs are written back, so that is repeated. It ends after so many
 /// passes, or after one that has found few bytes.
 const MAX_PASSES: usize = 3;
-const FEW_BYTES: u64 = 4 * IN_FLIGHT_BYTES;
+const FEW_BYTES: u64 = 16 << 20;
 
 /// How files become durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,6 +16,7 @@ use crate::{
     fs::{self, FileSystem},
     last_run::LastRun,
     names,
+    pacing::Pacing,
     wal::WriteAheadLog,
 };
 use base::{BrokerEpoch, Offset};
@@ -65,6 +66,7 @@ pub(crate) struct Directory {
     pub(crate) keeps_removed: AtomicBool,
     pub(crate) wal: WriteAheadLog,
     pub(crate) barrier: Barrier,
+    pub(crate) pacing: Pacing,
     doomed: Mutex<Vec<PendingDeletion>>,
     recovery_points: Mutex<RecoveryPoints>,
     pub(crate) cleaned_offsets: CleanedOffsets,
@@ -138,6 +140,7 @@ impl Directory {
             keeps_removed: AtomicBool::new(false),
             wal,
             barrier,
+            pacing: Pacing::default(),
             doomed: Mutex::default(),
             recovery_points: Mutex::default(),
             cleaned_offsets: CleanedOffsets::default(),

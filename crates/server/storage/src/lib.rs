@@ -71,6 +71,7 @@ mod names;
 mod notes;
 mod numbering;
 mod open_files;
+mod pacing;
 mod parallel;
 mod policy;
 mod producer_snapshot;

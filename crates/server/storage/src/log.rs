@@ -57,7 +57,6 @@ pub use repair::Gap;
 pub(crate) use round::flush_together;
 pub(crate) use scrub::ScrubCursor;
 pub use tiered::{Resumption, SegmentFacts};
-pub(crate) use write_back::write_back_in_pieces;
 
 use crate::{
     ActiveProducer, Append, AppendInfo, DirectoryId, Durability, EpochEndOffset, Error, LogConfig,

@@ -353,6 +353,7 @@ fn a_large_log_goes_to_the_disk_in_pieces() {
     let disk = Stalling::default();
     let manager = open_on(&disk, ByteCount::mib(9));
     let log = make(&manager, 0);
+    let stalls = disk.stall("meta.properties");
     let batch = Batch {
         value_bytes: 1 << 20,
         ..Batch::default()
@@ -360,7 +361,11 @@ fn a_large_log_goes_to_the_disk_in_pieces() {
     for _ in 0..9 {
         append(&log, batch).unwrap();
     }
-    drop(manager);
+
+    // The disk's cache is flushed on the way, by the sync of a file that has not changed.
+    let stalled = stalls.next();
+    assert_eq!(disk.pieces.lock().len(), 2);
+    drop((stalled, stalls, manager));
 
     let pieces = disk.pieces.lock();
     assert_eq!(pieces.iter().sum::<u64>(), log.size_in_bytes());

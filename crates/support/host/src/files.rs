@@ -154,11 +154,11 @@ pub trait LogFile: Send + Sync + Debug {
         self.sync()
     }
     /// Sends a part of the file to the disk and waits for that, so that a later sync has less to
-    /// write at once. It makes nothing durable, and does nothing on systems that cannot do it.
+    /// write at once. It makes nothing durable. Returns false on systems that cannot do it.
     ///
     /// An error is that of a [`sync`](Self::sync), which will not report it again.
-    fn write_back(&self, _position: u64, _length: NonZeroU64) -> io::Result<()> {
-        Ok(())
+    fn write_back(&self, _position: u64, _length: NonZeroU64) -> io::Result<bool> {
+        Ok(false)
     }
     /// Marks the file in the memory of the system and nowhere else, or takes the mark back. This
     /// never waits for a disk.

@@ -4,11 +4,10 @@
 //! old records costs only the reading.
 use crate::{
     AbortedTransaction, Error,
-    barrier::IN_FLIGHT_BYTES,
     fs::{self, Access, LogFile},
     index,
-    log::write_back_in_pieces,
     names::suffix,
+    pacing::IN_FLIGHT_BYTES,
     segment::{Active, Closed, Files},
     txn_index,
 };
@@ -121,8 +120,10 @@ impl<'a> Output<'a> {
         if let Some(file) = &self.file
             && end >= self.written_back + IN_FLIGHT_BYTES
         {
-            write_back_in_pieces(&**file, self.written_back..end, 1)
-                .map_err(|error| self.files.directory.failed(&self.path(suffix::LOG), &error))?;
+            let directory = &self.files.directory;
+            directory.write_back(&**file, self.written_back..end, 1, |error| {
+                directory.failed(&self.path(suffix::LOG), error)
+            })?;
             self.written_back = end;
         }
         Ok(())

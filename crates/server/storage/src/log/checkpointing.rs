@@ -24,6 +24,7 @@ use crate::{
     directory::Directory,
     fs,
     names::{self, suffix},
+    pacing::SMALL_FILE_BYTES,
     parallel, policy,
     segment::WrittenEntries,
 };
@@ -331,9 +332,13 @@ impl<'a> Pending<'a> {
 
     fn sync_files(&self, syncs: Syncs, paths: &[PathBuf]) -> Result<(), Error> {
         let directory = self.log.directory();
-        paths
-            .iter()
-            .try_for_each(|path| syncs.apply_if_exists(directory, path))
+        for path in paths {
+            syncs.apply_if_exists(directory, path)?;
+            if syncs == Syncs::Shared {
+                directory.note_written_back(SMALL_FILE_BYTES)?;
+            }
+        }
+        Ok(())
     }
 
     fn sync_folder(&self, syncs: Syncs) -> Result<(), Error> {

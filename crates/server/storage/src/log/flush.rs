@@ -3,14 +3,14 @@
 use super::{Log, manifest::SyncMode};
 use crate::{
     Error, FlushCallback,
-    barrier::IN_FLIGHT_BYTES,
     epochs::LeaderEpochs,
     fs,
     index::Indexes,
     names::{self, suffix},
     open_files::FileKind,
+    pacing::IN_FLIGHT_BYTES,
     policy, producer_snapshot,
-    segment::WrittenEntries,
+    segment::{Active, WrittenEntries},
 };
 use base::Offset;
 use std::{
@@ -37,6 +37,15 @@ pub(super) struct Checkpoint {
 pub(super) struct SegmentPosition {
     pub(super) base: Offset,
     pub(super) position: u32,
+}
+
+impl SegmentPosition {
+    pub(super) fn end_of(active: &Active) -> Self {
+        Self {
+            base: active.base,
+            position: active.size,
+        }
+    }
 }
 
 /// The segments with records that may not be on the disk, and where the log ended when they were
@@ -174,10 +183,7 @@ impl Log {
                 .chain([view.active.base])
                 .collect(),
             end: self.log_end_offset(),
-            end_position: SegmentPosition {
-                base: view.active.base,
-                position: view.active.size,
-            },
+            end_position: SegmentPosition::end_of(&view.active),
         }
     }
 
@@ -200,6 +206,7 @@ impl Log {
             self.sync_each(&bases, sync)?;
             self.directory().flushed(begun.elapsed());
             self.offsets.synced.store(end.0, Release);
+            *self.written_back.lock() = Some(end_position);
         }
 
         self.set_flushed(end, end_position);

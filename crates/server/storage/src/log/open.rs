@@ -6,6 +6,7 @@
 //! can be had from the batches, and the topic id from the cluster's metadata.
 use super::{
     FlushState, Log, Offsets, Settings, View, Writer,
+    flush::SegmentPosition,
     last_checkpoint::{LastCheckpoint, report_log_start},
     listing::{Listing, list, remove},
     lost_segments::SegmentCheck,
@@ -224,7 +225,7 @@ impl Log {
                 topic_id_unsynced: false,
             }),
             flushed_position: Mutex::default(),
-            written_back: Mutex::default(),
+            written_back: Mutex::new(Some(SegmentPosition::end_of(&recovered.active))),
             manifest: Mutex::new(manifest),
             writer: Mutex::new(Writer {
                 snapshots,

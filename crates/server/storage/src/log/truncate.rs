@@ -1,5 +1,5 @@
 //! Taking back the end of the log, which a follower does where its leader's log says otherwise.
-use super::{FlushState, Log, Resumption, Writer, read::Segment};
+use super::{FlushState, Log, Resumption, Writer, flush::SegmentPosition, read::Segment};
 use crate::{
     Error,
     damaged_places::DamagedPlaces,
@@ -246,6 +246,7 @@ impl Log {
 
     /// Makes `active` the last segment and the log end at `end`.
     fn show_end(&self, active: Active, end: Offset) {
+        *self.written_back.lock() = Some(SegmentPosition::end_of(&active));
         {
             let mut view = self.view.write();
             drop(view.closed.split_off(&active.base));

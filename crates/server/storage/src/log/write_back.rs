@@ -1,15 +1,9 @@
 //! Sends a log's new records to the disk in small pieces, ahead of a sync in the background. A
 //! producer's flush then finds one piece in the disk's queue, and not all of them.
 use super::{Log, flush::SegmentPosition};
-use crate::{
-    Error,
-    barrier::IN_FLIGHT_BYTES,
-    fs::{Access, LogFile},
-    names::suffix,
-    open_files::FileKind,
-};
+use crate::{Error, fs::Access, names::suffix, open_files::FileKind};
 use base::Offset;
-use std::{io, num::NonZeroU64, ops::Range};
+use std::ops::Range;
 
 impl Log {
     /// Returns how many bytes a [write-back](Self::write_back) would send.
@@ -34,8 +28,10 @@ impl Log {
             };
 
             let positions = u64::from(range.start)..u64::from(range.end);
-            write_back_in_pieces(&*own, positions, threads)
-                .map_err(|error| self.directory().fatal(&path, &error))?;
+            let directory = self.directory();
+            directory.write_back(&*own, positions, threads, |error| {
+                directory.fatal(&path, error)
+            })?;
             total += u64::from(range.end - range.start);
             *self.written_back.lock() = Some(SegmentPosition {
                 base,
@@ -72,18 +68,4 @@ impl Log {
         ranges.reverse();
         ranges
     }
-}
-
-/// Writes a part of a file back, and waits for each piece before the next.
-pub(crate) fn write_back_in_pieces(
-    file: &dyn LogFile,
-    mut positions: Range<u64>,
-    threads: usize,
-) -> io::Result<()> {
-    let piece_bytes = IN_FLIGHT_BYTES / threads as u64;
-    while let Some(length) = NonZeroU64::new(piece_bytes.min(positions.end - positions.start)) {
-        file.write_back(positions.start, length)?;
-        positions.start += length.get();
-    }
-    Ok(())
 }

@@ -138,8 +138,8 @@ impl LogFile for StallingFile {
     fn check_written(&self) -> io::Result<()> {
         self.file.check_written()
     }
-    fn write_back(&self, _position: u64, length: NonZeroU64) -> io::Result<()> {
+    fn write_back(&self, _position: u64, length: NonZeroU64) -> io::Result<bool> {
         self.disk.pieces.lock().push(length.get());
-        Ok(())
+        Ok(true)
     }
 }

@@ -151,10 +151,10 @@ impl LogFile for LinuxFile {
         }
     }
 
-    fn write_back(&self, position: u64, length: NonZeroU64) -> io::Result<()> {
+    fn write_back(&self, position: u64, length: NonZeroU64) -> io::Result<bool> {
         match linux::write_back(self.0.as_fd(), position, Some(length)) {
-            Err(error) if is_unavailable(&error) => Ok(()),
-            written => written,
+            Err(error) if is_unavailable(&error) => Ok(false),
+            written => written.map(|()| true),
         }
     }
 
