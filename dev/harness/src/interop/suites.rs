@@ -692,7 +692,7 @@ const SUITES: &[Suite] = &[
     },
     Suite {
         name: "undo",
-        about: "deleted topics and records come back on three nodes, with every reader's total",
+        about: "deleted data comes back on three nodes, and a power cut in a checkpoint loses none",
         set: Set::Gate,
         needs: &[Need::PostgresClients, Need::Pytest, Need::PythonClient],
         minutes: 2,

@@ -6,12 +6,17 @@ use anyhow::Result;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_totals.py");
+    check(
+        session,
+        "test_checkpoints.py::test_acknowledged_records_survive[1]",
+    );
     Ok(())
 }
 
 pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
     for tests in [
         "test_brokers.py",
+        "test_checkpoints.py",
         "test_positions.py",
         "test_share_groups.py",
         "test_tiers.py",
