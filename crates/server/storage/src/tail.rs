@@ -69,6 +69,22 @@ struct Inner {
     next_number: u64,
 }
 
+impl Inner {
+    /// Returns the index of the first batch that reaches an offset, or the number of batches.
+    fn first_reaching(&self, offset: Offset) -> usize {
+        const NEWEST: usize = 8;
+        let is_before = |(_, batch): &(u64, CachedBatch)| batch.last < offset;
+
+        // Most readers want one of the newest. A binary search would miss the processor's cache
+        // with each step.
+        let mut newest_first = self.batches.iter().rev().take(NEWEST);
+        match newest_first.position(is_before) {
+            Some(newer) => self.batches.len() - newer,
+            None => self.batches.partition_point(is_before),
+        }
+    }
+}
+
 impl TailCache {
     pub(crate) fn new(budget: usize) -> Arc<Self> {
         Arc::new(Self {
@@ -215,9 +231,7 @@ impl Tail {
     /// The answer, if the batch that contains the offset is here.
     pub(crate) fn read(&self, read: &Read) -> Option<FetchedRecords> {
         let inner = self.inner.read();
-        let first = inner
-            .batches
-            .partition_point(|(_, batch)| batch.last < read.from);
+        let first = inner.first_reaching(read.from);
         let here = inner
             .batches
             .get(first)
