@@ -94,6 +94,7 @@ pub(crate) async fn serve(
         now,
         reservation,
         activity,
+        produce_time: Duration::ZERO,
         muted_until: None,
         sasl: None,
         authentication_deadline: None,
@@ -141,6 +142,8 @@ struct Connection<'a> {
     received: Instant,
     /// A cached reading of the clock, which is renewed after each step that may have taken long.
     now: Instant,
+    /// The time spent on produce requests since the connection last yielded for them.
+    produce_time: Duration,
     /// When frames are handled again, if a quota has stopped that.
     muted_until: Option<Instant>,
     /// Set on a listener with SASL.
@@ -172,6 +175,13 @@ impl Connection<'_> {
             let has_more = self.handle_frames(stream).await?;
             self.take_ready().await?;
             self.write(stream).await?;
+
+            // A producer with a backlog always has bytes to read, and the runtime would let it go on
+            // for more than a hundred reads.
+            if self.produce_time >= YIELD_AFTER_TIME {
+                self.produce_time = Duration::ZERO;
+                self.yield_to_others().await;
+            }
             if has_more && self.due.len() < MAX_WAITING {
                 // The next frame may be in the buffer already, so the socket would not signal it.
                 continue;
@@ -377,7 +387,8 @@ impl Connection<'_> {
             None => Box::pin(self.reply_until(stream, appending, bytes)).await?,
         };
 
-        self.now = Instant::now();
+        let begun = std::mem::replace(&mut self.now, Instant::now());
+        self.produce_time += self.now.saturating_duration_since(begun);
         for (request_info, reply) in request_info.into_iter().zip(replies) {
             self.due.push(request_info, reply, self.now);
         }
