@@ -149,6 +149,8 @@ pub enum RecordFormat {
     Protobuf,
     /// JSON after the id of its schema, which a reader does not need.
     JsonSchema,
+    /// One key column, as the serializers of Kafka's Java client write a number or a string.
+    Kafka,
 }
 
 impl RecordFormat {

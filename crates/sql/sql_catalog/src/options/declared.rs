@@ -48,6 +48,16 @@ const SOURCE_FORMATS: Choice<RecordFormat> = Choice::of(&[
 ])
 .with_alias("json_schema", "json_sr");
 
+const SOURCE_KEY_FORMATS: Choice<RecordFormat> = Choice::of(&[
+    ("json", RecordFormat::Json),
+    ("avro", RecordFormat::Avro),
+    ("text", RecordFormat::Text),
+    ("protobuf", RecordFormat::Protobuf),
+    ("json_schema", RecordFormat::JsonSchema),
+    ("kafka", RecordFormat::Kafka),
+])
+.with_alias("json_schema", "json_sr");
+
 /// What a sink `INTO FILES` writes.
 #[derive(Clone, Copy)]
 pub enum FileFormat {
@@ -96,7 +106,9 @@ options! {
     SOURCE_FORMAT: Choice<RecordFormat> = SOURCE_FORMATS, "format";
     /// The format of the records' keys. By default it is that of the values if the statement lists
     /// all columns, and otherwise what the topic has.
-    SOURCE_KEY_FORMAT: Choice<RecordFormat> = SOURCE_FORMATS, "key_format";
+    SOURCE_KEY_FORMAT: Choice<RecordFormat> = SOURCE_KEY_FORMATS, "key_format";
+    /// The columns that a source without a primary key reads from the records' keys.
+    SOURCE_KEY: Columns = Columns, "key";
     /// How records become rows. By default it is `upsert` with a primary key, and else `append`.
     SOURCE_ENVELOPE: Choice<Envelope> = Choice::of(&[
         ("append", Envelope::Append),
@@ -182,6 +194,9 @@ options! {
         "lookup_timeout", default "30 seconds";
     /// A limit on the keys and values in the state, which is divided among the workers.
     MAX_STATE_BYTES: Number = Number(1..=i64::MAX), "max_state_bytes";
+    /// Whether a row is late once the watermark has passed its time, or the end of its window.
+    LATE_AFTER: Choice<bool> = Choice::of(&[("watermark", false), ("window", true)]),
+        "late_after", default "watermark";
 }
 
 // Sinks into Kafka. Other sinks of a query have some of them too.

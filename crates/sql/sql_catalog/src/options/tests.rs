@@ -22,14 +22,14 @@ const STORED: &[(Statement, &str, &str)] = &[
     (VIEW, "clock_interval=1month", "invalid value for clock_interval: 1month; Give an interval from 0 to 100000 days, without months or years."),
     (VIEW, "Worker=1", "unrecognized parameter \"worker\"; A materialized view has kafka_topic (or topic), \
         partitions (or workers), replicas, format, key_format, value_format, on_error, dead_letter_topic, skip_records, \
-        keep_history, accept_loss, family, retention, clock_interval, lookup_timeout and max_state_bytes."),
+        keep_history, accept_loss, family, retention, clock_interval, lookup_timeout, max_state_bytes and late_after."),
     (KAFKA_SINK, "kafka_topic=t partitions=100 workers=2", "topic=t partitions=100 workers=2"),
     (KAFKA_SINK, "topic=t kafka_topic=u", r#"parameters "topic" and "kafka_topic" are two names of the same option; Remove one of them."#),
     (KAFKA_SINK, "format=json_sr", r#"invalid value for parameter "format": json_sr; The values are: json, avro, text, protobuf."#),
     (KAFKA_SINK, "format=json_schema", r#"invalid value for parameter "format": json_schema; The values are: json, avro, text, protobuf."#),
     (KAFKA_SINK, "TOPIC=t", "there is no option TOPIC; A sink INTO KAFKA has topic (or kafka_topic), partitions, \
         replicas, format, key, key_format, timestamp, headers, envelope, workers, on_error, dead_letter_topic, \
-        clock_interval, lookup_timeout, max_state_bytes and accept_loss."),
+        clock_interval, lookup_timeout, max_state_bytes, accept_loss and late_after."),
 ];
 
 /// The options of a source, and its topic and format, or the refusal. `$` marks a secret.
@@ -41,7 +41,7 @@ const SOURCES: &[(Statement, &str, &str)] = &[
     (KAFKA_SOURCE, "topic=t topic=t", r#"parameter "topic" specified more than once"#),
     (KAFKA_SOURCE, "kafka_topic=$env:A", "kafka_topic takes no SECRET"),
     (KAFKA_SOURCE, "Topic=t", "unrecognized parameter \"Topic\"; This source has: topic (or kafka_topic), format, \
-        key_format, envelope, start, new_fields, idle_timeout, max_ahead, clock, timestamp_unit."),
+        key_format, envelope, start, new_fields, idle_timeout, max_ahead, clock, timestamp_unit, key."),
     (WEBHOOK_SOURCE, "kafka_topic=t token=$env:A", "t "),
     (WEBHOOK_SOURCE, "token=abc", "a statement is stored, so it must not have a secret in it; \
         Write token = SECRET 'env:SQL_SECRET_NAME' or SECRET 'file:PATH:KEY'."),

@@ -81,7 +81,9 @@ impl RowEncoder {
             }
             (RecordFormat::TableRows, _) => return Ok(Self::table_rows(columns)),
             (RecordFormat::Avro, _) => registered(Format::Avro)?,
-            (RecordFormat::JsonSchema, _) => unreachable!("only sources have this format"),
+            (RecordFormat::JsonSchema | RecordFormat::Kafka, _) => {
+                unreachable!("only sources have this format")
+            }
             (RecordFormat::Protobuf, _) => registered(Format::Protobuf)?,
             (RecordFormat::Text, [only]) => FormatEncoder::Text(only.kind),
             (RecordFormat::Text, _) => {

@@ -18,9 +18,11 @@ impl Level {
     pub const TABLES: Self = Self(5);
     /// Release 0.4.0: sources and sinks of events, cheaper plans, and optional columns of trunks.
     pub const EVENTS: Self = Self(6);
+    /// Records in an application's own formats, retries of rejected rows, and session windows.
+    pub const RECORDS: Self = Self(7);
 
     /// The level of this release. Connect's workers have the same in `release_level::OWN`.
-    pub const OWN: Self = Self(7);
+    pub const OWN: Self = Self::RECORDS;
 }
 
 /// Another server, or a Connect worker.
