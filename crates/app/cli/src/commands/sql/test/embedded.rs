@@ -51,7 +51,7 @@ async fn start(node: &mut Node, directory: &Path) -> Result<sql::server::Server,
 
     let listener = Listener::bind(registry::NAME, any_port)?;
     let registry = node.add(registry::start(
-        registry::Settings::embedded(&kafka.to_string())?,
+        registry::Settings::embedded(kafka.to_string())?,
         listener,
     )?);
     node.ready().await?;
