@@ -74,6 +74,11 @@ pub(crate) trait Operator: Send {
         Ok(())
     }
 
+    /// Whether it collects sums, which get fewer the longer it goes without a flush.
+    fn collects_sums(&self) -> bool {
+        false
+    }
+
     /// Writes what it has only in memory to the state.
     fn save(&mut self, _: &mut dyn State) -> Result<()> {
         Ok(())
@@ -211,7 +216,7 @@ fn open_without_expiry(
         Operation::OneRow => Box::new(stateless::OneRow::open(stored, partition, state)?),
         Operation::Clock(_) if partition > 0 => placeholder(),
         Operation::Clock(time) => Box::new(clock::Clock::open(stored, &time, plan.zone(), state)?),
-        Operation::Map(expressions) => Box::new(stateless::Map(expressions)),
+        Operation::Map(expressions) => Box::new(stateless::Map::new(expressions)),
         Operation::Filter(conditions) => Box::new(stateless::Filter(conditions)),
         Operation::Expand(calls) => Box::new(stateless::Expand::new(calls)),
         Operation::Repeat(column) => Box::new(stateless::Repeat(column)),

@@ -1,5 +1,5 @@
 //! Finds the error of a row before the operators get it, as while its record is still known.
-use crate::{RefillOrigin, ViewPlan, plan::StepKind};
+use crate::{RefillOrigin, ViewPlan, operators::stateless::map_row, plan::StepKind};
 use query::{
     SqlState, Value,
     algebra::{Operation, RowEvaluator},
@@ -10,8 +10,12 @@ use query::{
 #[derive(Debug)]
 pub struct Screen {
     steps: Vec<Operation>,
-    /// The number of the last of them in the plan.
+    /// So many of the first steps include all that can fail.
+    fallible_steps: usize,
+    /// The number of the last step in the plan.
     last_step: usize,
+    /// See [`map_row`].
+    spare: Vec<Value>,
     evaluator: RowEvaluator,
 }
 
@@ -48,19 +52,18 @@ impl Screen {
         };
 
         let mut steps = Vec::new();
-        let mut numbers = Vec::new();
         while let [only] = readers(last)[..]
             && let StepKind::Compute(step @ (Operation::Map(_) | Operation::Filter(_))) =
                 &all[only].kind
         {
             steps.push(step.clone());
-            numbers.push(only);
             last = only;
         }
 
-        steps.truncate(steps.iter().rposition(can_fail)? + 1);
         Some(Self {
-            last_step: numbers[steps.len() - 1],
+            fallible_steps: steps.iter().rposition(can_fail)? + 1,
+            last_step: last,
+            spare: Vec::new(),
             steps,
             evaluator: plan.evaluator(max_memory_bytes),
         })
@@ -79,7 +82,7 @@ impl Screen {
         for step in &self.steps {
             match step {
                 Operation::Map(expressions) => {
-                    row = self.evaluator.values(expressions, &mut row)?;
+                    map_row(expressions, &mut row, &mut self.spare, &mut self.evaluator)?;
                 }
                 Operation::Filter(conditions)
                     if !self.evaluator.satisfies(conditions, &mut row)? =>
@@ -98,7 +101,7 @@ impl Screen {
 
     fn evaluate(&mut self, first: &mut Vec<Value>) -> query::Result<()> {
         let mut computed = None;
-        for step in &self.steps {
+        for step in &self.steps[..self.fallible_steps] {
             let row = computed.as_mut().unwrap_or(&mut *first);
             if let Operation::Map(expressions) = step {
                 computed = Some(self.evaluator.values(expressions, row)?);

@@ -263,6 +263,18 @@ impl Task {
     /// Works until nothing is queued, or until the sink asks for a pause. Either way, the sink then
     /// has all output so far. After a pause, nothing may be queued until it is done.
     pub fn run(&mut self, state: &mut dyn State, sink: &mut dyn Sink) -> Result<Progress> {
+        let progress = self.run_keeping_sums(state, sink)?;
+        self.flush(state, sink)?;
+        Ok(progress)
+    }
+
+    /// Like [`Self::run`], but partial aggregates stay until the epoch ends, so that a group is sent
+    /// once for many batches. [`Self::flush`] must come before [`Self::save`].
+    pub fn run_keeping_sums(
+        &mut self,
+        state: &mut dyn State,
+        sink: &mut dyn Sink,
+    ) -> Result<Progress> {
         self.names_rows = Some(sink.names_rows());
         self.emit_helper_outputs(sink)?;
 
@@ -288,7 +300,15 @@ impl Task {
         }
 
         self.emit_helper_outputs(sink)?;
-        self.flush(state, sink)?;
+        let mut context = Context::new(state, sink, &mut self.evaluator);
+        for node in self
+            .nodes
+            .iter_mut()
+            .filter(|it| !it.operator.collects_sums())
+        {
+            node.operator.flush(&mut context)?;
+        }
+
         Ok(if self.worklist.is_empty() {
             Progress::Done
         } else {
@@ -320,7 +340,8 @@ impl Task {
             .filter_map(|node| Some((node.step?, node.output_rows)))
     }
 
-    fn flush(&mut self, state: &mut dyn State, sink: &mut dyn Sink) -> Result<()> {
+    /// Gives the sink all rows that its operators have collected for that.
+    pub fn flush(&mut self, state: &mut dyn State, sink: &mut dyn Sink) -> Result<()> {
         let mut context = Context::new(state, sink, &mut self.evaluator);
         for node in &mut self.nodes {
             node.operator.flush(&mut context)?;

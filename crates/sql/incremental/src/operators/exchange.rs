@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     ViewPlan,
-    change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, decode_row, encoded},
+    change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, decode_row},
     host::{Error, Output, Progress, Result, State},
     ordered_rows::origin_partition,
     plan::{Route, Step, StepKind, partition_for},
@@ -71,6 +71,25 @@ impl Exchange {
         }
     }
 
+    fn message(&self, row: &[Value]) -> Vec<u8> {
+        let mut message = Vec::with_capacity(if self.has_events {
+            EVENT_BYTES
+        } else {
+            ENTRY_BYTES
+        });
+        write_varint(self.number as u64, &mut message);
+        encode_row(row, &mut message);
+        message
+    }
+
+    /// Sends a row at once.
+    fn send_row(&self, row: &[Value], weight: i64, context: &mut Context<'_>) -> Result<()> {
+        let message = self.message(row);
+        context.work_bytes += message.len();
+        let partitions = self.route.targets(row, self.partitions);
+        self.send(message, partitions, weight, context)
+    }
+
     fn send(
         &self,
         message: Vec<u8>,
@@ -106,20 +125,12 @@ impl Route {
 
 impl Operator for Exchange {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
-        let mut message = Vec::with_capacity(if self.has_events {
-            EVENT_BYTES
-        } else {
-            ENTRY_BYTES
-        });
-        write_varint(self.number as u64, &mut message);
-        encode_row(&change.row, &mut message);
         if self.has_events {
-            context.work_bytes += message.len();
-            let partitions = self.route.targets(&change.row, self.partitions);
-            self.send(message, partitions, change.weight, context)?;
+            self.send_row(&change.row, change.weight, context)?;
             return Ok(Progress::Done);
         }
 
+        let message = self.message(&change.row);
         let position = self.buffer.len();
         let buffered = self.buffer.entry(message).or_insert_with_key(|message| {
             let partitions = self.route.targets(&change.row, self.partitions);
@@ -172,6 +183,8 @@ pub(super) struct PartialAggregate {
     exchange: Exchange,
     groups: ByteMap<(i64, Vec<Totals>)>,
     group_bytes: usize,
+    /// The key of the last row. It is copied only for a new group.
+    key: Vec<u8>,
 }
 
 impl PartialAggregate {
@@ -187,6 +200,7 @@ impl PartialAggregate {
             exchange: Exchange::new(plan, number, Route::Hash(key.to_vec()))?,
             groups: ByteMap::default(),
             group_bytes: 0,
+            key: Vec::new(),
         })
     }
 }
@@ -197,11 +211,15 @@ impl Operator for PartialAggregate {
             key_count,
             aggregates,
         } = &self.aggregation;
-        let key = encoded(&change.row[..*key_count]);
-        let (count, totals) = self.groups.entry(key).or_insert_with_key(|key| {
-            self.group_bytes += key.len() + (1 + aggregates.len()) * ENTRY_BYTES;
-            (0, vec![Totals::default(); aggregates.len()])
-        });
+        self.key.clear();
+        encode_row(&change.row[..*key_count], &mut self.key);
+        let (count, totals) = if let Some(group) = self.groups.get_mut(&self.key) {
+            group
+        } else {
+            self.group_bytes += self.key.len() + (1 + aggregates.len()) * ENTRY_BYTES;
+            let group = self.groups.entry(self.key.clone());
+            group.or_insert((0, vec![Totals::default(); aggregates.len()]))
+        };
 
         *count += change.weight;
         for (aggregate, totals) in aggregates.iter().zip(totals) {
@@ -216,15 +234,32 @@ impl Operator for PartialAggregate {
         Ok(Progress::Done)
     }
 
+    fn end_epoch(&mut self, _: i64, context: &mut Context<'_>) -> Result<Progress> {
+        self.flush(context)?;
+
+        // An idle view should not keep this memory.
+        self.groups = ByteMap::default();
+        Ok(Progress::Done)
+    }
+
+    fn collects_sums(&self) -> bool {
+        true
+    }
+
     fn flush(&mut self, context: &mut Context<'_>) -> Result<()> {
         self.group_bytes = 0;
-        for (key, (count, totals)) in take(&mut self.groups) {
+
+        // The next batch has about as many groups, and should not grow its table from nothing.
+        let next = ByteMap::with_capacity_and_hasher(self.groups.len(), <_>::default());
+        for (key, (count, totals)) in std::mem::replace(&mut self.groups, next) {
             let mut row = decode_row(&key)?;
             row.push(Value::Int(count));
             row.extend(totals.iter().map(Totals::to_value));
-            self.exchange.apply(&mut Change::new(row, 1), context)?;
+
+            // No two of these rows are identical, so the exchange need not collect them.
+            self.exchange.send_row(&row, 1, context)?;
         }
-        self.exchange.flush(context)
+        Ok(())
     }
 
     fn save(&mut self, state: &mut dyn State) -> Result<()> {

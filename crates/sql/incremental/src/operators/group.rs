@@ -38,7 +38,14 @@ pub(super) enum Outcome {
 
 impl Outcome {
     pub(super) fn is_identical(&self, other: &Self) -> bool {
-        encoded(&self.to_fields()) == encoded(&other.to_fields())
+        match (self, other) {
+            (Self::Nothing, Self::Nothing) => true,
+            // Equal values can still differ in their form, as 1.0 and 1.00 do.
+            (Self::Row(one), Self::Row(other)) | (Self::Failure(one), Self::Failure(other)) => {
+                encoded(one) == encoded(other)
+            }
+            _ => false,
+        }
     }
 
     fn to_fields(&self) -> [Value; 2] {

@@ -11,16 +11,51 @@ use query::{
 };
 use std::mem::take;
 
-pub(super) struct Map(pub Vec<Expression>);
+pub(super) struct Map {
+    expressions: Vec<Expression>,
+    /// The emptied vector of an earlier input, so that most rows need no allocation.
+    spare: Row,
+}
+
+impl Map {
+    pub(super) fn new(expressions: Vec<Expression>) -> Self {
+        Self {
+            expressions,
+            spare: Row::new(),
+        }
+    }
+}
 
 impl Operator for Map {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
-        let values = context.evaluator.values(&self.0, &mut change.row);
-        if let Some(row) = context.check(values, &change.row, change.weight)? {
-            context.emit(row, change.weight);
+        let row = &mut change.row;
+        let mapped = map_row(&self.expressions, row, &mut self.spare, context.evaluator);
+        if context.check(mapped, row, change.weight)?.is_some() {
+            context.emit(take(row), change.weight);
         }
         Ok(Progress::Done)
     }
+}
+
+/// Replaces a row with the values of expressions, unless one fails. `spare` carries the vector of
+/// one row on to the next call.
+pub(crate) fn map_row(
+    expressions: &[Expression],
+    row: &mut Row,
+    spare: &mut Row,
+    evaluator: &mut RowEvaluator,
+) -> query::Result<()> {
+    // Buffers count the values of their rows, so a narrow row must not get a wide one's vector.
+    let width = expressions.len();
+    if !(width..=2 * width + 2).contains(&spare.capacity()) {
+        *spare = Row::with_capacity(width + 1);
+    }
+
+    spare.clear();
+    evaluator.append_values(expressions, row, spare)?;
+    std::mem::swap(row, spare);
+    spare.clear();
+    Ok(())
 }
 
 pub(super) struct Filter(pub Vec<Expression>);

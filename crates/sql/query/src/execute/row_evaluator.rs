@@ -40,12 +40,23 @@ impl RowEvaluator {
         expressions: &[Expression],
         row: &mut Vec<Value>,
     ) -> Result<Vec<Value>> {
+        let mut values = Vec::with_capacity(expressions.len());
+        self.append_values(expressions, row, &mut values)?;
+        Ok(values)
+    }
+
+    /// Like [`Self::values`], for a caller that has a vector already.
+    pub fn append_values(
+        &mut self,
+        expressions: &[Expression],
+        row: &mut Vec<Value>,
+        values: &mut Vec<Value>,
+    ) -> Result<()> {
         self.with_row(row, |run| {
-            let mut values = Vec::with_capacity(expressions.len());
             for Expression(expr) in expressions {
                 values.push(run.evaluate(expr)?);
             }
-            Ok(values)
+            Ok(())
         })
     }
 

@@ -237,7 +237,13 @@ fn date_bin(stride: Interval, source: &Value, origin: &Value) -> Result<Value> {
 
     let time = i128::from(source.as_int());
     let since_origin = time - i128::from(origin.as_int());
-    let bin_start = time - since_origin.rem_euclid(stride.span());
+
+    // Windows call this for each event, and a division of 128 bits is several times slower.
+    let within_bin = match (i64::try_from(since_origin), i64::try_from(stride.span())) {
+        (Ok(since_origin), Ok(span)) => since_origin.rem_euclid(span).into(),
+        _ => since_origin.rem_euclid(stride.span()),
+    };
+    let bin_start = time - within_bin;
 
     // The calendar reports the minimum as out of range.
     let micros = bin_start.try_into().unwrap_or(i64::MIN);

@@ -39,6 +39,9 @@ pub(super) struct Stage {
     /// Whether it has run since it was last saved.
     has_run: bool,
     is_repeatable: bool,
+    /// Whether it keeps its partial aggregates between chunks. Those of a stream retract nothing, so
+    /// other rows may overtake them.
+    keeps_sums: bool,
     /// The values that did not fit the view's topic, since the worker last took this count.
     pub unfit_values: i64,
     /// By how much the result has grown, since the worker last took this count.
@@ -52,6 +55,7 @@ impl Stage {
         context: &mut Context<'_, '_>,
     ) -> Result<Self> {
         let partition = context.task.number();
+        let source = job.plan.stages()[number].source;
         let mut state = StageState::new(number, context);
         Ok(Self {
             job: Arc::clone(job),
@@ -66,6 +70,7 @@ impl Stage {
             is_paused: true,
             has_run: false,
             is_repeatable: job.plan.is_repeatable(),
+            keeps_sums: source.is_some_and(|it| job.plan.sources()[it].is_append_only),
             unfit_values: 0,
             result_bytes: 0,
         })
@@ -81,11 +86,38 @@ impl Stage {
                 .set_moment(context.task.wall_time() * 1000, random_seed());
         }
 
-        let number = self.number;
+        let run = if self.keeps_sums {
+            Task::run_keeping_sums
+        } else {
+            Task::run
+        };
+        self.is_paused = self.with_host(context, exchange, run)? == Progress::Paused;
+        self.has_run = true;
+        Ok(())
+    }
+
+    /// Sends the partial aggregates that it has kept.
+    pub(super) fn send_sums(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        exchange: &mut Exchange,
+    ) -> Result<()> {
+        if self.keeps_sums && self.has_run {
+            self.with_host(context, exchange, Task::flush)?;
+        }
+        Ok(())
+    }
+
+    fn with_host<T>(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        exchange: &mut Exchange,
+        work: fn(&mut Task, &mut dyn State, &mut dyn Sink) -> OperatorResult<T>,
+    ) -> Result<T> {
         let mut sink = StageSink {
             job: &self.job,
             worker: context.task.number(),
-            stage: number,
+            stage: self.number,
             names_rows: context.store.format != Format::Entries,
             exchange,
             unfit_values: &mut self.unfit_values,
@@ -93,12 +125,8 @@ impl Stage {
             bytes: 0,
             began: Instant::now(),
         };
-        let progress = self
-            .task
-            .run(&mut StageState::new(number, context), &mut sink)?;
-        self.is_paused = matches!(progress, Progress::Paused);
-        self.has_run = true;
-        Ok(())
+        let mut state = StageState::new(self.number, context);
+        Ok(work(&mut self.task, &mut state, &mut sink)?)
     }
 
     /// See [`Task::withdraw`].
@@ -125,7 +153,7 @@ impl Stage {
         Ok(self.task.kept_rows(refill, cursor, &mut state)?)
     }
 
-    /// Stores its unfinished work, because the worker commits.
+    /// Stores its unfinished work, because the worker commits. [`Self::send_sums`] must come first.
     pub(super) fn save(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
         if std::mem::take(&mut self.has_run) {
             let number = self.number;

@@ -273,7 +273,14 @@ impl Epochs {
         Ok(serde_json::to_string(&control.report)?)
     }
 
+    fn send_sums(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
+        self.stages
+            .iter_mut()
+            .try_for_each(|stage| stage.send_sums(context, &mut self.exchange))
+    }
+
     fn save_stages(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
+        self.send_sums(context)?;
         self.stages
             .iter_mut()
             .try_for_each(|stage| stage.save(context))
@@ -587,6 +594,9 @@ impl Epochs {
                 return Ok(Turn::Waits(None));
             }
         }
+
+        // A commit must not send rows while the worker waits at a barrier, or is idle.
+        self.send_sums(context)?;
 
         let event_time = &mut self.sources.event_time;
         if event_time.awaits_database(context.task.number(), &mut self.exchange) {
