@@ -46,6 +46,17 @@ impl Index {
         write_bucket(group, &rows, state)
     }
 
+    /// Returns the counts of a row, if it is stored.
+    pub(crate) fn get(&self, key: &[u8], state: &mut dyn State) -> Result<Option<Vec<u8>>> {
+        if !self.is_unique {
+            return state.get(key);
+        }
+
+        let rows = read_bucket(split_row(key)?.0, state)?;
+        let found = rows.into_iter().find(|(known, _)| known == key);
+        Ok(found.map(|(_, counts)| counts))
+    }
+
     /// Deletes all copies of a row, if it has any.
     pub(crate) fn remove(&self, key: &[u8], state: &mut dyn State) -> Result<()> {
         if !self.is_unique {

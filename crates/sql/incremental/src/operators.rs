@@ -17,6 +17,7 @@ mod lookup;
 mod percentile;
 mod publish;
 pub(crate) mod replay;
+mod session;
 mod share;
 pub(crate) mod stateless;
 mod threshold;
@@ -35,7 +36,7 @@ use crate::{
 use exchange::{Exchange, PartialAggregate};
 use query::{
     SqlState, Value,
-    algebra::{JoinTiming, Operation, RowEvaluator, row_bytes},
+    algebra::{Frontier, JoinTiming, Operation, RowEvaluator, row_bytes},
 };
 use std::collections::VecDeque;
 
@@ -57,6 +58,11 @@ pub(crate) trait Operator: Send {
     /// Returns the key under which it stores the row of a change, if its rows expire one by one.
     fn stored_key(&self, _: &Change) -> Vec<u8> {
         Vec::new()
+    }
+
+    /// Emits what such a row has held back, just before it is forgotten.
+    fn release(&mut self, _key: &[u8], _: &mut Context<'_>) -> Result<()> {
+        Ok(())
     }
 
     /// Frees the state that the expiry of such a row makes needless. It emits nothing.
@@ -179,8 +185,12 @@ pub(crate) fn open(
     let operator = open_without_expiry(plan, number, partition, state)?;
     let step = &plan.0.layout.steps[number];
 
-    // `Close` emits the rows that expire, and so has its own timers.
-    if step.expiries.is_empty() || matches!(step.kind, StepKind::Compute(Operation::Close(_))) {
+    // These emit all rows that expire, and so have their own timers.
+    let has_timers = matches!(
+        step.kind,
+        StepKind::Compute(Operation::Close(_) | Operation::Session(_))
+    );
+    if step.expiries.is_empty() || has_timers {
         return Ok(operator);
     }
     Ok(Box::new(expiring::Expiring::new(
@@ -221,11 +231,22 @@ fn open_without_expiry(
         Operation::Expand(calls) => Box::new(stateless::Expand::new(calls)),
         Operation::Repeat(column) => Box::new(stateless::Repeat(column)),
         Operation::Join(join) => match join.timing {
-            JoinTiming::Regular => Box::new(join::JoinOperator::new(stored, join)),
+            JoinTiming::Regular | JoinTiming::UntilExpiry => {
+                Box::new(join::JoinOperator::new(stored, join))
+            }
             JoinTiming::AsOf => Box::new(as_of::AsOfJoin::open(stored, join, state)?),
             JoinTiming::Lookup => Box::new(lookup::Lookup::open(plan, number, join, state)?),
         },
-        Operation::Close(column) => Box::new(close::Close::new(stored, column, &step.expiries)?),
+        Operation::Close(column) => Box::new(close::Close::new(
+            stored,
+            column,
+            closing_frontier(plan, number)?,
+        )),
+        Operation::Session(session) => Box::new(session::Sessions::new(
+            stored,
+            session,
+            closing_frontier(plan, number)?,
+        )),
         Operation::Aggregate(aggregation) => Box::new(aggregate::AggregateOperator::open(
             plan,
             number,
@@ -244,6 +265,17 @@ fn open_without_expiry(
             state,
         )?),
     })
+}
+
+/// Returns the frontier after which a step emits the rows that it has held back.
+fn closing_frontier(plan: &ViewPlan, number: usize) -> Result<Frontier> {
+    let expiry = plan.0.layout.steps[number].expiries.first();
+    match expiry.and_then(|it| it.deadlines.first()) {
+        Some(deadline) => Ok(deadline.frontier.clone()),
+        None => Err(Error::UnreadablePlan(format!(
+            "step {number} has no watermark"
+        ))),
+    }
 }
 
 /// Returns an operator for a node that never runs.

@@ -22,7 +22,9 @@ mod continuation;
 mod event_time;
 mod explain;
 mod graft;
+mod join_delay;
 mod lineage;
+mod open_windows;
 mod placement;
 mod sharing;
 mod sink;
@@ -30,8 +32,10 @@ mod succession;
 
 pub use continuation::Misfit;
 pub use graft::{Refill, RefillOrigin};
+pub use join_delay::{JoinDelay, OutputTime};
+pub use open_windows::OpenWindows;
 pub use sharing::{BranchColumns, MissingValue, SharedPart};
-pub use sink::{NOT_APPEND_ONLY, SinkRequest, compile_sink};
+pub use sink::{NOT_APPEND_ONLY, SinkRequest, compile_outer_join_sink, compile_sink};
 
 use crate::{
     host::{Error, Result},
@@ -40,7 +44,8 @@ use crate::{
 use query::{
     Catalog, Column, Options, SqlState, Table, Type, Value, Zone,
     algebra::{
-        self, Expiry, Graph, Operation, ResultTime, RowEvaluator, Rules, Source, has_one_form,
+        self, Expiry, Graph, JoinTiming, Node, Operation, ResultTime, RowEvaluator, Rules, Source,
+        has_one_form,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -58,6 +63,10 @@ const EVENT_TIME_VERSION: u32 = 2;
 
 /// Only the plans of sinks have it, continuations, and those that [`Rules::SmallState`] has changed.
 const SINK_VERSION: u32 = 3;
+
+/// Only plans with sessions have it, with a left join that only appends, or that admit the rows of
+/// open windows.
+const SESSION_VERSION: u32 = 4;
 
 /// The errors with which earlier rules refuse queries that today's can plan.
 const EARLIER_REFUSALS: [SqlState; 2] =
@@ -98,7 +107,7 @@ pub fn compile(
     let original = match with_rules(Rules::Original) {
         Err(error) if EARLIER_REFUSALS.contains(&error.code()) => {
             let mut best = with_rules(Rules::SmallState)?;
-            Arc::make_mut(&mut best.0).version = SINK_VERSION;
+            best.raise_version(SINK_VERSION);
             return Ok(Plans {
                 best,
                 earlier: Vec::new(),
@@ -117,7 +126,7 @@ pub fn compile(
     let reduced = improved(&original, Rules::EarlyReduction)?;
     let mut best = improved(&reduced, Rules::SmallState)?;
     if !best.runs_like(&reduced) {
-        Arc::make_mut(&mut best.0).version = SINK_VERSION;
+        best.raise_version(SINK_VERSION);
     }
     Ok(Plans {
         best,
@@ -135,7 +144,7 @@ fn plan_of(graph: Graph, options: &Options, plan: &PlanOptions<'_>) -> query::Re
     )));
 
     if plan.uses_event_time() {
-        Arc::make_mut(&mut plan.0).version = EVENT_TIME_VERSION;
+        plan.raise_version(EVENT_TIME_VERSION);
     }
     Ok(plan)
 }
@@ -168,6 +177,9 @@ pub(crate) struct Content {
     origin_steps: BTreeSet<usize>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     result_time: Option<ResultTime>,
+    /// See [`ViewPlan::admitting_rows_of_open_windows`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    admits_rows_of_open_windows: bool,
 }
 
 impl Content {
@@ -178,8 +190,18 @@ impl Content {
         partitions: u32,
         layout: Layout,
     ) -> Self {
+        let is_recent = |node: &Node| match &node.operation {
+            Operation::Join(join) => join.timing == JoinTiming::UntilExpiry,
+            operation => matches!(operation, Operation::Session(_)),
+        };
+        let version = if graph.nodes.iter().any(is_recent) {
+            SESSION_VERSION
+        } else {
+            VERSION
+        };
+
         Self {
-            version: VERSION,
+            version,
             zone: options.zone.clone(),
             warnings: explain::warnings(&graph),
             columns: graph.columns,
@@ -193,6 +215,7 @@ impl Content {
             state_numbers: BTreeMap::new(),
             result_time: graph.result_time,
             origin_steps: BTreeSet::new(),
+            admits_rows_of_open_windows: false,
         }
     }
 }
@@ -324,14 +347,24 @@ impl ViewPlan {
 
         let unreadable = |error: serde_json::Error| Error::UnreadablePlan(error.to_string());
         let Header { version } = serde_json::from_str(text).map_err(unreadable)?;
-        if !(VERSION..=SINK_VERSION).contains(&version) {
+        if !(VERSION..=SESSION_VERSION).contains(&version) {
             return Err(Error::UnreadablePlan(format!(
-                "it has version {version}, and this release runs up to version {SINK_VERSION}; upgrade this server"
+                "it has version {version}, and this release runs up to version {SESSION_VERSION}; upgrade this server"
             )));
         }
         Ok(Self(Arc::new(
             serde_json::from_str(text).map_err(unreadable)?,
         )))
+    }
+
+    /// Whether release 0.4.0 cannot read it.
+    pub fn needs_records_release(&self) -> bool {
+        self.0.version >= SESSION_VERSION
+    }
+
+    fn raise_version(&mut self, version: u32) {
+        let content = Arc::make_mut(&mut self.0);
+        content.version = content.version.max(version);
     }
 
     /// Returns the columns of the result.

@@ -6,6 +6,8 @@ mod event_time;
 mod grafts;
 mod join_order;
 mod percentile;
+mod sessions;
+mod sinks;
 mod small_state;
 mod source_filter;
 
@@ -369,7 +371,7 @@ fn a_plan_keeps_its_time_zone_and_a_newer_one_is_refused() {
             midnight(&options.zone)
         );
 
-        let newer = stored.replace("\"version\":1", "\"version\":4");
+        let newer = stored.replace("\"version\":1", "\"version\":5");
         assert!(matches!(
             ViewPlan::from_stored(&newer),
             Err(Error::UnreadablePlan(_))

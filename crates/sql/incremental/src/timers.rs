@@ -15,6 +15,13 @@ pub(crate) struct Timers {
     due: Option<Scan>,
 }
 
+/// A timer that was due.
+pub(crate) struct Timer {
+    pub time: i64,
+    pub subject: Vec<u8>,
+    pub count: i64,
+}
+
 impl Timers {
     pub(crate) fn new(table: Table) -> Self {
         Self {
@@ -34,36 +41,54 @@ impl Timers {
     ) -> Result<()> {
         let key = self.key(time, subject);
         state.add(&key, weight)?;
+        self.note_change(key);
+        Ok(())
+    }
 
-        self.due = None;
-        if key < self.lower_bound {
-            self.lower_bound = key;
+    /// Sets a timer whose count does not matter. One that is set already costs no write.
+    pub(crate) fn set(&mut self, time: i64, subject: &[u8], state: &mut dyn State) -> Result<()> {
+        let key = self.key(time, subject);
+        if state.count(&key)? == 0 {
+            state.set_count(&key, 1)?;
+            self.note_change(key);
         }
         Ok(())
     }
 
-    /// Removes the first timer before a frontier, and returns its subject and its count. The
-    /// frontier must stay the same until there is none.
+    fn note_change(&mut self, key: Vec<u8>) {
+        self.due = None;
+        if key < self.lower_bound {
+            self.lower_bound = key;
+        }
+    }
+
+    /// Removes and returns the first timer before a frontier. The frontier must stay the same until
+    /// there is none.
     pub(crate) fn pop_before(
         &mut self,
         frontier: i64,
         state: &mut dyn State,
-    ) -> Result<Option<(Vec<u8>, i64)>> {
-        let end = self.key(frontier, &[]);
-        let due = self
-            .due
-            .get_or_insert_with(|| Scan::range(self.lower_bound.clone(), end.clone()));
+    ) -> Result<Option<Timer>> {
+        let mut due = match self.due.take() {
+            Some(due) => due,
+            None => Scan::range(self.lower_bound.clone(), self.key(frontier, &[])),
+        };
         let Some((key, value)) = due.next(state)? else {
-            self.due = None;
-            self.lower_bound = end;
+            self.lower_bound = self.key(frontier, &[]);
             return Ok(None);
         };
+        self.due = Some(due);
 
         state.delete(&key)?;
         self.lower_bound = after(&key);
-        let subject = (key.get(Table::PREFIX_BYTES + TIME_BYTES..))
+        let (time, subject) = key[Table::PREFIX_BYTES..]
+            .split_first_chunk::<TIME_BYTES>()
             .ok_or(Error::Corrupt("a timer has no time"))?;
-        Ok(Some((subject.to_vec(), count_of(&value)?)))
+        Ok(Some(Timer {
+            time: i64::from_be_bytes(*time) ^ i64::MIN,
+            subject: subject.to_vec(),
+            count: count_of(&value)?,
+        }))
     }
 
     fn key(&self, time: i64, subject: &[u8]) -> Vec<u8> {

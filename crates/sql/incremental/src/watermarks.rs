@@ -214,11 +214,23 @@ impl SourceClock {
 
     /// Takes note of a row, and returns whether it is on time. One without a time never is.
     pub fn admit(&mut self, row: Arrival, rules: &WatermarkRules) -> bool {
+        self.admit_excusing(row, rules, |_, _| false)
+    }
+
+    /// Like [`Self::admit`], but `is_excused` decides about a time that is before its [limit](Self::limit).
+    pub fn admit_excusing(
+        &mut self,
+        row: Arrival,
+        rules: &WatermarkRules,
+        mut is_excused: impl FnMut(i64, i64) -> bool,
+    ) -> bool {
         let limit = self.limit(row.partition, rules);
         let partition = self.partitions.entry(row.partition).or_default();
         partition.quiet = None;
 
-        let Some(time) = row.time_micros.filter(|time| Some(*time) >= limit) else {
+        let counts =
+            |time: &i64| limit.is_none_or(|limit| *time >= limit || is_excused(*time, limit));
+        let Some(time) = row.time_micros.filter(counts) else {
             self.late_rows += 1;
             return false;
         };

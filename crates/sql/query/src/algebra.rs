@@ -32,6 +32,7 @@ mod ranking;
 mod row_queries;
 mod scalar;
 mod selection;
+mod sessions;
 mod standalone;
 mod steps;
 mod subqueries;
@@ -49,13 +50,13 @@ pub use crate::{
 };
 pub use clock_bound::ClockBound;
 pub use event_time::AsOf;
-pub use events::translate_events;
-pub use expiry::{Deadline, Expiry, ExpiryScope, JoinInterval, ResultTime};
+pub use events::{translate_events, translate_outer_join_events};
+pub use expiry::{Deadline, Expiry, ExpiryScope, JoinInterval, ResultTime, frontiers_of};
 pub use expression::Expression;
 pub use frontier::Frontier;
 pub use operation::{
-    Aggregate, Aggregation, Join, JoinKey, JoinTiming, JoinType, Method, Operation, SortKey,
-    Threshold, Top, Window,
+    Aggregate, Aggregation, Join, JoinKey, JoinTiming, JoinType, Method, Operation, Session,
+    SortKey, Threshold, Top, Window,
 };
 pub use percentile::Percentile;
 pub use properties::{Node, has_one_form, map_columns};
@@ -119,7 +120,12 @@ pub fn translate(
     is_append_only: &dyn Fn(&Table) -> bool,
     rules: Rules,
 ) -> Result<Graph> {
-    translate_for(Purpose::Table, sql, catalog, options, is_append_only, rules)
+    let goal = Goal {
+        purpose: Purpose::Table,
+        outer_joins: OuterJoins::Retract,
+        rules,
+    };
+    translate_for(goal, sql, catalog, options, is_append_only)
 }
 
 /// What becomes of the result.
@@ -131,14 +137,31 @@ enum Purpose {
     Events,
 }
 
-fn translate_for(
+/// What a left join of streams does with a row that has no partner yet.
+#[derive(Clone, Copy, PartialEq)]
+enum OuterJoins {
+    /// It returns the row, and retracts it when a partner comes.
+    Retract,
+    /// It holds the row back, if a watermark tells when no partner can come any more.
+    Wait,
+}
+
+/// The choices of one translation.
+#[derive(Clone, Copy)]
+struct Goal {
     purpose: Purpose,
+    outer_joins: OuterJoins,
+    rules: Rules,
+}
+
+fn translate_for(
+    goal: Goal,
     sql: &str,
     catalog: &dyn Catalog,
     options: &Options,
     is_append_only: &dyn Fn(&Table) -> bool,
-    rules: Rules,
 ) -> Result<Graph> {
+    let rules = goal.rules;
     let query = syntax::parse_query(sql, catalog)?;
     let (mut program, description) = if rules >= Rules::SmallState {
         bind::bind(&query, &[], catalog, options)?
@@ -150,8 +173,12 @@ fn translate_for(
     }
 
     let mut planner = Planner::new(&program, catalog, options, is_append_only, rules);
-    planner.purpose = purpose;
+    planner.purpose = goal.purpose;
+    planner.outer_joins = goal.outer_joins;
     let statement = program.statement();
+    if goal.purpose == Purpose::Events && events::ends_with_sort(&statement.plan) {
+        catalog.warn(events::IGNORED_ORDER);
+    }
     let relation = planner.lower(&statement.plan, Vec::new(), None)?;
     let outputs = relation.positions(&statement.outputs);
 

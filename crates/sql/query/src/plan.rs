@@ -206,6 +206,9 @@ pub(crate) enum Timing {
     Lookup,
     /// A whole query.
     EmitOnClose,
+    /// The steps of `SESSION`, from the top: the windows that write the last and the first time of a
+    /// row's session, a projection, and a window by the keys and the time.
+    Sessions { gap_micros: i64 },
 }
 
 impl Plan {

@@ -18,6 +18,7 @@ mod type_name;
 mod window;
 pub(crate) mod write;
 
+pub(crate) use event_time::window_hint;
 pub use keywords::{quote_identifier, reserved_words};
 pub use lexer::{Token, TokenKind, tokenize};
 

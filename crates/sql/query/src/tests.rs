@@ -389,6 +389,60 @@ fn unsupported_syntax_has_a_position() {
 }
 
 #[test]
+fn a_session_ends_after_more_than_its_gap() {
+    check(
+        "select string_agg(concat_ws(' ', k, extract(epoch from window_start)::int, \
+         extract(epoch from window_end)::int, n), ', ' order by k, window_start) from (\
+         select k, window_start, window_end, count(*) n from session((\
+         select k, to_timestamp(s) at from (values ('a', 21), ('a', 0), ('a', 10), ('a', 10), \
+         (null, 5), (null, 9), ('b', null), ('b', 3)) v (k, s)) clicks, at, interval '10 s', k) \
+         group by 1, 2, 3) sessions",
+        "a 0 20 3, a 21 31 1, b 3 13 1, b 1, 5 19 2",
+    );
+    check(
+        "select * from session((select now() at) s, at, interval '0 s')",
+        "22023",
+    );
+    check(
+        "select * from session((select now() at) s, at, interval '1 month')",
+        "22023",
+    );
+    check("select * from session(t, a, interval '1 s')", "42804");
+}
+
+#[test]
+fn the_windows_of_other_systems_name_a_way() {
+    for (item, advice) in [
+        (
+            "table(tumble(table t, descriptor(a), interval '1' hour))",
+            "Write TUMBLE(relation",
+        ),
+        (
+            "table(session(table t partition by b, descriptor(a)))",
+            "Write SESSION(relation",
+        ),
+        ("session(t, a)", "Write SESSION(relation"),
+        (
+            "cumulate(t, a, interval '1 s', interval '9 s')",
+            "generate_series",
+        ),
+        (
+            "t match_recognize (partition by a order by b)",
+            "lag(value)",
+        ),
+        ("t as u match_recognize (order by b)", "lag(value)"),
+    ] {
+        let error = run(&format!("select * from {item}"), &Arc::default()).unwrap_err();
+        assert!(
+            error.hint().is_some_and(|it| it.contains(advice)),
+            "{item}: {error:?}"
+        );
+    }
+    check("select max(x) from t match_recognize (x)", "999");
+    check("select count(*) from t session", "1000");
+}
+
+#[test]
 fn records_and_repeated_keys_give_no_wrong_answer() {
     check(
         "select a <> b from (values (1)) a, (values (null::int)) b",

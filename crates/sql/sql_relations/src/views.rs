@@ -26,6 +26,7 @@ mod flush;
 mod generation;
 mod handover;
 pub mod indirect_sources;
+mod joined_writers;
 mod journal_feeds;
 mod late_records;
 mod launch;

@@ -34,7 +34,6 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
         _ => read.clone(),
     };
     let cast = "cast large numbers to a `numeric` with enough precision";
-    let list_late = format!("`SHOW LATE ROWS FROM {name}` lists them");
     let mut found = Vec::from_iter(obstacle(view));
     found.extend(full_disk(view, name));
     for warning in view["drift"]
@@ -52,6 +51,7 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
     }
     found.extend(stalled_watermark(view).or_else(|| missing_watermark(view)));
     found.extend(future_watermark(view));
+    found.extend(late_rows(view, name));
     // The readers of a view learn of its bad records, but those of a sink's topic do not.
     if kind == SINK
         && let Some(count @ 1..) = view["rejectedRows"].as_i64()
@@ -78,13 +78,6 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
             "record",
             "that it could not read",
             explain_skips.as_str(),
-        ),
-        (
-            "lateRows",
-            Note,
-            "row",
-            "that it left out as late",
-            list_late.as_str(),
         ),
         (
             "futureRows",
@@ -128,6 +121,22 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
         .into_iter()
         .map(|diagnosis| Problem::of(Part::Queries, diagnosis.about(&subject)))
         .collect()
+}
+
+/// The readers of a view are warned of its late rows, but those of a sink's topic are not.
+fn late_rows(view: &Value, name: &str) -> Option<Diagnosis> {
+    let count = view["lateRows"].as_u64().filter(|it| *it > 0)?;
+    let remedy = if view["couldAdmitLateRows"] == true {
+        "with the option `late_after = 'window'`, a row counts while its window is open"
+    } else {
+        "a longer interval in the source's `WATERMARK` lets such rows count"
+    };
+
+    Some(Diagnosis::new(
+        if kind_of(view) == SINK { Warning } else { Note },
+        format!("has {} that it left out as late", counted(count, "row")),
+        format!("`SHOW LATE ROWS FROM {name}` lists them; {remedy}"),
+    ))
 }
 
 /// A local time without a zone can be ahead without harm, so only late rows make it a warning.

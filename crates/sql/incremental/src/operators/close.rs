@@ -3,11 +3,11 @@ use super::{Context, Operator};
 use crate::{
     Watermarks,
     change::{Change, decode_row, encoded},
-    host::{Error, Progress, Result},
+    host::{Progress, Result},
     table::Table,
     timers::Timers,
 };
-use query::algebra::{Expiry, Frontier};
+use query::algebra::Frontier;
 
 pub(super) struct Close {
     column: usize,
@@ -18,20 +18,14 @@ pub(super) struct Close {
 }
 
 impl Close {
-    pub(super) fn new(number: usize, column: usize, expiries: &[Expiry]) -> Result<Self> {
-        let Some(deadline) = expiries.first().and_then(|it| it.deadlines.first()) else {
-            return Err(Error::UnreadablePlan(format!(
-                "step {number} has no watermark"
-            )));
-        };
-
+    pub(super) fn new(number: usize, column: usize, frontier: Frontier) -> Self {
         let [rows] = Table::of(number);
-        Ok(Self {
+        Self {
             column,
-            frontier: deadline.frontier.clone(),
+            frontier,
             rows: Timers::new(rows),
             watermarks: Vec::new(),
-        })
+        }
     }
 }
 
@@ -52,8 +46,8 @@ impl Operator for Close {
             return Ok(Progress::Done);
         };
 
-        while let Some((row, copies)) = self.rows.pop_before(frontier, context.state)? {
-            context.emit(decode_row(&row)?, copies);
+        while let Some(timer) = self.rows.pop_before(frontier, context.state)? {
+            context.emit(decode_row(&timer.subject)?, timer.count);
             if context.is_full() {
                 return Ok(Progress::Paused);
             }

@@ -8,7 +8,7 @@ use crate::{
     change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES},
     host::{Error, Progress, Result, State},
     table::{Scan, Table},
-    timers::Timers,
+    timers::{Timer, Timers},
 };
 use query::algebra::{Expiry, ExpiryScope};
 
@@ -58,18 +58,19 @@ impl Expiring {
         context: &mut Context<'_>,
     ) -> Result<()> {
         let Schedule { expiry, timers } = &mut self.schedules[index];
-        let (mut subject, weight) = match &expiry.scope {
+        let mut subject = match &expiry.scope {
             ExpiryScope::Row(port) if *port != change.port => return Ok(()),
-            ExpiryScope::Row(_) => (self.operator.stored_key(change), change.weight),
+            ExpiryScope::Row(_) => self.operator.stored_key(change),
             ExpiryScope::Group(columns) => {
                 let group = self.group_tables[0].group(&change.row, columns);
+                if self.scheduled_groups.contains_key(&group) {
+                    return Ok(());
+                }
                 if self.scheduled_groups.len() * (group.len() + ENTRY_BYTES) > BUFFER_BYTES {
                     self.scheduled_groups.clear();
                 }
-                if self.scheduled_groups.insert(group.clone(), ()).is_some() {
-                    return Ok(());
-                }
-                (group, 1)
+                self.scheduled_groups.insert(group.clone(), ());
+                group
             }
         };
 
@@ -83,7 +84,10 @@ impl Expiring {
         }
 
         subject.extend(times[1..].iter().flat_map(|time| time.to_be_bytes()));
-        timers[0].add(times[0], &subject, weight, context.state)
+        match expiry.scope {
+            ExpiryScope::Row(_) => timers[0].add(times[0], &subject, change.weight, context.state),
+            ExpiryScope::Group(_) => timers[0].set(times[0], &subject, context.state),
+        }
     }
 
     /// Works off the timers that are due for one deadline of one schedule.
@@ -101,12 +105,15 @@ impl Expiring {
             return Ok(Progress::Done);
         };
 
-        while let Some((subject, _)) = timers[deadline].pop_before(frontier, context.state)? {
+        while let Some(Timer { subject, .. }) =
+            timers[deadline].pop_before(frontier, context.state)?
+        {
             if deadline + 1 < expiry.deadlines.len() {
                 let (key, time) = (subject.split_last_chunk())
                     .ok_or(Error::Corrupt("a timer lacks its next time"))?;
                 timers[deadline + 1].add(i64::from_be_bytes(*time), key, 1, context.state)?;
             } else if matches!(expiry.scope, ExpiryScope::Row(_)) {
+                self.operator.release(&subject, context)?;
                 self.operator.forget(&subject, context.state)?;
             } else if delete_group(&self.group_tables, &subject, context)? == Progress::Paused {
                 timers[deadline].add(frontier - 1, &subject, 1, context.state)?;

@@ -19,6 +19,9 @@
 //! moves once through the stored rows of each side.
 //!
 //! A join with an interval orders the rows of a key by their time, and reads only the near ones.
+//!
+//! A left join that only appends returns no row alone while that is stored. It does so when the row
+//! expires without a match.
 use super::{Context, Operator};
 use crate::{
     change::{Change, multiply},
@@ -32,7 +35,7 @@ use crate::{
 };
 use query::{
     Value,
-    algebra::{Join, JoinType, encode_key},
+    algebra::{Join, JoinTiming, JoinType, encode_key},
 };
 use std::{iter::repeat_n, ops::Range};
 
@@ -111,6 +114,10 @@ impl JoinOperator {
         }
     }
 
+    fn waits_for_expiry(&self) -> bool {
+        self.join.timing == JoinTiming::UntilExpiry
+    }
+
     /// Pairs a change with a stored row of the other side. Returns the number of matches.
     fn pair(
         &mut self,
@@ -143,7 +150,7 @@ impl JoinOperator {
             let matches = changed_count(before, change.weight)?;
             self.rows[side].add(key, 0, matches, context.state)?;
             self.probe.update(key, encode_counts(&[copies, matches]));
-            if before == 0 || matches == 0 {
+            if (before == 0 || matches == 0) && !self.waits_for_expiry() {
                 self.emit_alone(side, &other, before, -copies, context);
                 self.emit_alone(side, &other, matches, copies, context);
             }
@@ -193,6 +200,20 @@ impl Operator for JoinOperator {
         with_row(self.own_prefix(change), &change.row)
     }
 
+    fn release(&mut self, key: &[u8], context: &mut Context<'_>) -> Result<()> {
+        let left = &self.rows[LEFT];
+        if self.waits_for_expiry()
+            && key.starts_with(left.table.prefix())
+            && let Some(counts) = left.get(key, context.state)?
+        {
+            let mut counts = counts.as_slice();
+            let copies = split_count(&mut counts)?;
+            let matches = split_count(&mut counts)?;
+            self.emit_alone(LEFT, &row_of(key)?, matches, copies, context);
+        }
+        Ok(())
+    }
+
     fn forget(&mut self, key: &[u8], state: &mut dyn State) -> Result<()> {
         self.probe = Probe::default();
         let side = usize::from(!key.starts_with(self.rows[LEFT].table.prefix()));
@@ -236,7 +257,9 @@ impl Operator for JoinOperator {
             matches,
             context.state,
         )?;
-        self.emit_alone(side, &change.row, matches, change.weight, context);
+        if !self.waits_for_expiry() {
+            self.emit_alone(side, &change.row, matches, change.weight, context);
+        }
         Ok(Progress::Done)
     }
 }

@@ -90,7 +90,11 @@ impl ViewPlan {
         &self,
         kept: &Sources,
         untimed: &Sources,
-        Growth { cause, remedy }: &Growth,
+        Growth {
+            cause,
+            remedy,
+            caution,
+        }: &Growth,
     ) -> String {
         let names = |sources: &Sources| {
             Vec::from_iter(
@@ -102,7 +106,7 @@ impl ViewPlan {
         };
         let mut warning = format!(
             "The state grows with every event of {}, because {cause}. To bound it, {remedy} the \
-             event time.",
+             event time.{caution}",
             names(kept)
         );
 
@@ -120,6 +124,8 @@ impl ViewPlan {
 struct Growth {
     cause: &'static str,
     remedy: &'static str,
+    /// A further sentence after a space, or nothing.
+    caution: &'static str,
 }
 
 fn growth(step: &Step) -> Option<Growth> {
@@ -129,7 +135,7 @@ fn growth(step: &Step) -> Option<Growth> {
 
     let (cause, remedy) = match operation {
         Operation::Join(join) => match join.timing {
-            JoinTiming::Regular => (
+            JoinTiming::Regular | JoinTiming::UntilExpiry => (
                 "a join keeps all rows",
                 "look a table up with FOR SYSTEM_TIME AS OF PROCTIME(), or join streams within an \
                  interval of",
@@ -164,7 +170,19 @@ fn growth(step: &Step) -> Option<Growth> {
         ),
         _ => return None,
     };
-    Some(Growth { cause, remedy })
+
+    let caution = match operation {
+        Operation::Top(top) if top.by_arrival => {
+            " It must be a column that all copies of an event share. Do not use rowtime, with \
+             which a retry would pass as a new event."
+        }
+        _ => "",
+    };
+    Some(Growth {
+        cause,
+        remedy,
+        caution,
+    })
 }
 
 /// Whether an operation has rows for each key, or for a span of time, and not for each event.

@@ -110,6 +110,7 @@ fn title(operation: &Operation) -> String {
         Operation::Repeat(_) => "Repeat",
         Operation::Union => "Union",
         Operation::Close(_) => "Emit on close",
+        Operation::Session(_) => "Sessions of",
         Operation::Aggregate(aggregation) if aggregation.aggregates.is_empty() => "Distinct",
         Operation::Aggregate(_) => "Aggregate",
         Operation::Window(_) => "Window",
@@ -134,6 +135,7 @@ fn title(operation: &Operation) -> String {
                 JoinTiming::Regular => "",
                 JoinTiming::AsOf => " as of each row",
                 JoinTiming::Lookup => " as of now",
+                JoinTiming::UntilExpiry => " within an interval",
             };
             return format!("{kind} {how}{when}");
         }
@@ -162,6 +164,7 @@ fn stored(operation: &Operation, is_append_only: bool) -> Option<&'static str> {
         }
         Operation::Join(_) => "all rows of both inputs",
         Operation::Close(_) => "rows",
+        Operation::Session(_) => "the rows of open sessions",
         Operation::Aggregate(aggregation) if keeps_values(aggregation, is_append_only) => {
             "the distinct values of each group"
         }

@@ -207,6 +207,7 @@ impl<'a> Placer<'a> {
             Operation::Aggregate(aggregation) => (0..aggregation.key_count).collect(),
             Operation::Top(top) => top.partition.clone(),
             Operation::Window(window) => window.partition.clone(),
+            Operation::Session(session) => session.keys.clone(),
             _ => return Vec::new(),
         };
         self.routes_by_key(inputs, &vec![key; inputs.len()])

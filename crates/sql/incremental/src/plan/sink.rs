@@ -54,16 +54,52 @@ pub fn compile_sink(
                 plan.is_append_only,
                 Rules::SmallState,
             )?;
-            let key = proven_key(&graph, request.key)
+            // A `row_number` is the last resort, because stored sinks have found other keys.
+            let usual_key = proven_key(&graph, request.key);
+            let graph = match usual_key {
+                Some(_) => graph,
+                None => graph.with_row_number_keys(),
+            };
+            let key = usual_key
+                .or_else(|| proven_key(&graph, request.key))
                 .ok_or_else(|| missing_key(&graph, request.key, update))?;
             let layout = placement::place(&graph, &key, partitions)?;
             Content::new(graph, options, key, partitions, layout)
         }
     };
-    Ok(ViewPlan(Arc::new(Content {
-        version: SINK_VERSION,
-        ..content
-    })))
+    Ok(sink_plan(content))
+}
+
+/// Plans a query that [`compile_sink`] has refused as events, if only its left joins within
+/// intervals of times are in the way. Those then hold a row back until it has a partner, or until
+/// none can come any more.
+pub fn compile_outer_join_sink(
+    sql: &str,
+    catalog: &dyn Catalog,
+    options: &Options,
+    plan: &PlanOptions<'_>,
+    request: SinkRequest<'_>,
+) -> Option<ViewPlan> {
+    if request.appends == Some(false) {
+        return None;
+    }
+
+    let events = algebra::translate_outer_join_events(
+        sql,
+        catalog,
+        options,
+        plan.is_append_only,
+        request.passes_watermark,
+    );
+    let events = events.ok().filter(|it| it.result().is_append_only)?;
+    let content = emitting(events, options, request.key, plan.partitions.max(1)).ok()?;
+    Some(sink_plan(content))
+}
+
+fn sink_plan(content: Content) -> ViewPlan {
+    let mut plan = ViewPlan(Arc::new(content));
+    plan.raise_version(SINK_VERSION);
+    plan
 }
 
 fn emitting(graph: Graph, options: &Options, key: &[usize], partitions: u32) -> Result<Content> {
@@ -177,7 +213,10 @@ impl Update {
                  opposite LEFT JOIN, each within an interval of times with a watermark. Select the \
                  time of each left side in one column, and add EMIT ON WINDOW CLOSE.",
             ),
-            Operation::Join(_) => ("an outer join can find a match later", CLOSE),
+            Operation::Join(_) => (
+                "an outer join can find a match later",
+                "For events, bound it by an interval of times with a watermark.",
+            ),
             Operation::Aggregate(_) => ("an aggregate changes with each row", CLOSE),
             Operation::Window(_) => ("a window function changes earlier rows", CLOSE),
             Operation::Top(_) => (
@@ -238,6 +277,12 @@ impl ViewPlan {
     pub fn closes_windows(&self) -> bool {
         self.operations()
             .any(|it| matches!(it, Operation::Close(_)))
+    }
+
+    /// Whether it has a left join that returns a row without a partner when its interval has passed.
+    pub fn holds_unmatched_rows(&self) -> bool {
+        self.operations()
+            .any(|it| matches!(it, Operation::Join(join) if join.timing == JoinTiming::UntilExpiry))
     }
 
     /// Returns the column of its events for which it passes a watermark on.
@@ -320,7 +365,7 @@ impl ViewPlan {
         false
     }
 
-    fn operations(&self) -> impl Iterator<Item = &Operation> {
+    pub(super) fn operations(&self) -> impl Iterator<Item = &Operation> {
         self.0
             .layout
             .steps

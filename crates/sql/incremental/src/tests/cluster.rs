@@ -6,6 +6,7 @@ use crate::{
     change::{Row, encoded},
     host::{Entry, Result},
 };
+use query::Value;
 use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Default)]
@@ -133,11 +134,17 @@ impl Worker {
         loop {
             self.task.set_watermarks(&host.watermarks);
             self.store.spare_threads = host.below(3);
-            let progress = self.task.run(&mut self.store, host)?;
+            let progress = match plan.stages()[stage].source {
+                Some(source) if plan.sources()[source].is_append_only => {
+                    self.task.run_keeping_sums(&mut self.store, host)?
+                }
+                _ => self.task.run(&mut self.store, host)?,
+            };
 
             // A commit follows some runs, and a restart some commits.
             let commits = host.below(2) == 1;
             if commits {
+                self.task.flush(&mut self.store, host)?;
                 self.task.save(&mut self.store)?;
             }
             if commits && host.below(3) > 0 {
@@ -156,6 +163,8 @@ pub(super) struct Cluster {
     pub workers: BTreeMap<TaskId, Worker>,
     /// The result by the bytes of its keys, as a compacted topic has it.
     pub rows: BTreeMap<Vec<u8>, Row>,
+    /// What a plan that emits has written, without the origins.
+    pub events: Vec<Row>,
     /// The codes of the current errors, by task, message and row.
     pub failures: BTreeMap<(TaskId, String, Option<String>), String>,
 }
@@ -189,6 +198,7 @@ impl Cluster {
             host,
             workers,
             rows: BTreeMap::new(),
+            events: Vec::new(),
             failures: BTreeMap::new(),
         }
     }
@@ -261,7 +271,8 @@ impl Cluster {
                     .iter()
                     .map(|column| row[*column].clone());
                 let worker = self.workers.get_mut(&(stage, partition)).unwrap();
-                let mut row = values.collect();
+                let origin = self.plan.takes_origins(stage).then_some(Value::Null);
+                let mut row = origin.into_iter().chain(values).collect();
                 if !worker.task.rejects(&mut row) {
                     worker.task.push_source(row, *weight);
                 }
@@ -308,7 +319,8 @@ impl Cluster {
                 let inbox = &mut self.workers.get_mut(&(stage, partition)).unwrap().inbox;
                 inbox.entry(writer).or_default().push_back((row, weight));
             }
-            Output::Event(_) | Output::Rejected { .. } => unreachable!("the plan is no sink's"),
+            Output::Event(row) => self.events.push(row[1..].to_vec()),
+            Output::Rejected { message, .. } => panic!("{message}"),
             Output::Shared { .. } => unreachable!("the plan is no trunk"),
             Output::Row { key, old, new } => {
                 assert_eq!(self.rows.remove(&encoded(&key)), old);

@@ -1,5 +1,8 @@
 //! Tables in memory, which the executor of ad-hoc queries reads as the judge.
-use crate::{PlanOptions, Plans, ViewPlan, change::Row, compile};
+use crate::{
+    PlanOptions, Plans, SinkRequest, ViewPlan, change::Row, compile, compile_outer_join_sink,
+    compile_sink,
+};
 use query::{
     Catalog, Column, Environment, Options, Result, Scan, ScanRequest, Table, Type, Value, Zone,
 };
@@ -64,6 +67,23 @@ impl Database {
                 is_append_only,
             },
         )
+    }
+
+    /// Plans a sink into Kafka, whose option `key` has these columns.
+    pub(super) fn sink(&self, sql: &str, partitions: u32, key: &[usize]) -> Result<ViewPlan> {
+        let options = self.options();
+        let plan = PlanOptions {
+            partitions,
+            is_append_only: &|table: &Table| table.key.is_empty(),
+        };
+        let request = SinkRequest {
+            appends: None,
+            key,
+            passes_watermark: false,
+        };
+        compile_sink(sql, self, &options, &plan, request).or_else(|refusal| {
+            compile_outer_join_sink(sql, self, &options, &plan, request).ok_or(refusal)
+        })
     }
 
     pub(super) fn query(&self, sql: &str) -> Result<Vec<Row>> {

@@ -2,12 +2,16 @@
 use super::{Cluster, Database, Random, Row, Update, database::TIMED_STREAMS, entry_count};
 use query::Value;
 
-const SECOND: i64 = 1_000_000;
+pub(super) const SECOND: i64 = 1_000_000;
 const EPOCHS: i64 = 12;
 const EPOCH_SECONDS: i64 = 5;
 
 /// Adds rows from the watermark on, out of order. No two of one stream have the same time.
-fn arrivals(database: &mut Database, random: &mut Random, watermark: i64) -> Vec<Update> {
+pub(super) fn arrivals(
+    database: &mut Database,
+    random: &mut Random,
+    watermark: i64,
+) -> Vec<Update> {
     let mut updates = Vec::new();
     for _ in 0..12 {
         let stream = TIMED_STREAMS[random.below(2)];
@@ -27,7 +31,7 @@ fn arrivals(database: &mut Database, random: &mut Random, watermark: i64) -> Vec
     updates
 }
 
-fn sorted(rows: impl IntoIterator<Item = Row>) -> Vec<Row> {
+pub(super) fn sorted(rows: impl IntoIterator<Item = Row>) -> Vec<Row> {
     let mut rows = Vec::from_iter(rows);
     rows.sort();
     rows
@@ -67,7 +71,7 @@ fn lasting_entries(sql: &str, partitions: u32) -> usize {
 }
 
 #[track_caller]
-fn check(sql: &str, max_entries: usize) {
+pub(super) fn check(sql: &str, max_entries: usize) {
     for partitions in [1, 3] {
         let entries = lasting_entries(sql, partitions);
         assert!(entries <= max_entries, "{sql} keeps {entries} entries");
@@ -183,4 +187,112 @@ fn a_lookup_keeps_only_its_table() {
          FOR SYSTEM_TIME AS OF PROCTIME() d ON k < 9 * n",
         28,
     );
+}
+
+/// Returns the hint of a query's error, with arguments in the place of its words for them.
+fn advice_for(sql: &str, arguments: &[(&str, &str)]) -> String {
+    let error = Database::default().plan(sql, 1).unwrap_err();
+    let hint = error.hint().unwrap().to_owned();
+    arguments
+        .iter()
+        .fold(hint, |text, (word, argument)| text.replace(word, argument))
+}
+
+#[test]
+fn the_advice_for_cumulate_gives_its_windows() {
+    let advice = advice_for(
+        "SELECT count(*) FROM CUMULATE(asks, t, INTERVAL '5 s', INTERVAL '20 s')",
+        &[
+            ("relation", "asks"),
+            ("column", "t"),
+            ("step)", "INTERVAL '5 s')"),
+            ("size", "INTERVAL '20 s'"),
+        ],
+    );
+    let clauses = advice[advice.find("FROM").unwrap()..].trim_end_matches('.');
+    let sql = format!("SELECT step_end, count(*) {clauses}");
+    check(&sql, 0);
+    check(&format!("{sql} EMIT ON WINDOW CLOSE"), 0);
+
+    let mut database = Database::default();
+    for second in [1, 12, 14, 37] {
+        let row = vec![
+            Value::Int(second),
+            Value::Null,
+            Value::Timestamp(second * SECOND),
+        ];
+        database.rows.insert(("asks", second), row);
+    }
+    let totals = [(5, 1), (10, 1), (15, 3), (20, 3), (40, 1)]
+        .map(|(end, count)| vec![Value::Timestamp(end * SECOND), Value::Int(count)]);
+    assert_eq!(sorted(database.query(&sql).unwrap()), totals);
+}
+
+#[test]
+fn the_advice_for_match_recognize_runs() {
+    let advice = advice_for(
+        "SELECT * FROM asks MATCH_RECOGNIZE (PARTITION BY n ORDER BY t PATTERN (a b))",
+        &[
+            ("relation", "asks"),
+            ("value", "id"),
+            ("key", "n"),
+            ("time", "t"),
+        ],
+    );
+    let sql = &advice[advice.find("SELECT").unwrap()..advice.find(". For events").unwrap()];
+    check(sql, 12);
+    check(&format!("{sql} EMIT ON WINDOW CLOSE"), 12);
+}
+
+#[test]
+fn a_row_is_excused_while_all_its_windows_are_open() {
+    let sql = "SELECT window_end, count(*) FROM TUMBLE(asks, t, '60 s') GROUP BY 1 UNION ALL \
+        SELECT window_end, count(*) FROM TUMBLE(asks, t, '20 s', '5 s') GROUP BY 1 EMIT ON WINDOW CLOSE";
+    let strict = Database::default().plan(sql, 1).unwrap();
+    assert!(strict.open_windows().is_none() && !strict.needs_records_release());
+
+    let plan = strict.clone().admitting_rows_of_open_windows().unwrap();
+    assert!(plan.needs_records_release() && !plan.runs_like(&strict));
+    assert!(!plan.can_succeed(&strict) && plan.grafted_on(&strict).is_none());
+
+    let mut windows = plan.open_windows().unwrap();
+    for (time, watermark, is_open) in [
+        (45, 59, true),
+        (44, 59, false),
+        (59, 60, false),
+        (60, 64, true),
+        (60, 65, false),
+    ] {
+        assert_eq!(
+            windows.contain(0, time * SECOND, watermark * SECOND),
+            is_open,
+            "{time} at {watermark}"
+        );
+    }
+}
+
+#[test]
+fn rows_of_open_windows_are_refused_where_they_would_change_closed_results() {
+    for (sql, reason) in [
+        ("SELECT n, count(*) FROM events GROUP BY 1", "no watermark"),
+        ("SELECT n, count(*) FROM asks GROUP BY 1", "fixed grid"),
+        ("SELECT t, count(*) FROM asks GROUP BY 1", "fixed grid"),
+        (
+            "SELECT window_end, count(*) FROM HOP(asks, t, '2 s', '6 s') GROUP BY 1",
+            "several windows",
+        ),
+        (
+            "SELECT window_end, count(*) FROM SESSION(asks, t, '2 s') GROUP BY 1 EMIT ON WINDOW CLOSE",
+            "fixed grid",
+        ),
+        (
+            "SELECT date_trunc('hour', a.t), count(*) FROM asks a JOIN bids b \
+             ON b.t BETWEEN a.t AND a.t + interval '1 s' GROUP BY 1",
+            "fixed grid",
+        ),
+    ] {
+        let plan = Database::default().plan(sql, 1).unwrap();
+        let error = plan.admitting_rows_of_open_windows().unwrap_err();
+        assert!(error.message().contains(reason), "{sql}: {error}");
+    }
 }

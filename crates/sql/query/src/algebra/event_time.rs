@@ -1,7 +1,7 @@
-//! Translates `ASOF JOIN`, lookups and `EMIT ON WINDOW CLOSE`.
+//! Translates `ASOF JOIN`, lookups, left joins that only append, and `EMIT ON WINDOW CLOSE`.
 use super::{
-    Join, JoinTiming, JoinType, Operation, Purpose,
-    expiry::closing_column,
+    Join, JoinTiming, JoinType, Operation, OuterJoins, Purpose,
+    expiry::{closing_column, expires_left_rows},
     frontier::Calendar,
     joins::extract_local,
     planner::{Planner, Relation},
@@ -52,6 +52,12 @@ impl Planner<'_> {
         conditions: &mut Vec<Expr>,
     ) -> Result<Relation> {
         if !plan.outer_slots().is_empty() {
+            if matches!(timing, Timing::Sessions { .. }) {
+                return Err(refusal(
+                    "have a SESSION that reads the columns of an outer query",
+                    "Make those columns keys of the sessions, and compare them in WHERE.",
+                ));
+            }
             return Err(refusal(
                 "have an ASOF JOIN or a lookup that reads the columns of an outer query",
                 "Move those conditions from ON to WHERE.",
@@ -60,6 +66,7 @@ impl Planner<'_> {
 
         match timing {
             Timing::EmitOnClose => self.closed_windows(plan),
+            Timing::Sessions { gap_micros } => self.sessions(plan, gap_micros),
             Timing::AsOf => {
                 let left = self.left_side(plan, conditions)?;
                 self.as_of_join(left, plan)
@@ -79,7 +86,10 @@ impl Planner<'_> {
     }
 
     fn closed_windows(&mut self, plan: &Plan) -> Result<Relation> {
+        let outer_emits_on_close = std::mem::replace(&mut self.emits_on_close, true);
         let mut rows = self.lower(plan, Vec::new(), None)?;
+        self.emits_on_close = outer_emits_on_close;
+
         let nodes = &self.nodes[..=rows.node];
         let calendar = Calendar::new(self.evaluator.zone(), self.rules);
         let Some(column) = closing_column(nodes, &self.sources, calendar) else {
@@ -88,6 +98,16 @@ impl Planner<'_> {
                 "a materialized view cannot EMIT ON WINDOW CLOSE, because no watermark makes the \
                  rows of this query final"
             );
+
+            if nodes
+                .iter()
+                .any(|it| matches!(it.operation, Operation::Session(_)))
+            {
+                return Err(error.with_hint(
+                    "Group sessions by their keys, window_start and window_end. Only window_end \
+                     tells that a session is over.",
+                ));
+            }
 
             // The time of either side can be NULL, so no watermark helps.
             let has_full_join = nodes.iter().any(
@@ -178,6 +198,23 @@ impl Planner<'_> {
             return Err(refusal(action, "Move it to WHERE.").at(condition.at));
         }
         self.lower(plan, local, None)
+    }
+
+    /// Lets a left join of streams hold its unmatched rows back, if that is wanted and possible.
+    pub(super) fn with_unmatched_rows_at_expiry(&mut self, joined: Relation) -> Result<Relation> {
+        if self.outer_joins == OuterJoins::Retract {
+            return Ok(joined);
+        }
+
+        let nodes = &self.nodes[..=joined.node];
+        let inputs = &nodes[joined.node].inputs;
+        let calendar = Calendar::new(self.evaluator.zone(), self.rules);
+        if inputs.iter().all(|input| nodes[*input].is_append_only)
+            && expires_left_rows(nodes, &self.sources, calendar)
+        {
+            return self.with_timing(joined, JoinTiming::UntilExpiry);
+        }
+        Ok(joined)
     }
 
     /// Adds a copy of a join, because another part of the query may share the regular one.

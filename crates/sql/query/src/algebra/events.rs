@@ -3,15 +3,18 @@
 //! No retraction has to match such a row. So the steps after the last stateful one may call
 //! `now()`, `random()` and WebAssembly, and `DISTINCT ON` may keep whichever row comes first.
 use super::{
-    Expression, Graph, Operation, Purpose, Rules, clock::is_clock, expiry, frontier::Calendar,
-    origin, planner::Planner, translate_for,
+    Expression, Goal, Graph, Operation, OuterJoins, Purpose, Rules, clock::is_clock, expiry,
+    frontier::Calendar, origin, planner::Planner, translate_for,
 };
 use crate::{
     Catalog, Options, Result, Table,
     error::error,
     functions::Body,
-    plan::{Expr, Op},
+    plan::{Expr, Op, Plan, Step, Timing},
 };
+
+pub(super) const IGNORED_ORDER: &str = "ORDER BY has no effect here, because each row is written as \
+    soon as it is known. Sort the rows in the query that reads them.";
 
 /// Like [`translate`](super::translate). The graph can run only if its result is append-only.
 ///
@@ -23,22 +26,53 @@ pub fn translate_events(
     is_append_only: &dyn Fn(&Table) -> bool,
     passes_watermark: bool,
 ) -> Result<Graph> {
-    let rules = Rules::SmallState;
-    let mut graph = translate_for(
-        Purpose::Events,
+    let graph = translate_for(
+        goal(OuterJoins::Retract),
         sql,
         catalog,
         options,
         is_append_only,
-        rules,
     )?;
+    complete(graph, options, passes_watermark)
+}
+
+/// Like [`translate_events`], but a left join within an interval of times only appends. It returns
+/// each pair at once, and a row without a partner when its interval has passed.
+pub fn translate_outer_join_events(
+    sql: &str,
+    catalog: &dyn Catalog,
+    options: &Options,
+    is_append_only: &dyn Fn(&Table) -> bool,
+    passes_watermark: bool,
+) -> Result<Graph> {
+    let graph = translate_for(
+        goal(OuterJoins::Wait),
+        sql,
+        catalog,
+        options,
+        is_append_only,
+    )?;
+    complete(graph, options, passes_watermark)
+}
+
+fn goal(outer_joins: OuterJoins) -> Goal {
+    Goal {
+        purpose: Purpose::Events,
+        outer_joins,
+        rules: Rules::SmallState,
+    }
+}
+
+/// Gives a graph that only appends its watermarks and its origins.
+fn complete(mut graph: Graph, options: &Options, passes_watermark: bool) -> Result<Graph> {
     if !graph.result().is_append_only {
         return Ok(graph);
     }
     check_unrepeatable_calls(&graph)?;
 
     if passes_watermark {
-        graph.result_time = expiry::result_time(&graph, Calendar::new(&options.zone, rules));
+        let calendar = Calendar::new(&options.zone, Rules::SmallState);
+        graph.result_time = expiry::result_time(&graph, calendar);
     }
     // A row is late only for state that a watermark has freed, here or in a reader.
     if graph.result_time.is_none() && graph.nodes.iter().all(|node| node.expiries.is_empty()) {
@@ -51,6 +85,17 @@ pub fn translate_events(
         graph.nodes = origin::carry(&graph.nodes);
     }
     Ok(graph)
+}
+
+/// Whether a query has an `ORDER BY` that chooses no rows, as it would for `LIMIT` or `DISTINCT ON`.
+pub(super) fn ends_with_sort(plan: &Plan) -> bool {
+    match plan.step {
+        Step::Sort(_) => true,
+        Step::Project | Step::Filter | Step::Timed(Timing::EmitOnClose) => {
+            ends_with_sort(&plan.inputs[0])
+        }
+        _ => false,
+    }
 }
 
 impl Graph {

@@ -11,13 +11,13 @@ pub use interval::JoinInterval;
 pub(super) use interval::find_intervals;
 
 use super::{
-    Expression, Frontier, Graph, Node, Operation, SortKey, Source, Window,
-    frontier::{Calendar, Monotone, interval_of},
+    Expression, Frontier, Graph, Node, Operation, Rules, Session, SortKey, Source, Window,
+    frontier::{Calendar, Monotone, Transform, interval_of},
     ranking::{distances, ranking_function},
     scalar::column,
 };
 use crate::{
-    Type,
+    Type, Zone,
     functions::{Body, WindowFunction},
     plan::{Expr, Op},
     syntax::tree::{FrameBound, FrameUnit},
@@ -139,6 +139,60 @@ pub(super) fn result_time(graph: &Graph, calendar: Calendar<'_>) -> Option<Resul
     })
 }
 
+/// Whether a column of the last node has a frontier, and is never NULL.
+pub(super) fn has_frontier(
+    nodes: &[Node],
+    sources: &[Source],
+    column: usize,
+    calendar: Calendar<'_>,
+) -> bool {
+    let last = infer_all(nodes, sources, calendar).pop();
+    last.is_some_and(|it| is_reliable(&it.columns, column))
+}
+
+/// Whether the last node, a join, is done with each left row after some time.
+pub(super) fn expires_left_rows(
+    nodes: &[Node],
+    sources: &[Source],
+    calendar: Calendar<'_>,
+) -> bool {
+    let all = infer_all(nodes, sources, calendar);
+    let last = nodes.len() - 1;
+    let left = &all[nodes[last].inputs[0]].columns;
+
+    // A deadline never passes for NULL.
+    let passes = |deadline: &Deadline| {
+        let mut columns = deadline.time.columns().into_iter();
+        columns.all(|column| is_reliable(left, column))
+    };
+    let mut expiries = all[last].expiries.iter();
+    expiries.any(|it| it.scope == ExpiryScope::Row(0) && it.deadlines.iter().all(passes))
+}
+
+fn is_reliable(columns: &Columns, column: usize) -> bool {
+    columns[column].as_ref().is_some_and(|it| !it.is_nullable)
+}
+
+/// Returns the frontier of each column of each operation, for a plan that is stored. An operation
+/// comes with the indexes of its inputs.
+pub fn frontiers_of(
+    operations: Vec<(Operation, Vec<usize>)>,
+    sources: &[Source],
+    zone: &Zone,
+) -> Vec<Vec<Option<Frontier>>> {
+    let mut nodes = Vec::new();
+    for (operation, inputs) in operations {
+        nodes.push(Node::new(operation, inputs, &nodes, sources));
+    }
+
+    let of_node = |inferred: Inferred| {
+        let columns = inferred.columns.into_iter();
+        columns.map(|time| Some(time?.frontier)).collect()
+    };
+    let all = infer_all(&nodes, sources, Calendar::new(zone, Rules::SmallState));
+    all.into_iter().map(of_node).collect()
+}
+
 fn infer_all(nodes: &[Node], sources: &[Source], calendar: Calendar<'_>) -> Vec<Inferred> {
     let mut all = Vec::<Inferred>::new();
     for node in nodes {
@@ -212,6 +266,7 @@ fn infer(operation: &Operation, inputs: &[&Columns], calendar: Calendar<'_>) -> 
             columns: only(inputs[0], &[*time]),
             expiries: Vec::from_iter(first_deadline(inputs[0], [*time]).map(row_expiry)),
         },
+        Operation::Session(session) => of_sessions(session, inputs[0]).unwrap_or_default(),
         // A moving bound can change any stored row.
         Operation::Threshold(_) | Operation::OneRow | Operation::Clock(_) => Inferred::default(),
         Operation::Scan(_) | Operation::Join(_) => unreachable!("the caller has matched these"),
@@ -235,6 +290,27 @@ fn by_group(input: &Columns, keys: &[usize]) -> Inferred {
         columns: only(input, keys),
         expiries: Vec::from_iter(expiry),
     }
+}
+
+/// A session ends when the frontier is more than the gap after its last row. Its earlier rows can be
+/// of any age, so only that last time has a frontier.
+fn of_sessions(session: &Session, input: &Columns) -> Option<Inferred> {
+    let mut last = input[session.time].clone()?;
+    last.frontier = last.frontier.then(&[Transform::Shift {
+        min: -session.gap_micros,
+        max: -session.gap_micros,
+    }]);
+    let expiry = row_expiry(Deadline {
+        time: Expression(column(session.time)),
+        frontier: last.frontier.clone(),
+    });
+
+    let mut columns = vec![None; input.len() + 1];
+    columns.push(Some(last));
+    Some(Inferred {
+        columns,
+        expiries: vec![expiry],
+    })
 }
 
 /// For a ranking in the order of time. A change moves only its peers and the rows after it, and none
@@ -298,6 +374,13 @@ fn range_start(function: &Expr) -> Option<usize> {
     let is_trailing = frame.unit == FrameUnit::Range
         && frame.bounds == [FrameBound::Preceding, FrameBound::CurrentRow];
     start.slot().filter(|_| reads_only_frame && is_trailing)
+}
+
+impl Operation {
+    /// Whether it repeats each row for a series of times, as `HOP` does.
+    pub fn expands_times(&self) -> bool {
+        matches!(self, Self::Expand(calls) if calls.iter().any(|it| series_start(&it.0).is_some()))
+    }
 }
 
 /// Returns the first value of an ascending series of times, as `HOP` makes.

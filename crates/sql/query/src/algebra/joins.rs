@@ -261,6 +261,7 @@ impl Planner<'_> {
         } else {
             let (right, on) = self.right_side(&mut joined, right, &plan.exprs)?;
             self.join(JoinType::Left, &mut joined, right, on)?;
+            joined = self.with_unmatched_rows_at_expiry(joined)?;
         }
         self.filter(&mut joined, conditions)?;
         Ok(joined)

@@ -34,6 +34,19 @@ pub enum Operation {
     Threshold(Threshold),
     /// Holds each row back until the frontier of this column has passed it.
     Close(usize),
+    /// Holds each row back until its session has ended. Appends the first and the last time of that.
+    Session(Session),
+}
+
+/// Divides the rows of each key into runs without a long pause.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Session {
+    /// The columns whose values have sessions of their own.
+    pub keys: Vec<usize>,
+    /// The timestamp, which has a frontier.
+    pub time: usize,
+    /// The longest pause within a session.
+    pub gap_micros: i64,
 }
 
 /// A join. Two rows match if their keys are equal and all conditions are true.
@@ -67,6 +80,8 @@ pub enum JoinTiming {
     AsOf,
     /// Those that exist when it arrives.
     Lookup,
+    /// All of them, in a left join of streams. A row without any is returned when it expires.
+    UntilExpiry,
 }
 
 impl JoinTiming {

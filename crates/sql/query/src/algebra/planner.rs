@@ -3,7 +3,7 @@
 //! Nodes have positions for columns, while the bound query has slots. A [`Relation`] connects the
 //! two. So a node can be read under different names, as a table in a self-join is.
 use super::{
-    Expression, Node, Operation, Purpose, RowEvaluator, Rules, SortKey, Source,
+    Expression, Node, Operation, OuterJoins, Purpose, RowEvaluator, Rules, SortKey, Source,
     clock::{is_clock, misused_clock},
     events::is_unrepeatable,
     has_one_form,
@@ -81,6 +81,9 @@ pub(super) struct Planner<'a> {
     pub program: &'a Program,
     pub rules: Rules,
     pub purpose: Purpose,
+    pub outer_joins: OuterJoins,
+    /// Whether it is within a query that has `EMIT ON WINDOW CLOSE`.
+    pub emits_on_close: bool,
     pub nodes: Vec<Node>,
     pub sources: Vec<Source>,
     /// The common tables that are read several times, once they are translated.
@@ -114,6 +117,8 @@ impl<'a> Planner<'a> {
             program,
             rules,
             purpose: Purpose::Table,
+            outer_joins: OuterJoins::Retract,
+            emits_on_close: false,
             nodes: Vec::new(),
             sources: Vec::new(),
             common_tables: BTreeMap::new(),

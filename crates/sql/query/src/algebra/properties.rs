@@ -1,6 +1,8 @@
 //! Infers what holds for the rows of a node: its unique keys, and whether it only grows.
-use super::{Expiry, Join, JoinTiming, JoinType, Operation, Source};
-use crate::Type;
+use super::{
+    Expiry, Graph, Join, JoinTiming, JoinType, Operation, Source, ranking::ranking_function,
+};
+use crate::{Type, functions::WindowFunction};
 use base::ColdSort;
 
 /// Joins multiply the keys of their inputs, so only the shortest are kept.
@@ -67,6 +69,38 @@ impl Node {
     }
 }
 
+impl Graph {
+    /// Returns it with further keys: a row is identified by its partition and its `row_number`.
+    ///
+    /// A translation does not know these, because they would change the plans and the keys of
+    /// stored views. The graph must have no origins.
+    #[must_use]
+    pub fn with_row_number_keys(mut self) -> Self {
+        for index in 0..self.nodes.len() {
+            let Node {
+                operation, inputs, ..
+            } = self.nodes[index].clone();
+            let mut keys = Node::new(operation, inputs, &self.nodes, &self.sources).keys;
+            keys.extend(row_number_key(&self.nodes[index]));
+            self.nodes[index].keys = keys;
+        }
+        self
+    }
+}
+
+fn row_number_key(node: &Node) -> Option<Vec<usize>> {
+    let Operation::Window(window) = &node.operation else {
+        return None;
+    };
+    let mut functions = window.functions.iter();
+    let position = functions
+        .position(|it| matches!(ranking_function(&it.0), Some(WindowFunction::RowNumber)))?;
+
+    let mut key = window.partition.clone();
+    key.push(node.width - window.functions.len() + position);
+    Some(key)
+}
+
 /// Returns whether equal values of a type are identical, as 1.0 and 1.00 are not.
 pub fn has_one_form(kind: Type, modifier: i32) -> bool {
     match kind {
@@ -93,6 +127,7 @@ fn width(operation: &Operation, inputs: &[&Node], sources: &[Source]) -> usize {
         Operation::Join(_) | Operation::Threshold(_) => inputs[0].width + 1,
         Operation::Aggregate(aggregation) => aggregation.key_count + aggregation.aggregates.len(),
         Operation::Window(window) => inputs[0].width + window.functions.len(),
+        Operation::Session(_) => inputs[0].width + 2,
     }
 }
 
@@ -101,6 +136,7 @@ fn has_final_rows(operation: &Operation) -> bool {
     matches!(
         operation,
         Operation::Close(_)
+            | Operation::Session(_)
             | Operation::Join(Join {
                 timing: JoinTiming::Lookup,
                 ..
@@ -112,6 +148,7 @@ fn has_final_rows(operation: &Operation) -> bool {
 fn only_appends(operation: &Operation, sources: &[Source]) -> bool {
     match operation {
         Operation::Scan(source) => sources[*source].is_append_only,
+        Operation::Join(join) if join.timing == JoinTiming::UntilExpiry => true,
         Operation::Join(join) => join.kind == JoinType::Inner && join.timing.is_regular(),
         Operation::OneRow
         | Operation::Map(_)
@@ -119,6 +156,7 @@ fn only_appends(operation: &Operation, sources: &[Source]) -> bool {
         | Operation::Expand(_)
         | Operation::Repeat(_)
         | Operation::Close(_)
+        | Operation::Session(_)
         | Operation::Union => true,
         Operation::Top(top) => top.by_arrival,
         Operation::Aggregate(_)
@@ -166,6 +204,7 @@ fn infer_keys(operation: &Operation, inputs: &[&Node], sources: &[Source]) -> Ve
         | Operation::Top(_)
         | Operation::Window(_)
         | Operation::Close(_)
+        | Operation::Session(_)
         | Operation::Threshold(_) => {}
     }
     keys
@@ -173,7 +212,7 @@ fn infer_keys(operation: &Operation, inputs: &[&Node], sources: &[Source]) -> Ve
 
 fn join_keys(join: &Join, left: &Node, right: &Node) -> Vec<Vec<usize>> {
     match join.timing {
-        JoinTiming::Regular => {}
+        JoinTiming::Regular | JoinTiming::UntilExpiry => {}
         // Over time, a key of the right side stands for several rows.
         JoinTiming::Lookup if !join.is_unique[1] => return Vec::new(),
         JoinTiming::Lookup | JoinTiming::AsOf => return left.keys.clone(),

@@ -232,6 +232,10 @@ impl Operation {
             }
             Self::Repeat(column) | Self::Close(column) => (vec![column], &mut []),
             Self::Threshold(threshold) => (vec![&mut threshold.column], &mut []),
+            Self::Session(session) => {
+                let keys = session.keys.iter_mut();
+                (keys.chain([&mut session.time]).collect(), &mut [])
+            }
             Self::Join(join) => {
                 let keys = join.keys.iter_mut().flat_map(|key| &mut key.columns);
                 (keys.collect(), &mut join.conditions)

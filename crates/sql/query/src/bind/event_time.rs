@@ -2,9 +2,12 @@
 //!
 //! Each becomes ordinary steps, which say what it means over finite input. Where a materialized view
 //! needs an operator of its own, a [`Step::Timed`] above them tells its planner.
-use super::{Binder, scope::Scope};
+use super::{
+    Binder,
+    scope::{Attribute, Scope},
+};
 use crate::{
-    Column, Direction, Interval, Result, Type, Value,
+    Column, Direction, Error, Interval, Result, Type, Value,
     error::{error, fail},
     execute::RowEvaluator,
     plan::{
@@ -12,13 +15,16 @@ use crate::{
         conditions::{conjuncts, extract},
         constants::depends_only_on_operands,
     },
-    syntax::tree::{Join, JoinKind, Node, Source, TimeWindows},
+    syntax::{
+        tree::{Form, Join, JoinKind, Node, Source, TimeWindows},
+        window_hint,
+    },
 };
 use std::sync::Arc;
 
 const MAX_WINDOWS_PER_ROW: i64 = 10_000;
-const WINDOW_START: &str = "window_start";
-const WINDOW_END: &str = "window_end";
+pub(super) const WINDOW_START: &str = "window_start";
+pub(super) const WINDOW_END: &str = "window_end";
 
 pub(super) const AS_OF_IS_ALIAS: &str = "\"asof\" is an alias here, as in PostgreSQL, so the join \
     returns all matching rows. For the nearest row, give the left side an alias: FROM trades t ASOF \
@@ -54,20 +60,31 @@ impl<'a> Binder<'a> {
             .then(Step::Project, vec![end_time])
             .writing(vec![end.slot]);
 
-        // Windows of windows replace the earlier columns.
-        let mut lists = vec![&mut scope.columns];
-        for variable in &mut scope.variables {
-            variable.primary_key.clear();
-            lists.push(&mut variable.columns);
-        }
-        for columns in lists {
-            columns.retain(|it| !matches!(it.column.name.as_str(), WINDOW_START | WINDOW_END));
-            columns.extend([start.clone(), end.clone()]);
-        }
+        add_window_columns(&mut scope, &[start, end]);
         Ok((plan, scope))
     }
 
-    fn window_time(&mut self, column: &'a Node) -> Result<Expr> {
+    /// Words the error of a call in `FROM` anew, if its author has meant a kind of windows. The
+    /// error would otherwise be about the first argument, which is no column.
+    pub(super) fn as_window_error(&self, call: &Node, error: Error) -> Error {
+        let Form::Call(function) = &call.form else {
+            return error;
+        };
+        let name = function.name.to_ascii_uppercase();
+        let is_users = self.catalog.streaming_functions().get(&name).is_some()
+            || !self.catalog.sql_functions(&function.name).is_empty();
+        let Some(hint) = window_hint(&function.name).filter(|_| !is_users) else {
+            return error;
+        };
+
+        let error = match name.as_str() {
+            "CUMULATE" => error!(FEATURE_NOT_SUPPORTED, "CUMULATE is not supported"),
+            _ => error!(SYNTAX_ERROR, "{name} does not take these arguments"),
+        };
+        error.with_hint(hint).at(call.at)
+    }
+
+    pub(super) fn window_time(&mut self, column: &'a Node) -> Result<Expr> {
         let mut time = self.expression(column)?;
         match time.kind {
             Type::Timestamp | Type::TimestampTz => {}
@@ -104,7 +121,7 @@ impl<'a> Binder<'a> {
         })
     }
 
-    fn window_length(&mut self, node: &'a Node) -> Result<i64> {
+    pub(super) fn window_length(&mut self, node: &'a Node) -> Result<i64> {
         let mut length = self.scalar(node, "a window")?;
         self.require(&mut length, Type::Interval, "a window")?;
 
@@ -148,7 +165,21 @@ impl<'a> Binder<'a> {
     }
 }
 
-fn interval(micros: i64) -> Expr {
+/// Adds `window_start` and `window_end` to the names of a relation.
+pub(super) fn add_window_columns(scope: &mut Scope, bounds: &[Attribute; 2]) {
+    // Windows of windows replace the earlier columns.
+    let mut lists = vec![&mut scope.columns];
+    for variable in &mut scope.variables {
+        variable.primary_key.clear();
+        lists.push(&mut variable.columns);
+    }
+    for columns in lists {
+        columns.retain(|it| !matches!(it.column.name.as_str(), WINDOW_START | WINDOW_END));
+        columns.extend_from_slice(bounds);
+    }
+}
+
+pub(super) fn interval(micros: i64) -> Expr {
     Expr::constant(
         Value::Interval(Interval::from_micros(micros)),
         Type::Interval,

@@ -42,9 +42,11 @@ impl<'a> Binder<'a> {
             Source::Subquery { is_lateral, .. } => is_lateral,
             // A function is lateral without the keyword.
             Source::Functions { .. } => true,
-            Source::Table(_) | Source::Join(_) | Source::Windows(_) | Source::CurrentRows(_) => {
-                false
-            }
+            Source::Table(_)
+            | Source::Join(_)
+            | Source::Windows(_)
+            | Source::Sessions(_)
+            | Source::CurrentRows(_) => false,
         };
         if is_lateral {
             let mut lateral = Scope::default();
@@ -82,6 +84,13 @@ impl<'a> Binder<'a> {
                 return self.time_windows(windows).map_err(locate);
             }
             Source::Windows(windows) => self.time_windows(windows).map(|(plan, scope)| Relation {
+                plan,
+                columns: scope.columns,
+            }),
+            Source::Sessions(sessions) if item.alias.is_none() => {
+                return self.sessions(sessions).map_err(locate);
+            }
+            Source::Sessions(sessions) => self.sessions(sessions).map(|(plan, scope)| Relation {
                 plan,
                 columns: scope.columns,
             }),
@@ -240,7 +249,8 @@ impl<'a> Binder<'a> {
                     calls.push(self.function("unnest", vec![array])?);
                 }
             } else {
-                calls.push(self.expression(node)?);
+                let call = self.expression(node);
+                calls.push(call.map_err(|error| self.as_window_error(node, error))?);
             }
         }
         Ok(calls)

@@ -12,7 +12,7 @@ use crate::{
     syntax::tree::{Exclusion, Frame, FrameBound, FrameUnit, Node, SortKey, Window},
 };
 
-const DEFAULT_FRAME: Frame = Frame {
+pub(super) const DEFAULT_FRAME: Frame = Frame {
     unit: FrameUnit::Range,
     bounds: [FrameBound::UnboundedPreceding, FrameBound::CurrentRow],
     exclusion: Exclusion::NoOthers,

@@ -1,4 +1,5 @@
-//! Parses `TUMBLE`, `HOP`, `ASOF JOIN`, lookups and `EMIT ON WINDOW CLOSE`, as RisingWave spells them.
+//! Parses `TUMBLE`, `HOP`, `ASOF JOIN`, lookups and `EMIT ON WINDOW CLOSE`, as RisingWave spells them,
+//! and `SESSION`.
 //!
 //! PostgreSQL has none of these, so their words are not reserved, and still work as names.
 //! A text that is valid with such a name keeps that meaning.
@@ -6,11 +7,30 @@ use super::{
     TokenKind,
     definition::CreateView,
     parser::Parser,
-    tree::{Form, JoinKind, Query, Source, TimeWindows},
+    tree::{Form, JoinKind, Node, Query, Sessions, Source, TimeWindows},
 };
-use crate::{Catalog, Result, error::error};
+use crate::{Catalog, Error, Result, error::error};
 
-const WINDOWS: [&str; 2] = ["tumble", "hop"];
+const WINDOWS: [&str; 3] = ["tumble", "hop", "session"];
+
+const MATCH_RECOGNIZE_HINT: &str = "Compare each row with earlier ones, as in SELECT * FROM (SELECT \
+    *, lag(value) OVER (PARTITION BY key ORDER BY time) AS previous FROM relation) steps WHERE \
+    value > previous. For events, add EMIT ON WINDOW CLOSE.";
+
+/// Returns how to write the windows that have this name in Flink's SQL.
+pub(crate) fn window_hint(name: &str) -> Option<&'static str> {
+    Some(match name {
+        "tumble" => "Write TUMBLE(relation, column, size).",
+        "hop" => "Write HOP(relation, column, slide, size).",
+        "session" => "Write SESSION(relation, column, gap, key, ...), with columns as keys.",
+        "cumulate" => {
+            "For the totals of each window up to each step, write FROM TUMBLE(relation, column, \
+             step), generate_series(window_end, date_bin(size, column, '1970-01-01') + size, step) \
+             AS step_end GROUP BY step_end."
+        }
+        _ => return None,
+    })
+}
 
 const AS_OF_JOINS: &[(&str, JoinKind)] = &[
     ("asof join", JoinKind::Inner),
@@ -42,6 +62,9 @@ impl<'a> Parser<'a> {
 
         let mut parser = Self::new(text)?;
         parser.user_functions = WINDOWS.into_iter().filter(is_taken).collect();
+        if !catalog.sql_functions("session").is_empty() {
+            parser.user_functions.push("session");
+        }
         Ok(parser)
     }
 
@@ -60,7 +83,7 @@ impl<'a> Parser<'a> {
         }
 
         match item {
-            Source::Windows(_) => true,
+            Source::Windows(_) | Source::Sessions(_) => true,
             Source::Table(path) => path.last().is_some_and(|name| self.join_needs_name(name)),
             _ => false,
         }
@@ -109,52 +132,116 @@ impl<'a> Parser<'a> {
         kind
     }
 
-    pub(super) fn is_at_time_windows(&self) -> bool {
+    /// Reads `TUMBLE`, `HOP` or `SESSION`, if one of them comes next.
+    pub(super) fn time_windows(&mut self) -> Result<Option<Source>> {
+        self.refuse_table_function()?;
+        if !self.is_at_time_windows() {
+            return Ok(None);
+        }
+
+        let start = self.position;
+        let name = self.advance();
+        let windows = match name.as_str() {
+            "session" => self.session_arguments(),
+            _ => self.window_arguments(name == "hop"),
+        };
+
+        match windows {
+            Ok(source) => {
+                self.has_time_clauses = true;
+                Ok(Some(source))
+            }
+            // It can be the call of a user's function, which a parser without a catalog does not know.
+            Err(_) if name == "session" => {
+                self.position = start;
+                Ok(None)
+            }
+            Err(error) if error.hint().is_some() => Err(error),
+            Err(error) => Err(with_window_hint(error, &name)),
+        }
+    }
+
+    fn is_at_time_windows(&self) -> bool {
         if !WINDOWS.contains(&self.peek(0)) || self.peek(1) != "(" {
             return false;
         }
+        if !self.user_functions.contains(&self.peek(0)) {
+            return true;
+        }
 
-        // No function of ksqlDB's dialect takes an interval.
+        // No function of ksqlDB's dialect takes an interval. Those of PostgreSQL's do, and could
+        // have the name `session` before sessions were built in.
         let is_interval = |ahead| {
             (self.peek(ahead), self.peek(ahead + 1), self.kind(ahead + 2))
                 == (",", "interval", Some(TokenKind::String))
         };
-        !self.user_functions.contains(&self.peek(0))
-            || (1..self.closing_parenthesis(1)).any(is_interval)
+        self.peek(0) != "session" && (1..self.closing_parenthesis(1)).any(is_interval)
     }
 
-    /// Reads `TUMBLE(rows, column, size [, offset])` or `HOP(rows, column, slide, size [, offset])`.
-    pub(super) fn time_windows(&mut self) -> Result<Source> {
-        self.has_time_clauses = true;
-        let has_slide = self.advance() == "hop";
-        self.window_arguments(has_slide)
-            .map_err(|error| match error.hint() {
-                Some(_) => error,
-                None if has_slide => error.with_hint("Write HOP(relation, column, slide, size)."),
-                None => error.with_hint("Write TUMBLE(relation, column, size)."),
-            })
+    /// Fails at Flink's `TABLE(TUMBLE(TABLE ...))`. It must stay a syntax error, because statements
+    /// with that spelling run in ksqlDB's dialect.
+    fn refuse_table_function(&self) -> Result<()> {
+        let name = match [0, 1, 2, 3].map(|ahead| self.peek(ahead)) {
+            ["table", "(", name, "("] | [name @ ("cumulate" | "session"), "(", "table", _] => name,
+            _ => return Ok(()),
+        };
+        Err(with_window_hint(self.unexpected(), name))
     }
 
+    /// Fails at `MATCH_RECOGNIZE`, unless that word is an alias with a list of columns.
+    pub(super) fn refuse_match_recognize(&self) -> Result<()> {
+        let is_clause = (self.peek(0), self.peek(1)) == ("match_recognize", "(")
+            && matches!(
+                (self.peek(2), self.peek(3)),
+                ("partition" | "order", "by") | ("pattern", "(")
+            );
+        if !is_clause {
+            return Ok(());
+        }
+
+        let error = error!(SYNTAX_ERROR, "MATCH_RECOGNIZE is not supported");
+        Err(error.with_hint(MATCH_RECOGNIZE_HINT).at(self.at()))
+    }
+
+    /// Reads `(rows, column, size [, offset])`, or `(rows, column, slide, size [, offset])`.
     fn window_arguments(&mut self, has_slide: bool) -> Result<Source> {
         self.expect("(")?;
-        let rows = self.nested(Self::table)?;
-        self.expect(",")?;
-        let at = self.at();
-        let column = self.path()?;
-
-        let next = |parser: &mut Self| {
-            parser.expect(",")?;
-            parser.expression()
-        };
         let windows = TimeWindows {
-            rows,
-            time: self.node(Form::Name(column), Vec::new(), at)?,
-            slide: has_slide.then(|| next(self)).transpose()?,
-            size: next(self)?,
+            rows: self.nested(Self::table)?,
+            time: self.next_column()?,
+            slide: has_slide.then(|| self.next_argument()).transpose()?,
+            size: self.next_argument()?,
             offset: self.expression_after(",")?,
         };
         self.expect(")")?;
         Ok(Source::Windows(Box::new(windows)))
+    }
+
+    /// Reads `(rows, column, gap [, key, ...])`.
+    fn session_arguments(&mut self) -> Result<Source> {
+        self.expect("(")?;
+        let mut sessions = Sessions {
+            rows: self.nested(Self::table)?,
+            time: self.next_column()?,
+            gap: self.next_argument()?,
+            keys: Vec::new(),
+        };
+        while !self.eat(")") {
+            sessions.keys.push(self.next_column()?);
+        }
+        Ok(Source::Sessions(Box::new(sessions)))
+    }
+
+    fn next_column(&mut self) -> Result<Node> {
+        self.expect(",")?;
+        let at = self.at();
+        let column = self.path()?;
+        self.node(Form::Name(column), Vec::new(), at)
+    }
+
+    fn next_argument(&mut self) -> Result<Node> {
+        self.expect(",")?;
+        self.expression()
     }
 
     /// Reads `FOR SYSTEM_TIME AS OF PROCTIME()`, and returns whether that came next.
@@ -177,5 +264,12 @@ impl<'a> Parser<'a> {
                  has a row for each version.",
             )
             .at(self.at()))
+    }
+}
+
+fn with_window_hint(error: Error, name: &str) -> Error {
+    match window_hint(name) {
+        Some(hint) => error.with_hint(hint),
+        None => error,
     }
 }

@@ -88,8 +88,8 @@ impl Parser<'_> {
             };
             self.expect(")")?;
             source
-        } else if self.is_at_time_windows() {
-            self.time_windows()?
+        } else if let Some(windows) = self.time_windows()? {
+            windows
         } else if self.eat("rows from") {
             Source::Functions {
                 calls: self.list_in_parentheses(Self::name_or_call)?,
@@ -108,6 +108,7 @@ impl Parser<'_> {
             }
         };
 
+        self.refuse_match_recognize()?;
         let is_lookup = self.current_version()?;
         let may_mean_as_of = self.is_at_ambiguous_as_of();
         let is_at_clause = self.is_at_time_clause(&source) || (is_lookup && may_mean_as_of);
@@ -123,6 +124,7 @@ impl Parser<'_> {
         }
 
         self.refuse(&["tablesample"])?;
+        self.refuse_match_recognize()?;
 
         let item = FromItem { source, alias, at };
         if is_lookup || self.current_version()? {

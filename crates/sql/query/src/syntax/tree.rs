@@ -236,6 +236,7 @@ pub(crate) enum Source {
     },
     Join(Box<Join>),
     Windows(Box<TimeWindows>),
+    Sessions(Box<Sessions>),
     /// An item with `FOR SYSTEM_TIME AS OF PROCTIME()`.
     CurrentRows(Box<FromItem>),
 }
@@ -247,6 +248,14 @@ pub(crate) struct TimeWindows {
     pub slide: Option<Node>,
     pub size: Node,
     pub offset: Option<Node>,
+}
+
+/// `SESSION`.
+pub(crate) struct Sessions {
+    pub rows: FromItem,
+    pub time: Node,
+    pub gap: Node,
+    pub keys: Vec<Node>,
 }
 
 pub(crate) struct Join {

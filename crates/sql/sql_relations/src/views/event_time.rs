@@ -24,7 +24,9 @@ const LATE_RETENTION_MS: i64 = 30 * 86_400_000;
 /// Must be called on the server's runtime.
 pub(super) fn event_time_job(context: &ViewContext, view: &Definition) -> EventTimeJob {
     // The readers of a view that passes its watermark on may close theirs.
-    let may_close_windows = view.plan.closes_windows() || view.plan.watermarked_column().is_some();
+    let may_close_windows = view.plan.closes_windows()
+        || view.plan.holds_unmatched_rows()
+        || view.plan.watermarked_column().is_some();
     let sources = view.timed_sources().map(|(index, source, watermark)| {
         let late_topic = late_topic(context, view, index).into();
         (
@@ -37,7 +39,7 @@ pub(super) fn event_time_job(context: &ViewContext, view: &Definition) -> EventT
                 writers: Box::new(TopicWriters::new(
                     &context.writers,
                     &source.topic,
-                    &watermark.rules,
+                    watermark,
                 )),
             },
         )

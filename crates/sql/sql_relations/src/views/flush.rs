@@ -5,7 +5,7 @@ use super::{
     context::input_topics,
     progress::Progress,
     service::{Goal, MaterializedViews},
-    source_writers::WriterDirectory,
+    source_writers::{EarliestPair, WriterDirectory},
 };
 use client::admin::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use query::{Error, Result};
@@ -233,6 +233,25 @@ impl WriterDirectory for MaterializedViews {
                 Some(view) => self.watermark_of(view).await,
                 None => Ok(None),
             }
+        })
+    }
+
+    fn earliest_pair<'a>(
+        &'a self,
+        topic: &'a str,
+        column: &'a str,
+        seen_micros: i64,
+    ) -> BoxFuture<'a, Result<EarliestPair>> {
+        Box::pin(async move {
+            let engine = self.context.engine.current();
+            let writers = engine.objects().writers_of(topic);
+            let writers = Vec::from_iter(writers.filter_map(|it| it.definition()));
+
+            let mut earliest = EarliestPair::Never;
+            for sink in writers {
+                earliest = earliest.min(self.earliest_pair_of(sink, column, seen_micros).await?);
+            }
+            Ok(earliest)
         })
     }
 

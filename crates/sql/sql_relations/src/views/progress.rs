@@ -112,6 +112,16 @@ impl Progress {
         view.plan.is_stateless() || epoch == 0 || ended.count() == view.plan.partitions() as usize
     }
 
+    /// Returns the watermark that all workers have reached, for each source of their view.
+    pub(super) fn watermarks(&self, view: &Definition) -> Vec<Option<i64>> {
+        let mut times = vec![None; view.sources.len()];
+        for (position, (source, ..)) in view.timed_sources().enumerate() {
+            let of_workers = self.reports.iter().map(|it| *it.watermarks.get(position)?);
+            times[source] = of_workers.min().flatten();
+        }
+        times
+    }
+
     pub(super) fn published(&self) -> u64 {
         self.max(|report| report.published)
     }

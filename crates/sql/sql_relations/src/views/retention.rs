@@ -145,15 +145,7 @@ impl MaterializedViews {
 
     /// Returns a time that no event of a later epoch is before.
     pub(super) async fn watermark_of(&self, view: &Definition) -> Result<Option<i64>> {
-        let progress = Progress::of(&self.context, view).await?;
-        let mut times = vec![None; view.sources.len()];
-        for (position, (source, ..)) in view.timed_sources().enumerate() {
-            let of_workers = progress
-                .reports
-                .iter()
-                .map(|it| *it.watermarks.get(position)?);
-            times[source] = of_workers.min().flatten();
-        }
+        let times = Progress::of(&self.context, view).await?.watermarks(view);
         Ok(view.plan.result_watermark(&times))
     }
 

@@ -94,6 +94,17 @@ impl ViewStatus {
         lines
     }
 
+    /// Returns a few words about the rows that it has left out as late, if there are any.
+    pub fn late_rows_note(&self) -> Option<String> {
+        let count = self.trends.late_rows;
+        let remedy = if self.trends.could_admit_late_rows {
+            " (late_after = 'window' counts those of open windows)"
+        } else {
+            ""
+        };
+        (count > 0).then(|| format!("late rows: {count}{remedy}"))
+    }
+
     /// Whether only readers of the sources may see its error, which can quote a record. An owner
     /// must learn which right is missing.
     pub fn has_private_error(&self, owner: Option<&Roles>) -> bool {

@@ -23,6 +23,9 @@ pub(crate) struct Trends {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     future_watermarks: Vec<String>,
     pub late_rows: i64,
+    /// Whether it has late rows, and `late_after = 'window'` could let such rows count.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub could_admit_late_rows: bool,
     /// The rows that were too far ahead to move a watermark.
     future_rows: i64,
     /// The events whose lookups have waited for a database for some seconds.
@@ -55,7 +58,7 @@ impl StalledWatermark {
             Holder::Writers => (
                 "the queries or views that write its topic".to_owned(),
                 "`SHOW QUERIES` and `SHOW MATERIALIZED VIEWS` tell which one lags or has stopped; \
-                 one that holds results back, as an outer join does, needs later rows",
+                 one that holds results back, as a join of streams does, needs later rows",
             ),
             Holder::Partition(number) => (
                 format!("later rows in partition {number}"),
@@ -92,6 +95,9 @@ impl Trends {
             stalled_watermark: StalledWatermark::of(view, progress, now_ms),
             ..Self::default()
         };
+
+        trends.could_admit_late_rows =
+            trends.late_rows > 0 && view.plan.could_admit_rows_of_open_windows();
 
         for (position, (index, source, _)) in view.timed_sources().enumerate() {
             let reported = progress

@@ -17,6 +17,7 @@ use sql_catalog::{
         relation::{Generations, Relation, RelationId, Replacement, ViewQuery},
     },
     engine::{Session, object_changes::Edit},
+    options::declared::LATE_AFTER,
     views::{
         new_view::{KEEP_HISTORY, NewView, PROTECT_HISTORY, Relatives},
         omissions,
@@ -202,6 +203,7 @@ pub(crate) fn define(
     make: impl FnOnce(NewView) -> Result<(Definition, Vec<String>)>,
 ) -> Result<Relation> {
     let (mut compiled, mut options) = scope.compile(&view)?;
+    require_records_release(scope.client, &view, &compiled)?;
     suit_all_servers(scope.client, &mut compiled)?;
     if options.sink.is_none() {
         require_time_features(scope.client, &view, &compiled)?;
@@ -352,6 +354,27 @@ fn require_time_features(client: &Client, view: &Relation, compiled: &CompiledVi
         return Ok(());
     }
     client.require_release(Level::EVENTS, feature)
+}
+
+/// Refuses a plan or an option that release 0.4.0 lacks, while a server runs that.
+fn require_records_release(
+    client: &Client,
+    view: &Relation,
+    compiled: &CompiledView,
+) -> Result<()> {
+    let feature = if view.query.option(LATE_AFTER.name).is_some() {
+        LATE_AFTER.name
+    } else if compiled.plan.needs_records_release() {
+        "SESSION, or a LEFT JOIN of streams without EMIT ON WINDOW CLOSE"
+    } else {
+        return Ok(());
+    };
+
+    // The servers of a headless service have shown that they can read its file.
+    if client.has_file() {
+        return Ok(());
+    }
+    client.require_release(Level::RECORDS, feature)
 }
 
 fn reason_for_earlier_plan(client: &Client) -> Result<Option<String>> {

@@ -103,6 +103,7 @@ fn state(status: &ViewStatus) -> String {
 }
 
 fn message(scope: &Scope<'_>, view: &Relation, status: ViewStatus) -> Result<String> {
+    let late_rows = status.late_rows_note();
     let own = match (status.error, status.rejected_rows, status.failing_rows) {
         (Some(error), ..) => error,
         (None, count @ 1.., _) => format!("rejected rows: {count}"),
@@ -111,6 +112,7 @@ fn message(scope: &Scope<'_>, view: &Relation, status: ViewStatus) -> Result<Str
     };
 
     let mut parts = Vec::from_iter(Some(own).filter(|it| !it.is_empty()));
+    parts.extend(late_rows);
     let upstream = scope
         .client
         .relations

@@ -26,7 +26,9 @@ use super::{
 };
 use bytes::Bytes;
 use client::TopicPartition;
-use incremental::{Arrival, Holder, SourceClock, TimeSpread, WatermarkRules, Watermarks};
+use incremental::{
+    Arrival, Holder, OpenWindows, SourceClock, TimeSpread, WatermarkRules, Watermarks,
+};
 use query::{SqlState, Value};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
@@ -134,6 +136,8 @@ pub(super) type Clocks = BTreeMap<usize, SourceClock>;
 pub(super) struct EventTime {
     job: Arc<ViewJob>,
     pub clocks: Clocks,
+    /// Set if a row counts while its window is open.
+    open_windows: Option<OpenWindows>,
     /// By the index of their source.
     settling: BTreeMap<usize, Settling>,
     /// The topics in which rows are looked up. For a stored table, it is the journal.
@@ -170,6 +174,7 @@ impl EventTime {
         Self {
             job: Arc::clone(job),
             clocks: Clocks::new(),
+            open_windows: job.plan.open_windows(),
             settling: BTreeMap::new(),
             lookup_topics: job
                 .plan
@@ -231,7 +236,11 @@ impl EventTime {
             time_micros,
         };
         let clock = self.clocks.entry(source).or_default();
-        if clock.admit(arrival, &timed.rules) {
+        let has_open_window = |time, limit| {
+            let windows = self.open_windows.as_mut();
+            windows.is_some_and(|it| it.contain(source, time, limit))
+        };
+        if clock.admit_excusing(arrival, &timed.rules, has_open_window) {
             return true;
         }
 
@@ -417,7 +426,7 @@ impl EventTime {
                 let begin = || Settling::begin(timed.writers.next_watermark(clock.settled));
                 self.settling.entry(*source).or_insert_with(begin);
             } else if let Some(time) = clock.unsettled() {
-                let begin = || Settling::begin(timed.writers.catch_up(time));
+                let begin = || Settling::begin(timed.writers.catch_up_after(clock.settled, time));
                 self.settling.entry(*source).or_insert_with(begin);
             }
         }

@@ -13,6 +13,12 @@ pub trait SourceWriters: Send + Sync {
     /// Begins to wait until they have written the results of all their present input.
     fn catch_up(&self, time_micros: i64) -> SettledTime;
 
+    /// Like [`Self::catch_up`], but settles for any time from `last` on. A join of streams can still
+    /// write earlier events when it has no input left.
+    fn catch_up_after(&self, _last: Option<i64>, time_micros: i64) -> SettledTime {
+        self.catch_up(time_micros)
+    }
+
     /// Begins to wait until the only writer has a later watermark, and has written all before it.
     fn next_watermark(&self, last: Option<i64>) -> SettledTime;
 }

@@ -239,6 +239,7 @@ impl<'a> Outline<'a> {
             }
             StepKind::Compute(Operation::Top(_) | Operation::Close(_)) => (input(0).to_vec(), 0),
             StepKind::Compute(Operation::Window(it)) => (input(0).to_vec(), it.functions.len()),
+            StepKind::Compute(Operation::Session(_)) => (input(0).to_vec(), 2),
             StepKind::Compute(Operation::Aggregate(it)) => {
                 (Vec::new(), it.key_count + it.aggregates.len())
             }

@@ -3,7 +3,7 @@ use super::joins::{LEFT, Precedence, RIGHT, precedence};
 use crate::{
     Type,
     algebra::{
-        Join, Node, Operation,
+        Join, JoinTiming, Node, Operation,
         frontier::{Calendar, Monotone},
     },
 };
@@ -42,7 +42,7 @@ pub(in crate::algebra) fn find_intervals(nodes: &mut [Node], calendar: Calendar<
     for node in nodes {
         // Where one side has a single row for a key, there is nothing to search.
         if let Operation::Join(join) = &mut node.operation
-            && join.timing.is_regular()
+            && matches!(join.timing, JoinTiming::Regular | JoinTiming::UntilExpiry)
             && !join.is_unique.contains(&true)
         {
             join.interval = narrowest_interval(join, calendar);

@@ -225,28 +225,40 @@ impl Execution {
             None => incremental::compile(&sql, &catalog, &options, &plan_options),
             Some(sink) => {
                 let layout = sink.layout(&view.table().columns)?;
-                incremental::compile_sink(
-                    &sql,
-                    &catalog,
-                    &options,
-                    &plan_options,
-                    sink.request(&layout),
-                )
-                .map(|plan| Plans {
-                    best: plan,
-                    earlier: Vec::new(),
-                })
+                let request = sink.request(&layout);
+                incremental::compile_sink(&sql, &catalog, &options, &plan_options, request)
+                    .or_else(|refusal| {
+                        if has_table_as_fallback(view) {
+                            return Err(refusal);
+                        }
+                        incremental::compile_outer_join_sink(
+                            &sql,
+                            &catalog,
+                            &options,
+                            &plan_options,
+                            request,
+                        )
+                        .ok_or(refusal)
+                    })
+                    .map(|plan| Plans {
+                        best: plan,
+                        earlier: Vec::new(),
+                    })
             }
         };
         let Plans {
-            best: plan,
-            earlier: earlier_plans,
+            best: mut plan,
+            earlier: mut earlier_plans,
         } = plans
             .map_err(|error| about_relation(error, view))
             .map_err(|error| {
                 with_watermark_hint(without_offset(&error), materialized_input.take())
             })?;
 
+        if view_options.admits_rows_of_open_windows {
+            plan = plan.admitting_rows_of_open_windows()?;
+            earlier_plans.clear();
+        }
         if let Some(sink) = &view_options.sink {
             sink.check_use(&plan)?;
         }
@@ -331,6 +343,12 @@ impl Execution {
         };
         view_source::stored(&source)
     }
+}
+
+/// Whether a sink delivers the changes of a table if its query is refused as events. It then keeps
+/// doing that for a left join of streams, as in earlier releases.
+fn has_table_as_fallback(view: &Relation) -> bool {
+    view.feeds_connector() && view.query.option("envelope").is_none()
 }
 
 /// The planner words its refusals for materialized views.

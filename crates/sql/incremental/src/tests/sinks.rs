@@ -1,0 +1,148 @@
+//! The plans of sinks: which queries give events, when those leave, and what identifies an upsert.
+use super::{
+    Cluster, Database, Random, entry_count,
+    event_time::{SECOND, arrivals, sorted},
+};
+use crate::OutputTime;
+use query::Value;
+
+const NEAR: &str = "a.n = b.n AND b.t BETWEEN a.t AND a.t + interval '2 s'";
+
+/// Compares the events of a sink with its query, and returns the entries that it keeps in the end.
+fn lasting_entries(sql: &str, partitions: u32) -> usize {
+    let mut random = Random(u64::from(partitions) + sql.len() as u64);
+    let mut database = Database::default();
+    let plan = database.sink(sql, partitions, &[]).unwrap();
+    let mut cluster = Cluster::new(&plan, Some(Random(random.0)));
+
+    for watermark in (-30..30).step_by(5) {
+        let updates = arrivals(&mut database, &mut random, watermark);
+        cluster.set_watermark((watermark + 5) * SECOND);
+        cluster.run_epoch(&updates, 0).unwrap();
+    }
+    cluster.set_watermark(1_000_000 * SECOND);
+    cluster.run_epoch(&[], 0).unwrap();
+
+    assert!(!cluster.events.is_empty(), "{sql}");
+    assert_eq!(
+        sorted(cluster.events.clone()),
+        sorted(database.query(sql).unwrap()),
+        "{sql}"
+    );
+    entry_count(&cluster)
+}
+
+#[test]
+fn events_of_left_joins_and_sessions_equal_their_query_and_keep_nothing() {
+    for sql in [
+        format!("SELECT a.id, b.id FROM asks a LEFT JOIN bids b ON {NEAR}"),
+        format!("SELECT a.n, b.n FROM bids b RIGHT JOIN asks a ON {NEAR} AND b.id % 2 = 0"),
+        format!("SELECT a.id FROM asks a LEFT JOIN bids b ON {NEAR} WHERE b.id IS NULL"),
+        format!(
+            "SELECT a.id, b.id, c.id FROM asks a LEFT JOIN bids b ON {NEAR} \
+             LEFT JOIN asks c ON c.t > a.t AND c.t < a.t + interval '3 s'"
+        ),
+        "SELECT a.id, b.id FROM (SELECT DISTINCT ON (t) * FROM asks) a LEFT JOIN bids b ON a.t = b.t".to_owned(),
+        "SELECT id, window_start FROM SESSION(asks, t, '3 s', n) EMIT ON WINDOW CLOSE".to_owned(),
+        "SELECT n, window_end, count(*) FROM SESSION(asks, t, '3 s', n) GROUP BY 1, 2 EMIT ON WINDOW CLOSE".to_owned(),
+    ] {
+        for partitions in [1, 3] {
+            assert_eq!(lasting_entries(&sql, partitions), 0, "{sql}");
+        }
+    }
+}
+
+#[test]
+fn a_pair_leaves_at_once_and_a_row_without_one_after_its_interval() {
+    let sql = format!("SELECT a.id, b.id FROM asks a LEFT JOIN bids b ON {NEAR}");
+    let plan = Database::default().sink(&sql, 1, &[]).unwrap();
+    assert!(plan.needs_records_release());
+
+    let row = |stream, id| {
+        (
+            stream,
+            vec![Value::Int(id), Value::Int(id), Value::Timestamp(0)],
+            1,
+        )
+    };
+    let mut cluster = Cluster::new(&plan, None);
+    cluster.set_watermark(2 * SECOND);
+    cluster
+        .run_epoch(&[row("asks", 1), row("asks", 2), row("bids", 1)], 0)
+        .unwrap();
+    assert_eq!(cluster.events, [[Value::Int(1), Value::Int(1)]]);
+
+    cluster.set_watermark(2 * SECOND + 1);
+    cluster.run_epoch(&[], 0).unwrap();
+    assert_eq!(cluster.events[1..], [[Value::Int(2), Value::Null]]);
+}
+
+#[test]
+fn other_left_joins_keep_their_plans_and_refusals() {
+    let sink = |sql: &str| Database::default().sink(sql, 1, &[]);
+    let left_join = format!("FROM asks a LEFT JOIN bids b ON {NEAR}");
+
+    let counts = sink(&format!("SELECT a.n, count(b.id) {left_join} GROUP BY 1")).unwrap();
+    assert!(!counts.emits() && !counts.needs_records_release());
+    let closed = sink(&format!(
+        "SELECT a.t, b.id {left_join} EMIT ON WINDOW CLOSE"
+    ))
+    .unwrap();
+    assert!(closed.emits() && !closed.needs_records_release());
+
+    for on in [
+        "a.n = b.n",
+        "a.n = b.n AND b.t >= a.t",
+        "b.t <= to_timestamp(a.n)",
+    ] {
+        let error = sink(&format!(
+            "SELECT a.id, b.id FROM asks a LEFT JOIN bids b ON {on}"
+        ));
+        assert!(error.unwrap_err().message().contains("outer join"), "{on}");
+    }
+}
+
+#[test]
+fn later_pairs_can_be_older_by_the_interval_of_their_join() {
+    let sql = format!("SELECT a.t, b.t, a.id FROM asks a JOIN bids b ON {NEAR}");
+    let plan = Database::default().sink(&sql, 2, &[]).unwrap();
+    let earliest = |time| {
+        plan.join_delay(time)?
+            .earliest_time(&[Some(10 * SECOND); 2])
+    };
+
+    assert_eq!(earliest(OutputTime::Column(0)), Some(8 * SECOND));
+    assert_eq!(earliest(OutputTime::Origin), Some(8 * SECOND));
+    assert_eq!(earliest(OutputTime::Column(1)), Some(10 * SECOND));
+    assert_eq!(earliest(OutputTime::Column(2)), None);
+}
+
+#[test]
+fn a_partition_and_a_place_identify_an_upsert() {
+    const TOP: &str = "(SELECT *, row_number() OVER (PARTITION BY word ORDER BY n, id) place, \
+        rank() OVER (PARTITION BY word ORDER BY n, id) FROM users) ranked WHERE place <= 2";
+    let key_of = |columns: &str, key: &[usize]| {
+        let plan = Database::default().sink(&format!("SELECT {columns} FROM {TOP}"), 1, key);
+        plan.ok().and_then(|it| Some(it.key()?.to_vec()))
+    };
+
+    assert_eq!(key_of("word, place, id", &[]), Some(vec![2]));
+    assert_eq!(key_of("word, place, id", &[0, 1]), Some(vec![0, 1]));
+    assert_eq!(key_of("n, word, place", &[]), Some(vec![1, 2]));
+    assert_eq!(key_of("n, place", &[]), None);
+    assert_eq!(key_of("word, rank", &[]), None);
+
+    let sql = format!("SELECT word, place, n FROM {TOP}");
+    let mut random = Random(1);
+    let mut database = Database::default();
+    let mut cluster = Cluster::new(&database.sink(&sql, 3, &[]).unwrap(), Some(Random(2)));
+    for _ in 0..20 {
+        let mut updates = Vec::new();
+        (0..12).for_each(|_| database.change(&mut random, &mut updates));
+        cluster.run_epoch(&updates, 0).unwrap();
+        assert_eq!(
+            sorted(cluster.rows.values().cloned()),
+            sorted(database.query(&sql).unwrap())
+        );
+    }
+}

@@ -1,0 +1,181 @@
+"""Sessions, late rows, and the joins of two streams, as sinks."""
+
+import json
+from collections import defaultdict
+from datetime import datetime
+
+import psycopg
+import pytest
+from event_fixtures import START_S, read, time_text, values
+from health_view import doctor
+from sinks import DurableDev
+
+from suitekit.processes import kill
+from suitekit.waiting import until_matches
+
+CLOSE = " EMIT ON WINDOW CLOSE"
+GAP_S = 30
+
+
+def source(dev, name, lateness="5 seconds", partitions=1):
+    dev.command("topic", "create", name, "--partitions", partitions)
+    dev.query(f"""CREATE SOURCE {name} (who text, at timestamptz,
+        WATERMARK FOR at AS at - INTERVAL '{lateness}') FROM KAFKA (idle_timeout = '100 ms')""")
+
+
+def send(dev, name, rows):
+    dev.produce(name, [json.dumps({"who": who, "at": time_text(second)}) for who, second in rows])
+
+
+def sink(dev, name, query, options=""):
+    """Creates or replaces a sink, and returns its warnings."""
+    found = []
+    with dev.connect() as connection:
+        connection.add_notice_handler(lambda it: found.append(it.message_primary))
+        connection.execute(
+            f"CREATE OR REPLACE SINK {name} FROM ({query}) INTO KAFKA (topic = '{name}'{options})"
+        )
+    return "\n".join(found)
+
+
+def output(dev, name):
+    dev.query(f"FLUSH {name}")
+    return values(read(dev.addresses["kafka"], name))
+
+
+def second_of(time):
+    instant = datetime.fromisoformat(time) if isinstance(time, str) else time
+    return int(instant.timestamp()) - START_S
+
+
+def batch_sessions(rows):
+    """Returns the key, the first and the last second, and the number of rows of each session."""
+    by_key = defaultdict(list)
+    for who, second in sorted(rows, key=lambda it: it[1]):
+        sessions = by_key[who]
+        if not sessions or second - sessions[-1][-1] > GAP_S:
+            sessions.append([])
+        sessions[-1].append(second)
+    return {(who, it[0], it[-1], len(it)) for who, sessions in by_key.items() for it in sessions}
+
+
+def test_sessions_equal_a_batch_and_ksqldb_through_a_kill(dice):
+    dev = DurableDev()
+    query = f"""SELECT who, window_start, window_end, count(*) AS n
+        FROM SESSION(visits, at, INTERVAL '{GAP_S} seconds', who) WHERE who IS DISTINCT FROM 'end'
+        GROUP BY who, window_start, window_end"""
+    source(dev, "visits", lateness="100 seconds", partitions=2)
+    with pytest.raises(psycopg.Error, match="open sessions"):
+        sink(dev, "sessions", query)
+    sink(dev, "sessions", query + CLOSE, ", workers = 2")
+    dev.query(f"CREATE MATERIALIZED VIEW closed AS {query}{CLOSE}")
+
+    # Rows are out of order by up to three gaps, so that many of them merge two sessions.
+    rows = [(dice.choice([None, *"abcdefg"]), 3 * n + dice.randrange(90)) for n in range(1500)]
+    send(dev, "visits", rows[:700])
+    until_matches(lambda: bool(output(dev, "sessions")), True)
+    send(dev, "visits", rows[700:1100])
+    kill(dev.process)
+    dev.start()
+    send(dev, "visits", [*rows[1100:], ("end", 9000)])
+
+    def as_batch(found):
+        sessions = [(who, second_of(a), second_of(b) - GAP_S, n) for who, a, b, n in found]
+        assert len(set(sessions)) == len(sessions)
+        return set(sessions)
+
+    expected = batch_sessions(rows)
+    assert as_batch(dev.query(query)) == expected
+    until_matches(lambda: as_batch(it.values() for it in output(dev, "sessions")), expected)
+    until_matches(lambda: as_batch(dev.query("SELECT * FROM public.closed")), expected)
+
+    # A session of ksqlDB ends with its last row, and a row without a key has none.
+    dev.query("""CREATE STREAM stream_of_visits (who STRING, `at` STRING) WITH (KAFKA_TOPIC='visits',
+        VALUE_FORMAT='JSON', TIMESTAMP='`at`', TIMESTAMP_FORMAT='yyyy-MM-dd''T''HH:mm:ssXXX')""")
+    dev.query(f"""CREATE TABLE judge AS SELECT who, COUNT(*) AS n FROM stream_of_visits
+        WINDOW SESSION ({GAP_S} SECONDS, GRACE PERIOD 1 DAY) WHERE who <> 'end' GROUP BY who""")
+
+    def of_ksqldb():
+        found = dev.query(
+            "SELECT who, windowstart::timestamptz, windowend::timestamptz, n FROM judge"
+        )
+        return {(who, second_of(first), second_of(last), n) for who, first, last, n in found}
+
+    until_matches(of_ksqldb, {it for it in expected if it[0] is not None})
+    kill(dev.process)
+
+
+def test_late_rows_are_reported_or_count_while_their_window_is_open(dev):
+    query = "SELECT window_end, count(*) AS n FROM TUMBLE(ticks, at, INTERVAL '1 hour') GROUP BY 1"
+    source(dev, "ticks")
+    send(dev, "ticks", [("a", it) for it in (60, 30, 50, 10, 600, 590, 3604, 3599, 3605, 3599)])
+    sink(dev, "strict", query + CLOSE)
+    sink(dev, "lenient", query + CLOSE, ", late_after = 'window'")
+    dev.query(f"CREATE MATERIALIZED VIEW hours AS {query}")
+
+    assert [it["n"] for it in output(dev, "strict")] == [3]
+    assert [it["n"] for it in output(dev, "lenient")] == [7]
+    messages = {row[0]: row[-1] for row in dev.query("SHOW SINKS")}
+    assert messages["strict"].startswith("late rows: 5 (late_after = 'window'")
+    assert messages["lenient"] == "late rows: 1"
+    report = doctor(dev)
+    assert "sink `public.strict` has 5 rows that it left out as late" in report
+    assert "late_after = 'window'" in report
+
+    dev.query(f"CREATE OR REPLACE MATERIALIZED VIEW hours WITH (late_after = 'window') AS {query}")
+    assert dev.query("SELECT n FROM public.hours ORDER BY window_end") == [(7,), (2,)]
+    with pytest.raises(psycopg.Error, match="no watermark closes a window"):
+        sink(dev, "plain", "SELECT * FROM ticks", ", late_after = 'window'")
+
+
+def test_pairs_leave_at_once_and_are_not_late_for_a_following_window(dev):
+    pairs = """SELECT o.who, o.at, p.who IS NOT NULL AS is_paid FROM orders o {} payments p
+        ON p.who = o.who AND p.at BETWEEN o.at AND o.at + INTERVAL '1 hour'"""
+    source(dev, "orders")
+    source(dev, "payments")
+    sink(dev, "paid", pairs.format("JOIN"))
+    sink(dev, "outcomes", pairs.format("LEFT JOIN"))
+    dev.query("""CREATE SOURCE paid_orders (at timestamptz, WATERMARK FOR at AS at - INTERVAL '5 s')
+        FROM KAFKA (topic = 'paid', idle_timeout = '100 ms')""")
+    minutes = "SELECT window_end, count(*) AS n FROM TUMBLE(paid_orders, at, '1 minute') GROUP BY 1"
+    sink(dev, "minutes", minutes + CLOSE)
+
+    def outcomes():
+        return [(it["who"], it["is_paid"]) for it in output(dev, "outcomes")]
+
+    def watermark():
+        lines = [line for (line,) in dev.query("EXPLAIN SINK minutes") if "atermark of" in line]
+        return " ".join(lines)
+
+    send(dev, "orders", [("slow", 4000), ("never", 4010), ("quick", 4600)])
+    send(dev, "payments", [("quick", 4601)])
+    assert outcomes() == [("quick", True)]
+
+    # The join can still write a pair with a time that is an hour before its watermark.
+    until_matches(watermark, time_text(4601 - 5 - 3600)[11:19])
+    send(dev, "payments", [("slow", 7000)])
+    assert outcomes() == [("quick", True), ("slow", True)]
+
+    send(dev, "orders", [("last", 20_000)])
+    send(dev, "payments", [("last", 20_000)])
+    assert outcomes()[2:] == [("never", False), ("last", True)]
+    until_matches(
+        lambda: [(second_of(it["window_end"]), it["n"]) for it in output(dev, "minutes")],
+        [(4020, 1), (4620, 1)],
+    )
+    assert dev.query("SHOW LATE ROWS FROM minutes") == []
+
+
+def test_a_ranking_becomes_upserts_and_responses_name_surprises(dev):
+    source(dev, "plays")
+    send(dev, "plays", [("a", 1), ("a", 2), ("a", 3), ("b", 4)])
+    ranking = """SELECT who, place, at FROM (
+        SELECT *, row_number() OVER (PARTITION BY who ORDER BY at DESC) AS place FROM plays) ranked
+        WHERE place <= 2"""
+    assert sink(dev, "top", ranking, ", key = 'who, place'") == ""
+    latest = {(it["who"], it["place"]): second_of(it["at"]) for it in output(dev, "top")}
+    assert latest == {("a", 1): 3, ("a", 2): 2, ("b", 1): 4}
+
+    assert "ORDER BY has no effect" in sink(dev, "sorted", "SELECT * FROM plays ORDER BY at")
+    assert "ORDER BY" not in sink(dev, "first", "SELECT * FROM plays ORDER BY at LIMIT 1")
+    assert "Do not use rowtime" in sink(dev, "once", "SELECT DISTINCT ON (who) * FROM plays")
