@@ -67,6 +67,7 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "test_all_types_come_back_as_postgres_has_them",
             "test_iceberg_and_parquet_have_the_types",
             "test_source_columns.py::",
+            "test_time.py::",
             "test_webhooks.py::",
         ],
     },
