@@ -8,4 +8,6 @@ pub mod omissions;
 pub mod options;
 pub mod relation_options;
 pub mod sink_options;
+pub mod sink_warnings;
 pub mod state_reuse;
+pub mod whole_records;

@@ -34,6 +34,7 @@ mod lookups;
 mod losses;
 mod metrics;
 mod output_limits;
+mod passed_schemas;
 mod placement;
 mod progress;
 mod rejected_records;

@@ -97,7 +97,9 @@ pub use public::{PublicCodec, PublicLayout};
 pub use rejections::{ProvideTopic, RejectedRecord, RejectionJob};
 pub use report::Report;
 pub use settling::{SettledTime, SourceWriters};
-pub use sink::{Resumption, RowWriter, SinkJob, WriteError};
+pub use sink::{
+    PassedSchema, ProvideSchema, Resumption, RowWriter, SinkJob, ValueSource, WriteError,
+};
 
 use std::{collections::BTreeSet, sync::Arc};
 use streams::{BoxError, Topology, Worker, WorkerContext};

@@ -10,7 +10,7 @@ use super::{
 use postgres_wire::table_oid;
 use query::definition::Name;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 /// The word after `INTO` of a sink that writes a topic.
 pub const KAFKA: &str = "kafka";
@@ -42,6 +42,10 @@ pub struct SinkOutput {
     pub inherits_parts: bool,
     /// The number of partitions that the topic had at first.
     pub partitions: i32,
+    /// Upserts stay in so many partitions when their topic gains more, so that a key never moves.
+    /// Those of release 0.4.0 lack it, and follow the topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upsert_partitions: Option<usize>,
     /// Set if the sink removes old records itself, in the place of the brokers.
     pub retention_ms: Option<i64>,
     /// It is filled when this generation takes the place of the one before.
@@ -58,12 +62,66 @@ pub struct RecordLayout {
     pub key: Vec<usize>,
     pub timestamp: Option<usize>,
     pub headers: Option<usize>,
+    /// Whether the records without a value are passed on, instead of being rejected.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub passes_tombstones: bool,
+    /// If set, the values have this schema, and its format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema: Option<PinnedSchema>,
+    /// The same for the keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_schema: Option<PinnedSchema>,
+}
+
+impl RecordLayout {
+    /// Whether it writes bytes of its sources' records that no column stands for.
+    pub fn passes_records(&self) -> bool {
+        self.encoding == ValueEncoding::Original || self.passes_tombstones
+    }
+
+    /// Returns the columns that its key, its timestamp and its headers come from.
+    pub fn part_columns(&self) -> Vec<usize> {
+        let parts = self.key.iter().chain(&self.timestamp).chain(&self.headers);
+        let mut columns = Vec::new();
+        for column in parts {
+            if !columns.contains(column) {
+                columns.push(*column);
+            }
+        }
+        columns
+    }
+
+    /// Returns the schemas that it has pinned, each with the name of its option.
+    pub fn pinned_schemas(&self) -> impl Iterator<Item = (&'static str, &PinnedSchema)> {
+        [("schema", &self.schema), ("key_schema", &self.key_schema)]
+            .into_iter()
+            .filter_map(|(option, schema)| Some((option, schema.as_ref()?)))
+    }
+}
+
+/// The version of a registered schema that a statement has resolved to.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PinnedSchema {
+    pub subject: String,
+    pub version: i32,
+    pub id: i32,
+    /// A message of Protobuf. The default is the first one.
+    pub message: Option<String>,
+}
+
+impl fmt::Display for PinnedSchema {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "version {} of {}", self.version, self.subject)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ValueEncoding {
     Format(RecordFormat),
+    /// The bytes of the source's record. The plan then has only the columns of the other parts.
+    Original,
     /// The format of stored tables, which keeps all types.
     TableRows,
     /// The same with the types in a header, and without a key. See [`table::events`].

@@ -9,7 +9,10 @@ use super::{
         SettingWord, Size, Start, Text, Word,
     },
 };
-use crate::catalog::source::{Envelope, RecordFormat, SecretEncoding, TimestampUnit};
+use crate::catalog::{
+    sink::ValueEncoding,
+    source::{Envelope, RecordFormat, SecretEncoding, TimestampUnit},
+};
 use incremental::ClockRule;
 use sql_plan::catalogue::Format;
 
@@ -31,12 +34,23 @@ const VIEW_FORMATS: Choice<Format> = Choice::of(&[
 ])
 .with_alias("json_sr", "json_schema");
 
-const SINK_FORMATS: Choice<RecordFormat> = Choice::of(&[
+const SINK_FORMATS: Choice<ValueEncoding> = Choice::of(&[
+    ("json", ValueEncoding::Format(RecordFormat::Json)),
+    ("avro", ValueEncoding::Format(RecordFormat::Avro)),
+    ("text", ValueEncoding::Format(RecordFormat::Text)),
+    ("protobuf", ValueEncoding::Format(RecordFormat::Protobuf)),
+    ("original", ValueEncoding::Original),
+]);
+
+const SINK_KEY_FORMATS: Choice<RecordFormat> = Choice::of(&[
     ("json", RecordFormat::Json),
     ("avro", RecordFormat::Avro),
     ("text", RecordFormat::Text),
     ("protobuf", RecordFormat::Protobuf),
+    ("kafka", RecordFormat::Kafka),
 ]);
+
+const SCHEMA_VERSIONS: Number = Number(1..=i32::MAX as i64);
 
 /// A source also reads a format that no sink writes.
 const SOURCE_FORMATS: Choice<RecordFormat> = Choice::of(&[
@@ -205,12 +219,29 @@ options! {
     SINK_TOPIC: Text = Text, "topic" or "kafka_topic";
     /// The number of partitions of a new topic. By default it is that of the first source.
     SINK_PARTITIONS: Number = Number(1..=10_000), "partitions";
-    /// The format of the records' values.
-    SINK_FORMAT: Choice<RecordFormat> = SINK_FORMATS, "format", default "json";
+    /// The format of the records' values. `original` passes them on as the source's topic has them.
+    SINK_FORMAT: Choice<ValueEncoding> = SINK_FORMATS, "format", default "json";
+    /// The subject of the registered schema in which the values are written, in the place of
+    /// `format`.
+    SINK_SCHEMA: Text = Text, "schema";
+    /// The version of that schema. By default it is the latest one when the sink is created.
+    SINK_SCHEMA_VERSION: Number = SCHEMA_VERSIONS, "schema_version";
+    /// The message of that schema, if it is one of Protobuf. By default it is the first one.
+    SINK_SCHEMA_MESSAGE: Text = Text, "schema_message";
     /// The columns of the key. By default a record has the key of its event, or that of the query.
     SINK_KEY: Columns = Columns, "key";
     /// The format of the records' keys, if it differs from `format`.
-    SINK_KEY_FORMAT: Choice<RecordFormat> = SINK_FORMATS, "key_format";
+    SINK_KEY_FORMAT: Choice<RecordFormat> = SINK_KEY_FORMATS, "key_format";
+    /// The subject of the registered schema in which the keys are written, in the place of
+    /// `key_format`.
+    SINK_KEY_SCHEMA: Text = Text, "key_schema";
+    /// The version of the keys' schema.
+    SINK_KEY_SCHEMA_VERSION: Number = SCHEMA_VERSIONS, "key_schema_version";
+    /// The message of the keys' schema.
+    SINK_KEY_SCHEMA_MESSAGE: Text = Text, "key_schema_message";
+    /// Whether a record without a value is a rejected row, or is passed on whatever the query says.
+    SINK_TOMBSTONES: Choice<bool> = Choice::of(&[("reject", false), ("pass", true)]),
+        "tombstones", default "reject";
     /// The column with the timestamp of a record. By default it has that of its event.
     SINK_TIMESTAMP: Text = Text, "timestamp";
     /// The `jsonb` column with the headers of a record. By default it has those of its event.

@@ -55,7 +55,9 @@ statements! {
     KAFKA_SINK: KafkaSink = [
         SINK_TOPIC, SINK_PARTITIONS, REPLICAS, SINK_FORMAT, SINK_KEY, SINK_KEY_FORMAT,
         SINK_TIMESTAMP, SINK_HEADERS, SINK_ENVELOPE, SINK_WORKERS, SINK_ON_ERROR, DEAD_LETTER_TOPIC,
-        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS, LATE_AFTER,
+        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS, LATE_AFTER, SINK_TOMBSTONES,
+        SINK_SCHEMA, SINK_SCHEMA_VERSION, SINK_SCHEMA_MESSAGE, SINK_KEY_SCHEMA,
+        SINK_KEY_SCHEMA_VERSION, SINK_KEY_SCHEMA_MESSAGE,
     ];
     /// What any other sink of a query has for its unlisted view, beside the options of its connector.
     SINK_QUERY: KafkaSink = [
@@ -117,6 +119,12 @@ impl Statement {
             StatementKind::View => (
                 format!("unrecognized parameter \"{}\"", name.to_ascii_lowercase()),
                 format!("A materialized view has {}.", enumeration(&names, "and")),
+            ),
+            StatementKind::KafkaSink if name == declared::START.name => (
+                format!("there is no option {name}"),
+                "A sink starts where its sources do. Create another source of the same topic with \
+                 start = 'latest' or a time, and read that."
+                    .to_owned(),
             ),
             StatementKind::KafkaSink => (
                 format!("there is no option {name}"),

@@ -1,7 +1,7 @@
 //! Pure: the options after `WITH` in `CREATE MATERIALIZED VIEW`.
 use crate::{
     catalog::{
-        sink::ValueEncoding,
+        sink::{PinnedSchema, ValueEncoding},
         source::{Envelope, RecordFormat},
     },
     options::{Options, declared, statements},
@@ -73,6 +73,11 @@ pub struct SinkOptions {
     /// `None` leaves it to the plan.
     pub(crate) envelope: Option<Envelope>,
     pub(crate) encoding: ValueEncoding,
+    /// Whether the statement has the option `format`.
+    pub(crate) has_format: bool,
+    pub(crate) passes_tombstones: bool,
+    pub schema: Option<SchemaChoice>,
+    pub key_schema: Option<SchemaChoice>,
     pub(crate) key_format: Option<RecordFormat>,
     pub(crate) key: Vec<String>,
     pub timestamp: Option<String>,
@@ -84,11 +89,25 @@ pub struct SinkOptions {
     pub topic_settings: BTreeMap<String, String>,
 }
 
+/// The registered schema that a statement names.
+#[derive(Clone, Debug)]
+pub struct SchemaChoice {
+    pub subject: String,
+    pub version: Option<i32>,
+    pub message: Option<String>,
+    /// It is set once the registry has been asked, before a generation is defined.
+    pub pinned: Option<PinnedSchema>,
+}
+
 impl Default for SinkOptions {
     fn default() -> Self {
         Self {
             envelope: None,
-            encoding: ValueEncoding::Format(declared::SINK_FORMAT.default_value()),
+            encoding: declared::SINK_FORMAT.default_value(),
+            has_format: false,
+            passes_tombstones: declared::SINK_TOMBSTONES.default_value(),
+            schema: None,
+            key_schema: None,
             key_format: None,
             key: Vec::new(),
             timestamp: None,

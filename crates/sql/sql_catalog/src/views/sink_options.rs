@@ -1,11 +1,14 @@
 //! Pure: the options after `INTO KAFKA`.
-use super::options::{SinkOptions, ViewOptions};
+use super::options::{SchemaChoice, SinkOptions, ViewOptions};
 use crate::{
     catalog::{
         sink::{RecordLayout, ValueEncoding},
         source::{Envelope, RecordFormat},
     },
-    options::{Options, declared, invalid, statements},
+    options::{
+        Declaration, Options, declared, invalid, statements,
+        values::{Number, Text},
+    },
 };
 use incremental::SinkRequest;
 use query::{
@@ -26,7 +29,21 @@ pub(super) fn parse_kafka_sink(with: &[(String, String)]) -> Result<ViewOptions>
     let given = Options::of_view(&statements::KAFKA_SINK, with)?;
     let sink = SinkOptions {
         envelope: given.get(&declared::SINK_ENVELOPE)?,
-        encoding: ValueEncoding::Format(given.get_or_default(&declared::SINK_FORMAT)?),
+        encoding: given.get_or_default(&declared::SINK_FORMAT)?,
+        has_format: given.get(&declared::SINK_FORMAT)?.is_some(),
+        passes_tombstones: given.get_or_default(&declared::SINK_TOMBSTONES)?,
+        schema: schema_choice(
+            &given,
+            &declared::SINK_SCHEMA,
+            &declared::SINK_SCHEMA_VERSION,
+            &declared::SINK_SCHEMA_MESSAGE,
+        )?,
+        key_schema: schema_choice(
+            &given,
+            &declared::SINK_KEY_SCHEMA,
+            &declared::SINK_KEY_SCHEMA_VERSION,
+            &declared::SINK_KEY_SCHEMA_MESSAGE,
+        )?,
         key_format: given.get(&declared::SINK_KEY_FORMAT)?,
         key: given.get(&declared::SINK_KEY)?.unwrap_or_default(),
         timestamp: given.get(&declared::SINK_TIMESTAMP)?,
@@ -35,6 +52,7 @@ pub(super) fn parse_kafka_sink(with: &[(String, String)]) -> Result<ViewOptions>
         workers: given.get(&declared::SINK_WORKERS)?.map(|it| it as u32),
         ..SinkOptions::default()
     };
+    sink.check_combination()?;
 
     let mut view = ViewOptions::shared_with_sinks(&given)?;
     view.topic = given.get(&declared::SINK_TOPIC)?;
@@ -56,7 +74,86 @@ pub(super) fn parse_kafka_sink(with: &[(String, String)]) -> Result<ViewOptions>
     Ok(view)
 }
 
+fn schema_choice(
+    given: &Options<'_>,
+    subject: &Declaration<Text>,
+    version: &Declaration<Number>,
+    message: &Declaration<Text>,
+) -> Result<Option<SchemaChoice>> {
+    let given_version = given.get(version)?.map(|it| it as i32);
+    let given_message = given.get(message)?;
+
+    match given.get(subject)? {
+        Some(subject) => Ok(Some(SchemaChoice {
+            subject,
+            version: given_version,
+            message: given_message,
+            pinned: None,
+        })),
+        None if given_version.is_some() || given_message.is_some() => Err(invalid(format!(
+            "{} and {} need the option {}",
+            version.name, message.name, subject.name
+        ))),
+        None => Ok(None),
+    }
+}
+
 impl SinkOptions {
+    /// Refuses the options that contradict each other.
+    fn check_combination(&self) -> Result<()> {
+        let both = |format: &str, schema: &str| {
+            invalid(format!("{format} and {schema} exclude each other")).with_hint(format!(
+                "A schema has its own format, so leave {format} out."
+            ))
+        };
+        if self.has_format && self.schema.is_some() {
+            return Err(both("format", "schema"));
+        }
+        if self.key_format.is_some() && self.key_schema.is_some() {
+            return Err(both("key_format", "key_schema"));
+        }
+
+        if self.passes_values() && self.envelope == Some(Envelope::Upsert) {
+            return Err(invalid("format = 'original' is only for events")
+                .with_hint("Leave envelope out. To pass deletions on, add tombstones = 'pass'."));
+        }
+        let has_parts = !self.key.is_empty() || self.timestamp.is_some() || self.headers.is_some();
+        if self.passes_tombstones && has_parts {
+            return Err(invalid(
+                "a tombstone has no columns, so tombstones = 'pass' excludes key, timestamp and \
+                 headers",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Whether it has `format = 'original'`.
+    pub fn passes_values(&self) -> bool {
+        self.encoding == ValueEncoding::Original
+    }
+
+    /// See [`RecordLayout::passes_records`].
+    pub fn passes_records(&self) -> bool {
+        self.passes_values() || self.passes_tombstones
+    }
+
+    /// Names an option that release 0.4.0 lacks.
+    pub fn new_feature(&self) -> Option<&'static str> {
+        let features = [
+            (self.passes_values(), "the format original"),
+            (self.passes_tombstones, "the option tombstones"),
+            (self.schema.is_some(), "the option schema"),
+            (self.key_schema.is_some(), "the option key_schema"),
+            (
+                self.key_format == Some(RecordFormat::Kafka),
+                "the format kafka",
+            ),
+        ];
+        features
+            .into_iter()
+            .find_map(|(is_used, name)| is_used.then_some(name))
+    }
+
     /// Finds the columns that the options name.
     pub fn layout(&self, columns: &[Column]) -> Result<RecordLayout> {
         let mut key = Vec::new();
@@ -83,8 +180,11 @@ impl SinkOptions {
         };
         let format = match self.encoding {
             ValueEncoding::Format(format) => format,
-            ValueEncoding::TableRows | ValueEncoding::ConnectorRows { .. } => RecordFormat::Json,
+            ValueEncoding::Original
+            | ValueEncoding::TableRows
+            | ValueEncoding::ConnectorRows { .. } => RecordFormat::Json,
         };
+        let pinned = |choice: Option<&SchemaChoice>| choice?.pinned.clone();
         Ok(RecordLayout {
             encoding: self.encoding,
             key_format: self.key_format.unwrap_or(format),
@@ -95,6 +195,9 @@ impl SinkOptions {
                 &[Type::TimestampTz, Type::Timestamp, Type::Date],
             )?,
             headers: typed("headers", self.headers.as_deref(), &[Type::Jsonb])?,
+            passes_tombstones: self.passes_tombstones,
+            schema: pinned(self.schema.as_ref()),
+            key_schema: pinned(self.key_schema.as_ref()),
         })
     }
 
@@ -108,10 +211,33 @@ impl SinkOptions {
 
     /// Refuses the options that would have no effect with a plan.
     pub fn check_use(&self, plan: &incremental::ViewPlan) -> Result<()> {
-        if plan.emits() && self.key.is_empty() && self.key_format.is_some() {
+        let writes_key = !plan.emits() || !self.key.is_empty();
+        let key_option = (self.key_format.map(|_| "key_format"))
+            .or(self.key_schema.as_ref().map(|_| "key_schema"));
+        match key_option {
+            Some(option) if !writes_key => {
+                return Err(invalid(format!(
+                    "{option} needs the option key, because an event otherwise keeps its own"
+                )));
+            }
+            // The application expects certain bytes, and the values do not tell which.
+            None if writes_key && (self.passes_values() || self.schema.is_some()) => {
+                return Err(
+                    invalid("the sink writes keys, and nothing says in which format").with_hint(
+                        "Add key_format = 'kafka' for a plain string or number, another \
+                         key_format, or key_schema = 'SUBJECT'.",
+                    ),
+                );
+            }
+            _ => {}
+        }
+
+        // A tombstone would overtake the earlier record of its key, which waits for the epoch's end.
+        if self.passes_tombstones && !plan.is_stateless() {
             return Err(invalid(
-                "key_format needs the option key, because an event otherwise keeps its own",
-            ));
+                "tombstones = 'pass' needs a sink that stores nothing, and this one has state",
+            )
+            .with_hint("Use only WHERE, expressions and UNION ALL, or leave the option out."));
         }
         if !plan.emits() && (self.timestamp.is_some() || self.headers.is_some()) {
             return Err(invalid(

@@ -4,14 +4,18 @@
 //! UTC, so that a key does not depend on the session that has created the sink.
 mod field_type;
 mod json;
+mod kafka;
+mod pinned;
 mod registered;
 
 use field_type::FieldType;
 use json::{JsonEncoder, JsonStyle};
+use kafka::KafkaSerializer;
+use pinned::PinnedEncoder;
 use query::{Column, Error, SqlState, Type, Value, Zone, algebra::canonical_number};
 use registered::RegistryEncoder;
 use schema::registry::Format;
-use sql_catalog::catalog::{errors::system_error, source::RecordFormat};
+use sql_catalog::catalog::{errors::system_error, sink::PinnedSchema, source::RecordFormat};
 use sql_topology::format::Topic;
 
 /// Writes the keys or the values of one topic.
@@ -27,7 +31,9 @@ enum FormatEncoder {
     /// The same, for rows whose values fit these types.
     CheckedJson(JsonEncoder, Vec<(Column, FieldType)>),
     Text(Type),
+    Kafka(KafkaSerializer),
     Registered(Box<RegistryEncoder>),
+    Pinned(Box<PinnedEncoder>),
 }
 
 /// What a row has become.
@@ -35,7 +41,7 @@ enum FormatEncoder {
 pub(crate) enum Encoded {
     /// The bytes that were appended.
     Bytes,
-    /// No key or value at all, which is how the format text writes NULL.
+    /// No key or value at all, which is how the formats text and kafka write NULL.
     Null,
 }
 
@@ -47,16 +53,21 @@ pub(crate) enum EncodeError {
     /// The registry is down, or refuses the schema. Nothing is wrong with the row.
     #[error(transparent)]
     Registry(schema::Error),
+    /// No row can be written in the schema that the statement names.
+    #[error(transparent)]
+    Schema(Error),
 }
 
 impl From<EncodeError> for Error {
     fn from(error: EncodeError) -> Self {
         match error {
-            EncodeError::Row(error) => error,
+            EncodeError::Row(error) | EncodeError::Schema(error) => error,
             EncodeError::Registry(error @ schema::Error::Refused { code: 409, .. }) => {
                 system_error(error).with_hint(
-                    "A sink writes the schema of its own columns. Name a new topic, keep the types \
-                     of the earlier columns, or lower the compatibility of that subject.",
+                    "A sink writes the schema of its own columns. To write in the schema that the \
+                     subject has, use schema = 'SUBJECT' or format = 'original'. Otherwise name a \
+                     new topic, keep the types of the earlier columns, or lower the compatibility \
+                     of that subject.",
                 )
             }
             EncodeError::Registry(error) => system_error(error),
@@ -81,16 +92,20 @@ impl RowEncoder {
             }
             (RecordFormat::TableRows, _) => return Ok(Self::table_rows(columns)),
             (RecordFormat::Avro, _) => registered(Format::Avro)?,
-            (RecordFormat::JsonSchema | RecordFormat::Kafka, _) => {
-                unreachable!("only sources have this format")
-            }
+            (RecordFormat::JsonSchema, _) => unreachable!("only sources have this format"),
             (RecordFormat::Protobuf, _) => registered(Format::Protobuf)?,
             (RecordFormat::Text, [only]) => FormatEncoder::Text(only.kind),
-            (RecordFormat::Text, _) => {
+            (RecordFormat::Kafka, [only]) => FormatEncoder::Kafka(KafkaSerializer::of(only)?),
+            (RecordFormat::Text | RecordFormat::Kafka, _) => {
+                let name = if format == RecordFormat::Text {
+                    "text"
+                } else {
+                    "kafka"
+                };
                 let part = if topic.is_key { "key" } else { "value" };
                 let count = columns.len();
                 let message =
-                    format!("the format text needs one column, and the {part} has {count}");
+                    format!("the format {name} needs one column, and the {part} has {count}");
                 return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
                     .with_hint("Join them with ||, or use json, avro or protobuf."));
             }
@@ -98,6 +113,21 @@ impl RowEncoder {
 
         Ok(Self {
             format,
+            is_key: topic.is_key,
+        })
+    }
+
+    /// Returns an encoder for a registered schema, which may lack the `optional` columns. It sends
+    /// no request.
+    pub(crate) fn pinned(
+        columns: &[Column],
+        optional: Vec<usize>,
+        schema: &PinnedSchema,
+        topic: Topic<'_>,
+    ) -> query::Result<Self> {
+        let encoder = PinnedEncoder::new(columns, optional, schema, topic)?;
+        Ok(Self {
+            format: FormatEncoder::Pinned(Box::new(encoder)),
             is_key: topic.is_key,
         })
     }
@@ -124,13 +154,23 @@ impl RowEncoder {
         }
     }
 
+    /// Fails if the columns do not fit a pinned schema. It blocks, and changes nothing.
+    pub(crate) fn check(&self) -> Result<(), EncodeError> {
+        match &self.format {
+            FormatEncoder::Pinned(encoder) => encoder.check(),
+            _ => Ok(()),
+        }
+    }
+
     /// Registers the schema, if the format has one. Otherwise the first row does. It blocks.
     pub(crate) fn register(&self) -> Result<(), EncodeError> {
         match &self.format {
             FormatEncoder::Registered(encoder) => encoder.schema_id().map(drop),
-            FormatEncoder::Json(_) | FormatEncoder::CheckedJson(..) | FormatEncoder::Text(_) => {
-                Ok(())
-            }
+            FormatEncoder::Pinned(encoder) => encoder.register(),
+            FormatEncoder::Json(_)
+            | FormatEncoder::CheckedJson(..)
+            | FormatEncoder::Text(_)
+            | FormatEncoder::Kafka(_) => Ok(()),
         }
     }
 
@@ -148,6 +188,17 @@ impl RowEncoder {
         let key = Vec::from_iter(values.into_iter().map(canonical_number));
         self.format.encode(key.iter(), out)
     }
+}
+
+/// Returns the subject of a topic's keys or values under `TopicNameStrategy`.
+pub(crate) fn subject_by_topic(topic: &str, is_key: bool) -> String {
+    format!("{topic}-{}", if is_key { "key" } else { "value" })
+}
+
+/// Returns the subject of a topic under `TopicRecordNameStrategy`, unless the name of the record
+/// could make it one of another topic.
+pub(crate) fn subject_by_record(topic: &str, record: &str) -> Option<String> {
+    (!record.contains('-')).then(|| format!("{topic}-{record}"))
 }
 
 impl FormatEncoder {
@@ -168,6 +219,11 @@ impl FormatEncoder {
                 encoder.encode(row.into_iter(), out);
             }
             Self::Registered(encoder) => encoder.encode(values, out)?,
+            Self::Pinned(encoder) => encoder.encode(values, out)?,
+            Self::Kafka(serializer) => match values.next() {
+                None | Some(Value::Null) => return Ok(Encoded::Null),
+                Some(value) => serializer.write(value, out),
+            },
             Self::Text(kind) => match values.next() {
                 None | Some(Value::Null) => return Ok(Encoded::Null),
                 Some(Value::Text(text)) => out.extend_from_slice(text.as_utf8()),

@@ -8,6 +8,7 @@ mod events;
 mod graft_check;
 mod kept_generation;
 mod questions;
+mod schema_pins;
 
 use super::{
     context::MAX_RECORD_BYTES, copy::TOMBSTONE_RETENTION_MS, creator::ViewCreator,
@@ -28,6 +29,7 @@ use sql_catalog::{
     views::{
         decision::{Answers, NewBranch, Way, has_same_layout},
         new_view::NewView,
+        sink_warnings,
     },
 };
 use sql_plan::text::SqlType;
@@ -60,6 +62,8 @@ impl<'a> ViewCreator<'a> {
             if new.options.sink.is_none() {
                 warnings.extend(rounding_warning(&new));
             }
+            warnings.extend(Box::pin(self.pin_schemas(&mut new)).await?);
+            warnings.extend(sink_warnings::warnings(&new));
             if !new.is_frozen {
                 let engine = self.context.engine.current();
                 warnings.extend(running_warnings(&engine, &new.plan, &new.sources));
@@ -245,6 +249,18 @@ impl<'a> ViewCreator<'a> {
             max_state_bytes: new.options.max_state_bytes,
             kind: kind_of(new, result_log_id.clone(), public.partitions)?,
         };
+        if let DefinitionKind::Upserts { output, .. } = &mut view.kind {
+            let earlier = previous.filter(|it| it.topic_id == view.topic_id);
+            output.upsert_partitions = match earlier.and_then(Definition::output) {
+                Some(earlier) => earlier.upsert_partitions,
+                None => Some(
+                    extent(self.context.cluster(), &view.topic)
+                        .await?
+                        .ends
+                        .len(),
+                ),
+            };
+        }
         if let Some(previous) = previous.filter(|it| has_same_layout(it, &view)) {
             view.layout = previous.layout;
         }
@@ -409,8 +425,10 @@ fn kind_of(new: &NewView, result_log_id: String, partitions: i32) -> Result<Defi
 
     let output = Box::new(SinkOutput {
         layout: sink.layout(new.plan.columns())?,
-        inherits_parts: new.inherits_parts,
+        // While it runs, this makes it need its owner's right to read the whole records.
+        inherits_parts: new.inherits_parts || sink.passes_records(),
         partitions,
+        upsert_partitions: None,
         retention_ms: None,
         handover: Handover::new(),
     });

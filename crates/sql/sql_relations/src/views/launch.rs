@@ -175,7 +175,12 @@ fn job(
     let buffer_bytes = backend.memory_for_changes() / BUFFERS_PER_BUDGET;
     let new_cache = || Arc::new(ChunkCache::new(backend.memory_for_reads() as usize));
     let destination = match view.output() {
-        Some(output) => Destination::Sink(sink_job(view, output, registry.as_ref())?),
+        Some(output) => Destination::Sink(sink_job(
+            view,
+            output,
+            context.environment.host.registry.as_ref(),
+            wait,
+        )?),
         None => Destination::View(Box::new(
             PublicCodec::new(&view.plan, &view.topic, &view.formats, registry.as_ref())
                 .map_err(system_error)?,

@@ -1,17 +1,18 @@
 //! Gives the workers of a sink their encoders, and the offsets at which they go on.
-use super::handover::resumptions;
+use super::{handover::resumptions, passed_schemas::schema_provider};
 use crate::relations::encoder::{EncodeError, Encoded, RowEncoder};
 use bytes::Bytes;
 use incremental::ViewPlan;
-use query::{Result, Value};
+use query::{Column, Result, Value};
 use schema::registry::Registry;
 use sql_catalog::catalog::{
     definition::{Definition, DefinitionKind},
     sink::{RecordLayout, SinkOutput, ValueEncoding},
 };
+use sql_runtime::runtime::outage::RegistryWait;
 use sql_topology::{
     format::Topic,
-    view::{RowWriter, SinkJob, WriteError},
+    view::{RowWriter, SinkJob, ValueSource, WriteError},
 };
 use std::sync::Arc;
 use streams::Headers;
@@ -21,8 +22,15 @@ pub(super) fn sink_job(
     view: &Definition,
     output: &SinkOutput,
     registry: Option<&Arc<dyn Registry>>,
+    wait: &Arc<RegistryWait>,
 ) -> Result<SinkJob> {
-    let Encoders { key, value } = Encoders::new(&view.plan, &view.topic, &output.layout, registry)?;
+    let waiting = registry.map(|it| wait.around(it));
+    let Encoders { key, value } =
+        Encoders::new(&view.plan, &view.topic, &output.layout, waiting.as_ref())?;
+    let value = match value {
+        Some(encoder) => ValueSource::Rows(Box::new(encoder)),
+        None => ValueSource::Original(schema_provider(view, registry, wait)),
+    };
     let feeds_connector = matches!(
         view.kind,
         DefinitionKind::Events {
@@ -33,6 +41,8 @@ pub(super) fn sink_job(
 
     Ok(SinkJob {
         value: Box::new(value),
+        passes_tombstones: output.layout.passes_tombstones,
+        upsert_partitions: output.upsert_partitions,
         key: key.map(|it| Box::new(it) as Box<dyn RowWriter>),
         timestamp: output.layout.timestamp,
         headers: output.layout.headers,
@@ -55,7 +65,8 @@ fn type_headers(plan: &ViewPlan) -> Headers {
 
 pub(super) struct Encoders {
     key: Option<KeyEncoder>,
-    value: RowEncoder,
+    /// The format `original` needs none.
+    value: Option<RowEncoder>,
 }
 
 struct KeyEncoder {
@@ -76,17 +87,31 @@ impl Encoders {
             name: topic,
             is_key,
         };
-        let value = match layout.encoding {
-            ValueEncoding::Format(format) => RowEncoder::new(plan.columns(), format, part(false))?,
-            ValueEncoding::TableRows | ValueEncoding::ConnectorRows { is_columnar: false } => {
-                RowEncoder::table_rows(plan.columns())
+        let value = match (layout.encoding, &layout.schema) {
+            (_, Some(schema)) => {
+                // An application's value need not repeat what the other parts of its record have.
+                let mut optional = layout.part_columns();
+                optional.extend(plan.key().unwrap_or_default());
+                Some(RowEncoder::pinned(
+                    plan.columns(),
+                    optional,
+                    schema,
+                    part(false),
+                )?)
             }
-            ValueEncoding::ConnectorRows { is_columnar: true } => {
-                RowEncoder::columnar_rows(plan.columns())
+            (ValueEncoding::Original, _) => None,
+            (ValueEncoding::Format(format), _) => {
+                Some(RowEncoder::new(plan.columns(), format, part(false))?)
+            }
+            (ValueEncoding::TableRows | ValueEncoding::ConnectorRows { is_columnar: false }, _) => {
+                Some(RowEncoder::table_rows(plan.columns()))
+            }
+            (ValueEncoding::ConnectorRows { is_columnar: true }, _) => {
+                Some(RowEncoder::columnar_rows(plan.columns()))
             }
         };
 
-        let (columns, fields): (Vec<_>, Vec<_>) = if plan.emits() {
+        let (columns, fields): (Vec<_>, Vec<Column>) = if plan.emits() {
             layout
                 .key
                 .iter()
@@ -96,7 +121,10 @@ impl Encoders {
             plan.key_columns().into_iter().enumerate().unzip()
         };
         let key = (!fields.is_empty())
-            .then(|| RowEncoder::new(&fields, layout.key_format, part(true)))
+            .then(|| match &layout.key_schema {
+                Some(schema) => RowEncoder::pinned(&fields, Vec::new(), schema, part(true)),
+                None => RowEncoder::new(&fields, layout.key_format, part(true)),
+            })
             .transpose()?;
         Ok(Self {
             key: key.map(|encoder| KeyEncoder { encoder, columns }),
@@ -104,12 +132,18 @@ impl Encoders {
         })
     }
 
+    /// Fails if the columns do not fit the pinned schemas. It blocks.
+    pub(super) fn check(&self) -> Result<()> {
+        Ok(self.all().try_for_each(RowEncoder::check)?)
+    }
+
     /// Registers the schemas, if the formats have any. It blocks.
     pub(super) fn register(&self) -> Result<()> {
-        if let Some(key) = &self.key {
-            key.encoder.register()?;
-        }
-        Ok(self.value.register()?)
+        Ok(self.all().try_for_each(RowEncoder::register)?)
+    }
+
+    fn all(&self) -> impl Iterator<Item = &RowEncoder> {
+        self.key.iter().map(|it| &it.encoder).chain(&self.value)
     }
 }
 
@@ -131,6 +165,7 @@ impl From<EncodeError> for WriteError {
         match error {
             EncodeError::Row(error) => Self::Row(error),
             EncodeError::Registry(error) => Self::Host(error.into()),
+            EncodeError::Schema(error) => Self::Host(error.into()),
         }
     }
 }

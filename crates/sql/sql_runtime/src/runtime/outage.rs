@@ -75,6 +75,11 @@ impl RegistryWait {
         self.has_rejected_schema.load(Relaxed)
     }
 
+    /// Repeats some requests for as long as the registry does not respond. It blocks.
+    pub fn through_outages<T>(&self, requests: &dyn Fn() -> Result<T, Error>) -> Result<T, Error> {
+        self.call(requests, |error| !error.is_retriable())
+    }
+
     /// Repeats a call until it succeeds, or fails in a way that `is_final` accepts.
     fn call<T>(
         &self,

@@ -6,7 +6,7 @@ use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::{definition::ViewSource, relation::Relation},
-    views::options::ViewOptions,
+    views::options::{SinkOptions, ViewOptions},
 };
 use sql_runtime::{releases::level::Level, rights::read_only::check_topic};
 use web::Operation;
@@ -29,8 +29,18 @@ pub(super) fn check_outputs(
         )?;
         scope.engine().check_no_way_back(sources.clone(), topic)?;
     }
+    if let Some(feature) = options.sink.as_ref().and_then(SinkOptions::new_feature) {
+        client.require_release(Level::RECORDS, feature)?;
+    }
     if view.plan.emits() {
         check_appendable(scope, topic)?;
+    }
+    if options
+        .sink
+        .as_ref()
+        .is_some_and(SinkOptions::passes_records)
+    {
+        check_passed_records(scope, view)?;
     }
     if options.retention_ms.is_some() {
         // The view changes its topic's settings, and shows all its records.
@@ -65,6 +75,35 @@ pub(super) fn check_outputs(
             .collect(),
     )?;
     scope.engine().check_no_way_back(sources, dead_letters)
+}
+
+/// Checks that a sink may pass on what the records of its sources have beyond their columns.
+fn check_passed_records(scope: &Scope<'_>, view: &CompiledView) -> Result<()> {
+    for (index, source) in view.sources.iter().enumerate() {
+        if !source.is_append_only() || !view.plan.is_driven_by(index) {
+            continue;
+        }
+
+        let topic = source.topic();
+        if !matches!(source, ViewSource::Topic(_)) {
+            let message = format!("only a source can pass the records of the topic {topic} on");
+            return Err(
+                Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint(format!(
+                    "Run CREATE SOURCE name FROM KAFKA (topic = '{topic}'), and read that."
+                )),
+            );
+        }
+        let allowed = scope
+            .execution
+            .require(vec![Operation::Read.on_topic(topic)]);
+        allowed.map_err(|error| {
+            error.with_hint(
+                "A grant opens only the columns of a source. With format = 'original' or \
+                 tombstones = 'pass', a sink needs Read on its topic.",
+            )
+        })?;
+    }
+    Ok(())
 }
 
 /// Whether events keep the keys and headers of their records. A grant opens only the columns.

@@ -13,7 +13,8 @@ pub(super) struct Place<'a> {
 }
 
 impl Place<'_> {
-    /// Returns the origin of its rows. Only a dead letter needs the record's value.
+    /// Returns the origin of its rows. Only a dead letter and the format `original` need the
+    /// record's value.
     pub(super) fn to_origin(self, keeps_value: bool) -> Value {
         let InputRecord {
             offset,

@@ -1,6 +1,7 @@
 //! Collects the events and the rejected records of a worker, until it hands them to Streams.
 //!
-//! All keys and values of a batch share one buffer, so an event needs no allocation of its own.
+//! All keys and values that a batch writes share one buffer, and those that it passes on stay in the
+//! buffer that they came in. So an event needs no allocation of its own.
 //!
 //! Streams commits what it gets with the offsets of the records that have caused it:
 //!
@@ -21,17 +22,20 @@ use super::{
     origin::{Origin, Place},
     rejections::{FailedStep, Rejection},
     report::Report,
-    sink::{RowWriter, WriteError},
+    sink::{PassedSchema, ProvideSchema, RowWriter, ValueSource, WriteError},
 };
 use bytes::Bytes;
 use query::{SqlState, Type, Value, Zone};
-use std::{mem::take, ops::Range, sync::Arc};
+use schema::{KEY_SCHEMA_ID_HEADER, SchemaId, VALUE_SCHEMA_ID_HEADER};
+use std::{collections::HashSet, mem::take, ops::Range, sync::Arc};
 use streams::{Headers, OutputRecord, Partitioning, WorkerContext};
 
 type WriteResult<T> = std::result::Result<T, WriteError>;
 
 const DAY_MS: i64 = 86_400_000;
 const CREATION_RETRY_MS: i64 = 60_000;
+/// Other bytes can look like the id of a schema, so there can be any number of them.
+const MAX_PROVIDED_SCHEMAS: usize = 10_000;
 
 pub(super) struct Outbox {
     job: Arc<ViewJob>,
@@ -70,7 +74,7 @@ impl Outbox {
 
     /// Returns the size of the keys and values that wait.
     pub(super) fn bytes(&self) -> usize {
-        self.batch.buffer.len()
+        self.batch.buffer.len() + self.batch.passed_bytes
     }
 
     /// Writes all rows of a record or none, so that a replay of its dead letter repeats nothing.
@@ -86,6 +90,13 @@ impl Outbox {
             }
         }
         Ok(())
+    }
+
+    /// Passes a record without a value on.
+    pub(super) fn emit_tombstone(&mut self, place: Place<'_>) -> Result<()> {
+        self.batch
+            .add(&self.job, self.now_ms, Some(place), None, &[])
+            .or_else(|error| self.reject_unwritable(error, Some(place), &[]))
     }
 
     /// Writes a row that has come through the operators with its origin.
@@ -128,7 +139,7 @@ impl Outbox {
             WriteError::Row(error) => error,
             WriteError::Host(error) => return Err(Error::Host(error)),
         };
-        let row = Some(self.job.plan.describe_row(row));
+        let row = (!row.is_empty()).then(|| self.job.plan.describe_row(row));
         self.reject(&Rejection {
             step: FailedStep::Writing,
             message: error.message(),
@@ -179,6 +190,7 @@ impl Outbox {
 
         let buffer = Bytes::copy_from_slice(&self.batch.buffer);
         self.batch.buffer.clear();
+        self.batch.passed_bytes = 0;
         self.written_events += self.batch.events.len() as i64;
         task.write_records(self.batch.events.drain(..).map(|event| OutputRecord {
             topic: Arc::clone(&self.job.topic),
@@ -187,8 +199,8 @@ impl Outbox {
                 None => Partitioning::To(event.keyless_partition),
             },
             timestamp: event.timestamp,
-            key: event.key.map(|range| buffer.slice(range)),
-            value: event.value.map(|range| buffer.slice(range)),
+            key: event.key.map(|part| part.into_bytes(&buffer)),
+            value: event.value.map(|part| part.into_bytes(&buffer)),
             headers: event.headers,
         }));
         Ok(())
@@ -242,12 +254,38 @@ fn event_of(origin: &Value) -> Result<Option<Origin>> {
 struct Batch {
     events: Vec<Event>,
     buffer: Vec<u8>,
+    /// The size of the keys and values that are not in the buffer.
+    passed_bytes: usize,
+    schemas: ProvidedSchemas,
 }
 
-/// A record whose key and value are parts of its batch's buffer.
+/// A key or a value.
+enum Part {
+    /// It is in the buffer of its batch.
+    Written(Range<usize>),
+    /// It is that of a source's record.
+    Passed(Bytes),
+}
+
+impl Part {
+    fn len(&self) -> usize {
+        match self {
+            Self::Written(range) => range.len(),
+            Self::Passed(bytes) => bytes.len(),
+        }
+    }
+
+    fn into_bytes(self, buffer: &Bytes) -> Bytes {
+        match self {
+            Self::Written(range) => buffer.slice(range),
+            Self::Passed(bytes) => bytes,
+        }
+    }
+}
+
 struct Event {
-    key: Option<Range<usize>>,
-    value: Option<Range<usize>>,
+    key: Option<Part>,
+    value: Option<Part>,
     keyless_partition: i32,
     timestamp: i64,
     headers: Headers,
@@ -287,20 +325,44 @@ impl Batch {
 
         let key = match &sink.key {
             Some(writer) => self.write(&**writer, row)?,
-            None => record
-                .and_then(|it| it.key.as_deref())
-                .map(|key| self.copy(key)),
+            None => record.and_then(|it| self.pass(it.key.as_ref())),
         };
-        let value = self.write(&*sink.value, row)?;
-        let inherited = record.filter(|_| sink.key.is_none()).map(|it| &it.headers);
-        let headers = with_valid_schema_ids(headers, inherited);
+        let is_tombstone = sink.passes_tombstones && record.is_some_and(|it| it.value.is_none());
+        let value = match &*sink.value {
+            ValueSource::Rows(_) if is_tombstone => None,
+            ValueSource::Rows(writer) => self.write(&**writer, row)?,
+            ValueSource::Original(_) => {
+                let record =
+                    record.expect("the plan has only whole records, which its owner may read");
+                self.pass(record.value.as_ref())
+            }
+        };
+
+        let keeps_record = sink.passes_values() && sink.key.is_none() && sink.headers.is_none();
+        let headers = if keeps_record {
+            headers
+        } else {
+            let inherited = |is_passed: bool| record.filter(|_| is_passed).map(|it| &it.headers);
+            with_valid_schema_ids(
+                headers,
+                inherited(sink.key.is_none()),
+                inherited(sink.passes_values()),
+            )
+        };
 
         job.limits.results.check(RecordShape {
-            key_bytes: key.as_ref().map(Range::len),
-            value_bytes: value.as_ref().map_or(0, Range::len),
+            key_bytes: key.as_ref().map(Part::len),
+            value_bytes: value.as_ref().map_or(0, Part::len),
             headers: &headers,
             ahead_ms: timestamp - now_ms,
         })?;
+
+        if let (ValueSource::Original(provide), Some(place)) = (&*sink.value, place) {
+            if sink.key.is_none() {
+                self.schemas.provide(provide, place, true)?;
+            }
+            self.schemas.provide(provide, place, false)?;
+        }
         self.events.push(Event {
             key,
             value,
@@ -311,27 +373,66 @@ impl Batch {
         Ok(())
     }
 
-    fn write(
-        &mut self,
-        writer: &dyn RowWriter,
-        row: &[Value],
-    ) -> WriteResult<Option<Range<usize>>> {
+    fn write(&mut self, writer: &dyn RowWriter, row: &[Value]) -> WriteResult<Option<Part>> {
         let start = self.buffer.len();
         let has_bytes = writer.write(row, &mut self.buffer)?;
-        Ok(has_bytes.then_some(start..self.buffer.len()))
+        Ok(has_bytes.then_some(Part::Written(start..self.buffer.len())))
     }
 
-    fn copy(&mut self, bytes: &[u8]) -> Range<usize> {
-        let start = self.buffer.len();
-        self.buffer.extend_from_slice(bytes);
-        start..self.buffer.len()
+    fn pass(&mut self, bytes: Option<&Bytes>) -> Option<Part> {
+        let bytes = bytes?;
+        self.passed_bytes += bytes.len();
+        Some(Part::Passed(bytes.clone()))
     }
 }
 
-/// Drops the headers that describe replaced bytes. `of_key` are those that came with the key.
-fn with_valid_schema_ids(mut headers: Headers, of_key: Option<&Headers>) -> Headers {
-    const KEY_SCHEMA: &str = "__key_schema_id";
-    let is_schema_id = |name: &str| name == KEY_SCHEMA || name == "__value_schema_id";
+/// The schemas of passed records that the subjects of the sink's topic are known to have.
+#[derive(Default)]
+struct ProvidedSchemas {
+    all: HashSet<PassedSchema>,
+    /// That of the last value, and that of the last key. The next record nearly always has the same.
+    last: [Option<PassedSchema>; 2],
+}
+
+impl ProvidedSchemas {
+    fn provide(
+        &mut self,
+        provide: &ProvideSchema,
+        Place { source, record, .. }: Place<'_>,
+        is_key: bool,
+    ) -> WriteResult<()> {
+        let (header, bytes) = if is_key {
+            (KEY_SCHEMA_ID_HEADER, &record.key)
+        } else {
+            (VALUE_SCHEMA_ID_HEADER, &record.value)
+        };
+        let named = record.headers.last(header).or(bytes.as_ref());
+        let Some((id, _)) = named.and_then(|it| SchemaId::split(it)) else {
+            return Ok(());
+        };
+
+        let schema = PassedSchema { source, is_key, id };
+        let last = &mut self.last[usize::from(is_key)];
+        if *last != Some(schema) && !self.all.contains(&schema) {
+            provide(schema).map_err(WriteError::Host)?;
+            if self.all.len() == MAX_PROVIDED_SCHEMAS {
+                self.all.clear();
+            }
+            self.all.insert(schema);
+        }
+        *last = Some(schema);
+        Ok(())
+    }
+}
+
+/// Drops the headers that describe replaced bytes. `of_key` are those that came with the key, and
+/// `of_value` those that came with the value.
+fn with_valid_schema_ids(
+    mut headers: Headers,
+    of_key: Option<&Headers>,
+    of_value: Option<&Headers>,
+) -> Headers {
+    let is_schema_id = |name: &str| name == KEY_SCHEMA_ID_HEADER || name == VALUE_SCHEMA_ID_HEADER;
 
     if headers.iter().any(|(name, _)| is_schema_id(name)) {
         headers = headers
@@ -340,8 +441,13 @@ fn with_valid_schema_ids(mut headers: Headers, of_key: Option<&Headers>) -> Head
             .cloned()
             .collect();
     }
-    if let Some(id) = of_key.and_then(|it| it.last(KEY_SCHEMA)) {
-        headers.push(KEY_SCHEMA, id.clone());
+    for (name, inherited) in [
+        (KEY_SCHEMA_ID_HEADER, of_key),
+        (VALUE_SCHEMA_ID_HEADER, of_value),
+    ] {
+        if let Some(id) = inherited.and_then(|it| it.last(name)) {
+            headers.push(name, id.clone());
+        }
     }
     headers
 }

@@ -32,9 +32,14 @@ use super::{
     trunk::TrunkWriter,
 };
 use bytes::Bytes;
+use client::partition_for_key;
 use incremental::{Coverage, State};
 use serde::{Deserialize, Serialize};
-use streams::backend::{Backend, Entry, Order};
+use std::sync::Arc;
+use streams::{
+    Headers, OutputRecord, Partitioning,
+    backend::{Backend, Entry, Order},
+};
 
 const PAGE_ENTRIES: usize = 256;
 /// Lies behind all keys of the log.
@@ -246,17 +251,28 @@ impl Publisher {
             "a generation writes a result only after its predecessor is fenced"
         );
 
-        let records = [
-            (&job.result_log, change.key, change.value),
-            (&job.topic, change.public_key, change.public_value),
-        ];
-        for (topic, key, value) in records {
-            if !key.is_empty() {
-                let value = (!change.value.is_empty()).then(|| Bytes::copy_from_slice(value));
-                context
-                    .task
-                    .write(topic, Bytes::copy_from_slice(key), value);
-            }
+        let value = |bytes| (!change.value.is_empty()).then(|| Bytes::copy_from_slice(bytes));
+        if !change.key.is_empty() {
+            let key = Bytes::copy_from_slice(change.key);
+            context
+                .task
+                .write(&job.result_log, key, value(change.value));
+        }
+
+        if !change.public_key.is_empty() {
+            let partition = match job.sink().and_then(|it| it.upsert_partitions) {
+                Some(count) => Partitioning::To(partition_for_key(change.public_key, count) as i32),
+                None => Partitioning::ByKey,
+            };
+            let record = OutputRecord {
+                topic: Arc::clone(&job.topic),
+                partition,
+                timestamp: context.task.wall_time(),
+                key: Some(Bytes::copy_from_slice(change.public_key)),
+                value: value(change.public_value),
+                headers: Headers::default(),
+            };
+            context.task.write_records([record]);
         }
         self.needs_marker = true;
     }

@@ -17,6 +17,7 @@ use super::{
     origin::Place,
     rejections::{FailedStep, Rejection},
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, failure_change},
+    sink::SinkJob,
     stages::Stage,
     store::Context,
     tables::Upsert,
@@ -458,6 +459,8 @@ impl Sources {
                 }
 
                 let takes_origins = job.plan.takes_origins(source);
+                let keeps_values = job.rejections.dead_letter_topic.is_some()
+                    || job.sink().is_some_and(SinkJob::passes_values);
                 let decoders = self.decoders[source]
                     .as_mut()
                     .expect("`open` has made them");
@@ -471,10 +474,7 @@ impl Sources {
                         continue;
                     };
                     if takes_origins {
-                        row.insert(
-                            0,
-                            place.to_origin(job.rejections.dead_letter_topic.is_some()),
-                        );
+                        row.insert(0, place.to_origin(keeps_values));
                     }
                     rows.push(row);
                 }

@@ -32,6 +32,7 @@ pub(super) struct StatelessWorker {
     next_input: usize,
     pipeline: Pipeline,
     is_repeatable: bool,
+    passes_tombstones: bool,
     /// The rows of the current record.
     rows: Vec<Vec<Value>>,
     outbox: Outbox,
@@ -68,6 +69,7 @@ impl StatelessWorker {
             next_input: 0,
             pipeline: Pipeline::new(&job.plan, job.max_memory_bytes),
             is_repeatable: job.plan.is_repeatable(),
+            passes_tombstones: job.sink().is_some_and(|it| it.passes_tombstones),
             rows: Vec::new(),
             outbox: Outbox::new(job),
             report: reports.pop().unwrap_or_default(),
@@ -105,6 +107,11 @@ impl StatelessWorker {
         let decoded = decoder
             .decode(place.partition, place.record)
             .map_err(Error::Host)?;
+        // The decoder finds no fault with a tombstone before the source's start.
+        if self.passes_tombstones && place.record.value.is_none() && decoded.fault.is_some() {
+            return self.outbox.emit_tombstone(place);
+        }
+
         self.report.skipped_records += i64::from(decoded.fault.is_some());
         if let Some(reason) = rejection_reason(decoder, &decoded, place) {
             return self

@@ -1,5 +1,5 @@
 //! Writes rows in Avro or Protobuf, after the id that their schema has in the registry.
-use super::{EncodeError, field_type::FieldType};
+use super::{EncodeError, field_type::FieldType, subject_by_topic};
 use query::{Column, Error, SqlState, Value};
 use schema::{
     Mapping, TypedCodec,
@@ -50,7 +50,7 @@ impl RegistryEncoder {
         Ok(Self {
             fields,
             definition: Definition::new(format, text),
-            subject: format!("{}-{}", topic.name, name.to_lowercase()),
+            subject: subject_by_topic(topic.name, topic.is_key),
             registry: Arc::clone(registry),
             codec: TypedCodec::latest(Arc::clone(registry), format, Mapping::default()),
             id: OnceLock::new(),

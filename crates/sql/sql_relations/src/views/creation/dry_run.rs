@@ -27,8 +27,9 @@ pub enum Forecast {
 
 impl<'a> ViewCreator<'a> {
     /// The definition is only good for planning the readers of the view.
-    pub fn forecast(self, new: NewView) -> LocalBoxFuture<'a, Result<(Definition, Forecast)>> {
+    pub fn forecast(self, mut new: NewView) -> LocalBoxFuture<'a, Result<(Definition, Forecast)>> {
         Box::pin(async move {
+            Box::pin(self.pin_schemas(&mut new)).await?;
             let Some(previous) = new.previous.as_deref() else {
                 return Ok((sketch(new)?, Forecast::New));
             };

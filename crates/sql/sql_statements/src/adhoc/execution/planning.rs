@@ -13,7 +13,10 @@ use sql_catalog::{
         definition::{TableInput, ViewSource},
         relation::{Input, Relation, Target, ViewColumn, ViewQuery},
     },
-    views::options::{LOOKUP_TIMEOUT, ViewOptions},
+    views::{
+        options::{LOOKUP_TIMEOUT, ViewOptions},
+        whole_records::WholeRecordQuery,
+    },
 };
 use sql_plan::{functions::Functions, text::SourceKind};
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
@@ -224,7 +227,21 @@ impl Execution {
         let plans = match &view_options.sink {
             None => incremental::compile(&sql, &catalog, &options, &plan_options),
             Some(sink) => {
-                let layout = sink.layout(&view.table().columns)?;
+                let mut columns = view.table().columns;
+                let mut sql = sql;
+                if sink.passes_values() {
+                    let query = WholeRecordQuery {
+                        relation: view.catalog_name().to_string(),
+                        columns: &columns,
+                        part_columns: sink.layout(&columns)?.part_columns(),
+                        is_later_column: &|table, name| self.is_later_column(view, table, name),
+                    };
+                    (sql, columns) = query
+                        .without_value(&catalog, &options, &is_append_only)
+                        .map_err(|error| without_offset(&about_relation(error, view)))?;
+                }
+
+                let layout = sink.layout(&columns)?;
                 incremental::compile_sink(
                     &sql,
                     &catalog,
@@ -271,6 +288,26 @@ impl Execution {
             sources,
             enum_orders: self.bind_collations(view, context)?.enum_orders,
         })
+    }
+
+    /// Whether a source has got a column only after a query, or a plain view below it, was written.
+    fn is_later_column(&self, view: &Relation, source: &Table, column: &str) -> bool {
+        let source = self.target_of(source);
+        let mut seen = BTreeSet::new();
+        let mut inputs = Vec::from_iter(&view.query.inputs);
+
+        while let Some(input) = inputs.pop() {
+            if input.target == source && input.columns.iter().all(|it| it != column) {
+                return true;
+            }
+            if let Some(below) = self.engine.objects().by_target(&input.target)
+                && below.is_plain()
+                && seen.insert(below.id)
+            {
+                inputs.extend(&below.query.inputs);
+            }
+        }
+        false
     }
 
     /// A grant on a plain view is not enough. The plan can run the reader's expressions before the
