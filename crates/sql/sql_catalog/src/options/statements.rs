@@ -38,7 +38,7 @@ macro_rules! statements {
 statements! {
     KAFKA_SOURCE: Source = [
         SOURCE_TOPIC, SOURCE_FORMAT, SOURCE_KEY_FORMAT, SOURCE_ENVELOPE, START, NEW_FIELDS,
-        IDLE_TIMEOUT, MAX_AHEAD, CLOCK, TIMESTAMP_UNIT,
+        IDLE_TIMEOUT, MAX_AHEAD, CLOCK, TIMESTAMP_UNIT, SOURCE_KEY,
     ];
     WEBHOOK_SOURCE: Source = [
         SOURCE_TOPIC, TOKEN, HMAC, PROOF_HEADER, SECRET_ENCODING, NEW_FIELDS, MAX_BODY_BYTES,
@@ -50,17 +50,19 @@ statements! {
     VIEW: View = [
         VIEW_TOPIC, VIEW_WORKERS, REPLICAS, VIEW_FORMAT, VIEW_KEY_FORMAT, VIEW_VALUE_FORMAT,
         VIEW_ON_ERROR, DEAD_LETTER_TOPIC, SKIP_RECORDS, KEEP_HISTORY, ACCEPT_LOSS, FAMILY,
-        RETENTION, CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES,
+        RETENTION, CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, LATE_AFTER,
     ];
     KAFKA_SINK: KafkaSink = [
         SINK_TOPIC, SINK_PARTITIONS, REPLICAS, SINK_FORMAT, SINK_KEY, SINK_KEY_FORMAT,
         SINK_TIMESTAMP, SINK_HEADERS, SINK_ENVELOPE, SINK_WORKERS, SINK_ON_ERROR, DEAD_LETTER_TOPIC,
-        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS,
+        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS, LATE_AFTER, SINK_TOMBSTONES,
+        SINK_SCHEMA, SINK_SCHEMA_VERSION, SINK_SCHEMA_MESSAGE, SINK_KEY_SCHEMA,
+        SINK_KEY_SCHEMA_VERSION, SINK_KEY_SCHEMA_MESSAGE,
     ];
     /// What any other sink of a query has for its unlisted view, beside the options of its connector.
     SINK_QUERY: KafkaSink = [
         SINK_PARTITIONS, REPLICAS, SINK_ENVELOPE, SINK_WORKERS, SINK_ON_ERROR, DEAD_LETTER_TOPIC,
-        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS,
+        CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, ACCEPT_LOSS, LATE_AFTER,
     ];
     JDBC_SINK: ConnectorSink = [URL, USER, PASSWORD, SCHEMA];
     ICEBERG_SINK: ConnectorSink = [WAREHOUSE, URL, CATALOG, NAMESPACE];
@@ -117,6 +119,12 @@ impl Statement {
             StatementKind::View => (
                 format!("unrecognized parameter \"{}\"", name.to_ascii_lowercase()),
                 format!("A materialized view has {}.", enumeration(&names, "and")),
+            ),
+            StatementKind::KafkaSink if name == declared::START.name => (
+                format!("there is no option {name}"),
+                "A sink starts where its sources do. Create another source of the same topic with \
+                 start = 'latest' or a time, and read that."
+                    .to_owned(),
             ),
             StatementKind::KafkaSink => (
                 format!("there is no option {name}"),

@@ -1,7 +1,7 @@
 //! Pure: the options after `WITH` in `CREATE MATERIALIZED VIEW`.
 use crate::{
     catalog::{
-        sink::ValueEncoding,
+        sink::{PinnedSchema, ValueEncoding},
         source::{Envelope, RecordFormat},
     },
     options::{Options, declared, statements},
@@ -33,6 +33,8 @@ pub struct ViewOptions {
     pub retention_ms: Option<i64>,
     /// How often `now()` changes where it is a value.
     pub clock_interval_micros: Option<i64>,
+    /// Whether a row before the watermark still counts while its window is open.
+    pub admits_rows_of_open_windows: bool,
     pub dead_letter_topic: Option<String>,
     /// If set, the topic gets the records of a sink.
     pub sink: Option<SinkOptions>,
@@ -57,6 +59,7 @@ impl Default for ViewOptions {
             max_state_bytes: None,
             retention_ms: None,
             clock_interval_micros: None,
+            admits_rows_of_open_windows: declared::LATE_AFTER.default_value(),
             dead_letter_topic: None,
             sink: None,
             connector: None,
@@ -70,6 +73,11 @@ pub struct SinkOptions {
     /// `None` leaves it to the plan.
     pub(crate) envelope: Option<Envelope>,
     pub(crate) encoding: ValueEncoding,
+    /// Whether the statement has the option `format`.
+    pub(crate) has_format: bool,
+    pub(crate) passes_tombstones: bool,
+    pub schema: Option<SchemaChoice>,
+    pub key_schema: Option<SchemaChoice>,
     pub(crate) key_format: Option<RecordFormat>,
     pub(crate) key: Vec<String>,
     pub timestamp: Option<String>,
@@ -81,11 +89,25 @@ pub struct SinkOptions {
     pub topic_settings: BTreeMap<String, String>,
 }
 
+/// The registered schema that a statement names.
+#[derive(Clone, Debug)]
+pub struct SchemaChoice {
+    pub subject: String,
+    pub version: Option<i32>,
+    pub message: Option<String>,
+    /// It is set once the registry has been asked, before a generation is defined.
+    pub pinned: Option<PinnedSchema>,
+}
+
 impl Default for SinkOptions {
     fn default() -> Self {
         Self {
             envelope: None,
-            encoding: ValueEncoding::Format(declared::SINK_FORMAT.default_value()),
+            encoding: declared::SINK_FORMAT.default_value(),
+            has_format: false,
+            passes_tombstones: declared::SINK_TOMBSTONES.default_value(),
+            schema: None,
+            key_schema: None,
             key_format: None,
             key: Vec::new(),
             timestamp: None,
@@ -123,6 +145,7 @@ impl ViewOptions {
             accepts_loss: given.get_or_default(&declared::ACCEPT_LOSS)?,
             max_state_bytes: given.get(&declared::MAX_STATE_BYTES)?,
             clock_interval_micros: given.get(&declared::CLOCK_INTERVAL)?,
+            admits_rows_of_open_windows: given.get_or_default(&declared::LATE_AFTER)?,
             dead_letter_topic: given.get(&declared::DEAD_LETTER_TOPIC)?,
             ..Self::default()
         })
