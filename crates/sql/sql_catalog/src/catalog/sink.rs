@@ -3,6 +3,7 @@
 //! The query belongs to an *unlisted view*: a relation that no statement can name or read. So a sink
 //! gets its owner, its dependencies, its workers and its status as a materialized view does.
 use super::{
+    definition::Definition,
     objects::Objects,
     relation::{Generations, Relation, RelationKind},
     source::RecordFormat,
@@ -142,6 +143,16 @@ pub struct EmittedPrefix {
     /// The next offset of each partition.
     pub offsets: Vec<i64>,
     pub watermark_micros: Option<i64>,
+}
+
+impl Definition {
+    /// Whether the values of its events are those of this source, whose columns only choose them.
+    pub fn passes_records_of(&self, source: usize) -> bool {
+        let encoding = self.output().map(|it| it.layout.encoding);
+        encoding == Some(ValueEncoding::Original)
+            && self.sources[source].is_append_only()
+            && self.plan.is_driven_by(source)
+    }
 }
 
 impl Relation {

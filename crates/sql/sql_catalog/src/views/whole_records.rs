@@ -6,7 +6,7 @@
 //! of events take.
 use query::{
     Catalog, Column, Error, Options, Result, SqlState, Table,
-    algebra::{Graph, JoinType, Operation, translate_events},
+    algebra::{Graph, Join, JoinTiming, JoinType, Operation, translate_events},
     quote_identifier,
 };
 use std::collections::BTreeSet;
@@ -22,15 +22,23 @@ pub struct WholeRecordQuery<'a> {
     pub is_later_column: &'a dyn Fn(&Table, &str) -> bool,
 }
 
+/// A query for the same rows with only the columns of the key, the timestamp and the headers. Its
+/// plan does not read the fields that are merely passed on.
+pub struct NarrowQuery {
+    pub sql: String,
+    pub columns: Vec<Column>,
+    /// If so, it does not even need the column of a watermark, which a plan otherwise reads.
+    pub is_stateless: bool,
+}
+
 impl WholeRecordQuery<'_> {
-    /// Returns a query for the same rows with only the `part_columns`, and those columns. Its plan
-    /// does not read the fields that are merely passed on.
+    /// Fails unless each row is a whole record.
     pub fn without_value(
         &self,
         catalog: &dyn Catalog,
         options: &Options,
         is_append_only: &dyn Fn(&Table) -> bool,
-    ) -> Result<(String, Vec<Column>)> {
+    ) -> Result<NarrowQuery> {
         let translate = |sql: &str| translate_events(sql, catalog, options, is_append_only, false);
         let whole = translate(&format!("TABLE {}", self.relation))?;
         let scans = self.check(&whole)?;
@@ -44,7 +52,11 @@ impl WholeRecordQuery<'_> {
         if tables(&narrow, &trace(&narrow)?) != tables(&whole, &scans) {
             return Err(Refusal::Combines.into());
         }
-        Ok((sql, columns))
+        Ok(NarrowQuery {
+            sql,
+            columns,
+            is_stateless: narrow.is_stateless(),
+        })
     }
 
     fn check(&self, graph: &Graph) -> std::result::Result<Vec<Scan>, Refusal> {
@@ -109,12 +121,14 @@ impl From<Refusal> for Error {
             }
             Refusal::Combines | Refusal::Repeats => OTHER_WAY.to_owned(),
             Refusal::JoinRepeats => {
-                "Join by the whole primary key of the table, or filter with EXISTS.".to_owned()
+                "Look a table up by its whole primary key, or look up a subquery with SELECT \
+                 DISTINCT. For another stream, use EXISTS with EMIT ON WINDOW CLOSE."
+                    .to_owned()
             }
             Refusal::Updates => {
                 "Read a source without a primary key; tombstones = 'pass' forwards \
                 its deletions. Look tables up with FOR SYSTEM_TIME AS OF PROCTIME(), and write \
-                DISTINCT ON without ORDER BY."
+                DISTINCT ON without ORDER BY. EXISTS over a stream needs EMIT ON WINDOW CLOSE."
                     .to_owned()
             }
         };
@@ -172,7 +186,7 @@ fn trace(graph: &Graph) -> std::result::Result<Vec<Scan>, Refusal> {
                 return Err(Refusal::Updates);
             }
             Operation::Join(join) if join.kind == JoinType::Full => return Err(Refusal::Combines),
-            Operation::Join(join) if join.kind != JoinType::Mark && !join.is_unique[1] => {
+            Operation::Join(join) if !only_filters(graph, join, node.inputs[1]) => {
                 return Err(Refusal::JoinRepeats);
             }
             // These choose among the rows of their first input, and may append columns.
@@ -198,6 +212,41 @@ fn trace(graph: &Graph) -> std::result::Result<Vec<Scan>, Refusal> {
     }
 }
 
+/// Whether a join is meant to find at most one partner among the rows of the node `right`.
+fn only_filters(graph: &Graph, join: &Join, mut right: usize) -> bool {
+    if join.kind == JoinType::Mark || join.is_unique[1] {
+        return true;
+    }
+    if join.timing != JoinTiming::Lookup {
+        return false;
+    }
+
+    // The planner proves nothing for a key of the type `numeric`, or for one that is converted to
+    // that. Each number of JSON has this type, so a lookup by all columns of a key is enough.
+    let mut columns = join.key_columns(1);
+    loop {
+        let node = &graph.nodes[right];
+        match &node.operation {
+            Operation::Filter(_) => {}
+            Operation::Map(values) => {
+                columns = columns
+                    .iter()
+                    .flat_map(|it| values[*it].columns())
+                    .collect();
+            }
+            Operation::Scan(source) => {
+                let source = &graph.sources[*source];
+                let is_compared =
+                    |key: &usize| columns.iter().any(|it| source.columns[*it] == *key);
+                let key = &source.table.key;
+                return !key.is_empty() && key.iter().all(is_compared);
+            }
+            _ => return node.is_unique_in(&columns),
+        }
+        right = node.inputs[0];
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -216,6 +265,7 @@ mod tests {
         ("SELECT * FROM orders UNION ALL SELECT * FROM returns WHERE id = 1", "[]"),
         ("SELECT DISTINCT ON (id) * FROM orders", "[0]"),
         ("SELECT o.* LOOKUP ON p.id = o.id WHERE p.city = 'Bern'", "[0]"),
+        ("SELECT o.* LOOKUP ON p.id = o.id + 0.0", "[0]"),
         ("SELECT id FROM grown", "[]"),
         ("SELECT id FROM orders", "leaves out the column \"city\" of orders"),
         ("SELECT id, city AS town FROM orders", "renames the column \"city\""),

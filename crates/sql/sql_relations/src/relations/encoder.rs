@@ -64,10 +64,9 @@ impl From<EncodeError> for Error {
             EncodeError::Row(error) | EncodeError::Schema(error) => error,
             EncodeError::Registry(error @ schema::Error::Refused { code: 409, .. }) => {
                 system_error(error).with_hint(
-                    "A sink writes the schema of its own columns. To write in the schema that the \
-                     subject has, use schema = 'SUBJECT' or format = 'original'. Otherwise name a \
-                     new topic, keep the types of the earlier columns, or lower the compatibility \
-                     of that subject.",
+                    "A sink writes the schema of its own columns. Name a new topic, keep the types \
+                     of the earlier columns, or lower the compatibility of that subject. To write \
+                     in the schema that it has, use schema = 'SUBJECT' or format = 'original'.",
                 )
             }
             EncodeError::Registry(error) => system_error(error),

@@ -19,7 +19,11 @@ use sql_catalog::{
     },
 };
 use sql_plan::{functions::Functions, text::SourceKind};
-use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    sync::Arc,
+};
 use web::Operation;
 
 /// A materialized view that is ready to be defined.
@@ -192,6 +196,7 @@ impl Execution {
                 .is_some_and(|it| it.source.kind == SourceKind::Stream)
         };
         let materialized_input = RefCell::new(None);
+        let reads_event_time = Cell::new(true);
         // `CREATE TABLE AS` reads a finite input, as a query does, so no row is late for it.
         let event_time = |table: &Table| {
             let input = self.view_of(table)?;
@@ -202,7 +207,7 @@ impl Execution {
             source
                 .rows
                 .event_time()
-                .filter(|_| view.keyword() != Kind::Table)
+                .filter(|_| view.keyword() != Kind::Table && reads_event_time.get())
         };
         let catalog = PlanningCatalog {
             context,
@@ -219,7 +224,24 @@ impl Execution {
             zone: Zone::parse(&view.query.zone)?,
             ..context.options()
         };
-        let sql = format!("TABLE {}", view.catalog_name());
+
+        let mut sql = format!("TABLE {}", view.catalog_name());
+        let mut columns = view.table().columns;
+        if let Some(sink) = view_options.sink.as_ref().filter(|it| it.passes_values()) {
+            let whole = WholeRecordQuery {
+                relation: view.catalog_name().to_string(),
+                columns: &columns,
+                part_columns: sink.layout(&columns)?.part_columns(),
+                is_later_column: &|table, name| self.is_later_column(view, table, name),
+            };
+            let narrow = whole
+                .without_value(&catalog, &options, &is_append_only)
+                .map_err(|error| without_offset(&about_relation(error, view)))?;
+            sql = narrow.sql;
+            columns = narrow.columns;
+            reads_event_time.set(!narrow.is_stateless);
+        }
+
         let plan_options = PlanOptions {
             partitions: view_options.partitions,
             is_append_only: &is_append_only,
@@ -227,20 +249,6 @@ impl Execution {
         let plans = match &view_options.sink {
             None => incremental::compile(&sql, &catalog, &options, &plan_options),
             Some(sink) => {
-                let mut columns = view.table().columns;
-                let mut sql = sql;
-                if sink.passes_values() {
-                    let query = WholeRecordQuery {
-                        relation: view.catalog_name().to_string(),
-                        columns: &columns,
-                        part_columns: sink.layout(&columns)?.part_columns(),
-                        is_later_column: &|table, name| self.is_later_column(view, table, name),
-                    };
-                    (sql, columns) = query
-                        .without_value(&catalog, &options, &is_append_only)
-                        .map_err(|error| without_offset(&about_relation(error, view)))?;
-                }
-
                 let layout = sink.layout(&columns)?;
                 incremental::compile_sink(
                     &sql,
