@@ -67,6 +67,8 @@ def test_a_sink_needs_the_rights_of_its_owner():
     # A grant opens the rows of a source, and not its records.
     query("ada", 'GRANT SELECT ON shop.clicks TO "Group:pay"')
     refuse("eve", COPY.format(", dead_letter_topic = 'pay-dead'"))
+    refuse("eve", COPY.format(", format = 'original'"), "needs the right")
+    refuse("eve", COPY.format(", tombstones = 'pass'"), "needs the right")
     query("eve", COPY.format(""))
     query("eve", "FLUSH pay.copy")
     assert query("eve", 'SELECT id, rowkey FROM topics."pay-copy"') == [(1, None)]

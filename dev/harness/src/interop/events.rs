@@ -20,6 +20,9 @@ const WEBHOOK_LIBRARIES: [&str; 3] = [
     "stripe==17.2.0",
 ];
 
+/// It has `protoc`, which describes an application's messages.
+const PROTOC: &str = "grpcio-tools==1.85.1";
+
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     pytest::check(session, &mut python(session.tools), ".");
     Ok(())
@@ -39,6 +42,14 @@ pub(super) fn install_webhook_libraries(tools: &Tools) -> Result<()> {
     provision::python_packages(&webhook_libraries(tools), &WEBHOOK_LIBRARIES)
 }
 
+pub(super) fn install_protoc(tools: &Tools) -> Result<()> {
+    provision::python_packages(&protoc(tools), &[PROTOC])
+}
+
+fn protoc(tools: &Tools) -> PathBuf {
+    tools.root.join("protoc")
+}
+
 fn webhook_libraries(tools: &Tools) -> PathBuf {
     tools.root.join("webhook-libraries")
 }
@@ -54,6 +65,7 @@ fn python(tools: &Tools) -> Command {
     let mut python = sinks::python(tools);
     python
         .current_dir(workspace::root().join("interop/events"))
+        .env("PROTOC_PACKAGES", protoc(tools))
         .env("PYTHONPATH", process::python_path(libraries));
     python
 }

@@ -1034,6 +1034,7 @@ const SUITES: &[Suite] = &[
             Need::FileJudges,
             Need::Iceberg,
             Need::WebhookLibraries,
+            Need::Protoc,
             Need::Databases,
             Need::Openssl,
         ],

@@ -109,6 +109,8 @@ pub(crate) enum Need {
     Dbt,
     /// The Python libraries of services that sign their webhooks.
     WebhookLibraries,
+    /// The compiler of Protobuf.
+    Protoc,
     /// CSV files that others have published.
     PublicFiles,
     Superset,
@@ -166,6 +168,7 @@ impl Need {
             | Self::Mongodb
             | Self::Dbt
             | Self::WebhookLibraries
+            | Self::Protoc
             | Self::Superset => &[("/usr/bin/pip3", "python3-pip")],
             Self::SecurityClients | Self::CloudEmulators => {
                 &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")]
@@ -304,6 +307,7 @@ impl Need {
             Self::PublicFiles => interop::views::install_public_files(tools),
             Self::ConfluentRust => interop::confluent_rust::install(tools),
             Self::WebhookLibraries => interop::events::install_webhook_libraries(tools),
+            Self::Protoc => interop::events::install_protoc(tools),
             Self::Dbt => interop::views::install_dbt(tools),
             Self::Superset => interop::postgres_clients::install_superset(tools),
             Self::Recipes => interop::recipes::install(tools),

@@ -65,6 +65,7 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "pruning_keeps",
             "select_list",
             "test_all_types_come_back_as_postgres_has_them",
+            "test_application_records.py::",
             "test_iceberg_and_parquet_have_the_types",
             "test_source_columns.py::",
             "test_webhooks.py::",
