@@ -35,6 +35,10 @@ def test_a_sink_needs_the_rights_of_its_owner():
     assert query("bob", "SHOW REJECTED ROWS FROM shop.out")[0][4] == "private"
     assert query("eve", "SHOW SINKS") == []
     refuse("eve", "SHOW REJECTED ROWS FROM shop.out")
+    for verb in ["RETRY", "DISCARD"]:
+        refuse("eve", f"{verb} REJECTED ROWS FROM shop.out", "there is no sink")
+        refuse("viewer", f"{verb} REJECTED ROWS FROM shop.out", "must be owner|there is no sink")
+    assert ("failed again", "1") in query("bob", "RETRY REJECTED ROWS FROM shop.out")
     refuse("viewer", "DROP SINK shop.out")
     refuse("ada", 'ALTER SINK shop.out OWNER TO "Group:pay"', "must be member")
     query("bob", "DROP SINK shop.out")

@@ -34,6 +34,7 @@ pub mod routing;
 pub mod scope;
 pub mod script;
 pub mod session;
+pub mod settlement;
 mod sink_flush;
 mod sink_topics;
 mod source_flush;

@@ -60,11 +60,13 @@ mod moments;
 mod origin;
 mod outbox;
 mod pieces;
+mod processor;
 mod public;
 mod publisher;
 mod rejections;
 mod report;
 pub mod results;
+mod retry;
 mod settling;
 mod sink;
 mod sources;
@@ -94,8 +96,9 @@ pub use lookup_wait::{CatchUp, CatchUpProgress, RequestCatchUp};
 pub use marker::CoveringMarker;
 pub use moments::table_ends;
 pub use public::{PublicCodec, PublicLayout};
-pub use rejections::{ProvideTopic, RejectedRecord, RejectionJob};
+pub use rejections::{ProvideTopic, RejectedEntry, RejectedRecord, RejectionJob};
 pub use report::Report;
+pub use retry::{Retried, Retrier};
 pub use settling::{SettledTime, SourceWriters};
 pub use sink::{
     PassedSchema, ProvideSchema, Resumption, RowWriter, SinkJob, ValueSource, WriteError,

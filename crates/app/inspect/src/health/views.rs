@@ -52,8 +52,12 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
     found.extend(stalled_watermark(view).or_else(|| missing_watermark(view)));
     found.extend(future_watermark(view));
     found.extend(late_rows(view, name));
-    // The readers of a view learn of its bad records, but those of a sink's topic do not.
-    if kind == SINK
+    // The readers of a view learn of its bad records, but those of a sink's topic do not. A server
+    // of release 0.4.0 cannot settle them, and says only how many it has rejected.
+    if let Some(open) = view.get("openRejections") {
+        found.extend(open_rejections(open, name));
+        found.extend(lost_rejections(open, name));
+    } else if kind == SINK
         && let Some(count @ 1..) = view["rejectedRows"].as_i64()
     {
         let is_recent = view["lastRejectionAgeMs"].as_i64() < Some(DAY_MS);
@@ -108,6 +112,10 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
             cast,
         ),
     ] {
+        // The unreadable records of a sink are among its rejected rows, and are settled with them.
+        if field == "skippedRecords" && view.get("openRejections").is_some() {
+            continue;
+        }
         if let Some(count @ 1..) = view[field].as_i64() {
             found.push(Diagnosis::new(
                 severity,
@@ -121,6 +129,57 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
         .into_iter()
         .map(|diagnosis| Problem::of(Part::Queries, diagnosis.about(&subject)))
         .collect()
+}
+
+/// Returns the rejected rows of a sink that nobody has retried or discarded.
+fn open_rejections(open: &Value, name: &str) -> Option<Diagnosis> {
+    let count = open["rows"].as_u64().filter(|it| *it > 0)?;
+    let bound = if open["isMinimum"] == true {
+        "at least "
+    } else {
+        ""
+    };
+    let expiry = match open["expiresInMs"].as_i64() {
+        Some(..=0) => ", and retention may have deleted the first already".to_owned(),
+        Some(left_ms) if left_ms < 3 * DAY_MS => {
+            format!(", and the first will expire in {}", time_left(left_ms))
+        }
+        _ => String::new(),
+    };
+    let remedy = if open["canRetry"] == true {
+        format!("mend the source or the query, and run `RETRY REJECTED ROWS FROM {name}`")
+    } else {
+        "mend the source or the query".to_owned()
+    };
+
+    Some(Diagnosis::new(
+        Warning,
+        format!("has rejected {bound}{}{expiry}", counted(count, "row")),
+        format!(
+            "`SHOW REJECTED ROWS FROM {name}` lists them; {remedy}; \
+             `DISCARD REJECTED ROWS FROM {name}` gives them up"
+        ),
+    ))
+}
+
+fn lost_rejections(open: &Value, name: &str) -> Option<Diagnosis> {
+    (open["hasLostRows"] == true).then(|| {
+        Diagnosis::new(
+            Warning,
+            "has lost rejected rows, which expired before anybody retried them",
+            format!(
+                "`DISCARD REJECTED ROWS FROM {name}` accepts that, and gives up all others too"
+            ),
+        )
+    })
+}
+
+fn time_left(left_ms: i64) -> String {
+    match left_ms / HOUR_MS {
+        ..2 => "less than 2 hours".to_owned(),
+        hours @ 2..48 => format!("{hours} hours"),
+        hours => format!("{} days", hours / 24),
+    }
 }
 
 /// The readers of a view are warned of its late rows, but those of a sink's topic are not.
@@ -205,11 +264,7 @@ fn full_disk(view: &Value, name: &str) -> Option<Diagnosis> {
     let left_ms = view["diskFullInMs"]
         .as_i64()
         .filter(|ms| *ms < 30 * DAY_MS)?;
-    let left = match left_ms / HOUR_MS {
-        ..2 => "less than 2 hours".to_owned(),
-        hours @ 2..48 => format!("{hours} hours"),
-        hours => format!("{} days", hours / 24),
-    };
+    let left = time_left(left_ms);
 
     // The first minutes of a view may only be a burst.
     let is_trend = view["growthSpanMs"].as_i64() >= Some(HOUR_MS / 4);

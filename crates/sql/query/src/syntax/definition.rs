@@ -19,7 +19,7 @@ pub(crate) use subscription::needs_view;
 pub use table::{ColumnDefinition, CreateTable, TableAction, TableConstraint};
 pub use tree::{
     Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name,
-    Statement, Subscribe, SubscriptionStart,
+    Settlement, Statement, Subscribe, SubscriptionStart,
 };
 pub use watermark::WatermarkDefinition;
 
@@ -30,8 +30,8 @@ use crate::{Result, SqlState};
 pub const TEMPORARY: &str = "pg_temp";
 
 /// The words with which such a statement can begin, with spaces between them.
-pub const FIRST_WORDS: &str = "alter check comment create describe drop explain flush grant list \
-    refresh revoke show subscribe";
+pub const FIRST_WORDS: &str = "alter check comment create describe discard drop explain flush grant \
+    list refresh retry revoke show subscribe";
 
 /// Parses one statement. Returns `None` for another kind of statement, such as one of ksqlDB's.
 pub fn parse(text: &str) -> Result<Option<Statement>> {

@@ -19,6 +19,7 @@ use tokio::{runtime::Handle, time::timeout};
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 const REJECTED_SUFFIX: &str = "-rejected";
+const LEDGER_SUFFIX: &str = ".settled";
 const LATE_RETENTION_MS: i64 = 30 * 86_400_000;
 
 /// Must be called on the server's runtime.
@@ -69,9 +70,10 @@ fn list_ends(cluster: Cluster) -> ListEnds {
     })
 }
 
-/// Whether an internal topic of a view has late or rejected records.
+/// Whether an internal topic of a view has late or rejected records, or the ledger of those.
 pub(crate) fn is_kept_topic(name: &str) -> bool {
     is_rejected_topic(name)
+        || name.ends_with(LEDGER_SUFFIX)
         || name
             .rsplit_once("-late-")
             .is_some_and(|(_, source)| source.parse::<usize>().is_ok())
@@ -148,4 +150,10 @@ pub(super) fn is_rejected_topic(name: &str) -> bool {
 
 pub(super) fn rejected_topic(context: &ViewContext, view: &Definition) -> String {
     context.application_id(view) + REJECTED_SUFFIX
+}
+
+/// All generations of a sink share it.
+pub(super) fn ledger_topic(context: &ViewContext, view: &Definition) -> String {
+    let prefix = context.prefix(&view.id);
+    format!("{}{LEDGER_SUFFIX}", prefix.trim_end_matches('.'))
 }

@@ -5,7 +5,7 @@
 use super::{
     context::ViewContext,
     copy::Content,
-    event_time::{all_kept_topics, is_kept_topic},
+    event_time::{all_kept_topics, is_kept_topic, is_rejected_topic},
     progress::Progress,
 };
 use client::ErrorCode;
@@ -133,12 +133,17 @@ pub(super) async fn retire(context: &ViewContext, application_id: &str) -> Resul
     Ok(())
 }
 
-/// In doubt it has.
+/// In doubt it has. A list of rejected rows also stays when they have expired, since only its
+/// offsets tell of that loss.
 async fn has_kept_records(context: &ViewContext, topic: &str) -> bool {
-    is_kept_topic(topic)
-        && !extent(context.cluster(), topic)
-            .await
-            .is_ok_and(|it| it.starts == it.ends)
+    if !is_kept_topic(topic) {
+        return false;
+    }
+    match extent(context.cluster(), topic).await {
+        Ok(found) if is_rejected_topic(topic) => found.ends != [0],
+        Ok(found) => found.starts != found.ends,
+        Err(_) => true,
+    }
 }
 
 /// Deletes the late and rejected records of a view that is gone for good.

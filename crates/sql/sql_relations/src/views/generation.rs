@@ -7,7 +7,9 @@ use super::{
     fencing::{delete_kept_topics, delete_topics, retire, take_over},
     handover::until_drained_is,
     launch::launch,
-    losses, output_limits,
+    losses,
+    open_rejections::CountCache,
+    output_limits,
     progress::Progress,
     revised_log::provide_log,
     rights, sink_retention,
@@ -78,6 +80,8 @@ pub(super) struct Generation {
     pub backlog: Mutex<Option<(Offsets, Instant)>>,
     /// The same for the connector that reads its topic.
     pub delivery_backlog: DeliveryBacklog,
+    /// For a sink: the last count of its open rejected rows.
+    pub rejection_count: CountCache,
     /// What statements that also read other views have waited for.
     pub awaited: Mutex<AwaitedMoment>,
 }
@@ -105,6 +109,7 @@ impl Generation {
             deletion_warning: Mutex::default(),
             backlog: Mutex::default(),
             delivery_backlog: Mutex::default(),
+            rejection_count: Mutex::default(),
             awaited: Mutex::default(),
         }
     }

@@ -1,12 +1,14 @@
 //! Reads the late and the rejected records that the workers of a view have kept.
 use super::{
-    event_time::{
-        all_kept_topics, earlier_late_topics, is_rejected_topic, late_topic, rejected_topic,
-    },
+    event_time::{earlier_late_topics, late_topic},
+    rejection_ledger::RejectionTopics,
     service::MaterializedViews,
 };
 use query::Result;
-use sql_catalog::catalog::{definition::Definition, errors::system_error};
+use sql_catalog::catalog::{
+    definition::{Definition, Extent},
+    errors::system_error,
+};
 use sql_runtime::cluster::{
     brokers::{extent, topic_id, until_stable},
     range::RangeReader,
@@ -86,24 +88,17 @@ impl MaterializedViews {
         Ok(late)
     }
 
+    /// Returns those that are neither retried nor discarded.
     pub async fn rejected_records(&self, view: &Definition) -> Result<KeptRecords<RejectedRecord>> {
-        // A view has judged all records again at its last rebuild, and a sink of events has not.
-        let topics = if view.plan.emits() {
-            all_kept_topics(&self.context, view).await?
-        } else {
-            view.trunk()
-                .into_iter()
-                .chain([view])
-                .map(|it| rejected_topic(&self.context, it))
-                .collect()
-        };
+        let topics = RejectionTopics::list(&self.context, view).await?;
+        until_stable(self.context.cluster(), &topics.names()).await?;
+        let extents = topics.extents(&self.context).await?;
+        let ledger = extents.read_ledger(&self.context).await?;
 
         let mut rejected = KeptRecords::new();
-        for topic in topics {
-            if is_rejected_topic(&topic) {
-                self.read_kept_topic(&topic, |_| true, &mut rejected)
-                    .await?;
-            }
+        for list in &extents.lists {
+            let open = ledger.open_part(list);
+            self.read_kept_range(open, |_| true, &mut rejected).await?;
         }
         Ok(rejected)
     }
@@ -111,7 +106,7 @@ impl MaterializedViews {
     async fn read_kept_topic<T: serde::de::DeserializeOwned>(
         &self,
         topic: &str,
-        mut is_wanted: impl FnMut(&T) -> bool,
+        is_wanted: impl FnMut(&T) -> bool,
         late: &mut KeptRecords<T>,
     ) -> Result<()> {
         let cluster = self.context.cluster();
@@ -120,13 +115,27 @@ impl MaterializedViews {
         }
 
         until_stable(cluster, &[topic]).await?;
-        let mut range = extent(cluster, topic).await?;
+        let range = extent(cluster, topic).await?;
+        self.read_kept_range(range, is_wanted, late).await
+    }
+
+    async fn read_kept_range<T: serde::de::DeserializeOwned>(
+        &self,
+        mut range: Extent,
+        mut is_wanted: impl FnMut(&T) -> bool,
+        late: &mut KeptRecords<T>,
+    ) -> Result<()> {
         for (start, end) in range.starts.iter_mut().zip(&range.ends) {
             late.is_cut |= end - *start > MAX_LISTED_OFFSETS;
             *start = (end - MAX_LISTED_OFFSETS).max(*start);
         }
 
-        let open = RangeReader::open(cluster, topic, &range.starts, &range.ends);
+        let open = RangeReader::open(
+            self.context.cluster(),
+            &range.topic,
+            &range.starts,
+            &range.ends,
+        );
         let mut reader = open.await.map_err(system_error)?;
         while let Some((_, records)) = reader.next().await.map_err(system_error)? {
             for record in records {

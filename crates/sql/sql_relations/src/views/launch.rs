@@ -103,6 +103,23 @@ pub(super) async fn launch(
     start.await.map_err(system_error)
 }
 
+/// Returns the job of a sink that stores nothing, for use outside its application.
+pub(super) async fn detached_job(
+    context: &Arc<ViewContext>,
+    wanted: &WantedView,
+    wait: &Arc<RegistryWait>,
+) -> Result<ViewJob> {
+    let view = &*wanted.definition;
+    let limits = Box::pin(super::output_limits::look_up(context, view)).await?;
+    let allowance = Box::pin(super::budget::allowance(context, wanted)).await?;
+
+    let config = settings(context, view)?.config;
+    let gate = Gate::default();
+    let horizon = LatestHorizon::default();
+    let job = job(context, view, &config, &gate, &horizon, wait, allowance)?;
+    Ok(ViewJob { limits, ..job })
+}
+
 fn job(
     context: &ViewContext,
     view: &Definition,

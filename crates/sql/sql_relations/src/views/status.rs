@@ -2,6 +2,7 @@
 use super::{
     context::input_topics,
     generation::Generation,
+    open_rejections::{self, OpenRejections},
     progress::Progress,
     rights::{UNCONFIRMED, to_read_sources},
     service::MaterializedViews,
@@ -44,10 +45,13 @@ pub struct ViewStatus {
     pub state_bytes: i64,
     pub failing_rows: i64,
     pub(crate) skipped_records: i64,
-    /// What `SHOW REJECTED ROWS` has got from this generation.
+    /// What this generation has rejected, also if it was retried or discarded since.
     pub rejected_rows: i64,
     /// How long ago the last of those came.
     pub(crate) last_rejection_age_ms: Option<i64>,
+    /// Set for a sink.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub open_rejections: Option<OpenRejections>,
     pub written_events: i64,
     /// The values that its topic has as NULL, because their type there cannot hold them.
     pub(crate) unfit_values: i64,
@@ -84,7 +88,7 @@ impl ViewStatus {
         for (name, count) in [
             ("Failing rows", self.failing_rows),
             ("Unreadable records", self.skipped_records),
-            ("Rejected rows", self.rejected_rows),
+            ("Rejected rows", self.open_rejected_rows()),
             ("Written events", self.written_events),
             ("Values that are NULL in the topic", self.unfit_values),
         ] {
@@ -92,6 +96,12 @@ impl ViewStatus {
         }
         lines.extend(self.trends.lines());
         lines
+    }
+
+    /// Returns how many rejected rows are neither retried nor discarded.
+    pub fn open_rejected_rows(&self) -> i64 {
+        self.open_rejections
+            .map_or(self.rejected_rows, |it| it.rows)
     }
 
     /// Returns a few words about the rows that it has left out as late, if there are any.
@@ -204,6 +214,15 @@ impl MaterializedViews {
         )
         .await?;
         let progress = Progress::of(&self.context, &generation.view).await?;
+        let rejected_rows = progress.sum(|report| report.rejected_rows);
+        let open = open_rejections::look_up(
+            &self.context,
+            &generation.view,
+            &generation.rejection_count,
+            rejected_rows,
+        );
+        let open_rejections = Box::pin(open).await?;
+
         Ok(ViewStatus {
             state: if progress.published() > 0 {
                 "RUNNING"
@@ -219,7 +238,8 @@ impl MaterializedViews {
             state_bytes: progress.sum(|report| report.state_bytes),
             failing_rows: progress.sum(|report| report.failing_rows),
             skipped_records: progress.sum(|report| report.skipped_records),
-            rejected_rows: progress.sum(|report| report.rejected_rows),
+            rejected_rows,
+            open_rejections,
             last_rejection_age_ms: progress
                 .max(|report| report.last_rejection_ms)
                 .map(|time| self.context.environment.now() - time),

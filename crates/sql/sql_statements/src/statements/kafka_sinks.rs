@@ -104,7 +104,9 @@ fn state(status: &ViewStatus) -> String {
 
 fn message(scope: &Scope<'_>, view: &Relation, status: ViewStatus) -> Result<String> {
     let late_rows = status.late_rows_note();
-    let own = match (status.error, status.rejected_rows, status.failing_rows) {
+    let rejected_rows = status.open_rejected_rows();
+    let has_lost_rows = status.open_rejections.is_some_and(|it| it.has_lost_rows);
+    let own = match (status.error, rejected_rows, status.failing_rows) {
         (Some(error), ..) => error,
         (None, count @ 1.., _) => format!("rejected rows: {count}"),
         (None, _, count @ 1..) => format!("failing rows: {count}"),
@@ -112,6 +114,7 @@ fn message(scope: &Scope<'_>, view: &Relation, status: ViewStatus) -> Result<Str
     };
 
     let mut parts = Vec::from_iter(Some(own).filter(|it| !it.is_empty()));
+    parts.extend(has_lost_rows.then(|| "rejected rows have expired".to_owned()));
     parts.extend(late_rows);
     let upstream = scope
         .client

@@ -8,7 +8,7 @@ use super::{
     inspection,
     routing::ViewRequest,
     scope::Client,
-    sink_flush,
+    settlement, sink_flush,
     table_commit::{commit, mixed_transaction},
 };
 use query::{
@@ -58,6 +58,10 @@ impl ViewSession<'_> {
                 &self.client.scope(self.edits)?,
                 subject,
             )?),
+            Statement::Settle(decision, name) => Response::Rows {
+                columns: settlement::COLUMNS.into(),
+                rows: settlement::run(&self.client, self.edits, *decision, name)?,
+            },
             Statement::Subscribe(_) => {
                 return Err(Error::new(
                     SqlState::FEATURE_NOT_SUPPORTED,

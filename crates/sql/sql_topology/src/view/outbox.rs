@@ -20,7 +20,7 @@ use super::{
     job::ViewJob,
     limits::RecordShape,
     origin::{Origin, Place},
-    rejections::{FailedStep, Rejection},
+    rejections::{FailedStep, RejectedEntry, Rejection},
     report::Report,
     sink::{PassedSchema, ProvideSchema, RowWriter, ValueSource, WriteError},
 };
@@ -44,12 +44,20 @@ pub(super) struct Outbox {
     /// When the worker's step began.
     pub now_ms: i64,
     batch: Batch,
-    rejected: Vec<OutputRecord>,
+    /// Each with the value of its record.
+    rejected: Vec<(RejectedEntry, Option<Bytes>)>,
     dead_letters: Vec<OutputRecord>,
     rejected_topic: RejectedTopic,
     /// What it has written since the last report.
     written_events: i64,
     rejected_rows: i64,
+}
+
+/// How much an outbox had at some moment.
+#[derive(Clone, Copy)]
+pub(super) struct Mark {
+    events: usize,
+    rejected: usize,
 }
 
 enum RejectedTopic {
@@ -75,6 +83,32 @@ impl Outbox {
     /// Returns the size of the keys and values that wait.
     pub(super) fn bytes(&self) -> usize {
         self.batch.buffer.len() + self.batch.passed_bytes
+    }
+
+    pub(super) fn mark(&self) -> Mark {
+        Mark {
+            events: self.batch.events.len(),
+            rejected: self.rejected.len(),
+        }
+    }
+
+    /// Ends a record that began at `start`. Several branches of a union can reject it, but it is
+    /// listed once, so that it is retried once.
+    pub(super) fn end_record(&mut self, start: Mark) {
+        let Some((first, _)) = self.rejected.get_mut(start.rejected) else {
+            return;
+        };
+        first.is_partial = Some(self.batch.events.len() > start.events);
+
+        let repeated = self.rejected.drain(start.rejected + 1..).count();
+        self.rejected_rows -= repeated as i64;
+    }
+
+    /// Takes the last rejection back.
+    pub(super) fn pop_rejection(&mut self) -> Option<RejectedEntry> {
+        let (entry, _) = self.rejected.pop()?;
+        self.rejected_rows -= 1;
+        Some(entry)
     }
 
     /// Writes all rows of a record or none, so that a replay of its dead letter repeats nothing.
@@ -159,7 +193,8 @@ impl Outbox {
             return Err(Error::BadRecord(rejection.describe(job)));
         }
 
-        self.rejected.push(rejection.entry(job, self.now_ms));
+        let value = rejection.place.and_then(|it| it.record.value.clone());
+        self.rejected.push((rejection.entry(job), value));
         if let Some(letter) = rejection.dead_letter(job, self.now_ms) {
             let shape = RecordShape {
                 key_bytes: letter.key.as_ref().map(Bytes::len),
@@ -184,16 +219,25 @@ impl Outbox {
     pub(super) fn deliver(&mut self, task: &mut WorkerContext<'_>) -> Result<()> {
         let rejected = take(&mut self.rejected);
         if !rejected.is_empty() && self.provide_rejected_topic()? {
-            task.write_records(rejected);
+            let records = rejected
+                .iter()
+                .map(|(entry, value)| entry.to_record(&self.job, value.as_ref(), self.now_ms));
+            task.write_records(records);
         }
         task.write_records(take(&mut self.dead_letters));
+        task.write_records(self.take_events());
+        Ok(())
+    }
 
+    pub(super) fn take_events(&mut self) -> impl Iterator<Item = OutputRecord> {
         let buffer = Bytes::copy_from_slice(&self.batch.buffer);
         self.batch.buffer.clear();
         self.batch.passed_bytes = 0;
         self.written_events += self.batch.events.len() as i64;
-        task.write_records(self.batch.events.drain(..).map(|event| OutputRecord {
-            topic: Arc::clone(&self.job.topic),
+
+        let topic = &self.job.topic;
+        self.batch.events.drain(..).map(move |event| OutputRecord {
+            topic: Arc::clone(topic),
             partition: match event.key {
                 Some(_) => Partitioning::ByKey,
                 None => Partitioning::To(event.keyless_partition),
@@ -202,8 +246,7 @@ impl Outbox {
             key: event.key.map(|part| part.into_bytes(&buffer)),
             value: event.value.map(|part| part.into_bytes(&buffer)),
             headers: event.headers,
-        }));
-        Ok(())
+        })
     }
 
     /// Returns whether it exists. A view can do without, because it also warns its readers.

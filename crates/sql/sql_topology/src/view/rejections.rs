@@ -1,8 +1,9 @@
 //! Pure: the records in which a worker keeps what it could not read, compute or write.
 use super::{job::ViewJob, origin::Place};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use streams::{BoxError, OutputRecord, Partitioning};
+use streams::{BoxError, InputRecord, OutputRecord, Partitioning};
 
 /// An error can quote a whole value, and must fit into a record beside that.
 const MAX_MESSAGE_BYTES: usize = 1000;
@@ -37,6 +38,48 @@ pub struct RejectedRecord {
     pub error: String,
     /// The values for which it has failed.
     pub row: Option<String>,
+}
+
+/// The whole key of a record in the list. Release 0.4.0 writes and reads only `record`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RejectedEntry {
+    /// What `SHOW REJECTED ROWS` lists.
+    #[serde(flatten)]
+    pub record: RejectedRecord,
+    /// The id of the source's topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topic_id: Option<String>,
+    /// That of the source's record, from which its retention counts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timestamp: Option<i64>,
+    /// Whether the record may have given events all the same, which a retry would repeat.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub is_partial: Option<bool>,
+}
+
+impl RejectedEntry {
+    /// Returns its record in the list. `value` is that of the source's record.
+    pub fn to_record(&self, job: &ViewJob, value: Option<&Bytes>, now_ms: i64) -> OutputRecord {
+        let key = serde_json::to_vec(self).expect("it has only texts and numbers");
+        OutputRecord {
+            topic: Arc::clone(&job.rejections.topic),
+            partition: Partitioning::To(0),
+            timestamp: now_ms,
+            key: Some(key.into()),
+            value: value.map(listed_part),
+            headers: <_>::default(),
+        }
+    }
+
+    /// Whether a record of the list has the value of a source's record.
+    pub fn has_value_of(listed: &InputRecord, original: &InputRecord) -> bool {
+        listed.value == original.value.as_ref().map(listed_part)
+    }
+}
+
+fn listed_part(value: &Bytes) -> Bytes {
+    value.slice(..value.len().min(MAX_VALUE_BYTES))
 }
 
 /// The part of the work that has failed.
@@ -84,24 +127,30 @@ impl<'a> Rejection<'a> {
         }
     }
 
-    /// Returns the record for `SHOW REJECTED ROWS`.
-    pub(super) fn entry(&self, job: &ViewJob, now_ms: i64) -> OutputRecord {
-        let key = RejectedRecord {
-            topic: self.place.map(|it| job.sources[it.source].topic.clone()),
-            partition: self.place.map(|it| it.partition),
-            offset: self.place.map(|it| it.record.offset),
-            error: self.short_message().to_owned(),
-            row: self.row.clone(),
-        };
-        let value = self.place.and_then(|it| it.record.value.as_ref());
-        let key = serde_json::to_vec(&key).expect("it has only texts and numbers");
-        OutputRecord {
-            topic: Arc::clone(&job.rejections.topic),
-            partition: Partitioning::To(0),
-            timestamp: now_ms,
-            key: Some(key.into()),
-            value: value.map(|it| it.slice(..it.len().min(MAX_VALUE_BYTES))),
-            headers: <_>::default(),
+    /// Returns the entry for `SHOW REJECTED ROWS`.
+    pub(super) fn entry(&self, job: &ViewJob) -> RejectedEntry {
+        let source = self.place.map(|it| &job.sources[it.source]);
+        let readers = job
+            .sources
+            .iter()
+            .filter(|it| source.is_some_and(|source| source.topic == it.topic));
+
+        // Operators with state write each row by itself. Without them, the processor of the record
+        // knows whether it has given events.
+        let is_unread = self.step == FailedStep::Reading && readers.count() == 1;
+        let is_partial = !job.plan.is_stateless() && !is_unread;
+
+        RejectedEntry {
+            record: RejectedRecord {
+                topic: source.map(|it| it.topic.clone()),
+                partition: self.place.map(|it| it.partition),
+                offset: self.place.map(|it| it.record.offset),
+                error: self.short_message().to_owned(),
+                row: self.row.clone(),
+            },
+            topic_id: source.map(|it| it.log_id.clone()),
+            timestamp: self.place.map(|it| it.record.timestamp),
+            is_partial: Some(is_partial),
         }
     }
 

@@ -1,19 +1,13 @@
 //! The worker of a sink that stores nothing. It takes each record straight to the sink's topic, and
 //! never waits for another worker.
 use super::{
-    decoders::rejection_reason,
     encoding::Area,
     error::{Error, Result},
-    job::{RowDecoder, SourceFormat, SourceRow, ViewJob},
-    origin::Place,
-    outbox::Outbox,
-    rejections::{FailedStep, Rejection},
+    job::ViewJob,
+    processor::Processor,
     report::Report,
 };
-use crate::topology::random_seed;
 use bytes::Bytes;
-use incremental::Pipeline;
-use query::Value;
 use std::{sync::Arc, time::Instant};
 use streams::{BoxError, Worker, WorkerContext, WorkerStep};
 
@@ -25,17 +19,10 @@ const MAX_STEP_BYTES: usize = 512 << 10;
 
 pub(super) struct StatelessWorker {
     job: Arc<ViewJob>,
-    /// One for each source.
-    decoders: Vec<Box<dyn RowDecoder>>,
     /// The sources that read each input.
     readers: Vec<Vec<usize>>,
     next_input: usize,
-    pipeline: Pipeline,
-    is_repeatable: bool,
-    passes_tombstones: bool,
-    /// The rows of the current record.
-    rows: Vec<Vec<Value>>,
-    outbox: Outbox,
+    processor: Processor,
     report: Report,
     /// How many offsets it commits. That is all that it stores, to notice if they are deleted.
     offsets: usize,
@@ -54,24 +41,11 @@ impl StatelessWorker {
             .filter(|it| it.len() >= offsets)
             .ok_or(Error::ForeignOffsets)?;
 
-        let mut decoders = Vec::new();
-        for source in &job.sources {
-            let SourceFormat::Records(make) = &source.format else {
-                unreachable!("a stateless plan reads only streams")
-            };
-            decoders.push(make().map_err(Error::Host)?);
-        }
-
         Ok(Self {
             job: Arc::clone(job),
-            decoders,
             readers: job.readers_of(&task.sources),
             next_input: 0,
-            pipeline: Pipeline::new(&job.plan, job.max_memory_bytes),
-            is_repeatable: job.plan.is_repeatable(),
-            passes_tombstones: job.sink().is_some_and(|it| it.passes_tombstones),
-            rows: Vec::new(),
-            outbox: Outbox::new(job),
+            processor: Processor::new(job)?,
             report: reports.pop().unwrap_or_default(),
             offsets,
         })
@@ -88,48 +62,13 @@ impl StatelessWorker {
         let input = &mut task.sources[index];
         let partition = input.partition().partition;
         for record in std::iter::from_fn(|| input.take()).take(CHUNK_RECORDS) {
-            for reader in 0..self.readers[index].len() {
-                self.process(Place {
-                    source: self.readers[index][reader],
-                    partition,
-                    record: &record,
-                })?;
-            }
-            if self.outbox.bytes() > MAX_STEP_BYTES {
+            self.processor
+                .process(&self.readers[index], partition, &record)?;
+            if self.processor.outbox.bytes() > MAX_STEP_BYTES {
                 break;
             }
         }
         Ok(true)
-    }
-
-    fn process(&mut self, place: Place<'_>) -> Result<()> {
-        let decoder = &mut *self.decoders[place.source];
-        let decoded = decoder
-            .decode(place.partition, place.record)
-            .map_err(Error::Host)?;
-        // The decoder finds no fault with a tombstone before the source's start.
-        if self.passes_tombstones && place.record.value.is_none() && decoded.fault.is_some() {
-            return self.outbox.emit_tombstone(place);
-        }
-
-        self.report.skipped_records += i64::from(decoded.fault.is_some());
-        if let Some(reason) = rejection_reason(decoder, &decoded, place) {
-            return self
-                .outbox
-                .reject(&Rejection::of_record(FailedStep::Reading, &reason, place));
-        }
-
-        let Some(SourceRow::Append(row)) = decoded.row else {
-            return Ok(());
-        };
-        match self.pipeline.run(place.source, row, &mut self.rows) {
-            Ok(()) => self.outbox.emit_all(place, &self.rows),
-            Err(error) => self.outbox.reject(&Rejection::of_record(
-                FailedStep::Computing,
-                error.message(),
-                place,
-            )),
-        }
     }
 }
 
@@ -137,24 +76,21 @@ impl Worker for StatelessWorker {
     fn step(&mut self, task: &mut WorkerContext<'_>) -> std::result::Result<WorkerStep, BoxError> {
         let began = Instant::now();
         let now_ms = task.wall_time();
-        self.outbox.now_ms = now_ms;
-        if !self.is_repeatable {
-            self.pipeline.set_moment(now_ms * 1000, random_seed());
-        }
+        self.processor.set_time(now_ms);
 
         // The first commit tells all servers that it runs, also if it has no records.
         let mut step = WorkerStep::default();
         step.has_worked = self.offsets < known_offsets(task);
         while self.read_chunk(task)? {
             step.has_worked = true;
-            if task.is_out_of_time() || self.outbox.bytes() > MAX_STEP_BYTES {
+            if task.is_out_of_time() || self.processor.outbox.bytes() > MAX_STEP_BYTES {
                 step.next_step = Some(now_ms);
                 break;
             }
         }
 
         if step.has_worked {
-            self.outbox.deliver(task)?;
+            self.processor.outbox.deliver(task)?;
             self.report.began_ms = now_ms;
             self.report.busy_micros += began.elapsed().as_micros() as u64;
         }
@@ -180,7 +116,8 @@ impl Worker for StatelessWorker {
         report.completed = 1;
         report.published = 1;
         report.server = self.job.server;
-        self.outbox.add_to(report);
+        report.skipped_records += std::mem::take(&mut self.processor.skipped_records);
+        self.processor.outbox.add_to(report);
         Ok(serde_json::to_string(report)?)
     }
 }

@@ -20,7 +20,8 @@ pub(crate) enum Command {
     ///
     /// Each record is sent once. The cluster remembers that in the group `mainstem-dlq-replay`, for
     /// as long as it keeps the offsets of groups. All consumers of the topic get the records again,
-    /// not only the one that failed.
+    /// not only the one that failed. For a sink of SQL, `RETRY REJECTED ROWS FROM sink` delivers
+    /// them to that sink alone.
     ///
     /// It knows the headers of Connect, Streams, SQL, share groups, Spring Kafka, Spring Cloud
     /// Stream, Quarkus, NestJS and Watermill.

@@ -20,6 +20,7 @@ use sql_statements::{
         routing::{PostgresStatement, Route, Router, SubscriptionRoute, ViewRequest},
         scope::Client,
         session::{MAX_STATEMENTS, ViewSession},
+        settlement,
     },
     subscriptions::start,
 };
@@ -44,6 +45,7 @@ impl StatementCall<'_> {
         let names = match &request.statement {
             Statement::Subscribe(statement) => return self.describe_subscription(statement),
             Statement::Inspect(asked) => Some(inspection::columns(asked)),
+            Statement::Settle(..) => Some(settlement::COLUMNS.into()),
             Statement::Change(_)
             | Statement::Flush(_)
             | Statement::Refresh(_)
@@ -58,7 +60,10 @@ impl StatementCall<'_> {
             }),
             is_write: matches!(
                 request.statement,
-                Statement::Change(_) | Statement::Refresh(_) | Statement::Rewind(..)
+                Statement::Change(_)
+                    | Statement::Refresh(_)
+                    | Statement::Rewind(..)
+                    | Statement::Settle(..)
             ),
         })
     }

@@ -2,7 +2,8 @@
 //! only be ksqlDB's.
 use super::TEMPORARY;
 use super::tree::{
-    Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name, Statement,
+    Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name,
+    Settlement, Statement,
 };
 use crate::{
     Result,
@@ -26,6 +27,10 @@ impl Parser<'_> {
             }
             "flush" => return Ok(Some(Statement::Flush(None))),
             "refresh" => return self.refresh().map(Some),
+            "retry" => return self.settlement(Settlement::Retry).map(Some),
+            "discard" if self.peek(0) == "rejected" => {
+                return self.settlement(Settlement::Discard).map(Some);
+            }
             "subscribe" => return self.subscribe().map(Some),
             verb => return Ok(self.inspection(verb)?.map(Statement::Inspect)),
         };
@@ -93,6 +98,13 @@ impl Parser<'_> {
     /// Reads the word `SINK`, unless that is itself the name of a relation or a schema.
     fn eat_sink_before_name(&mut self) -> bool {
         !self.ends_after(1) && !matches!(self.peek(1), "extended" | ".") && self.eat("sink")
+    }
+
+    fn settlement(&mut self, settlement: Settlement) -> Result<Statement> {
+        for word in ["rejected", "rows", "from"] {
+            self.expect(word)?;
+        }
+        Ok(Statement::Settle(settlement, self.object_name()?))
     }
 
     fn refresh(&mut self) -> Result<Statement> {

@@ -24,6 +24,17 @@ pub enum Statement {
     Rewind(Name, String),
     /// `SUBSCRIBE`.
     Subscribe(Subscribe),
+    /// `RETRY REJECTED ROWS FROM sink` or `DISCARD REJECTED ROWS FROM sink`.
+    Settle(Settlement, Name),
+}
+
+/// What a person has decided about the rejected rows of a sink.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Settlement {
+    /// They go through its present query.
+    Retry,
+    /// They are given up.
+    Discard,
 }
 
 /// `SUBSCRIBE`.

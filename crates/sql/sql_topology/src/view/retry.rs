@@ -1,0 +1,64 @@
+//! Takes rejected records through the present query of a sink that stores nothing.
+//!
+//! Such a query gives the same events wherever it runs, so a retry needs none of the sink's workers.
+use super::{job::ViewJob, processor::Processor, rejections::RejectedEntry};
+use std::sync::Arc;
+use streams::{BoxError, InputRecord, OutputRecord};
+
+/// Runs the query of a sink for single records. It can block for the schema registry.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct Retrier {
+    job: Arc<ViewJob>,
+    processor: Processor,
+}
+
+/// What has become of a record.
+#[derive(Debug)]
+pub enum Retried {
+    /// The query gives these events, or leaves it out.
+    Passed(Vec<OutputRecord>),
+    /// It has failed again, and gives no event at all.
+    Failed(RejectedEntry),
+}
+
+impl Retrier {
+    /// The plan of the job must be stateless.
+    pub fn new(mut job: ViewJob) -> Result<Self, BoxError> {
+        // A record that fails again stops nothing, and has its dead letter already.
+        job.skips_errors = true;
+        job.rejections.dead_letter_topic = None;
+
+        let job = Arc::new(job);
+        let processor = Processor::new(&job)?;
+        Ok(Self { job, processor })
+    }
+
+    /// Returns the job that it runs.
+    pub fn job(&self) -> &ViewJob {
+        &self.job
+    }
+
+    /// Fails only for an outage, and never for what is wrong with the record.
+    pub fn retry(
+        &mut self,
+        (topic, partition): (&str, i32),
+        record: &InputRecord,
+        now_ms: i64,
+    ) -> Result<Retried, BoxError> {
+        let all = &self.job.sources;
+        let sources = Vec::from_iter((0..all.len()).filter(|it| all[*it].topic == topic));
+        self.processor.set_time(now_ms);
+        self.processor.process(&sources, partition, record)?;
+
+        // If one branch of a union fails, the events of the others wait for the next retry.
+        let outbox = &mut self.processor.outbox;
+        let events = outbox.take_events().collect();
+        Ok(match outbox.pop_rejection() {
+            None => Retried::Passed(events),
+            Some(entry) => Retried::Failed(RejectedEntry {
+                is_partial: Some(false),
+                ..entry
+            }),
+        })
+    }
+}
