@@ -25,12 +25,13 @@ pub(crate) use to_avro::generate;
 pub use to_avro::{Style, from_connect};
 
 use crate::{
-    Error,
+    Error, RawField,
     data::{RecordBuffer, Schema, Text, Value},
     mapping::Defaults,
 };
 use bytes::Bytes;
 use std::sync::Arc;
+use to_connect::Extras;
 
 const NAMESPACE: &str = "io.confluent.connect.avro";
 /// The name of structs that have none.
@@ -74,14 +75,14 @@ impl Avro {
 
     pub(crate) fn new(tree: Arc<tree::Tree>, style: Style) -> Result<Self, Error> {
         Ok(Self {
-            root: to_connect::convert(&tree, style, false)?,
+            root: to_connect::convert(&tree, style, Extras::None)?,
             tree,
         })
     }
 
     pub(crate) fn annotated(tree: Arc<tree::Tree>, style: Style) -> Result<Self, Error> {
         Ok(Self {
-            root: to_connect::convert(&tree, style, true)?,
+            root: to_connect::convert(&tree, style, Extras::Annotations)?,
             tree,
         })
     }
@@ -94,6 +95,41 @@ impl Avro {
     /// Returns that schema with the parameters [`ALIASES`] and [`LOGICAL_TYPE`].
     pub fn annotated_schema(&self, style: Style) -> Result<Arc<Schema>, Error> {
         Self::annotated(Arc::clone(&self.tree), style).map(|avro| Arc::clone(avro.schema()))
+    }
+
+    /// Like [`Avro::annotated_schema`], and a field that can be null has its default too, which
+    /// Confluent's converter drops.
+    pub fn schema_with_defaults(&self, style: Style) -> Result<Arc<Schema>, Error> {
+        to_connect::convert(&self.tree, style, Extras::AnnotationsAndDefaults).map(|it| it.schema)
+    }
+
+    /// Whether the whole schema is a record, which [`Avro::scan`] can take apart.
+    pub fn is_record(&self) -> bool {
+        matches!(*self.root.shape, Shape::Record(_))
+    }
+
+    /// Checks a record as [`Avro::read`] does, and fills `row` with its fields.
+    ///
+    /// # Panics
+    /// If `row` is shorter than the list of fields.
+    pub fn scan<'a>(&'a self, payload: &'a [u8], row: &mut [RawField<'a>]) -> Result<(), Error> {
+        read::scan(self.record_fields()?, payload, row)
+    }
+
+    /// Builds the value of a [`RawField::Encoded`], given the index of its field.
+    ///
+    /// # Panics
+    /// If the record has no such field.
+    pub fn read_field(&self, index: usize, bytes: &[u8]) -> Result<Value, Error> {
+        let field = &self.record_fields()?[index];
+        read::read(field, &RecordBuffer::borrowed(bytes), 0)
+    }
+
+    fn record_fields(&self) -> Result<&[Node], Error> {
+        match &*self.root.shape {
+            Shape::Record(fields) => Ok(fields),
+            _ => Err(Error::schema("it is no record")),
+        }
     }
 
     /// Reads the value that begins at `start`. Its strings share the buffer.
@@ -124,7 +160,7 @@ impl Avro {
 
     /// Reads a key or a value as Confluent's serializers write it: a whole value of the type
     /// `bytes` has no length.
-    pub(crate) fn read_payload(&self, buffer: &Arc<Bytes>, start: usize) -> Result<Value, Error> {
+    pub fn read_payload(&self, buffer: &Arc<Bytes>, start: usize) -> Result<Value, Error> {
         if self.tree.is_bare_bytes() {
             return self.read(&Arc::new(binary::with_length(&buffer[start..]).into()), 0);
         }

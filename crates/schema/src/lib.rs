@@ -14,6 +14,7 @@
 //! - [`TypedCodec`] does so for Rust types.
 //! - [`ParsedSchema`] is a whole schema of any format: its stored text, its compatibility, and its
 //!   records as JSON.
+//! - [`RawField`] is a field of an Avro or Protobuf record that is checked, but not built.
 //! - [`RecordDecoder`] shows any record that names its schema as JSON.
 //!
 //! Each format has a complete tree, whose types may contain themselves, and the converters build on
@@ -44,6 +45,7 @@ mod mapping;
 mod old_paths;
 mod parsed;
 pub mod protobuf;
+mod raw_field;
 pub mod registry;
 mod schema_id;
 #[cfg(test)]
@@ -60,6 +62,7 @@ pub use mapping::{Mapping, NullDefaults};
 pub use parsed::{
     Difference, MAX_SCHEMA_BYTES, ParseError, ParsedSchema, Policy, ResolvedReference,
 };
+pub use raw_field::RawField;
 pub use schema_id::{Guid, KEY_SCHEMA_ID_HEADER, SchemaId, VALUE_SCHEMA_ID_HEADER};
 
 /// Another name for [`SchemaSource`].

@@ -18,6 +18,7 @@ mod earlier_form;
 mod from_connect;
 mod json;
 mod lexer;
+mod message_type;
 mod parser;
 mod printer;
 mod read;
@@ -32,6 +33,7 @@ mod write;
 pub use earlier_form::earlier_form;
 pub use from_connect::from_connect;
 pub(crate) use from_connect::{generate, message_name};
+pub use message_type::{FieldType, MessageType};
 pub(crate) use wire::{read_indexes, write_indexes};
 
 use crate::{

@@ -215,7 +215,7 @@ fn no_guid(id: i32) -> Error {
 }
 
 /// Returns the schema that a record names.
-pub(crate) fn definition(registry: &dyn Registry, id: SchemaId) -> Result<Arc<Definition>, Error> {
+pub fn definition(registry: &dyn Registry, id: SchemaId) -> Result<Arc<Definition>, Error> {
     match id {
         SchemaId::Id(id) => registry.schema(id),
         SchemaId::Guid(guid) => registry.schema_by_guid(guid),

@@ -85,11 +85,13 @@ impl<'a> Input<'a> {
     }
 
     /// Reads bytes that have their length in front.
+    #[inline]
     pub(super) fn prefixed(&mut self) -> Result<&'a [u8]> {
         let length = self.length()?;
         self.take(length)
     }
 
+    #[inline]
     pub(super) fn text(&mut self) -> Result<&'a str> {
         std::str::from_utf8(self.prefixed()?).map_err(|_| Error::data("a string is not UTF-8"))
     }

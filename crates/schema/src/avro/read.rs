@@ -6,8 +6,8 @@ use super::{
     tree::BytesAs,
 };
 use crate::{
-    Error,
-    data::{Decimal, Logical, RecordBuffer, Text, Value},
+    Error, RawField,
+    data::{Decimal, Kind, Logical, RecordBuffer, Text, Value},
 };
 
 type Result<T> = std::result::Result<T, Error>;
@@ -48,11 +48,94 @@ pub(super) fn fields<'a>(
     Ok(())
 }
 
+/// See [`Avro::scan`](super::Avro::scan).
+pub(super) fn scan<'a>(
+    fields: &'a [Node],
+    payload: &'a [u8],
+    row: &mut [RawField<'a>],
+) -> Result<()> {
+    let mut input = Input::new(payload, 0);
+    input.count(1 + fields.len())?;
+
+    for (field, raw) in fields.iter().zip(&mut row[..fields.len()]) {
+        let start = input.at;
+        *raw = match scalar(field, &mut input)? {
+            Some(scalar) => scalar,
+            None => encoded(field, payload, start, &mut input)?,
+        };
+    }
+    Ok(())
+}
+
+/// Returns `None` for a value that has parts. It may have read the index of a branch by then.
+#[inline]
+fn scalar<'a>(mut node: &'a Node, input: &mut Input<'a>) -> Result<Option<RawField<'a>>> {
+    if let Shape::Optional { null, value } = &*node.shape {
+        if input.index(2)? == *null {
+            return Ok(Some(RawField::Null));
+        }
+        node = value;
+    }
+
+    Ok(Some(match &*node.shape {
+        Shape::Null => RawField::Null,
+        Shape::Boolean => RawField::Boolean(input.boolean()?),
+        Shape::Int => checked_integer(node, input.int()?.into())?,
+        Shape::Long => checked_integer(node, input.long()?)?,
+        Shape::Float => RawField::Float32(f32::from_le_bytes(input.array()?)),
+        Shape::Double => RawField::Float64(f64::from_le_bytes(input.array()?)),
+        Shape::Bytes => RawField::Bytes(input.prefixed()?),
+        Shape::Fixed(size) => RawField::Bytes(input.take(*size)?),
+        Shape::String => RawField::String(input.text()?),
+        Shape::Enum(symbols) => RawField::String(&symbols[input.index(symbols.len())?]),
+        Shape::Union(members) => match *members[input.index(members.len())?].shape {
+            Shape::Null => RawField::Null,
+            _ => return Ok(None),
+        },
+        _ => return Ok(None),
+    }))
+}
+
+#[inline]
+fn checked_integer(node: &Node, number: i64) -> Result<RawField<'static>> {
+    let may_be_narrower =
+        node.schema.logical().is_some() || matches!(node.schema.kind(), Kind::Int8 | Kind::Int16);
+    if may_be_narrower && integer(&node.schema, number).is_none() {
+        return Err(too_large());
+    }
+    Ok(RawField::Integer(number))
+}
+
+/// Checks the value that begins at `start`, and moves `input` to its end.
+fn encoded<'a>(
+    node: &Node,
+    payload: &'a [u8],
+    start: usize,
+    input: &mut Input<'a>,
+) -> Result<RawField<'a>> {
+    let buffer = RecordBuffer::borrowed(payload);
+    let mut reader = Reader::new(&buffer, start);
+    reader.builds = false;
+    reader.input.budget.0 = input.budget.0;
+    reader.value(node)?;
+
+    let value_count = input.budget.0 - reader.input.budget.0;
+    input.count(value_count)?;
+    input.at = reader.input.at;
+    Ok(RawField::Encoded {
+        bytes: &payload[start..input.at],
+        value_count: value_count.try_into().unwrap_or(u32::MAX),
+        has_zero_byte: reader.has_zero_byte,
+    })
+}
+
 struct Reader<'a> {
     buffer: &'a RecordBuffer<'a>,
     input: Input<'a>,
     /// If not, values are checked like any other, but returned incomplete.
     builds: bool,
+    /// Whether a string that was only checked has one.
+    has_zero_byte: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -61,6 +144,7 @@ impl<'a> Reader<'a> {
             buffer,
             input: Input::new(buffer.bytes, start),
             builds: true,
+            has_zero_byte: false,
         }
     }
 
@@ -147,8 +231,10 @@ impl<'a> Reader<'a> {
     }
 
     fn text(&mut self) -> Result<Text> {
-        let length = self.input.prefixed()?.len();
-        let range = self.input.at - length..self.input.at;
+        let bytes = self.input.prefixed()?;
+        self.has_zero_byte |= !self.builds && bytes.contains(&0);
+
+        let range = self.input.at - bytes.len()..self.input.at;
         self.buffer
             .text(range, self.builds)
             .ok_or_else(|| Error::data("a string is not UTF-8"))

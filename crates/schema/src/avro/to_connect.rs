@@ -18,7 +18,17 @@ type Result<T> = std::result::Result<T, Error>;
 const MAX_NODES: usize = 200_000;
 const MAX_DEPTH: usize = 200;
 
-pub(super) fn convert(tree: &Arc<Tree>, style: Style, annotates: bool) -> Result<Node> {
+/// What schemas get beyond those of Confluent's `AvroData`.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Extras {
+    None,
+    /// The parameters [`ALIASES`] and [`LOGICAL_TYPE`].
+    Annotations,
+    /// Those, and the defaults of fields that can be null.
+    AnnotationsAndDefaults,
+}
+
+pub(super) fn convert(tree: &Arc<Tree>, style: Style, extras: Extras) -> Result<Node> {
     if matches!(tree[tree.root].kind, tree::Kind::Null) {
         return Err(Error::schema(
             "null stands alone, and Kafka Connect has no such type",
@@ -28,7 +38,7 @@ pub(super) fn convert(tree: &Arc<Tree>, style: Style, annotates: bool) -> Result
         tree,
         named: HashMap::new(),
         style,
-        annotates,
+        extras,
     }
     .node(tree.root, Usage::default())
 }
@@ -38,8 +48,7 @@ struct Converter<'a> {
     /// `None` while a type is being converted.
     named: HashMap<NodeId, Option<Node>>,
     style: Style,
-    /// Whether schemas get the parameters [`ALIASES`] and [`LOGICAL_TYPE`].
-    annotates: bool,
+    extras: Extras,
 }
 
 /// What the field or union that uses a type says about it.
@@ -109,6 +118,11 @@ impl Converter<'_> {
             let node = self
                 .node(field.type_, usage)
                 .map_err(|error| error.in_field(&field.name))?;
+            let node = if self.extras == Extras::AnnotationsAndDefaults {
+                self.with_usage(node, usage)?
+            } else {
+                node
+            };
             let node = if self.style.connect_meta_data {
                 with_parameters_of(field, node)
             } else {
@@ -120,7 +134,7 @@ impl Converter<'_> {
     }
 
     fn with_annotation(&self, mut node: Node, name: &str, value: &str) -> Node {
-        if self.annotates && !value.is_empty() {
+        if self.extras != Extras::None && !value.is_empty() {
             node.schema = Schema::clone(&node.schema)
                 .with_parameter(name, value)
                 .into();

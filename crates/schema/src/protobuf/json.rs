@@ -9,7 +9,10 @@ mod print;
 #[cfg(test)]
 mod tests;
 
-pub(super) use self::{encode::encode, print::print};
+pub(super) use self::{
+    encode::encode,
+    print::{print, scan},
+};
 
 use super::tree::{File, Message, Scalar, Type};
 
@@ -65,6 +68,11 @@ fn well_known(message: &Message) -> Option<WellKnown> {
 /// Whether this is a message such as `google.protobuf.StringValue`, whose only field is a scalar.
 pub(super) fn is_wrapper(message: &Message) -> bool {
     well_known(message) == Some(WellKnown::Wrapper)
+}
+
+/// Whether the message is written as an object of its fields.
+pub(super) fn is_object(message: &Message) -> bool {
+    well_known(message).is_none()
 }
 
 /// Whether the message stands for JSON without a schema.

@@ -175,14 +175,8 @@ impl File {
     ///
     /// A field that the schema lacks is written under its number.
     pub fn to_json(&self, payload: &[u8], out: &mut String) -> Result<(), Error> {
-        let (indexes, bytes) = wire::read_indexes(payload)?;
-        let message = self.message_at(&indexes);
-        let unknown = || {
-            Error::data(format!(
-                "the schema has no message at the indexes {indexes:?}"
-            ))
-        };
-        json::print(self, message.ok_or_else(unknown)?, bytes, out)
+        let (message, bytes) = self.split_message(payload)?;
+        message.to_json(bytes, out)
     }
 
     /// Appends the message indexes and the message for a value in JSON. The default is the first

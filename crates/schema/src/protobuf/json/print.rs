@@ -1,8 +1,7 @@
 //! From a record to JSON.
 use super::{WellKnown, is_null_value, message_of_url, well_known};
 use crate::{
-    Error,
-    data::Value,
+    Error, RawField,
     json::{Dialect, Writer},
     protobuf::{
         syntax::{MAX_DEPTH, camel_case},
@@ -29,17 +28,33 @@ pub(in crate::protobuf) fn print(
     bytes: &[u8],
     out: &mut String,
 ) -> Result<()> {
-    let limit = bytes
-        .len()
-        .saturating_mul(MAX_BYTES_PER_BYTE)
-        .saturating_add(MAX_BYTES + out.len());
-    Printer {
-        file,
-        out,
-        limit,
-        depth: 0,
+    Printer::new(file, bytes, out).message(message, bytes)
+}
+
+/// See [`MessageType::scan`](crate::protobuf::MessageType::scan).
+pub(in crate::protobuf) fn scan<'a>(
+    file: &'a File,
+    message: usize,
+    bytes: &'a [u8],
+    row: &mut [RawField<'a>],
+    out: &mut String,
+) -> Result<Vec<u32>> {
+    let message = &file.messages[message];
+    let values = values(message, bytes)?;
+    let mut printer = Printer::new(file, bytes, out);
+    printer.depth = 1;
+
+    for (position, index) in message.by_number.iter().enumerate() {
+        let field = &message.fields[*index];
+        let own = values_of(&values, field.number);
+        if !own.is_empty() || !field.has_presence {
+            let raw = raw_field(file, field, own, &mut printer);
+            row[position] = raw.map_err(|error| error.in_field(field.name()))?;
+        }
     }
-    .message(message, bytes)
+
+    let numbers = values.iter().map(|(number, _)| *number);
+    Ok(numbers.filter(|it| message.field(*it).is_none()).collect())
 }
 
 struct Printer<'a> {
@@ -50,7 +65,20 @@ struct Printer<'a> {
     depth: usize,
 }
 
-impl Printer<'_> {
+impl<'a> Printer<'a> {
+    fn new(file: &'a File, bytes: &[u8], out: &'a mut String) -> Self {
+        let limit = bytes
+            .len()
+            .saturating_mul(MAX_BYTES_PER_BYTE)
+            .saturating_add(MAX_BYTES + out.len());
+        Self {
+            file,
+            out,
+            limit,
+            depth: 0,
+        }
+    }
+
     fn writer(&mut self) -> Writer<'_, String> {
         Writer::new(self.out, &Dialect::STANDARD)
     }
@@ -177,13 +205,7 @@ impl Printer<'_> {
                     .concat();
                 Encoded::Bytes(&merged)
             }
-            (_, [.., (_, last)]) => *last,
-            (_, []) => match type_.wire() {
-                0 => Encoded::Varint(0),
-                1 => Encoded::Fixed64(0),
-                5 => Encoded::Fixed32(0),
-                _ => Encoded::Bytes(&[]),
-            },
+            _ => last_or_default(type_, own),
         };
         self.value(type_, value)
     }
@@ -216,47 +238,15 @@ impl Printer<'_> {
         Ok(())
     }
 
-    #[expect(
-        clippy::cast_possible_truncation,
-        reason = "Protobuf cuts integers that are too long"
-    )]
     fn value(&mut self, type_: Type, value: Encoded<'_>) -> Result<()> {
-        if type_.wire() != value.wire() {
-            return Err(wrong_type());
+        match (scalar(self.file, type_, value)?, type_, value) {
+            (Some(raw), ..) => raw.write_scalar(&mut self.writer()),
+            (None, Type::Message(index), _) => self.message(index, content(value)?)?,
+            (None, _, Encoded::Varint(bits) | Encoded::Fixed64(bits)) => {
+                self.writer().string(&bits.to_string());
+            }
+            (None, ..) => return Err(wrong_type()),
         }
-        let (bits, bytes) = match value {
-            Encoded::Varint(bits) | Encoded::Fixed64(bits) => (bits, &[][..]),
-            Encoded::Fixed32(bits) => (bits.into(), &[][..]),
-            Encoded::Bytes(bytes) | Encoded::Group(bytes) => (0, bytes),
-        };
-        let file = self.file;
-        let scalar = match type_ {
-            Type::Message(index) => return self.message(index, bytes),
-            Type::Enum(index) if is_null_value(file, index) => Value::Null,
-            Type::Enum(index) => file.enums[index]
-                .name_of(bits as i32)
-                .map_or(Value::Int32(bits as i32), Value::from),
-            Type::Scalar(Scalar::Int32 | Scalar::Sfixed32) => Value::Int32(bits as i32),
-            Type::Scalar(Scalar::Uint32 | Scalar::Fixed32) => Value::Int64((bits as u32).into()),
-            Type::Scalar(Scalar::Sint32) => Value::Int64(from_zigzag((bits as u32).into())),
-            Type::Scalar(Scalar::Int64 | Scalar::Sfixed64) => {
-                Value::String(bits.cast_signed().to_string().into())
-            }
-            Type::Scalar(Scalar::Uint64 | Scalar::Fixed64) => {
-                Value::String(bits.to_string().into())
-            }
-            Type::Scalar(Scalar::Sint64) => Value::String(from_zigzag(bits).to_string().into()),
-            Type::Scalar(Scalar::Float) => Value::Float32(f32::from_bits(bits as u32)),
-            Type::Scalar(Scalar::Double) => Value::Float64(f64::from_bits(bits)),
-            Type::Scalar(Scalar::Bool) => Value::Boolean(bits != 0),
-            Type::Scalar(Scalar::String) => {
-                return text(value).map(|text| self.writer().string(text));
-            }
-            Type::Scalar(Scalar::Bytes) => {
-                return content(value).map(|bytes| self.writer().base64(bytes));
-            }
-        };
-        self.writer().scalar(&scalar);
         Ok(())
     }
 
@@ -326,6 +316,75 @@ impl Printer<'_> {
         self.out.push('}');
         Ok(())
     }
+}
+
+/// Returns a scalar as it is, and prints any other value.
+fn raw_field<'a>(
+    file: &'a File,
+    field: &Field,
+    own: &Values<'a>,
+    printer: &mut Printer<'_>,
+) -> Result<RawField<'a>> {
+    if !field.is_repeated
+        && let Some(raw) = scalar(file, field.type_, last_or_default(field.type_, own))?
+    {
+        return Ok(raw);
+    }
+
+    let start = printer.out.len();
+    printer.field(field, own)?;
+    let end = printer.out.len();
+    Ok(RawField::Json { start, end })
+}
+
+fn last_or_default<'a>(type_: Type, own: &Values<'a>) -> Encoded<'a> {
+    match (own.last(), type_.wire()) {
+        (Some((_, last)), _) => *last,
+        (None, 0) => Encoded::Varint(0),
+        (None, 1) => Encoded::Fixed64(0),
+        (None, 5) => Encoded::Fixed32(0),
+        (None, _) => Encoded::Bytes(&[]),
+    }
+}
+
+/// Returns `None` for a message, and for an unsigned number beyond the range of an `i64`.
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "Protobuf cuts integers that are too long"
+)]
+fn scalar<'a>(file: &'a File, type_: Type, value: Encoded<'a>) -> Result<Option<RawField<'a>>> {
+    if type_.wire() != value.wire() {
+        return Err(wrong_type());
+    }
+    let bits = match value {
+        Encoded::Varint(bits) | Encoded::Fixed64(bits) => bits,
+        Encoded::Fixed32(bits) => bits.into(),
+        Encoded::Bytes(_) | Encoded::Group(_) => 0,
+    };
+    let int32 = RawField::Integer((bits as i32).into());
+
+    Ok(Some(match type_ {
+        Type::Message(_) => return Ok(None),
+        Type::Enum(index) if is_null_value(file, index) => RawField::Null,
+        Type::Enum(index) => file.enums[index]
+            .name_of(bits as i32)
+            .map_or(int32, RawField::String),
+        Type::Scalar(Scalar::Int32 | Scalar::Sfixed32) => int32,
+        Type::Scalar(Scalar::Uint32 | Scalar::Fixed32) => RawField::Integer((bits as u32).into()),
+        Type::Scalar(Scalar::Sint32) => RawField::Integer(from_zigzag((bits as u32).into())),
+        Type::Scalar(Scalar::Int64 | Scalar::Sfixed64) => {
+            RawField::QuotedInteger(bits.cast_signed())
+        }
+        Type::Scalar(Scalar::Uint64 | Scalar::Fixed64) => {
+            return Ok(i64::try_from(bits).ok().map(RawField::QuotedInteger));
+        }
+        Type::Scalar(Scalar::Sint64) => RawField::QuotedInteger(from_zigzag(bits)),
+        Type::Scalar(Scalar::Float) => RawField::Float32(f32::from_bits(bits as u32)),
+        Type::Scalar(Scalar::Double) => RawField::Float64(f64::from_bits(bits)),
+        Type::Scalar(Scalar::Bool) => RawField::Boolean(bits != 0),
+        Type::Scalar(Scalar::String) => RawField::String(text(value)?),
+        Type::Scalar(Scalar::Bytes) => RawField::Bytes(content(value)?),
+    }))
 }
 
 /// Returns the values in the order of their numbers. Of the members of a `oneof`, only the last one
