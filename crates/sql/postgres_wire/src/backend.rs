@@ -183,6 +183,11 @@ pub trait Database: Send + Sync {
         false
     }
 
+    /// Does what [`query::Catalog::has_field_names`] does.
+    fn has_field_names(&self, _table: &Table) -> bool {
+        false
+    }
+
     /// Does what [`query::Catalog::collations`] does. `context` can bind the queries of views.
     fn collations(&self, _table: &Table, _context: &Context) -> Result<Vec<Option<Collation>>> {
         Ok(Vec::new())

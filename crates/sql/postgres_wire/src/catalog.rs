@@ -308,6 +308,10 @@ impl Catalog for Context {
         self.database.may_outgrow(kind, modifier)
     }
 
+    fn has_field_names(&self, table: &Table) -> bool {
+        self.database.has_field_names(table)
+    }
+
     fn collations(&self, table: &Table) -> Result<Vec<Option<query::Collation>>> {
         self.database.collations(table, self)
     }

@@ -22,6 +22,7 @@ mod query;
 mod records;
 mod scope;
 mod select;
+mod spelling;
 mod view;
 mod window;
 mod with;

@@ -63,6 +63,12 @@ pub trait Catalog {
         false
     }
 
+    /// Whether the names of a table's columns may be those of a topic's fields. A name in lower case
+    /// then also finds a column with capitals, if nothing else has that name.
+    fn has_field_names(&self, _table: &Table) -> bool {
+        false
+    }
+
     /// Returns for each column how the database that it comes from compares it, or nothing at all.
     fn collations(&self, _table: &Table) -> Result<Vec<Option<Collation>>> {
         Ok(Vec::new())

@@ -2,7 +2,7 @@
 use super::{
     Binder, column_of,
     event_time::timed_join,
-    scope::{Scope, find_column},
+    scope::{Attribute, Scope, find_column},
 };
 use crate::{
     Result,
@@ -67,17 +67,16 @@ impl<'a> Binder<'a> {
         let mut computed = Vec::new();
         let mut written = Vec::new();
         for name in names {
-            if find_column(&scope.columns, name)?.is_some() {
+            if names[..scope.columns.len()].contains(name) {
                 fail!(
                     DUPLICATE_COLUMN,
                     "column name \"{name}\" appears more than once in USING clause"
                 );
             }
 
-            let pair = vec![
-                take_using_column(&mut left, name, "left")?,
-                take_using_column(&mut right, name, "right")?,
-            ];
+            let left_column = self.take_using_column(&mut left, name, "left")?;
+            let right_column = self.take_using_column(&mut right, name, "right")?;
+            let pair = vec![left_column.reference(), right_column.reference()];
             let mut values = pair.clone();
             let (common, modifier) = self.unify(values.iter_mut().collect(), "JOIN/USING")?;
             let collation = self.common_collation(&pair);
@@ -90,7 +89,7 @@ impl<'a> Binder<'a> {
                 JoinKind::Right => values.remove(1),
             };
 
-            let mut attribute = self.new_attribute(column_of(name, &value))?;
+            let mut attribute = self.new_attribute(column_of(&left_column.column.name, &value))?;
             attribute.collation = collation;
             if let Some(slot) = value.slot() {
                 attribute.slot = slot;
@@ -109,6 +108,25 @@ impl<'a> Binder<'a> {
         }
         Ok((plan, scope))
     }
+
+    /// Returns a column of `USING` from one side, where it can then be named only with a qualifier.
+    fn take_using_column(&self, scope: &mut Scope, name: &str, side: &str) -> Result<Attribute> {
+        let found = match find_column(&scope.columns, name)? {
+            None => self.find_other_case(&scope.columns, name)?,
+            found => found,
+        };
+        let Some(taken) = found.cloned() else {
+            fail!(
+                UNDEFINED_COLUMN,
+                "column \"{name}\" specified in USING clause does not exist in {side} table"
+            )
+        };
+
+        scope
+            .columns
+            .retain(|attribute| attribute.column.name != taken.column.name);
+        Ok(taken)
+    }
 }
 
 /// Returns the columns on which a natural join compares its sides.
@@ -125,20 +143,4 @@ fn visible_names(scope: &Scope) -> impl Iterator<Item = &String> {
         .iter()
         .filter(|attribute| !attribute.column.is_hidden)
         .map(|attribute| &attribute.column.name)
-}
-
-/// Returns a column of `USING` from one side, where it can then be named only with a qualifier.
-fn take_using_column(scope: &mut Scope, name: &str, side: &str) -> Result<Expr> {
-    let Some(attribute) = find_column(&scope.columns, name)? else {
-        fail!(
-            UNDEFINED_COLUMN,
-            "column \"{name}\" specified in USING clause does not exist in {side} table"
-        )
-    };
-
-    let reference = attribute.reference();
-    scope
-        .columns
-        .retain(|attribute| attribute.column.name != name);
-    Ok(reference)
 }

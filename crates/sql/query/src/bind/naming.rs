@@ -11,6 +11,18 @@ pub(super) fn column_name(node: &Node) -> &str {
     })
 }
 
+/// The reference to a column that gives a node its name, if there is one.
+pub(super) fn naming_path(node: &Node) -> Option<&[String]> {
+    match &node.form {
+        Form::Name(path) => Some(path),
+        Form::Cast(..) | Form::Subscript | Form::Slice | Form::Collate => {
+            naming_path(&node.operands[0])
+        }
+        Form::Case { .. } => naming_path(node.operands.last()?),
+        _ => None,
+    }
+}
+
 /// The name that a node keeps inside a cast.
 fn own_name(node: &Node) -> Option<&str> {
     match &node.form {

@@ -29,6 +29,14 @@ impl Attribute {
     }
 }
 
+/// What a name in an expression refers to.
+enum Meaning<'c> {
+    Column(&'c Attribute),
+    /// A column whose name differs in case.
+    OtherCase(&'c Attribute),
+    WholeRow,
+}
+
 /// An item of `FROM` that can qualify a name.
 #[derive(Clone, Default)]
 pub(super) struct RangeVariable {
@@ -107,6 +115,17 @@ fn find_record_part<'c>(columns: &'c [Attribute], name: &str) -> Result<Option<&
     Ok(found.filter(|it| it.column.is_hidden))
 }
 
+fn with_case_hint(error: Error, columns: &[Attribute], name: &str) -> Error {
+    let mut columns = columns.iter();
+    match columns.find(|attribute| attribute.column.name.eq_ignore_ascii_case(name)) {
+        Some(similar) => error.with_hint(format!(
+            "Write \"{}\": a name in double quotes is case-sensitive.",
+            similar.column.name
+        )),
+        None => error,
+    }
+}
+
 /// Applies the column names of an alias such as `t(a, b)`.
 pub(super) fn rename(columns: &mut [Attribute], alias: &Alias) -> Result<()> {
     let mut visible = columns
@@ -159,52 +178,74 @@ impl<'a> Binder<'a> {
     /// Binds a name as a column, from the innermost query outward, or else as the whole row of a
     /// table.
     pub(super) fn name(&mut self, path: &[String]) -> Result<Expr> {
+        match self.meaning(path)? {
+            Meaning::Column(attribute) | Meaning::OtherCase(attribute) => Ok(attribute.reference()),
+            Meaning::WholeRow => self.whole_row(path),
+        }
+    }
+
+    /// Returns the column of a name, if only another case finds it.
+    pub(super) fn respelled_column(&self, path: &[String]) -> Option<&Attribute> {
+        match self.meaning(path) {
+            Ok(Meaning::OtherCase(attribute)) => Some(attribute),
+            _ => None,
+        }
+    }
+
+    fn meaning(&self, path: &[String]) -> Result<Meaning<'_>> {
         let (name, qualifier) = path.split_last().expect("a path has a name");
         if !qualifier.is_empty() {
-            let columns = &self.variable(qualifier)?.columns;
-            let found = match find_column(columns, name)? {
-                None => find_record_part(columns, name)?,
-                found => found,
-            };
-            return found.map(Attribute::reference).ok_or_else(|| {
-                error!(UNDEFINED_COLUMN, "column {} does not exist", path.join("."))
-            });
+            return self.qualified_meaning(&self.variable(qualifier)?.columns, path, name);
         }
 
         for scope in self.scopes.iter().rev() {
             if let Some(attribute) = find_column(&scope.columns, name)? {
-                return Ok(attribute.reference());
+                return Ok(Meaning::Column(attribute));
             }
         }
 
         if let Ok(variable) = self.variable(path) {
-            return if variable.is_scalar {
-                Ok(variable.columns[0].reference())
+            return Ok(if variable.is_scalar {
+                Meaning::Column(&variable.columns[0])
             } else {
-                self.whole_row(path)
-            };
+                Meaning::WholeRow
+            });
         }
 
         for scope in self.scopes.iter().rev() {
             if let Some(attribute) = find_record_part(&scope.columns, name)? {
-                return Ok(attribute.reference());
+                return Ok(Meaning::Column(attribute));
             }
         }
 
-        Err(self.undefined_column(name))
+        for scope in self.scopes.iter().rev() {
+            if let Some(attribute) = self.find_other_case(&scope.columns, name)? {
+                return Ok(Meaning::OtherCase(attribute));
+            }
+        }
+
+        let error = error!(UNDEFINED_COLUMN, "column \"{name}\" does not exist");
+        Err(with_case_hint(error, &self.scope().columns, name))
     }
 
-    fn undefined_column(&self, name: &str) -> Error {
-        let error = error!(UNDEFINED_COLUMN, "column \"{name}\" does not exist");
-
-        let mut columns = self.scope().columns.iter();
-        match columns.find(|attribute| attribute.column.name.eq_ignore_ascii_case(name)) {
-            Some(similar) => error.with_hint(format!(
-                "Write \"{}\": a name in double quotes is case-sensitive.",
-                similar.column.name
-            )),
-            None => error,
+    fn qualified_meaning<'c>(
+        &self,
+        columns: &'c [Attribute],
+        path: &[String],
+        name: &str,
+    ) -> Result<Meaning<'c>> {
+        if let Some(attribute) = find_column(columns, name)? {
+            return Ok(Meaning::Column(attribute));
         }
+        if let Some(attribute) = find_record_part(columns, name)? {
+            return Ok(Meaning::Column(attribute));
+        }
+        if let Some(attribute) = self.find_other_case(columns, name)? {
+            return Ok(Meaning::OtherCase(attribute));
+        }
+
+        let error = error!(UNDEFINED_COLUMN, "column {} does not exist", path.join("."));
+        Err(with_case_hint(error, columns, name))
     }
 
     /// The row of a table as a record. It is NULL where an outer join found no row.

@@ -694,6 +694,11 @@ impl Database for Execution {
         self.engine.objects().has_outgrown(kind, modifier)
     }
 
+    fn has_field_names(&self, table: &Table) -> bool {
+        table.schema == postgres_wire::TOPICS
+            || self.view_of(table).is_some_and(|it| self.reads_topic(it))
+    }
+
     fn collations(
         &self,
         table: &Table,

@@ -81,6 +81,10 @@ impl Catalog for PlanningCatalog<'_> {
         self.context.note_streaming_call(name);
     }
 
+    fn has_field_names(&self, table: &Table) -> bool {
+        self.context.has_field_names(table)
+    }
+
     fn collations(&self, table: &Table) -> Result<Vec<Option<Collation>>> {
         self.context.collations(table)
     }

@@ -6,7 +6,10 @@ use postgres_wire::Database;
 use query::{Result, Scan, Value, algebra::Source};
 use sql_catalog::{
     catalog::{
-        definition::ViewSource, errors::system_error, relation::RelationId, source::TopicSource,
+        definition::ViewSource,
+        errors::system_error,
+        relation::{Relation, RelationId},
+        source::TopicSource,
     },
     engine::starts_at_latest,
 };
@@ -67,6 +70,12 @@ impl Execution {
             records: Vec::new().into_iter(),
             _buffer: buffer,
         }))
+    }
+
+    /// Whether a relation is a source, or a view that reads one.
+    pub(super) fn reads_topic(&self, relation: &Relation) -> bool {
+        let inputs = self.engine.objects().with_inputs(vec![relation]);
+        inputs.into_values().any(Relation::is_source)
     }
 
     /// A grant covers the declared columns, and not what else the records have.
