@@ -509,9 +509,18 @@ def test_a_headless_server_says_why_it_finds_no_columns(dev, tmp_path):
 
     with pytest.raises(CommandError, match=r"unused does not exist.*needs its columns"):
         run(MAINSTEM, "sql", "server", tmp_path / "settings")
-    dev.command("topic", "create", "unused")
-    with pytest.raises(CommandError, match="Produce some records first"):
-        run(MAINSTEM, "sql", "server", tmp_path / "settings")
+
+
+def test_a_headless_server_waits_for_the_first_record(dev, start_sql_server, tmp_path):
+    path = tmp_path / "site.sql"
+    path.write_text("CREATE SOURCE awaited FROM KAFKA;")
+    dev.command("topic", "create", "awaited")
+    server = start_sql_server(dev.addresses["kafka"], f"ksql.queries.file={path}", service="patient")
+    assert "Produce some records first" in (server.home / "log").read_text()
+
+    send(dev, "awaited", {"ms": 1})
+    until(lambda: server.query("SHOW SOURCES"))
+    assert server.query("TABLE awaited") == [(1,)]
 
 
 def test_a_grant_covers_only_the_declared_columns():

@@ -15,6 +15,7 @@ pub mod history;
 pub mod indexes;
 pub mod objects;
 pub(crate) mod pauses;
+pub mod reader_schema;
 pub mod relation;
 pub mod sink;
 pub mod source;

@@ -405,7 +405,7 @@ fn cased(name: &str, upper: bool) -> String {
 }
 
 /// The type of a column that holds values of a schema.
-pub(crate) fn sql_type(schema: &DataSchema, upper: bool) -> Option<SqlType> {
+pub fn sql_type(schema: &DataSchema, upper: bool) -> Option<SqlType> {
     Some(match (schema.logical(), schema.kind()) {
         (Some(Logical::Date), _) => SqlType::Date,
         (Some(Logical::Time), _) => SqlType::Time,

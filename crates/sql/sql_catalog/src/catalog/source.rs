@@ -1,5 +1,8 @@
 //! What a command stores about a relation of `CREATE SOURCE`.
-use super::{definition::Extent, objects::Objects, relation::Relation, watermark::SourceWatermark};
+use super::{
+    definition::Extent, objects::Objects, reader_schema::ReaderSchema, relation::Relation,
+    watermark::SourceWatermark,
+};
 use postgres_wire::codes;
 use query::{Column, Error, RECORD_PART, Result, Type, algebra::Expression};
 use serde::{Deserialize, Serialize};
@@ -78,6 +81,12 @@ pub struct TopicSource {
     /// Whether its columns are meant to be all fields of the records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub warns_of_new_fields: bool,
+    /// The columns that a source without a primary key reads from the keys of its records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub key_columns: Vec<String>,
+    /// Without it, each record is read only by the schema that has written it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reader_schema: Option<ReaderSchema>,
 }
 
 /// Where a source begins. The offsets are fixed once, so that all readers and restarts agree.
@@ -218,6 +227,46 @@ impl TopicSource {
     /// Whether a record replaces the earlier ones with its key.
     pub fn is_keyed(&self) -> bool {
         self.envelope != Envelope::Append
+    }
+
+    /// Returns the indexes of the columns that are read from the keys of the records.
+    pub fn key_positions(&self) -> Vec<usize> {
+        if self.is_keyed() {
+            return self.description.key_positions();
+        }
+
+        let columns = &self.description.columns;
+        let position = |name: &String| columns.iter().position(|it| it.name == *name);
+        self.key_columns.iter().filter_map(position).collect()
+    }
+
+    pub fn has_column(&self, name: &str) -> bool {
+        self.description.columns.iter().any(|it| it.name == name)
+    }
+
+    /// Whether its columns are the fields of a registered schema.
+    pub fn can_have_reader_schema(&self) -> bool {
+        (self.format.is_registered() || self.format == RecordFormat::JsonSchema)
+            && self.envelope != Envelope::Debezium
+    }
+
+    /// Whether each column that both have gets the same value from records of any version.
+    pub(crate) fn resolves_like(&self, earlier: &Self) -> bool {
+        let (Some(own), Some(other)) = (&self.reader_schema, &earlier.reader_schema) else {
+            return self.reader_schema == earlier.reader_schema;
+        };
+        let names = self.description.columns.iter().map(|it| &it.name);
+        names
+            .filter(|it| earlier.has_column(it))
+            .all(|it| own.columns.get(it) == other.columns.get(it))
+    }
+
+    /// Names an option of it that release 0.4.0 lacks.
+    pub fn key_feature(&self) -> Option<&'static str> {
+        if self.key_format == RecordFormat::Kafka {
+            return Some("the key format kafka");
+        }
+        (!self.key_columns.is_empty()).then_some("the option key of a source")
     }
 
     /// Returns what queries can read. A row with a key has no hidden columns.

@@ -53,6 +53,9 @@ impl TopicSource {
     /// Returns its options beside topic, formats and envelope that differ from their defaults.
     pub fn further_options(&self) -> Vec<(&'static str, String)> {
         let mut options = self.watermark_options();
+        if !self.key_columns.is_empty() {
+            options.push((declared::SOURCE_KEY.name, self.key_columns.join(", ")));
+        }
         options.extend(
             self.timestamp_unit
                 .map(|it| chosen(&declared::TIMESTAMP_UNIT, &it)),

@@ -1,7 +1,7 @@
 //! Pure: compiles the generated columns of a source, and the check of a webhook.
 use crate::catalog::source::{GeneratedColumn, SourceExpression, TopicSource};
 use query::{
-    Column, Error, Options, Result, SqlState, Type, Zone,
+    Column, Error, Options, RECORD_PART, Result, SqlState, Type, Zone,
     algebra::{Expression, RowEvaluator},
     definition::{CreateSource, SourceSystem},
 };
@@ -28,7 +28,7 @@ pub(super) fn generated_columns(
         let Some(text) = &definition.generated else {
             continue;
         };
-        let expression = compile(text, &columns, &columns[column])?;
+        let expression = compile_over_fields(text, &columns, &columns[column])?;
         let inputs = expression.compiled.columns();
 
         let mistake = if expression.compiled.reads_clock() {
@@ -47,6 +47,39 @@ pub(super) fn generated_columns(
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
     }
     Ok(generated)
+}
+
+/// As in a query, a name in lower case that fails finds the only column that differs in case.
+fn compile_over_fields(
+    text: &str,
+    columns: &[Column],
+    result: &Column,
+) -> Result<SourceExpression> {
+    match compile(text, columns, result) {
+        Err(error) if error.code() == SqlState::UNDEFINED_COLUMN => {}
+        compiled => return compiled,
+    }
+
+    let mut with_aliases = columns.to_vec();
+    let mut origins = Vec::from_iter(0..columns.len());
+    for (index, column) in columns.iter().enumerate() {
+        let name = column.name.to_ascii_lowercase();
+        let is_alike = |it: &&Column| {
+            let own = it.name.strip_prefix(RECORD_PART).unwrap_or(&it.name);
+            own.eq_ignore_ascii_case(&name)
+        };
+        if name != column.name && columns.iter().filter(is_alike).count() == 1 {
+            with_aliases.push(Column {
+                name,
+                ..column.clone()
+            });
+            origins.push(index);
+        }
+    }
+
+    let mut expression = compile(text, &with_aliases, result)?;
+    expression.compiled = expression.compiled.renumbered(&|it| origins[it]);
+    Ok(expression)
 }
 
 pub(super) fn compile(text: &str, columns: &[Column], result: &Column) -> Result<SourceExpression> {

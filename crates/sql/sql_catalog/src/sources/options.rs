@@ -20,13 +20,22 @@ use query::{
 };
 use table::Description;
 
+/// The option `reader_schema`.
+#[derive(Clone, Copy, PartialEq)]
+pub enum ReaderChoice {
+    /// Each record is read only by the schema that has written it.
+    Writer,
+    Latest,
+    Version(i32),
+}
+
 /// Returns an option of a statement, and refuses those that no such source has.
 pub fn plain_option<'a>(create: &'a CreateSource, option: &Declaration) -> Result<Option<&'a str>> {
     options_of(create)?.text(option)
 }
 
 /// Returns what a statement declares. `usual_topic` counts if it names none. A start still lacks
-/// its offsets.
+/// its offsets, and the source its reader's schema.
 pub fn declare(
     create: &CreateSource,
     description: Description,
@@ -61,9 +70,13 @@ pub fn declare(
         start: options.get_or_default(&declared::START)?,
         generated: Vec::new(),
         warns_of_new_fields: options.get_or_default(&declared::NEW_FIELDS)?,
+        key_columns: Vec::new(),
+        reader_schema: None,
     };
+    rows.key_columns = key_columns(create, &rows.description)?;
     rows.generated = generated_columns(create, &rows)?;
     check_columns(&rows)?;
+    check_key(&rows)?;
     check_watermark(&rows)?;
 
     let writer = match create.system {
@@ -74,6 +87,64 @@ pub fn declare(
         }),
     };
     Ok(DeclaredSource { rows, writer })
+}
+
+/// Returns the names in the option `key`, as they are written.
+pub fn stream_key(create: &CreateSource) -> Result<Vec<String>> {
+    let names = options_of(create)?.get(&declared::SOURCE_KEY)?;
+    Ok(names.unwrap_or_default())
+}
+
+pub fn reader_choice(create: &CreateSource, source: &TopicSource) -> Result<Option<ReaderChoice>> {
+    let Some(text) = plain_option(create, &declared::READER_SCHEMA)? else {
+        return Ok(None);
+    };
+    let choice = match (text.to_ascii_lowercase().as_str(), text.parse()) {
+        ("none", _) => return Ok(Some(ReaderChoice::Writer)),
+        ("latest", _) => ReaderChoice::Latest,
+        (_, Ok(version @ 1..)) => ReaderChoice::Version(version),
+        _ => {
+            return Err(invalid(format!("invalid value for reader_schema: {text}"))
+                .with_hint("Give 'latest', the number of a version, or 'none'."));
+        }
+    };
+
+    if !source.can_have_reader_schema() {
+        return Err(invalid(
+            "reader_schema needs the format avro, protobuf or json_schema, and another envelope \
+             than debezium",
+        ));
+    }
+    Ok(Some(choice))
+}
+
+/// Returns the name that is equal to the given one, or else the only one that differs in case.
+pub fn matching_name<'a>(
+    names: impl Iterator<Item = &'a str> + Clone,
+    given: &str,
+) -> Option<&'a str> {
+    let mut alike = names.clone().filter(|it| it.eq_ignore_ascii_case(given));
+    let only = alike.next().filter(|_| alike.next().is_none());
+    names.into_iter().find(|it| *it == given).or(only)
+}
+
+fn key_columns(create: &CreateSource, description: &Description) -> Result<Vec<String>> {
+    let mut columns = Vec::new();
+    for given in stream_key(create)? {
+        let names = description.columns.iter().map(|it| it.name.as_str());
+        let Some(name) = matching_name(names, &given) else {
+            let message = format!("column \"{given}\" of the option key does not exist");
+            return Err(Error::new(SqlState::UNDEFINED_COLUMN, message)
+                .with_hint("List it with its type among the columns of the source."));
+        };
+        if columns.iter().any(|it| it == name) {
+            return Err(invalid(format!(
+                "column \"{name}\" appears twice in the option key"
+            )));
+        }
+        columns.push(name.to_owned());
+    }
+    Ok(columns)
 }
 
 fn options_of(create: &CreateSource) -> Result<Options<'_>> {
@@ -90,6 +161,7 @@ fn check_columns(source: &TopicSource) -> Result<()> {
         key,
         checks,
     } = &source.description;
+    let key_count = source.key_positions().len();
     let has_default = columns
         .iter()
         .any(|it| it.rules.default.is_some() || it.rules.identity.is_some());
@@ -101,20 +173,54 @@ fn check_columns(source: &TopicSource) -> Result<()> {
         "this envelope needs a PRIMARY KEY, with the fields of the records' keys"
     } else if !source.is_keyed() && !key.is_empty() {
         "a source with a PRIMARY KEY has the envelope upsert or debezium"
+    } else if source.is_keyed() && !source.key_columns.is_empty() {
+        "a source with a PRIMARY KEY reads that from the keys of the records; remove the option key"
     } else if source.is_keyed() && source.start.is_some() {
         "a source with a PRIMARY KEY has no start, because it needs the last record of every key"
     } else if (is_text || source.format == RecordFormat::Protobuf)
         && source.envelope == Envelope::Debezium
     {
         "the envelope debezium needs the format json or avro"
-    } else if is_text && columns.len() != key.len() + source.generated.len() + 1 {
+    } else if is_text && columns.len() != key_count + source.generated.len() + 1 {
         "the format text needs exactly one column besides the key"
-    } else if source.key_format == RecordFormat::Text && key.len() > 1 {
+    } else if source.key_format == RecordFormat::Text && key_count > 1 {
         "the key format text needs a key of one column"
+    } else if source.key_format == RecordFormat::Kafka && key_count != 1 {
+        "the key format kafka needs one column, as the PRIMARY KEY or in the option key"
     } else {
         return Ok(());
     };
     Err(invalid(mistake))
+}
+
+fn check_key(source: &TopicSource) -> Result<()> {
+    for position in source.key_positions() {
+        let column = source.description.columns[position].column();
+        if !source.is_keyed() && source.expression_of(position).is_some() {
+            return Err(invalid(format!(
+                "the generated column \"{}\" cannot be in the option key",
+                column.name
+            )));
+        }
+
+        let has_serializer = column.kind.is_integer()
+            || column.kind.is_string()
+            || matches!(
+                column.kind,
+                Type::Float4 | Type::Float8 | Type::Uuid | Type::Bytea
+            );
+        if source.key_format == RecordFormat::Kafka && !has_serializer {
+            let message = format!(
+                "the key format kafka cannot read \"{}\", which has the type {}",
+                column.name, column.kind
+            );
+            return Err(Error::new(SqlState::DATATYPE_MISMATCH, message).with_hint(
+                "Declare the type of the producer's serializer: smallint, integer, bigint, real, \
+                 double precision, text, uuid or bytea.",
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn check_watermark(source: &TopicSource) -> Result<()> {

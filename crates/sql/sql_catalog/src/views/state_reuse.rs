@@ -159,7 +159,9 @@ impl SourceColumns<'_> {
                     && ids(before, earlier.read) == ids(now, self.read)
             }
             (ViewSource::Topic(before), ViewSource::Topic(now)) => {
-                before.watermark == now.watermark && read_alike(before, now)
+                before.watermark == now.watermark
+                    && read_alike(before, now)
+                    && now.resolves_like(before)
             }
             (ViewSource::Records(before), ViewSource::Records(now)) => {
                 let places = |source, read| {
@@ -190,13 +192,16 @@ pub(crate) fn continues_stream(before: &ViewSource, now: &ViewSource) -> bool {
         }
 }
 
-/// Whether two sources differ only in their columns and their watermarks.
+/// Whether two sources differ only in their columns, their readers' schemas and their watermarks.
 fn read_alike(before: &TopicSource, now: &TopicSource) -> bool {
     let mut with_old_columns = now.clone();
     with_old_columns.description.clone_from(&before.description);
     with_old_columns.warns_of_new_fields = before.warns_of_new_fields;
     with_old_columns.generated.clone_from(&before.generated);
     with_old_columns.watermark.clone_from(&before.watermark);
+    with_old_columns
+        .reader_schema
+        .clone_from(&before.reader_schema);
     *before == with_old_columns && now.generates_like(before)
 }
 

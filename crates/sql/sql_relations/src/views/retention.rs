@@ -50,6 +50,8 @@ pub(super) fn source_over(topic: &str, plan: &ViewPlan) -> DeclaredSource {
             start: None,
             generated: Vec::new(),
             warns_of_new_fields: false,
+            key_columns: Vec::new(),
+            reader_schema: None,
         },
         writer: SourceWriter::Kafka,
     }

@@ -114,7 +114,9 @@ fn covers(granted: &TopicSource, read: &TopicSource) -> bool {
         let expression = read.expression_of(index).map(|it| &it.text);
         let mut columns = granted.description.columns.iter();
         let found = columns.position(|it| it.name == column.name);
-        found.is_some_and(|own| granted.expression_of(own).map(|it| &it.text) == expression)
+        let is_key = |source: &TopicSource| source.key_columns.contains(&column.name);
+        is_key(granted) == is_key(read)
+            && found.is_some_and(|own| granted.expression_of(own).map(|it| &it.text) == expression)
     };
     granted.topic == read.topic
         && granted.format == read.format

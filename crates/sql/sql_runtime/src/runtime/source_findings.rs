@@ -21,6 +21,9 @@ pub struct Findings {
     /// The columns whose declared type has rounded a value.
     #[serde(default)]
     rounded_columns: BTreeSet<String>,
+    /// The columns that a reader's schema would give other values.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    unresolved_columns: BTreeSet<String>,
     /// A column of the primary key for which a record's key and value have disagreed.
     pub key_conflict: Option<String>,
     /// The key and the partition of a row whose tombstone is in another partition. It can be
@@ -33,6 +36,7 @@ impl Findings {
     pub fn is_empty(&self) -> bool {
         self.new_fields.is_empty()
             && self.rounded_columns.is_empty()
+            && self.unresolved_columns.is_empty()
             && self.key_conflict.is_none()
             && self.hidden_row.is_none()
     }
@@ -44,6 +48,8 @@ impl Findings {
         self.new_fields.extend(added);
         self.rounded_columns
             .extend(other.rounded_columns.iter().cloned());
+        self.unresolved_columns
+            .extend(other.unresolved_columns.iter().cloned());
 
         if self.key_conflict.is_none() {
             self.key_conflict.clone_from(&other.key_conflict);
@@ -75,6 +81,20 @@ impl Findings {
                 "records of {topic} have more decimal places than the column \"{column}\" of their \
                  source, so its values are rounded. To keep all digits, declare its type without a \
                  precision, with CREATE OR REPLACE SOURCE or in its file"
+            ));
+        }
+
+        if !self.unresolved_columns.is_empty() {
+            let quoted = self
+                .unresolved_columns
+                .iter()
+                .map(|it| quote_identifier(it));
+            warnings.push(format!(
+                "the source of {topic} reads these columns otherwise than an application does: {}. \
+                 It ignores defaults and aliases, the zones of nested timestamps, or other spellings \
+                 of nested names. Replace it with the option reader_schema = 'latest', or in a file \
+                 with the number of that version",
+                Vec::from_iter(quoted).join(", ")
             ));
         }
 
@@ -125,6 +145,10 @@ impl SharedFindings {
         }
     }
 
+    pub fn note_unresolved(&self, column: &str) {
+        self.0.write().unresolved_columns.insert(column.to_owned());
+    }
+
     pub fn set_hidden_row(&self, row: Option<(String, i32)>) {
         self.0.write().hidden_row = row;
     }
@@ -147,7 +171,11 @@ impl RunningFindings {
 
         // Other sources have no findings. Only a type with a modifier can round.
         let has_modifier = source.description.columns.iter().any(|it| it.modifier >= 0);
-        if source.is_keyed() || source.warns_of_new_fields || has_modifier {
+        if source.is_keyed()
+            || source.warns_of_new_fields
+            || has_modifier
+            || source.format.is_registered()
+        {
             readers.push((source.clone(), Arc::downgrade(findings)));
         }
     }

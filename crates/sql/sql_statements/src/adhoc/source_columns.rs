@@ -7,27 +7,45 @@ use super::{
     topic_columns::{self, Part},
 };
 use query::{Column, Type};
-use schema::data::Data;
+use schema::{
+    data::{self, Data, Fields, Schema},
+    registry::Registry,
+};
 use sql_catalog::catalog::source::RecordFormat;
 use sql_plan::{
     catalogue::{Format, Source},
-    text::SqlType,
+    text::{Field, SqlType},
 };
 use sql_relations::relations::sources::avro;
 use sql_runtime::{
     inference::{TopicName, survey::TopicSurvey},
+    registry::sql_type,
     request::failure::Failure,
     rights::access::Access,
 };
+use sql_topology::format::{format_of, schema_codec};
+use std::sync::Arc;
 
 /// What the schema or a sample of a topic says about its records.
 pub(crate) struct TopicShape {
     pub format: RecordFormat,
-    pub key_format: RecordFormat,
+    pub key: KeyShape,
     /// Empty for plain text, and if there is nothing to tell them from.
     pub columns: Vec<Column>,
     /// The columns of text that seem to have times, with those types.
     pub likely_times: Vec<Column>,
+}
+
+pub(crate) struct KeyShape {
+    pub format: RecordFormat,
+    pub content: KeyContent,
+}
+
+pub(crate) enum KeyContent {
+    Unknown,
+    /// A number or a string, which has no name.
+    Bare(Type),
+    Fields(Vec<Column>),
 }
 
 impl AdHocTables {
@@ -48,8 +66,9 @@ impl AdHocTables {
 
         let registry = inference.environment.host.registry.clone();
         let describe = move || {
-            let latest = topic_columns::latest_schema(&stream, registry.as_ref());
-            latest.map(|it| TopicShape::new(&stream, &survey, it.as_ref()))
+            let latest = topic_columns::latest_schema(&stream, registry.as_ref())?;
+            let key = KeyShape::new(&stream, registry.as_ref())?;
+            Ok::<_, schema::Error>(TopicShape::new(&stream, &survey, latest.as_ref(), key))
         };
         let shape = inference.user_limits.compute(access, describe).await?;
         shape.map_err(Failure::internal)
@@ -57,10 +76,10 @@ impl AdHocTables {
 }
 
 impl TopicShape {
-    fn new(stream: &Source, survey: &TopicSurvey, latest: Option<&Data>) -> Self {
+    fn new(stream: &Source, survey: &TopicSurvey, latest: Option<&Data>, key: KeyShape) -> Self {
         let mut shape = Self {
             format: record_format(stream.formats.value_format.format),
-            key_format: record_format(stream.formats.key_format.format),
+            key,
             columns: Vec::new(),
             likely_times: Vec::new(),
         };
@@ -80,14 +99,20 @@ impl TopicShape {
 
         let fields = latest.and_then(|it| it.schema.as_ref()?.fields());
         for (mut column, part) in topic_columns::of(stream, survey, latest) {
+            let field = fields.and_then(|all| all.named(&column.name));
             match part {
+                // Connect's model has a struct for a `oneof`, but a message has only its members.
+                Part::Decoded(..)
+                    if let Some(members) = field.and_then(|it| oneof_members(&it.schema)) =>
+                {
+                    shape.columns.extend(columns_of(members, shape.format));
+                    continue;
+                }
                 Part::Member(_) if matches!(column.kind, Type::Date | Type::TimestampTz) => {
                     shape.likely_times.push(column.clone());
                     column.kind = Type::Text;
                 }
                 Part::Decoded(..) if shape.format == RecordFormat::Avro => {
-                    let field =
-                        fields.and_then(|all| all.iter().find(|it| *it.name == *column.name));
                     let converted = field.and_then(|it| avro::converted_type(&it.schema));
                     column.kind = converted.unwrap_or(column.kind);
                 }
@@ -103,6 +128,69 @@ impl TopicShape {
             shape.columns.push(column);
         }
         shape
+    }
+}
+
+impl KeyShape {
+    /// It blocks on the registry.
+    fn new(stream: &Source, registry: Option<&Arc<dyn Registry>>) -> Result<Self, schema::Error> {
+        let info = &stream.formats.key_format;
+        let format = record_format(info.format);
+        if let (Some(registry), Some(registered)) = (registry, format_of(info.format)) {
+            match registry.latest(&format!("{}-key", stream.topic)) {
+                Err(schema::Error::NotFound(_)) => {}
+                latest => {
+                    let schema =
+                        schema_codec(info, registered, registry, true).schema(latest?.id)?;
+                    let content = match schema.fields() {
+                        Some(fields) => KeyContent::Fields(columns_of(fields, format)),
+                        None => KeyContent::Bare(type_of(&schema, format)),
+                    };
+                    return Ok(Self { format, content });
+                }
+            }
+        }
+
+        // A sample has its names in capitals, so they are given as a statement has them.
+        let column = |it: &Field| Column::new(&it.name.to_lowercase(), Type::of(&it.kind).0);
+        let sampled = stream.schema.key_fields();
+        let (format, content) = match sampled.first().map(|it| &it.kind) {
+            None => (format, KeyContent::Unknown),
+            Some(SqlType::Struct(fields)) => (
+                format,
+                KeyContent::Fields(fields.iter().map(column).collect()),
+            ),
+            Some(_) if info.format == Format::Protobuf => (
+                format,
+                KeyContent::Fields(sampled.iter().map(column).collect()),
+            ),
+            Some(kind @ (SqlType::Integer | SqlType::Bigint)) if info.format == Format::Kafka => {
+                (RecordFormat::Kafka, KeyContent::Bare(Type::of(kind).0))
+            }
+            Some(kind) => (format, KeyContent::Bare(Type::of(kind).0)),
+        };
+        Ok(Self { format, content })
+    }
+}
+
+fn oneof_members(field: &Schema) -> Option<&Fields> {
+    let is_oneof = field
+        .name()?
+        .starts_with("io.confluent.connect.protobuf.Union.");
+    field.fields().filter(|_| is_oneof)
+}
+
+fn columns_of(fields: &Fields, format: RecordFormat) -> Vec<Column> {
+    let column = |it: &data::Field| Column::new(&it.name, type_of(&it.schema, format));
+    fields.iter().map(column).collect()
+}
+
+fn type_of(schema: &Schema, format: RecordFormat) -> Type {
+    let converted = avro::converted_type(schema).or_else(|| topic_columns::wider_type(schema));
+    let plain = || Some(Type::of(&sql_type(schema, true)?).0);
+    match converted.or_else(plain) {
+        Some(Type::Float8) if format == RecordFormat::JsonSchema => Type::Numeric,
+        kind => kind.unwrap_or(Type::Jsonb),
     }
 }
 

@@ -174,7 +174,7 @@ fn registered_fields(source: &Source, latest: Option<&Data>) -> Vec<(Column, Par
 }
 
 /// Returns the type of a field that Connect's model has as a signed integer.
-fn wider_type(schema: &Schema) -> Option<Type> {
+pub(super) fn wider_type(schema: &Schema) -> Option<Type> {
     match schema
         .parameter(PROTOBUF_TYPE)
         .or(schema.parameter(LOGICAL_TYPE))?

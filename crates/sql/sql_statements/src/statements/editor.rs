@@ -11,6 +11,7 @@ mod revise;
 mod sink;
 pub(crate) mod source;
 mod source_choice;
+mod source_schema;
 mod source_star;
 mod table;
 

@@ -77,7 +77,9 @@ impl Json {
         }
     }
 
-    pub(super) fn into_struct(self) -> Self {
+    /// Makes an object a struct, whose keys also match in another spelling.
+    #[must_use]
+    pub fn into_struct(self) -> Self {
         if let Self::Object { entries, .. } = self {
             Self::Object {
                 entries,
@@ -156,14 +158,15 @@ impl Json {
     }
 
     /// Returns the entry for a key. In a struct, a key in another case matches if no exact one
-    /// does.
+    /// does, and so does the name that Protobuf's JSON has for it.
     pub fn entry(&self, key: &str) -> Option<&(Arc<str>, Self)> {
         let entries = self.entries();
         match entries.binary_search_by(|(name, _)| key_order(name, key)) {
             Ok(index) => Some(&entries[index]),
             Err(_) if self.is_struct() => entries
                 .iter()
-                .find(|(name, _)| name.eq_ignore_ascii_case(key)),
+                .find(|(name, _)| name.eq_ignore_ascii_case(key))
+                .or_else(|| entries.iter().find(|(name, _)| is_json_name(name, key))),
             Err(_) => None,
         }
     }
@@ -252,6 +255,25 @@ impl Json {
                     .sum(),
             }
     }
+}
+
+/// Whether Protobuf's JSON has this name for a field: `zipCode` for `zip_code`, and `ZIPCODE` for
+/// `ZIP_CODE`, which may be asked for in lower case too.
+fn is_json_name(name: &str, field: &str) -> bool {
+    let camel_case = || {
+        let words = field.split('_').enumerate();
+        words.flat_map(|(number, word)| {
+            word.bytes().enumerate().map(move |(index, byte)| {
+                if number > 0 && index == 0 {
+                    byte.to_ascii_uppercase()
+                } else {
+                    byte
+                }
+            })
+        })
+    };
+    let capitals = || camel_case().map(|it| it.to_ascii_uppercase());
+    field.contains('_') && (name.bytes().eq(camel_case()) || name.bytes().eq(capitals()))
 }
 
 fn key_order(left: &str, right: &str) -> Ordering {

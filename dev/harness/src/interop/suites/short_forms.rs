@@ -66,6 +66,7 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "select_list",
             "test_all_types_come_back_as_postgres_has_them",
             "test_iceberg_and_parquet_have_the_types",
+            "test_registered_sources.py::",
             "test_source_columns.py::",
             "test_webhooks.py::",
         ],

@@ -1,19 +1,76 @@
-//! Pure: writes a value of Avro as plain JSON, with all digits of its decimals and times.
+//! Pure: says what the values of an Avro schema mean for a source, and gives them as JSON.
+//!
+//! A [`Shape`] is made once for each schema that has written records. Decimals and times keep all
+//! their digits.
 use super::{
-    decimals::decimal,
-    values::{DAYS, misfit},
+    decimals::{MAX_DECIMAL_SIZE, decimal},
+    values::{DAY_MICROS, DAYS, misfit},
 };
-use query::{Result, Type, Value, Zone};
+use query::{Json, Result, Type, Value, Zone};
 use schema::{
-    avro::LOGICAL_TYPE,
-    data::{Decimal, Kind, Schema, Value as Datum},
+    avro::{ALIASES, LOGICAL_TYPE},
+    data::{Decimal, Fields, Kind, Logical, Schema, Value as Datum},
     json::{Dialect, Writer},
 };
+use sql_catalog::catalog::reader_schema::{ReaderContent, ReaderField, with_structs};
 use sql_topology::format::json::write_text;
-
-const DAY_MICROS: i64 = 86_400_000_000;
+use std::sync::Arc;
 
 const VARIABLE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
+
+/// Whether a source has a reader's schema.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Reading {
+    /// Timestamps have no zone, and the keys of records match only in their own case.
+    AsWritten,
+    Resolved,
+}
+
+pub(super) enum Shape {
+    /// A value of this type, which needs no conversion.
+    Scalar(Type),
+    Time(TimeShape),
+    Decimal {
+        scale: i32,
+    },
+    /// Debezium's struct for a decimal without a fixed scale.
+    VariableDecimal,
+    Record(RecordShape),
+    List(Box<Shape>),
+    Map {
+        has_text_keys: bool,
+        values: Box<Shape>,
+    },
+}
+
+/// An integer that counts since 1970 or since midnight.
+#[derive(Clone, Copy)]
+pub(super) struct TimeShape {
+    pub kind: Type,
+    unit: Unit,
+    is_instant: bool,
+}
+
+#[derive(Clone, Copy)]
+enum Unit {
+    Days,
+    Millis,
+    Micros,
+    Nanos,
+}
+
+pub(super) struct RecordShape {
+    /// The written fields in their order, and then those that have only a default.
+    members: Vec<(Arc<str>, Member)>,
+    /// The indexes of the members in the order of `jsonb`.
+    sorted: Vec<usize>,
+    reading: Reading,
+}
+
+enum Member {
+    Written(Shape),
+    Default(Json),
+}
 
 /// Returns the type of a field that a source converts, and that Connect's model has only as an
 /// integer or a struct.
@@ -24,118 +81,332 @@ pub fn converted_type(schema: &Schema) -> Option<Type> {
     if schema.name() == Some(VARIABLE_DECIMAL) {
         return Some(Type::Numeric);
     }
-
-    let (kind, _) = time_of(&Datum::Int64(0), schema)?;
-    let is_instant = schema
-        .parameter(LOGICAL_TYPE)
-        .is_some_and(|it| it.starts_with("timestamp-"));
-    Some(if is_instant { Type::TimestampTz } else { kind })
+    TimeShape::annotated(schema, Reading::Resolved).map(|it| it.kind)
 }
 
-pub(super) fn write(out: &mut String, value: &Datum, schema: &Schema) -> Result<()> {
-    if let Some((kind, micros)) = time_of(value, schema) {
-        write_text(out, &time_text(kind, micros));
-        return Ok(());
-    }
+pub(super) fn aliases_of(field: &Schema) -> Vec<&str> {
+    let aliases = field.parameter(ALIASES);
+    aliases.map_or(Vec::new(), |all| all.split(',').collect())
+}
 
-    match (value, schema.kind()) {
-        (Datum::Struct(parts), _) if schema.name() == Some(VARIABLE_DECIMAL) => {
-            let number = variable_decimal(parts).ok_or_else(|| misfit("a decimal is too long"))?;
-            out.push_str(&number.to_plain_string());
+impl Shape {
+    pub(super) fn new(schema: &Schema, reader: Option<&ReaderContent>, reading: Reading) -> Self {
+        let inner = |items| Box::new(Self::new(items, ReaderContent::items(reader), reading));
+        if let Some(Logical::Decimal { scale }) = schema.logical() {
+            return Self::Decimal { scale };
         }
-        (Datum::Struct(values), _) => {
-            let fields = schema.fields().into_iter().flat_map(|all| all.iter());
-            write_object(
-                out,
-                fields
-                    .zip(values)
-                    .map(|(field, value)| (&*field.name, value, &*field.schema)),
-            )?;
-        }
-        (Datum::Map(entries), Kind::Map(_, values))
-            if entries.iter().all(|(key, _)| key.as_str().is_some()) =>
-        {
-            write_object(
-                out,
-                entries
-                    .iter()
-                    .filter_map(|(key, value)| Some((key.as_str()?, value, &**values))),
-            )?;
-        }
-        (Datum::Array(items), Kind::Array(element)) => {
-            out.push('[');
-            for (index, item) in items.iter().enumerate() {
-                out.push_str(if index == 0 { "" } else { "," });
-                write(out, item, element)?;
+
+        match schema.kind() {
+            Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64
+                if let Some(time) = TimeShape::new(schema, reading) =>
+            {
+                Self::Time(time)
             }
-            out.push(']');
+            Kind::Int8 | Kind::Int16 | Kind::Int32 => Self::Scalar(Type::Int4),
+            Kind::Int64 => Self::Scalar(Type::Int8),
+            Kind::Float32 | Kind::Float64 => Self::Scalar(Type::Float8),
+            Kind::Boolean => Self::Scalar(Type::Bool),
+            Kind::String => Self::Scalar(Type::Text),
+            Kind::Bytes => Self::Scalar(Type::Bytea),
+            Kind::Array(items) => Self::List(inner(items)),
+            Kind::Map(keys, values) => Self::Map {
+                has_text_keys: *keys.kind() == Kind::String && !keys.is_optional(),
+                values: inner(values),
+            },
+            Kind::Struct(_) if schema.name() == Some(VARIABLE_DECIMAL) => Self::VariableDecimal,
+            Kind::Struct(fields) => Self::Record(RecordShape::new(
+                fields,
+                ReaderContent::fields(reader),
+                reading,
+            )),
         }
-        (Datum::Map(_) | Datum::Array(_), _) => {
-            return Err(misfit("the keys of a map are no strings"));
+    }
+
+    /// Appends a value as plain JSON.
+    pub(super) fn write(&self, out: &mut String, value: &Datum) -> Result<()> {
+        match (self, value) {
+            (Self::Time(time), _) if let Some(number) = integer_of(value) => {
+                write_text(out, &time.text(number));
+            }
+            (Self::VariableDecimal, Datum::Struct(parts)) => {
+                let number =
+                    variable_decimal(parts).ok_or_else(|| misfit("a decimal is too long"))?;
+                out.push_str(&number.to_plain_string());
+            }
+            (Self::Record(record), Datum::Struct(values)) => record.write(out, values)?,
+            (Self::List(shape), Datum::Array(items)) => {
+                out.push('[');
+                for (index, item) in items.iter().enumerate() {
+                    out.push_str(if index == 0 { "" } else { "," });
+                    shape.write(out, item)?;
+                }
+                out.push(']');
+            }
+            (Self::Map { values, .. }, Datum::Map(entries)) => {
+                out.push('{');
+                for (index, (key, value)) in entries.iter().enumerate() {
+                    let key = key.as_str();
+                    let key = key.ok_or_else(|| misfit("the keys of a map are no strings"))?;
+                    write_key(out, index, key);
+                    values.write(out, value)?;
+                }
+                out.push('}');
+            }
+            (_, Datum::Struct(_) | Datum::Array(_) | Datum::Map(_)) => {
+                return Err(misfit("a value does not have the type of its schema"));
+            }
+            (_, scalar) => Writer::new(out, &Dialect::SQL).scalar(scalar),
         }
-        (scalar, _) => Writer::new(out, &Dialect::SQL).scalar(scalar),
+        Ok(())
     }
-    Ok(())
-}
 
-fn write_object<'a>(
-    out: &mut String,
-    members: impl Iterator<Item = (&'a str, &'a Datum, &'a Schema)>,
-) -> Result<()> {
-    out.push('{');
-    for (index, (name, value, schema)) in members.enumerate() {
-        out.push_str(if index == 0 { "" } else { "," });
-        write_text(out, name);
-        out.push(':');
-        write(out, value, schema)?;
+    /// Returns the `jsonb` of what [`Self::write`] gives, or `None` if there is none.
+    pub(super) fn json(&self, value: &Datum) -> Option<Json> {
+        let without_zero = |text: &str| (!text.contains('\0')).then(|| Arc::from(text));
+        Some(match (self, value) {
+            (_, Datum::Null) => Json::Null,
+            (_, Datum::Boolean(truth)) => Json::Bool(*truth),
+            (_, Datum::String(text)) => Json::String(without_zero(text)?),
+            (Self::Scalar(_), _) if let Some(number) = value.as_i64() => {
+                Json::Number(Arc::new(number.into()))
+            }
+            (Self::Record(record), Datum::Struct(values)) => record.json(values)?,
+            (Self::List(shape), Datum::Array(items)) => Json::Array(
+                items
+                    .iter()
+                    .map(|it| shape.json(it))
+                    .collect::<Option<_>>()?,
+            ),
+            (Self::Map { values, .. }, Datum::Map(entries)) => {
+                let entry = |(key, value): &(Datum, Datum)| {
+                    Some((without_zero(key.as_str()?)?, values.json(value)?))
+                };
+                Json::object(entries.iter().map(entry).collect::<Option<_>>()?)
+            }
+            _ => {
+                let mut text = String::new();
+                self.write(&mut text, value).ok()?;
+                Json::parse(&text).ok()?
+            }
+        })
     }
-    out.push('}');
-    Ok(())
-}
 
-/// Returns the type of a date or a time, and its microseconds since 1970 or midnight.
-fn time_of(value: &Datum, schema: &Schema) -> Option<(Type, i64)> {
-    let (number, unit) = match *value {
-        Datum::Date(days) => (days.into(), "Date"),
-        Datum::Time(millis) => (millis.into(), "Time"),
-        Datum::Timestamp(millis) => (millis, "Timestamp"),
-        _ => {
-            let of_debezium = schema
-                .name()
-                .and_then(|it| it.strip_prefix("io.debezium.time."));
-            (
-                value.as_i64()?,
-                of_debezium.or(schema.parameter(LOGICAL_TYPE))?,
+    /// Whether [`Self::write`] can refuse a valid value. Its record then has no row.
+    pub(super) fn can_fail(&self) -> bool {
+        self.contains(&|it| {
+            matches!(
+                it,
+                Self::VariableDecimal
+                    | Self::Map {
+                        has_text_keys: false,
+                        ..
+                    }
             )
-        }
-    };
+        })
+    }
 
-    Some(match unit {
-        "Date" => (Type::Date, number.saturating_mul(DAY_MICROS)),
-        "Time" => (Type::Time, number.saturating_mul(1000)),
-        "MicroTime" | "time-micros" => (Type::Time, number),
-        "NanoTime" => (Type::Time, number / 1000),
-        "Timestamp" | "local-timestamp-millis" => (Type::Timestamp, number.saturating_mul(1000)),
-        "MicroTimestamp" | "timestamp-micros" | "local-timestamp-micros" => {
-            (Type::Timestamp, number)
+    /// Up to how many bytes a nested value without a zero byte is sure to fit a column's type.
+    pub(super) fn max_sure_bytes(&self, kind: Type) -> usize {
+        let has_odd_scale = |it: &Self| matches!(it, Self::Decimal { scale } if scale.unsigned_abs() as usize > MAX_DECIMAL_SIZE);
+        match (self, kind) {
+            (Self::List(items), Type::Array(element)) => match (&**items, *element) {
+                (Self::Scalar(Type::Int4), Type::Int8) => usize::MAX,
+                (Self::Scalar(own), wanted) if *own == wanted && wanted != Type::Float8 => {
+                    usize::MAX
+                }
+                _ => 0,
+            },
+            (_, Type::Jsonb) if self.can_fail() || self.contains(&has_odd_scale) => 0,
+            (_, Type::Jsonb) if self.contains(&|it| matches!(it, Self::Decimal { .. })) => {
+                MAX_DECIMAL_SIZE
+            }
+            (_, Type::Jsonb) => usize::MAX,
+            _ => 0,
         }
-        "NanoTimestamp" | "timestamp-nanos" | "local-timestamp-nanos" => {
-            (Type::Timestamp, number.div_euclid(1000))
-        }
-        _ => return None,
-    })
+    }
+
+    /// Whether its `jsonb` misleads without a reader's schema: a timestamp lacks its zone, or a key
+    /// in capitals is not found in lower case.
+    pub(super) fn needs_resolution(&self) -> bool {
+        let is_in_capitals =
+            |key: &str| key.contains(char::is_uppercase) && !key.contains(char::is_lowercase);
+        self.contains(&|shape| match shape {
+            Self::Time(time) => time.is_instant,
+            Self::Record(record) => record.members.iter().any(|(key, _)| is_in_capitals(key)),
+            _ => false,
+        })
+    }
+
+    fn contains(&self, is_wanted: &dyn Fn(&Self) -> bool) -> bool {
+        is_wanted(self)
+            || match self {
+                Self::List(inner) | Self::Map { values: inner, .. } => inner.contains(is_wanted),
+                Self::Record(record) => record.members.iter().any(
+                    |(_, it)| matches!(it, Member::Written(inner) if inner.contains(is_wanted)),
+                ),
+                _ => false,
+            }
+    }
 }
 
-fn time_text(kind: Type, micros: i64) -> String {
-    let days = micros.div_euclid(DAY_MICROS);
-    let value = match kind {
-        Type::Date if DAYS.contains(&days) => Value::Date(days as i32),
-        Type::Timestamp if DAYS.contains(&days) => Value::Timestamp(micros),
-        Type::Time if (0..=DAY_MICROS).contains(&micros) => Value::Time(micros),
-        // This fails only a source that has a column for it.
-        _ => return format!("{micros} microseconds"),
-    };
-    value.to_text(kind, &Zone::utc())
+impl RecordShape {
+    fn new(written: &Fields, reader: &[ReaderField], reading: Reading) -> Self {
+        let mut lacking =
+            Vec::from_iter(reader.iter().filter(|it| written.named(&it.name).is_none()));
+
+        let mut members = Vec::new();
+        for field in written.iter() {
+            let aliases = aliases_of(&field.schema);
+            let same = reader.iter().find(|it| *it.name == *field.name);
+            let wanted = same.or_else(|| {
+                let is_renamed = |it: &&ReaderField| it.is_renamed(&field.name, &aliases, None);
+                Some(lacking.remove(lacking.iter().position(is_renamed)?))
+            });
+
+            let key = wanted.map_or(field.name.as_str(), |it| &it.name);
+            let content = wanted.and_then(|it| it.content.as_ref());
+            let shape = Shape::new(&field.schema, content, reading);
+            members.push((Arc::<str>::from(key), Member::Written(shape)));
+        }
+
+        for field in lacking {
+            if let Some(Ok(default)) = field.default.as_deref().map(Json::parse) {
+                let default = with_structs(&default, field.content.as_ref());
+                members.push((field.name.as_str().into(), Member::Default(default)));
+            }
+        }
+
+        let mut sorted = Vec::from_iter(0..members.len());
+        sorted.sort_by_key(|index| (members[*index].0.len(), &members[*index].0));
+        Self {
+            members,
+            sorted,
+            reading,
+        }
+    }
+
+    fn write(&self, out: &mut String, values: &[Datum]) -> Result<()> {
+        out.push('{');
+        for (index, (key, member)) in self.members.iter().enumerate() {
+            write_key(out, index, key);
+            match member {
+                Member::Written(shape) => shape.write(out, &values[index])?,
+                Member::Default(json) => out.push_str(&json.to_string()),
+            }
+        }
+        out.push('}');
+        Ok(())
+    }
+
+    fn json(&self, values: &[Datum]) -> Option<Json> {
+        let entry = |index: &usize| {
+            let (key, member) = &self.members[*index];
+            let value = match member {
+                Member::Written(shape) => shape.json(&values[*index])?,
+                Member::Default(json) => json.clone(),
+            };
+            Some((Arc::clone(key), value))
+        };
+        Some(Json::Object {
+            entries: self.sorted.iter().map(entry).collect::<Option<_>>()?,
+            is_struct: self.reading == Reading::Resolved,
+        })
+    }
+}
+
+impl TimeShape {
+    fn new(schema: &Schema, reading: Reading) -> Option<Self> {
+        match schema.logical() {
+            Some(Logical::Date) => Self::named("Date", schema, reading),
+            Some(Logical::Time) => Self::named("Time", schema, reading),
+            Some(Logical::Timestamp) => Self::named("Timestamp", schema, reading),
+            _ => Self::annotated(schema, reading),
+        }
+    }
+
+    /// Goes by Debezium's name, or else by Avro's logical type.
+    fn annotated(schema: &Schema, reading: Reading) -> Option<Self> {
+        let of_debezium = schema
+            .name()
+            .and_then(|it| it.strip_prefix("io.debezium.time."));
+        let name = of_debezium.or(schema.parameter(LOGICAL_TYPE))?;
+        Self::named(name, schema, reading)
+    }
+
+    fn named(name: &str, schema: &Schema, reading: Reading) -> Option<Self> {
+        let (kind, unit) = match name {
+            "Date" => (Type::Date, Unit::Days),
+            "Time" => (Type::Time, Unit::Millis),
+            "MicroTime" | "time-micros" => (Type::Time, Unit::Micros),
+            "NanoTime" => (Type::Time, Unit::Nanos),
+            "Timestamp" | "local-timestamp-millis" => (Type::Timestamp, Unit::Millis),
+            "MicroTimestamp" | "timestamp-micros" | "local-timestamp-micros" => {
+                (Type::Timestamp, Unit::Micros)
+            }
+            "NanoTimestamp" | "timestamp-nanos" | "local-timestamp-nanos" => {
+                (Type::Timestamp, Unit::Nanos)
+            }
+            _ => return None,
+        };
+
+        let logical_type = schema.parameter(LOGICAL_TYPE);
+        let is_instant = logical_type.is_some_and(|it| it.starts_with("timestamp-"));
+        let has_zone = is_instant && reading == Reading::Resolved;
+        Some(Self {
+            kind: if has_zone { Type::TimestampTz } else { kind },
+            unit,
+            is_instant,
+        })
+    }
+
+    /// Returns `None` if it is out of the range of its type.
+    #[inline]
+    pub(super) fn value(self, number: i64) -> Option<Value> {
+        let micros = self.micros(number);
+        let days = micros.div_euclid(DAY_MICROS);
+        match self.kind {
+            Type::Time => (0..=DAY_MICROS)
+                .contains(&micros)
+                .then_some(Value::Time(micros)),
+            _ if !DAYS.contains(&days) => None,
+            Type::Date => Some(Value::Date(days as i32)),
+            _ => Some(Value::Timestamp(micros)),
+        }
+    }
+
+    fn text(self, number: i64) -> String {
+        match self.value(number) {
+            Some(value) => value.to_text(self.kind, &Zone::utc()),
+            // This fails only a source that has a column for it.
+            None => format!("{} microseconds", self.micros(number)),
+        }
+    }
+
+    #[inline]
+    fn micros(self, number: i64) -> i64 {
+        match self.unit {
+            Unit::Days => number.saturating_mul(DAY_MICROS),
+            Unit::Millis => number.saturating_mul(1000),
+            Unit::Micros => number,
+            Unit::Nanos if self.kind == Type::Time => number / 1000,
+            Unit::Nanos => number.div_euclid(1000),
+        }
+    }
+}
+
+/// Returns the number that Avro has written for an integer, a date or a time.
+pub(super) fn integer_of(value: &Datum) -> Option<i64> {
+    match *value {
+        Datum::Date(number) | Datum::Time(number) => Some(number.into()),
+        Datum::Timestamp(number) => Some(number),
+        _ => value.as_i64(),
+    }
+}
+
+fn write_key(out: &mut String, index: usize, key: &str) {
+    out.push_str(if index == 0 { "" } else { "," });
+    write_text(out, key);
+    out.push(':');
 }
 
 fn variable_decimal(parts: &[Datum]) -> Option<Decimal> {

@@ -2,7 +2,7 @@
 use schema::data::Decimal;
 
 /// Limits the bytes and the scale of a decimal, because printing takes quadratic time.
-const MAX_DECIMAL_SIZE: usize = 1000;
+pub(super) const MAX_DECIMAL_SIZE: usize = 1000;
 
 /// Returns `None` if the number is too long.
 pub(super) fn decimal(bytes: &[u8], scale: i32) -> Option<Decimal> {

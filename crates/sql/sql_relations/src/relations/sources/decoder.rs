@@ -1,19 +1,17 @@
 //! Says what a record of a source means for its rows.
 use super::{
-    avro,
-    field_names::{Field, FieldNames},
-    layout::{Layout, Target},
-    shortcuts,
-    values::{Conventions, epoch_timestamp, misfit, parse_text, value_of},
+    cells::{Cells, JsonFields, RecordFields},
+    field_names::Field,
+    kafka_keys,
+    layout::Layout,
+    part_reader::{Document, PartReader},
+    values::misfit,
 };
 use crate::relations::record_parts::{self, RawJson, json_string, printable};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use query::{Column, Error, Result, Type, Value, algebra::RowEvaluator};
-use schema::{
-    RecordDecoder, SchemaId,
-    registry::{self, Registry},
-};
+use query::{Error, Result, Type, Value, algebra::RowEvaluator};
+use schema::{KEY_SCHEMA_ID_HEADER, VALUE_SCHEMA_ID_HEADER, registry::Registry};
 use sql_catalog::{
     catalog::{
         errors::system_error,
@@ -21,15 +19,8 @@ use sql_catalog::{
     },
     sources::expressions::evaluator,
 };
-use sql_plan::{
-    catalogue::{Format, FormatInfo},
-    envelope::Envelope as WithSchema,
-};
-use sql_runtime::{
-    cluster::brokers::NOT_READY,
-    runtime::{outage::RegistryWait, source_findings::SharedFindings},
-};
-use sql_topology::format::{json::Json, schema_codec};
+use sql_runtime::runtime::{outage::RegistryWait, source_findings::SharedFindings};
+use sql_topology::format::json::Json;
 use std::{borrow::Cow, sync::Arc};
 use streams::InputRecord;
 use table::{RowCodec, Versions};
@@ -51,25 +42,16 @@ pub struct SourceChange {
 
 pub struct SourceDecoder {
     source: TopicSource,
-    /// The declared ones.
-    columns: Vec<Column>,
+    cells: Cells,
+    /// The columns that are read from the keys of the records.
     key: Vec<usize>,
     keys: RowCodec,
-    key_names: FieldNames,
-    value_names: FieldNames,
+    key_reader: PartReader,
+    value_reader: PartReader,
     layout: Layout,
     /// Those that no thread uses just now. Each keeps its compiled regular expressions.
     evaluators: Mutex<Vec<RowEvaluator>>,
-    findings: Arc<SharedFindings>,
-    /// Set if the key or the value needs the registry.
-    codecs: Option<RegistryCodecs>,
     wait: Arc<RegistryWait>,
-}
-
-struct RegistryCodecs {
-    avro: schema::Codec,
-    /// Unlike Connect's types, its JSON has all digits of unsigned numbers and of times.
-    protobuf: RecordDecoder,
 }
 
 impl SourceDecoder {
@@ -79,52 +61,42 @@ impl SourceDecoder {
         registry: Option<&Arc<dyn Registry>>,
         wait: &Arc<RegistryWait>,
     ) -> Result<Self> {
-        let mut codecs = None;
-        if source.format.is_registered() || source.key_format.is_registered() {
-            let missing = || {
-                Error::new(
-                    NOT_READY,
-                    "this format needs the setting ksql.schema.registry.url",
-                )
-            };
-            let registry = wait.around(registry.ok_or_else(missing)?);
-            codecs = Some(RegistryCodecs {
-                avro: schema_codec(
-                    &FormatInfo::plain(Format::Avro),
-                    registry::Format::Avro,
-                    &registry,
-                    false,
-                ),
-                protobuf: RecordDecoder::new(registry),
-            });
-        }
+        let registry = registry.map(|it| wait.around(it));
+        let cells = Cells::new(source);
+        let reader = |format| PartReader::new(source, format, &cells, registry.as_ref());
 
-        let description = &source.description;
-        let columns = Vec::from_iter(description.columns.iter().map(|it| it.column()));
-        Ok(Self {
+        let all = Vec::from_iter(0..cells.columns.len());
+        let decoder = Self {
             source: source.clone(),
-            key_names: FieldNames::new(&columns, source.key_format),
-            value_names: FieldNames::new(&columns, source.format),
-            layout: Layout::new(source, &Vec::from_iter(0..columns.len())),
+            key: source.key_positions(),
+            keys: RowCodec::new(&Versions::new(source.description.clone())),
+            key_reader: reader(source.key_format)?,
+            value_reader: reader(source.format)?,
+            layout: Layout::new(source, &all),
             evaluators: Mutex::default(),
-            findings: Arc::default(),
-            columns,
-            key: description.key_positions(),
-            keys: RowCodec::new(&Versions::new(description.clone())),
-            codecs,
             wait: Arc::clone(wait),
-        })
+            cells,
+        };
+        Ok(decoder.reading(&all))
     }
 
     /// Makes its rows have exactly these columns, which may be hidden ones.
     pub fn reading(mut self, columns: &[usize]) -> Self {
         self.layout = Layout::new(&self.source, columns);
+
+        let built = self.layout.fields.iter().filter(|it| it.position.is_some());
+        let is_watched = |column: &usize| {
+            self.source.can_have_reader_schema()
+                && self.cells.reader[*column].is_none()
+                && !self.key.contains(column)
+        };
+        self.value_reader.watched_columns = built.map(|it| it.column).filter(is_watched).collect();
         self
     }
 
     /// Returns what it has noticed in the records so far.
     pub fn findings(&self) -> &Arc<SharedFindings> {
-        &self.findings
+        &self.cells.findings
     }
 
     pub fn source(&self) -> &TopicSource {
@@ -150,7 +122,7 @@ impl SourceDecoder {
                 .unwrap_or_else(|error| SourceChange {
                     key: None,
                     key_values: Vec::new(),
-                    row: Err(misfit(format!("its key does not fit: {error}"))),
+                    row: Err(self.key_error(&record, &error)),
                 })
         } else {
             SourceChange {
@@ -196,9 +168,12 @@ impl SourceDecoder {
             .value
             .as_ref()
             .filter(|_| self.source.format != RecordFormat::Text)?;
-        let (text, _) = self.text_of(bytes, self.source.format).ok()?;
+        let text = match self.value_reader.open(bytes, &self.cells).ok()? {
+            Document::Record(schema) => return Some(schema.present_columns(on_unknown)),
+            Document::Text(text, _) => text,
+        };
 
-        let mut fields = vec![Field::default(); self.columns.len()];
+        let mut fields = vec![Field::default(); self.cells.columns.len()];
         let has_row = self.find_fields(&text, &mut fields, on_unknown).ok()?;
         has_row.then(|| {
             (0..fields.len())
@@ -207,14 +182,17 @@ impl SourceDecoder {
         })
     }
 
+    #[inline]
     fn with_schema_ids<'r>(&self, record: &'r InputRecord) -> Cow<'r, InputRecord> {
-        if self.codecs.is_none() {
+        let has_id = |format: RecordFormat, header| {
+            format.is_registered() && record.headers.last(header).is_some()
+        };
+        let of_key = has_id(self.source.key_format, KEY_SCHEMA_ID_HEADER);
+        let of_value = has_id(self.source.format, VALUE_SCHEMA_ID_HEADER);
+        if !of_key && !of_value {
             return Cow::Borrowed(record);
         }
-        Cow::Owned(record.clone().with_schema_ids_in_front(
-            self.source.key_format.is_registered(),
-            self.source.format.is_registered(),
-        ))
+        Cow::Owned(record.clone().with_schema_ids_in_front(of_key, of_value))
     }
 
     fn appended_row(&self, partition: i32, record: &InputRecord) -> Result<Option<Vec<Value>>> {
@@ -224,7 +202,17 @@ impl SourceDecoder {
             return Ok(None);
         }
 
-        match self.row(partition, record, &[])? {
+        let mut key = Vec::new();
+        if !self.key.is_empty() {
+            let null = |column: &usize| self.cells.cell(*column, Ok(Value::Null));
+            let read = match &record.key {
+                Some(bytes) => self.key_values(bytes),
+                None => self.key.iter().map(null).collect(),
+            };
+            key = read.map_err(|error| self.key_error(record, &error))?;
+        }
+
+        match self.row(partition, record, &key)? {
             None => Err(misfit(
                 "it is a deletion, and the source has no PRIMARY KEY",
             )),
@@ -243,36 +231,82 @@ impl SourceDecoder {
         })
     }
 
+    #[cold]
+    fn key_error(&self, record: &InputRecord, error: &Error) -> Error {
+        let has_other_format = self.source.key_format != RecordFormat::Kafka;
+        let key = record.key.as_deref().filter(|_| has_other_format);
+        match key.and_then(kafka_keys::advice_for) {
+            Some(advice) => misfit(format!("its key does not fit: {error}; {advice}")),
+            None => misfit(format!("its key does not fit: {error}")),
+        }
+    }
+
     fn key_values(&self, bytes: &Bytes) -> Result<Vec<Value>> {
-        let (text, conventions) = self.text_of(bytes, self.source.key_format)?;
-        if self.source.key_format == RecordFormat::Text {
-            return Ok(vec![self.text_cell(self.key[0], &text)?]);
+        let cells = &self.cells;
+        let first = self.key[0];
+        if self.source.key_format == RecordFormat::Kafka {
+            let value = kafka_keys::value_of(bytes, cells.kind(first));
+            return Ok(vec![cells.read_cell(first, value)?]);
         }
 
-        let mut fields = vec![Field::default(); self.columns.len()];
+        let (text, conventions) = match self.key_reader.open(bytes, cells)? {
+            Document::Text(text, conventions) => (text, conventions),
+            Document::Record(schema) => {
+                return schema.scan(bytes, |fields| {
+                    if !self.fits_key(fields.member_count(), fields) {
+                        return Err(self.other_fields(&schema.text(bytes)?));
+                    }
+                    self.key.iter().map(|it| fields.cell(*it, cells)).collect()
+                });
+            }
+        };
+        if self.source.key_format == RecordFormat::Text {
+            return Ok(vec![cells.text_cell(first, &text)?]);
+        }
+
+        let mut fields = vec![Field::default(); cells.columns.len()];
         let mut members = 0;
         let scanned = RawJson::scan(&text, |name, value| {
             members += 1;
-            self.key_names.assign(&name, value, &mut fields);
+            self.key_reader.names.assign(&name, value, &mut fields);
         });
         let whole = scanned.map_err(|_| {
             misfit(format!(
                 "'{text:.80}' is no JSON; declare key_format = 'text'"
             ))
         })?;
-        if !matches!(whole, RawJson::Object(_)) {
+        let is_bare = !matches!(whole, RawJson::Object(_));
+        if is_bare {
             members = 1;
-            fields[self.key[0]].value = whole;
+            fields[first] = Field::exact(whole);
         }
 
-        // With fewer columns than fields, different keys would overwrite each other.
-        if members != self.key.len() {
-            return Err(misfit(format!(
-                "{text:.80} has other fields than the PRIMARY KEY"
-            )));
+        let fields = JsonFields {
+            fields: &fields,
+            conventions,
+        };
+        if !self.fits_key(members, &fields) || (is_bare && self.key.len() > 1) {
+            return Err(self.other_fields(&text));
         }
-        let cell = |column: &usize| self.json_cell(*column, fields[*column].value, conventions);
-        self.key.iter().map(cell).collect()
+        self.key.iter().map(|it| fields.cell(*it, cells)).collect()
+    }
+
+    /// With fewer columns than fields, different keys of a table would overwrite each other. A
+    /// stream may take some fields of its keys, but to find none is a mistake in a name.
+    fn fits_key(&self, members: usize, fields: &impl RecordFields) -> bool {
+        if self.source.is_keyed() {
+            return members == self.key.len();
+        }
+        members == 0 || self.key.iter().any(|it| fields.has_field(*it))
+    }
+
+    fn other_fields(&self, key: &str) -> Error {
+        let declared = if self.source.is_keyed() {
+            "the PRIMARY KEY"
+        } else {
+            "the option key"
+        };
+        misfit(format!("{key:.80} has other fields than {declared}"))
     }
 
     /// Returns `None` for a deletion. What `key` has need not be in the value.
@@ -285,12 +319,10 @@ impl SourceDecoder {
         let Some(bytes) = &record.value else {
             return Ok(None);
         };
-        let (text, conventions) = self.text_of(bytes, self.source.format)?;
+        let document = self.value_reader.open(bytes, &self.cells)?;
 
         let mut row = Vec::from_iter((0..self.layout.width).map(|_| Value::Null));
-        if self.source.format == RecordFormat::Text {
-            self.read_text(&text, key, &mut row)?;
-        } else if !self.read_json(&text, conventions, key, &mut row)? {
+        if !self.read_document(&document, bytes, key, &mut row)? {
             return Ok(None);
         }
 
@@ -301,10 +333,7 @@ impl SourceDecoder {
                 RecordPart::Offset => Value::Int(record.offset),
                 RecordPart::Key => record.key.as_deref().map(printable).into(),
                 RecordPart::Headers => record_parts::headers(&record.headers),
-                RecordPart::Value => {
-                    let parsed = query::Json::parse(&text);
-                    Value::Jsonb(parsed.unwrap_or_else(|_| json_string(text.as_bytes())))
-                }
+                RecordPart::Value => whole_value(&document, bytes)?,
             };
         }
 
@@ -315,53 +344,81 @@ impl SourceDecoder {
         Ok(Some(row))
     }
 
+    /// Returns `false` for a deletion.
+    #[inline]
+    fn read_document(
+        &self,
+        document: &Document<'_>,
+        bytes: &[u8],
+        key: &[Value],
+        row: &mut [Value],
+    ) -> Result<bool> {
+        let note_unknown = |name: &str| {
+            if self.source.warns_of_new_fields {
+                self.cells.findings.note_new_field(name);
+            }
+        };
+
+        match document {
+            Document::Record(schema) => schema.scan(bytes, |fields| {
+                fields.report_unknown_fields(note_unknown);
+                self.read_fields(fields, key, row)
+            })?,
+            Document::Text(text, _) if self.source.format == RecordFormat::Text => {
+                self.read_text(text, key, row)?;
+            }
+            Document::Text(text, conventions) => {
+                let mut on_stack = [Field::default(); FIELDS_ON_STACK];
+                let mut on_heap;
+                let fields = if self.cells.columns.len() <= FIELDS_ON_STACK {
+                    &mut on_stack[..]
+                } else {
+                    on_heap = vec![Field::default(); self.cells.columns.len()];
+                    &mut on_heap[..]
+                };
+                if !self.find_fields(text, fields, note_unknown)? {
+                    return Ok(false);
+                }
+
+                let fields = JsonFields {
+                    fields,
+                    conventions: *conventions,
+                };
+                self.read_fields(&fields, key, row)?;
+            }
+        }
+        Ok(true)
+    }
+
     fn read_text(&self, text: &str, key: &[Value], row: &mut [Value]) -> Result<()> {
         for target in &self.layout.fields {
             let value = match target.in_key(key) {
                 Some(value) => value.clone(),
-                None => self.text_cell(target.column, text)?,
+                None => self.cells.text_cell(target.column, text)?,
             };
             target.put(value, row);
         }
         Ok(())
     }
 
-    /// Returns `false` for a deletion.
-    fn read_json(
+    #[inline]
+    fn read_fields(
         &self,
-        text: &str,
-        conventions: Conventions,
+        fields: &impl RecordFields,
         key: &[Value],
         row: &mut [Value],
-    ) -> Result<bool> {
-        let mut on_stack = [Field::default(); FIELDS_ON_STACK];
-        let mut on_heap;
-        let fields = if self.columns.len() <= FIELDS_ON_STACK {
-            &mut on_stack[..]
-        } else {
-            on_heap = vec![Field::default(); self.columns.len()];
-            &mut on_heap[..]
-        };
-
-        let on_unknown = |name: &str| {
-            if self.source.warns_of_new_fields {
-                self.findings.note_new_field(name);
-            }
-        };
-        if !self.find_fields(text, fields, on_unknown)? {
-            return Ok(false);
-        }
-
+    ) -> Result<()> {
         for target in &self.layout.fields {
-            let json = fields[target.column].value;
+            let column = &self.cells.columns[target.column];
+            let may_skip = target.position.is_none() && column.modifier < 0;
             let value = match target.in_key(key) {
-                Some(in_key) => self.key_cell(target.column, in_key, json, conventions),
-                None if self.may_skip(target, json, conventions) => continue,
-                None => self.json_cell(target.column, json, conventions)?,
+                Some(in_key) => self.key_cell(target.column, in_key, fields),
+                None if may_skip && fields.surely_fits(target.column, column.kind) => continue,
+                None => fields.cell(target.column, &self.cells)?,
             };
             target.put(value, row);
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Returns `false` for a deletion.
@@ -376,20 +433,11 @@ impl SourceDecoder {
             Envelope::Debezium => row_after(text)?,
             Envelope::Append | Envelope::Upsert => text,
         };
-        match self.value_names.fill(object, fields, on_unknown)? {
+        match self.value_reader.names.fill(object, fields, on_unknown)? {
             RawJson::Object(_) => Ok(true),
             RawJson::Null => Ok(false),
             _ => Err(misfit(format!("{text:.80} is no object"))),
         }
-    }
-
-    #[inline]
-    fn may_skip(&self, target: &Target, json: RawJson<'_>, conventions: Conventions) -> bool {
-        let column = &self.columns[target.column];
-        target.position.is_none()
-            && column.modifier < 0
-            && !conventions.is_debezium()
-            && shortcuts::surely_fits(json, column.kind)
     }
 
     /// Computes all generated columns, because a record is bad if one of them fails.
@@ -400,7 +448,9 @@ impl SourceDecoder {
         for (target, expression) in &self.layout.generated {
             let value = match target.in_key(key) {
                 Some(value) => value.clone(),
-                None => self.cell(target.column, evaluator.value(expression, row))?,
+                None => self
+                    .cells
+                    .cell(target.column, evaluator.value(expression, row))?,
             };
             target.put(value, row);
         }
@@ -409,174 +459,32 @@ impl SourceDecoder {
         Ok(())
     }
 
-    /// Returns a column of the primary key. If the record's value disagrees, its key wins.
-    fn key_cell(
-        &self,
-        index: usize,
-        in_key: &Value,
-        json: RawJson<'_>,
-        conventions: Conventions,
-    ) -> Value {
-        let column = &self.columns[index];
-        if json != RawJson::Null {
-            let written = self.json_cell(index, json, conventions);
+    /// Returns a column of the key. If the record's value disagrees, its key wins.
+    fn key_cell(&self, index: usize, in_key: &Value, fields: &impl RecordFields) -> Value {
+        let column = &self.cells.columns[index];
+        if self.source.is_keyed() && fields.has_value(index) {
+            let written = fields.cell(index, &self.cells);
             match written.ok().filter(|it| it == in_key) {
                 // Equal keys have equal bytes, so only the value may tell 1.50 from 1.5.
                 Some(written) if column.kind == Type::Numeric => return written,
                 Some(_) => {}
-                None => self.findings.note_key_conflict(&column.name),
+                None => self.cells.findings.note_key_conflict(&column.name),
             }
         }
         in_key.clone()
     }
-
-    #[inline]
-    fn json_cell(
-        &self,
-        index: usize,
-        json: RawJson<'_>,
-        conventions: Conventions,
-    ) -> Result<Value> {
-        let column = &self.columns[index];
-        let is_quoted_document =
-            conventions == Conventions::TableRows && column.kind == Type::Jsonb;
-        if !conventions.is_debezium()
-            && !is_quoted_document
-            && let Some(value) = shortcuts::convert(json, column.kind)
-        {
-            let is_final = column.modifier < 0 && !value.is_null();
-            return if is_final {
-                Ok(value)
-            } else {
-                self.read_cell(index, Ok(value))
-            };
-        }
-        self.read_cell(
-            index,
-            self.json_value(&json.to_tree(), column.kind, conventions),
-        )
-    }
-
-    fn text_cell(&self, index: usize, text: &str) -> Result<Value> {
-        self.read_cell(index, self.text_value(text, self.columns[index].kind))
-    }
-
-    fn json_value(&self, json: &Json<'_>, kind: Type, conventions: Conventions) -> Result<Value> {
-        let counted = match json {
-            Json::Number(digits) => self.counted_time(digits, kind),
-            // Protobuf writes its long numbers as strings.
-            Json::String(text) => self.counted_time(text, kind),
-            _ => None,
-        };
-        counted.unwrap_or_else(|| value_of(json, kind, conventions))
-    }
-
-    fn text_value(&self, text: &str, kind: Type) -> Result<Value> {
-        self.counted_time(text, kind)
-            .unwrap_or_else(|| parse_text(text, kind))
-    }
-
-    /// Returns `None` unless the source's `timestamp_unit` applies.
-    fn counted_time(&self, text: &str, kind: Type) -> Option<Result<Value>> {
-        match kind {
-            Type::Timestamp | Type::TimestampTz => {
-                epoch_timestamp(text, self.source.timestamp_unit?)
-            }
-            _ => None,
-        }
-    }
-
-    /// Like [`Self::cell`], for a value that a record has. It notes if the modifier rounds that.
-    fn read_cell(&self, index: usize, value: Result<Value>) -> Result<Value> {
-        let column = &self.columns[index];
-        // Nobody has declared the source that reads the rows of a view.
-        if !may_round(column) || self.source.format == RecordFormat::TableRows {
-            return self.cell(index, value);
-        }
-
-        let written = value.as_ref().ok().cloned();
-        let fitted = self.cell(index, value)?;
-        if written.is_some_and(|it| it != fitted) {
-            self.findings.note_rounded(&column.name);
-        }
-        Ok(fitted)
-    }
-
-    /// Applies a column's modifier and its `NOT NULL`, and names it in an error.
-    fn cell(&self, index: usize, value: Result<Value>) -> Result<Value> {
-        let column = &self.columns[index];
-        let is_required = self.source.description.columns[index].rules.is_required;
-        match value.and_then(|it| it.fitted(column.kind, column.modifier)) {
-            Ok(Value::Null) if is_required => Err(misfit(format!(
-                "column \"{}\" must not be null",
-                column.name
-            ))),
-            Ok(value) => Ok(value),
-            Err(error) => Err(misfit(format!("column \"{}\": {error}", column.name))),
-        }
-    }
-
-    /// Whether the columns are the two fields into which Connect wraps a row.
-    fn declares_wrapper(&self) -> bool {
-        let is_declared = |name| self.columns.iter().any(|it| it.name == name);
-        self.columns.len() == 2 && is_declared("schema") && is_declared("payload")
-    }
-
-    /// Returns a key or a value as plain JSON, or as it is in the format text.
-    fn text_of<'b>(
-        &self,
-        bytes: &'b Bytes,
-        format: RecordFormat,
-    ) -> Result<(Cow<'b, str>, Conventions)> {
-        let (text, has_schema) = match (format, &self.codecs) {
-            (RecordFormat::Avro, Some(codecs)) => {
-                let data = codecs.avro.decode(bytes).map_err(misfit)?;
-                let schema = data.schema.ok_or_else(|| misfit("it has no schema"))?;
-                let mut json = String::new();
-                avro::write(&mut json, &data.value, &schema)?;
-                (json.into(), true)
-            }
-            (RecordFormat::Protobuf, Some(codecs)) => {
-                let mut json = String::new();
-                let schema = codecs
-                    .protobuf
-                    .to_json(bytes, None, &mut json)
-                    .map_err(misfit)?;
-                if schema.is_none_or(|it| it.format != registry::Format::Protobuf) {
-                    return Err(misfit("it names no schema of Protobuf"));
-                }
-                return Ok((json.into(), Conventions::Protobuf));
-            }
-            (RecordFormat::JsonSchema, _) if let Some((_, json)) = SchemaId::split(bytes) => {
-                (str::from_utf8(json).map_err(misfit)?.into(), false)
-            }
-            (RecordFormat::Json, _)
-                if WithSchema::may_be(bytes)
-                    && let Some(both) = WithSchema::parse(bytes)
-                    && !self.declares_wrapper() =>
-            {
-                (both.payload().map_err(misfit)?.into(), both.has_schema())
-            }
-            _ => (str::from_utf8(bytes).map_err(misfit)?.into(), false),
-        };
-
-        let conventions = match self.source.envelope {
-            _ if format == RecordFormat::TableRows => Conventions::TableRows,
-            Envelope::Debezium if has_schema => Conventions::Debezium,
-            Envelope::Debezium => Conventions::DebeziumWithoutSchema,
-            Envelope::Append | Envelope::Upsert => Conventions::Plain,
-        };
-        Ok((text, conventions))
-    }
 }
 
-/// Whether a column's type limits the decimal places of numbers or of seconds.
-fn may_round(column: &Column) -> bool {
-    column.modifier >= 0
-        && matches!(
-            column.kind.element().unwrap_or(column.kind),
-            Type::Numeric | Type::Time | Type::Timestamp | Type::TimestampTz
-        )
+/// Returns `rowvalue`.
+fn whole_value(document: &Document<'_>, bytes: &Bytes) -> Result<Value> {
+    let text = match document {
+        Document::Text(text, _) => Cow::Borrowed(&**text),
+        Document::Record(schema) => Cow::Owned(schema.text(bytes)?),
+    };
+    let parsed = query::Json::parse(&text);
+    Ok(Value::Jsonb(
+        parsed.unwrap_or_else(|_| json_string(text.as_bytes())),
+    ))
 }
 
 /// Returns the row after one of Debezium's events, which is null for a deletion.
@@ -629,3 +537,6 @@ impl BadRecords {
         self.count += later.count;
     }
 }
+
+#[cfg(test)]
+mod tests;

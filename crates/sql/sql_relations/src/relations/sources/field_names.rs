@@ -22,7 +22,12 @@ pub(super) struct Field<'a> {
     likeness: Likeness,
 }
 
-impl Field<'_> {
+impl<'a> Field<'a> {
+    pub(super) fn exact(value: RawJson<'a>) -> Self {
+        let likeness = Likeness::Exact;
+        Self { value, likeness }
+    }
+
     pub(super) fn is_present(&self) -> bool {
         self.likeness != Likeness::None
     }
@@ -94,8 +99,7 @@ impl FieldNames {
         let mut expected = 0;
         let scanned = RawJson::scan(text, |name, value| {
             if self.declared.get(expected).is_some_and(|it| *it == name) {
-                let likeness = Likeness::Exact;
-                fields[expected] = Field { value, likeness };
+                fields[expected] = Field::exact(value);
                 expected += 1;
             } else if !self.assign(&name, value, fields) {
                 on_unknown(&name);
@@ -113,25 +117,49 @@ impl FieldNames {
         fields: &mut [Field<'a>],
     ) -> bool {
         let mut is_known = false;
-        for spelling in &self.buckets[self.bucket(name)] {
-            let likeness = if spelling.name == name {
-                spelling.if_equal
-            } else if spelling.name.eq_ignore_ascii_case(name) {
-                spelling.if_other_case
-            } else {
-                Likeness::None
-            };
-            if likeness == Likeness::None {
-                continue;
-            }
-
+        for (column, likeness) in self.columns_of(name) {
             is_known = true;
-            let field = &mut fields[spelling.column];
-            if likeness >= field.likeness {
-                *field = Field { value, likeness };
+            if likeness >= fields[column].likeness {
+                fields[column] = Field { value, likeness };
             }
         }
         is_known
+    }
+
+    /// Takes the indexes and the names of a schema's fields. Returns the field of each column.
+    pub(super) fn best_fields<'n>(
+        &self,
+        fields: impl Iterator<Item = (usize, &'n str)>,
+    ) -> Vec<Option<usize>> {
+        let mut best = vec![(Likeness::None, None); self.declared.len()];
+        for (field, name) in fields {
+            for (column, likeness) in self.columns_of(name) {
+                if likeness >= best[column].0 {
+                    best[column] = (likeness, Some(field));
+                }
+            }
+        }
+        best.into_iter().map(|(_, field)| field).collect()
+    }
+
+    pub(super) fn is_known(&self, name: &str) -> bool {
+        self.columns_of(name).next().is_some()
+    }
+
+    #[inline]
+    fn columns_of(&self, name: &str) -> impl Iterator<Item = (usize, Likeness)> {
+        self.buckets[self.bucket(name)]
+            .iter()
+            .filter_map(move |spelling| {
+                let likeness = if spelling.name == name {
+                    spelling.if_equal
+                } else if spelling.name.eq_ignore_ascii_case(name) {
+                    spelling.if_other_case
+                } else {
+                    Likeness::None
+                };
+                (likeness != Likeness::None).then_some((spelling.column, likeness))
+            })
     }
 
     fn insert(&mut self, spelling: Spelling) {

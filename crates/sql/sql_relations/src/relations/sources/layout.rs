@@ -21,7 +21,7 @@ pub(super) struct Target {
     pub column: usize,
     /// Its position in the row, or `None` if it is only checked.
     pub position: Option<usize>,
-    /// Its position in the primary key.
+    /// Its position among the columns of the key.
     key_position: Option<usize>,
 }
 
@@ -56,7 +56,7 @@ impl Layout {
         let position = |column| needed.iter().position(|it| *it == column);
         let input_position = |column| position(column).expect("the row has all inputs");
 
-        let key = source.description.key_positions();
+        let key = source.key_positions();
         let mut fields = Vec::new();
         let mut generated = Vec::new();
         for column in 0..source.description.columns.len() {

@@ -1,10 +1,13 @@
-//! Pure: reads the messages that Confluent's serializers write for decimals, dates and times.
+//! Pure: reads the nested messages of Protobuf, which come in its standard JSON mapping.
 use super::decimals::decimal;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use query::Type;
+use schema::protobuf::{FieldType, MessageType};
+use sql_catalog::catalog::reader_schema::{ReaderContent, ReaderField, short_name};
 use sql_topology::format::json::Json;
 
-/// Returns PostgreSQL's text of a message, if that is the usual one for the type.
+/// Returns PostgreSQL's text of a message that Confluent's serializers write for a decimal, a
+/// date or a time.
 pub(super) fn message_text(message: &Json<'_>, kind: Type) -> Option<String> {
     let number = |name: &str| match message.get(name)? {
         Json::Number(digits) => digits.parse::<i32>().ok(),
@@ -31,4 +34,83 @@ pub(super) fn message_text(message: &Json<'_>, kind: Type) -> Option<String> {
         ),
         _ => return None,
     })
+}
+
+/// Returns the number by which other versions of a message know a field. The messages that sinks
+/// and converters generate only count their fields, so a number may mean another field later.
+pub(super) fn stable_number(message: MessageType<'_>, field: FieldType<'_>) -> Option<u32> {
+    let name = message.full_name();
+    let is_generated =
+        name.starts_with("mainstem.sql.") || short_name(name).starts_with("ConnectDefault");
+    (!is_generated).then(|| field.number())
+}
+
+/// Whether the messages in a field have names that their JSON spells differently.
+pub(super) fn has_other_json_names(field: FieldType<'_>) -> bool {
+    let message = field.message().filter(|it| it.is_object());
+    message.is_some_and(|it| it.fields().any(|it| it.name() != it.json_name()))
+}
+
+/// Returns the value of a field as the reader's schema has it. Its messages become structs, whose
+/// keys also match as the file spells them.
+pub(super) fn resolved(
+    json: &query::Json,
+    field: FieldType<'_>,
+    reader: Option<&ReaderContent>,
+) -> query::Json {
+    let Some(message) = field.message().filter(|it| it.is_object()) else {
+        return json.clone();
+    };
+    if !field.is_repeated() {
+        return resolved_message(json, message, ReaderContent::fields(reader));
+    }
+
+    let wanted = ReaderContent::fields(ReaderContent::items(reader));
+    let resolve = |item| resolved_message(item, message, wanted);
+    match json {
+        query::Json::Array(items) => query::Json::Array(items.iter().map(resolve).collect()),
+        _ => {
+            let entries = json.entries().iter();
+            query::Json::object(
+                entries
+                    .map(|(key, it)| (key.clone(), resolve(it)))
+                    .collect(),
+            )
+        }
+    }
+}
+
+fn resolved_message(
+    json: &query::Json,
+    message: MessageType<'_>,
+    reader: &[ReaderField],
+) -> query::Json {
+    let written = |name: &str| message.fields().find(|it| it.json_name() == name);
+    let mut lacking = Vec::from_iter(reader.iter().filter(|it| written(&it.name).is_none()));
+
+    let mut entries = Vec::new();
+    for (key, value) in json.entries() {
+        // A field that the writer's own schema lacks stands under its number.
+        let Some(field) = written(key) else {
+            entries.push((key.clone(), value.clone()));
+            continue;
+        };
+
+        let number = stable_number(message, field);
+        let same = reader.iter().find(|it| *it.name == **key);
+        let wanted = same.or_else(|| {
+            let is_renamed = |it: &&ReaderField| it.is_renamed(key, &[], number);
+            Some(lacking.remove(lacking.iter().position(is_renamed)?))
+        });
+        let key = wanted.map_or_else(|| key.clone(), |it| it.name.as_str().into());
+        let content = wanted.and_then(|it| it.content.as_ref());
+        entries.push((key, resolved(value, field, content)));
+    }
+
+    for field in lacking {
+        if let Some(Ok(default)) = field.default.as_deref().map(query::Json::parse) {
+            entries.push((field.name.as_str().into(), default));
+        }
+    }
+    query::Json::object(entries).into_struct()
 }

@@ -56,7 +56,7 @@ fn bad_records(decoder: &SourceDecoder, sample: &[(i32, InputRecord)]) -> Result
 
 fn absent_columns(decoder: &SourceDecoder, sample: &[(i32, InputRecord)]) -> Option<String> {
     let source = decoder.source();
-    let mut known = BTreeSet::from_iter(source.description.key_positions());
+    let mut known = BTreeSet::from_iter(source.key_positions());
     known.extend(source.generated.iter().map(|it| it.column));
 
     let mut other_fields = BTreeSet::new();

@@ -8,6 +8,8 @@ use schema::data::Decimal;
 
 /// So many digits fit an `i64`.
 const SHORT_NUMBER_BYTES: usize = 18;
+/// So many fit an `i32`.
+const SHORT_INTEGER_BYTES: usize = 9;
 /// A shorter document has neither too many values for `jsonb`, nor a number with too many digits.
 const SHORT_DOCUMENT_BYTES: usize = 4000;
 
@@ -42,17 +44,24 @@ pub(super) fn surely_fits(json: RawJson<'_>, kind: Type) -> bool {
         (RawJson::Number(text), Type::Int8) => {
             text.len() <= SHORT_NUMBER_BYTES && text.bytes().all(|it| it.is_ascii_digit())
         }
+        (RawJson::Number(text), Type::Int4) => {
+            text.len() <= SHORT_INTEGER_BYTES && text.bytes().all(|it| it.is_ascii_digit())
+        }
+        (RawJson::Other(text), Type::Text | Type::Varchar) => {
+            text.starts_with('"') && has_no_zero(text)
+        }
         (RawJson::Number(text), Type::Numeric | Type::Float8) => {
             text.len() <= SHORT_NUMBER_BYTES && !may_have_exponent(text)
         }
         (RawJson::Object(text) | RawJson::Other(text), Type::Jsonb) => {
-            text.len() < SHORT_DOCUMENT_BYTES
-                && !may_have_exponent(text)
-                && !text.contains('\0')
-                && !text.contains("\\u0000")
+            text.len() < SHORT_DOCUMENT_BYTES && !may_have_exponent(text) && has_no_zero(text)
         }
         _ => false,
     }
+}
+
+fn has_no_zero(json: &str) -> bool {
+    !json.contains('\0') && !json.contains("\\u0000")
 }
 
 fn may_have_exponent(text: &str) -> bool {

@@ -13,6 +13,8 @@ const PLACEHOLDERS: [&str; 3] = [
     "b68a35a7-17ad-35b3-af2a-ae46edb4545a",
 ];
 
+pub(super) const DAY_MICROS: i64 = 86_400_000_000;
+
 /// The years 1 to 9999, in days since 1970.
 pub(super) const DAYS: RangeInclusive<i64> = -719_162..=2_932_896;
 
@@ -100,27 +102,41 @@ pub(super) fn value_of(json: &Json<'_>, kind: Type, conventions: Conventions) ->
 
 /// Reads a number of units since 1970. Returns `None` if the text is no finite number.
 pub(super) fn epoch_timestamp(text: &str, unit: TimestampUnit) -> Option<Result<Value>> {
-    const DAY_MICROS: i64 = 86_400_000_000;
+    let micros = if let Ok(whole) = text.parse::<i64>() {
+        epoch_micros(whole, unit)
+    } else {
+        let number = text.parse::<f64>().ok().filter(|it| it.is_finite())?;
+        within_years((number * (f64::from(nanos_of(unit)) / 1000.0)).round() as i64)
+    };
 
-    let unit_nanos: i32 = match unit {
+    Some(micros.map(Value::Timestamp).ok_or_else(|| {
+        misfit(format!(
+            "the time {text:.80} is not in the years 1 to 9999; check timestamp_unit"
+        ))
+    }))
+}
+
+/// Returns `None` unless the time is in the years 1 to 9999.
+#[inline]
+pub(super) fn epoch_micros(count: i64, unit: TimestampUnit) -> Option<i64> {
+    within_years(match unit {
+        TimestampUnit::Nanoseconds => count.div_euclid(1000),
+        _ => count.checked_mul((nanos_of(unit) / 1000).into())?,
+    })
+}
+
+fn nanos_of(unit: TimestampUnit) -> i32 {
+    match unit {
         TimestampUnit::Seconds => 1_000_000_000,
         TimestampUnit::Milliseconds => 1_000_000,
         TimestampUnit::Microseconds => 1000,
         TimestampUnit::Nanoseconds => 1,
-    };
-    let micros = if let Ok(whole) = text.parse::<i64>() {
-        (i128::from(whole) * i128::from(unit_nanos)).div_euclid(1000)
-    } else {
-        let number = text.parse::<f64>().ok().filter(|it| it.is_finite())?;
-        (number * (f64::from(unit_nanos) / 1000.0)).round() as i128
-    };
+    }
+}
 
-    Some(match i64::try_from(micros) {
-        Ok(micros) if DAYS.contains(&micros.div_euclid(DAY_MICROS)) => Ok(Value::Timestamp(micros)),
-        _ => Err(misfit(format!(
-            "the time {text:.80} is not in the years 1 to 9999; check timestamp_unit"
-        ))),
-    })
+fn within_years(micros: i64) -> Option<i64> {
+    DAYS.contains(&micros.div_euclid(DAY_MICROS))
+        .then_some(micros)
 }
 
 /// Reads PostgreSQL's text of a value. A time without a zone is in UTC.

@@ -6,6 +6,7 @@ use query::{
     Error, Result, SqlState, Type,
     definition::{
         ColumnDefinition, CreateSource, CreateTable, Existing, Name, SourceSystem, TEMPORARY,
+        TableConstraint,
     },
 };
 use sql_catalog::{
@@ -15,8 +16,8 @@ use sql_catalog::{
         source::{DeclaredSource, TopicSource, Webhook},
     },
     engine::object_changes::duplicate,
-    options::declared::SOURCE_TOPIC,
-    sources::options::{declare, plain_option},
+    options::declared::{SOURCE_KEY_FORMAT, SOURCE_TOPIC},
+    sources::options::{declare, matching_name, plain_option},
 };
 use sql_relations::relations::sources::secrets;
 use sql_runtime::{
@@ -78,12 +79,14 @@ impl Editor<'_> {
             .infers_columns()
             .then(|| self.expand_star(create, &usual_topic, replaced))
             .transpose()?;
-        let create = expanded.as_ref().map_or(create, |it| &it.create);
+        let create = &with_own_spelling(expanded.as_ref().map_or(create, |it| &it.create));
 
         let description = self.first_description(&with_columns(create))?;
         let mut source = declare(create, description, &usual_topic)?;
         self.check_source(&source)?;
         self.fix_start(&mut source.rows, replaced)?;
+        source.rows.reader_schema = self.choose_reader_schema(create, &source.rows, replaced)?;
+        self.warn_of_unread_key(create, &source.rows)?;
         self.compare_with_topic(&source, replaced)?;
 
         let view = Relation::new(
@@ -94,6 +97,18 @@ impl Editor<'_> {
         );
         self.objects.put(self.for_team(view));
         Ok(expanded.map(|it| it.summary).unwrap_or_default())
+    }
+
+    fn warn_of_unread_key(&mut self, create: &CreateSource, source: &TopicSource) -> Result<()> {
+        if source.key_positions().is_empty() && plain_option(create, &SOURCE_KEY_FORMAT)?.is_some()
+        {
+            self.warnings.push(format!(
+                "key_format has no effect, because no column is read from the keys of {}; name such \
+                 columns with the option key, as in key = 'id'",
+                source.topic
+            ));
+        }
+        Ok(())
     }
 
     fn fix_start(&self, source: &mut TopicSource, replaced: Option<&TopicSource>) -> Result<()> {
@@ -139,6 +154,12 @@ impl Editor<'_> {
             && !client.has_file()
         {
             client.require_release(Level::EVENTS, feature)?;
+        }
+
+        if let Some(feature) = source.rows.key_feature()
+            && !client.has_file()
+        {
+            client.require_release(Level::RECORDS, feature)?;
         }
 
         let sources = &client.relations.sources;
@@ -188,6 +209,33 @@ fn check_omitted_topic(create: &CreateSource, old_topic: &str, usual_topic: &str
     let message = format!("a replacement of {name} keeps the topic {old_topic}");
     let hint = format!("It inherits no options, so repeat the option topic = '{old_topic}'.");
     Err(Error::new(codes::INVALID_TABLE_DEFINITION, message).with_hint(hint))
+}
+
+/// As in a query, a name in lower case finds the only column that differs in case. This spells the
+/// names of the primary key and of the watermark as their columns do.
+fn with_own_spelling(create: &CreateSource) -> CreateSource {
+    let respell = |name: &mut String| {
+        let columns = create.table.columns.iter().map(|it| it.name.as_str());
+        if !name.bytes().any(|it| it.is_ascii_uppercase())
+            && let Some(own) = matching_name(columns, name)
+        {
+            own.clone_into(name);
+        }
+    };
+
+    let mut spelled = create.clone();
+    for constraint in &mut spelled.table.constraints {
+        if let TableConstraint::PrimaryKey(names) = constraint {
+            names.iter_mut().for_each(respell);
+        }
+    }
+    // This name means the hidden column, even beside a field ROWTIME.
+    if let Some(watermark) = &mut spelled.table.watermark
+        && watermark.column != "rowtime"
+    {
+        respell(&mut watermark.column);
+    }
+    spelled
 }
 
 /// A webhook without columns has each body in one.

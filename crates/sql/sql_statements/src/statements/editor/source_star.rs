@@ -1,6 +1,7 @@
 //! Turns a `CREATE SOURCE` with `*`, or without columns, into one that names its columns and formats.
 use super::{Editor, unsupported};
-use crate::adhoc::source_columns::TopicShape;
+use crate::adhoc::source_columns::{KeyContent, KeyShape, TopicShape};
+use postgres_wire::codes;
 use query::{
     Column, Error, Result, SqlState, Type,
     definition::{ColumnDefinition, CreateSource, OptionValue, SourceSystem, TableConstraint},
@@ -10,9 +11,9 @@ use sql_catalog::{
     catalog::source::{RecordFormat, TopicSource},
     options::{
         Declaration,
-        declared::{SOURCE_ENVELOPE, SOURCE_FORMAT, SOURCE_TOPIC},
+        declared::{SOURCE_ENVELOPE, SOURCE_FORMAT, SOURCE_KEY_FORMAT, SOURCE_TOPIC},
     },
-    sources::options::plain_option,
+    sources::options::{matching_name, plain_option, stream_key},
 };
 use sql_runtime::cluster::brokers::topic_id;
 use web::Operation;
@@ -52,14 +53,24 @@ impl Editor<'_> {
         }
 
         let topic = plain_option(create, &SOURCE_TOPIC)?.unwrap_or(usual_topic);
+        let has_key = !key_names(create)?.is_empty();
         let mut shape = match replaced {
             // The same file must give the same catalog, whatever the topic has by now.
-            Some(old) if self.scope.client.access.applies_file => stored_shape(old, create),
+            Some(old) if self.scope.client.access.applies_file => {
+                let mut stored = stored_shape(old, create);
+                if stream_key(create)?.len() > old.key_columns.len() {
+                    stored.key = self.sampled_shape(topic)?.key;
+                }
+                stored
+            }
             Some(old) if old.warns_of_new_fields => {
                 extended(stored_shape(old, create), self.sampled_shape(topic)?)
             }
             _ => self.sampled_shape(topic)?,
         };
+        if has_key {
+            shape.key.format = self.key_format(create, shape.key.format, replaced)?;
+        }
         if is_option(&SOURCE_FORMAT, "text")? && shape.format != RecordFormat::Text {
             shape.format = RecordFormat::Text;
             shape.columns.clear();
@@ -70,16 +81,42 @@ impl Editor<'_> {
                 let message = format!(
                     "the topic {topic} has neither a schema nor JSON objects to take columns from"
                 );
-                return Err(unsupported(message)
-                    .with_hint(format!("Produce some records first. {LIST_COLUMNS}")));
+                // With this code, a headless server starts, and applies its file again later.
+                let error = if self.scope.client.has_file() {
+                    Error::new(codes::NOT_IN_PREREQUISITE_STATE, message)
+                } else {
+                    unsupported(message)
+                };
+                return Err(error.with_hint(format!("Produce some records first. {LIST_COLUMNS}")));
             }
             shape.columns.push(Column::new("body", Type::Text));
         }
 
-        let expanded = with_shape(create, &shape);
+        add_key_columns(&mut shape, create, replaced)?;
+        let expanded = with_shape(create, &shape, has_key);
         Ok(ExpandedSource {
             summary: summary(&expanded, &shape)?,
             create: expanded,
+        })
+    }
+
+    /// A source of release 0.4.0 has taken Java's numbers for text. A repeated statement must not
+    /// change that, nor lose the format `kafka` to a sample without small numbers.
+    fn key_format(
+        &self,
+        create: &CreateSource,
+        sampled: RecordFormat,
+        replaced: Option<&TopicSource>,
+    ) -> Result<RecordFormat> {
+        let is_kafka = |format| format == RecordFormat::Kafka;
+        let given = plain_option(create, &SOURCE_KEY_FORMAT)?;
+        Ok(match replaced.filter(|it| !it.key_positions().is_empty()) {
+            // The option wins. The sample's numbers then say nothing about the type of the key.
+            _ if given.is_some_and(|it| !it.eq_ignore_ascii_case("kafka")) => RecordFormat::Text,
+            _ if given.is_some() => sampled,
+            Some(old) if is_kafka(old.key_format) || is_kafka(sampled) => old.key_format,
+            _ if is_kafka(sampled) && !self.has_only_present_servers() => RecordFormat::Text,
+            _ => sampled,
         })
     }
 
@@ -113,19 +150,33 @@ fn stored_shape(old: &TopicSource, create: &CreateSource) -> TopicShape {
         columns.filter(|(index, it)| old.expression_of(*index).is_none() || is_listed(&it.name));
     TopicShape {
         format: old.format,
-        key_format: old.key_format,
+        key: KeyShape {
+            format: old.key_format,
+            content: KeyContent::Unknown,
+        },
         columns: kept.map(|(_, it)| it.column()).collect(),
         likely_times: Vec::new(),
     }
 }
 
-/// Adds new fields at the end. Readers rely on the others, even if this sample lacks them.
+/// Adds new fields at the end, and follows a schema that has widened a number. Readers rely on the
+/// other columns, even if this sample lacks them.
 fn extended(mut stored: TopicShape, sampled: TopicShape) -> TopicShape {
     if sampled.columns.is_empty() {
         return stored;
     }
     if sampled.format != stored.format {
         return sampled;
+    }
+
+    // A sample of plain JSON has no widths.
+    if sampled.format != RecordFormat::Json {
+        for column in &mut stored.columns {
+            let same = sampled.columns.iter().find(|it| it.name == column.name);
+            if let Some(wider) = same.filter(|it| is_promoted(column.kind, it.kind)) {
+                column.clone_from(wider);
+            }
+        }
     }
 
     let is_new = |new: &Column| {
@@ -142,19 +193,79 @@ fn extended(mut stored: TopicShape, sampled: TopicShape) -> TopicShape {
     }
 }
 
+/// Whether a later schema may have the second type in the place of the first, with more values.
+fn is_promoted(old: Type, new: Type) -> bool {
+    const BY_WIDTH: [Type; 3] = [Type::Int2, Type::Int4, Type::Int8];
+    let width = |kind| BY_WIDTH.iter().position(|it| *it == kind);
+
+    match (old, new) {
+        (Type::Array(old), Type::Array(new)) => is_promoted(*old, *new),
+        (_, Type::Float8 | Type::Numeric) => width(old).is_some(),
+        _ => width(old).is_some() && width(old) < width(new),
+    }
+}
+
+/// Returns the columns that a statement reads from the keys of the records.
+fn key_names(create: &CreateSource) -> Result<Vec<String>> {
+    let mut names = stream_key(create)?;
+    for constraint in &create.table.constraints {
+        if let TableConstraint::PrimaryKey(key) = constraint {
+            names.extend_from_slice(key);
+        }
+    }
+    Ok(names)
+}
+
+/// Gives the columns of the key their types, if the values lack them. Java's numbers also need the
+/// type of their length where a value has the same field, unless the source had that column.
+fn add_key_columns(
+    shape: &mut TopicShape,
+    create: &CreateSource,
+    replaced: Option<&TopicSource>,
+) -> Result<()> {
+    let listed = &create.table.columns;
+    let is_listed = |name: &str| listed.iter().any(|it| it.name.eq_ignore_ascii_case(name));
+    let had_kafka_key = replaced.is_some_and(|it| it.key_format == RecordFormat::Kafka);
+
+    let names = key_names(create)?;
+    for name in &names {
+        let found = match &shape.key.content {
+            KeyContent::Bare(kind) if names.len() == 1 => Some(Column::new(name, *kind)),
+            KeyContent::Fields(fields) => {
+                let own = matching_name(fields.iter().map(|it| it.name.as_str()), name);
+                fields.iter().find(|it| Some(&*it.name) == own).cloned()
+            }
+            KeyContent::Bare(_) | KeyContent::Unknown => None,
+        };
+        let Some(found) = found else {
+            continue;
+        };
+
+        let mut columns = shape.columns.iter_mut();
+        match columns.find(|it| it.name.eq_ignore_ascii_case(name)) {
+            Some(column) if shape.key.format == RecordFormat::Kafka && !had_kafka_key => {
+                *column = Column::new(&column.name, found.kind);
+            }
+            Some(_) => {}
+            None if is_listed(name) => {}
+            None => shape.columns.push(found),
+        }
+    }
+    Ok(())
+}
+
 /// Whatever the statement says itself has priority.
-fn with_shape(create: &CreateSource, shape: &TopicShape) -> CreateSource {
+fn with_shape(create: &CreateSource, shape: &TopicShape, has_key: bool) -> CreateSource {
     let mut expanded = create.clone();
     expanded.table.has_star = false;
     expanded.table.columns = with_overrides(&shape.columns, &create.table.columns);
 
-    let mut constraints = create.table.constraints.iter();
     let mut defaults = vec![
         ("format", SOURCE_FORMAT.word_for(&shape.format)),
         ("new_fields", "warn"),
     ];
-    if constraints.any(|it| matches!(it, TableConstraint::PrimaryKey(_))) {
-        defaults.push(("key_format", SOURCE_FORMAT.word_for(&shape.key_format)));
+    if has_key {
+        defaults.push(("key_format", SOURCE_KEY_FORMAT.word_for(&shape.key.format)));
     }
 
     for (name, value) in defaults {

@@ -413,6 +413,8 @@ fn source(topic: &str) -> ViewSource {
         start: None,
         generated: Vec::new(),
         warns_of_new_fields: false,
+        key_columns: Vec::new(),
+        reader_schema: None,
     }))
 }
 

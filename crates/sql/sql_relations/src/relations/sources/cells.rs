@@ -1,0 +1,185 @@
+//! Turns what a record has for a column into its value, with the column's rules.
+use super::{
+    field_names::Field,
+    shortcuts,
+    values::{Conventions, epoch_timestamp, misfit, parse_text, value_of},
+};
+use crate::relations::record_parts::RawJson;
+use query::{Column, Result, Type, Value};
+use sql_catalog::catalog::{
+    reader_schema::{ReaderColumn, ReaderContent, with_structs},
+    source::{RecordFormat, TimestampUnit, TopicSource},
+};
+use sql_runtime::runtime::source_findings::SharedFindings;
+use sql_topology::format::json::Json;
+use std::sync::Arc;
+
+/// The fields of a key or a value in any format, by the indexes of their columns.
+pub(super) trait RecordFields {
+    /// Whether the record's schema or its JSON has a field, which may be null.
+    fn has_field(&self, column: usize) -> bool;
+
+    /// Whether the record itself has something other than null.
+    fn has_value(&self, column: usize) -> bool;
+
+    /// Whether the value is sure to fit a type without a modifier, and is not NULL.
+    fn surely_fits(&self, column: usize, kind: Type) -> bool;
+
+    fn cell(&self, column: usize, cells: &Cells) -> Result<Value>;
+}
+
+/// The members of a JSON object.
+pub(super) struct JsonFields<'a, 't> {
+    pub fields: &'a [Field<'t>],
+    pub conventions: Conventions,
+}
+
+impl RecordFields for JsonFields<'_, '_> {
+    fn has_field(&self, column: usize) -> bool {
+        self.fields[column].is_present()
+    }
+
+    fn has_value(&self, column: usize) -> bool {
+        self.fields[column].value != RawJson::Null
+    }
+
+    #[inline]
+    fn surely_fits(&self, column: usize, kind: Type) -> bool {
+        !self.conventions.is_debezium() && shortcuts::surely_fits(self.fields[column].value, kind)
+    }
+
+    #[inline]
+    fn cell(&self, column: usize, cells: &Cells) -> Result<Value> {
+        let value = cells.json_cell(column, self.fields[column].value, self.conventions)?;
+        Ok(match &value {
+            Value::Jsonb(json) if let Some(content) = cells.content(column) => {
+                Value::Jsonb(with_structs(json, Some(content)))
+            }
+            _ => value,
+        })
+    }
+}
+
+pub(super) struct Cells {
+    /// The declared ones.
+    pub columns: Vec<Column>,
+    /// What the reader's schema says about each column.
+    pub reader: Vec<Option<ReaderColumn>>,
+    pub timestamp_unit: Option<TimestampUnit>,
+    pub findings: Arc<SharedFindings>,
+    is_required: Vec<bool>,
+    /// Nobody has declared the source that reads the rows of a view.
+    warns_of_rounding: bool,
+}
+
+impl Cells {
+    pub(super) fn new(source: &TopicSource) -> Self {
+        let declared = &source.description.columns;
+        let reader_of = |name: &String| source.reader_schema.as_ref()?.columns.get(name).cloned();
+        Self {
+            columns: declared.iter().map(|it| it.column()).collect(),
+            reader: declared.iter().map(|it| reader_of(&it.name)).collect(),
+            timestamp_unit: source.timestamp_unit,
+            findings: Arc::default(),
+            is_required: declared.iter().map(|it| it.rules.is_required).collect(),
+            warns_of_rounding: source.format != RecordFormat::TableRows,
+        }
+    }
+
+    #[inline]
+    pub(super) fn kind(&self, column: usize) -> Type {
+        self.columns[column].kind
+    }
+
+    pub(super) fn content(&self, column: usize) -> Option<&ReaderContent> {
+        self.reader[column].as_ref()?.field.content.as_ref()
+    }
+
+    #[inline]
+    pub(super) fn json_cell(
+        &self,
+        index: usize,
+        json: RawJson<'_>,
+        conventions: Conventions,
+    ) -> Result<Value> {
+        let kind = self.kind(index);
+        let is_quoted_document = conventions == Conventions::TableRows && kind == Type::Jsonb;
+        if !conventions.is_debezium()
+            && !is_quoted_document
+            && let Some(value) = shortcuts::convert(json, kind)
+        {
+            return self.converted_cell(index, value);
+        }
+        self.read_cell(index, self.json_value(&json.to_tree(), kind, conventions))
+    }
+
+    pub(super) fn text_cell(&self, index: usize, text: &str) -> Result<Value> {
+        let kind = self.kind(index);
+        let counted = self.counted_time(text, kind);
+        self.read_cell(index, counted.unwrap_or_else(|| parse_text(text, kind)))
+    }
+
+    /// Like [`Self::read_cell`], for a value that has the column's type already.
+    #[inline]
+    pub(super) fn converted_cell(&self, index: usize, value: Value) -> Result<Value> {
+        if self.columns[index].modifier < 0 && !value.is_null() {
+            return Ok(value);
+        }
+        self.read_cell(index, Ok(value))
+    }
+
+    /// Like [`Self::cell`], for a value that a record has. It notes if the modifier rounds that.
+    pub(super) fn read_cell(&self, index: usize, value: Result<Value>) -> Result<Value> {
+        let column = &self.columns[index];
+        if !may_round(column) || !self.warns_of_rounding {
+            return self.cell(index, value);
+        }
+
+        let written = value.as_ref().ok().cloned();
+        let fitted = self.cell(index, value)?;
+        if written.is_some_and(|it| it != fitted) {
+            self.findings.note_rounded(&column.name);
+        }
+        Ok(fitted)
+    }
+
+    /// Applies a column's modifier and its `NOT NULL`, and names it in an error.
+    pub(super) fn cell(&self, index: usize, value: Result<Value>) -> Result<Value> {
+        let column = &self.columns[index];
+        match value.and_then(|it| it.fitted(column.kind, column.modifier)) {
+            Ok(Value::Null) if self.is_required[index] => Err(misfit(format!(
+                "column \"{}\" must not be null",
+                column.name
+            ))),
+            Ok(value) => Ok(value),
+            Err(error) => Err(misfit(format!("column \"{}\": {error}", column.name))),
+        }
+    }
+
+    fn json_value(&self, json: &Json<'_>, kind: Type, conventions: Conventions) -> Result<Value> {
+        let counted = match json {
+            Json::Number(digits) => self.counted_time(digits, kind),
+            // Protobuf writes its long numbers as strings.
+            Json::String(text) => self.counted_time(text, kind),
+            _ => None,
+        };
+        counted.unwrap_or_else(|| value_of(json, kind, conventions))
+    }
+
+    /// Returns `None` unless the source's `timestamp_unit` applies.
+    fn counted_time(&self, text: &str, kind: Type) -> Option<Result<Value>> {
+        match kind {
+            Type::Timestamp | Type::TimestampTz => epoch_timestamp(text, self.timestamp_unit?),
+            _ => None,
+        }
+    }
+}
+
+/// Whether a column's type limits the decimal places of numbers or of seconds.
+fn may_round(column: &Column) -> bool {
+    column.modifier >= 0
+        && matches!(
+            column.kind.element().unwrap_or(column.kind),
+            Type::Numeric | Type::Time | Type::Timestamp | Type::TimestampTz
+        )
+}

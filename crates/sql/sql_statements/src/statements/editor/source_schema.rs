@@ -1,0 +1,125 @@
+//! Chooses the schema by which a source reads the records of all versions.
+//!
+//! It decides which rows those records become. So a replacement keeps the choice for each column
+//! that it keeps, unless it asks for another one, and no repeated statement rebuilds a view.
+use super::Editor;
+use query::{Error, Result, SqlState, definition::CreateSource};
+use sql_catalog::{
+    catalog::{errors::system_error, reader_schema::ReaderSchema, source::TopicSource},
+    sources::options::{ReaderChoice, reader_choice},
+};
+use sql_relations::relations::sources::reader_schema;
+use sql_runtime::{context::blocking::blocking, releases::level::Level};
+
+const FEATURE: &str = "the option reader_schema";
+
+impl Editor<'_> {
+    pub(super) fn choose_reader_schema(
+        &mut self,
+        create: &CreateSource,
+        source: &TopicSource,
+        replaced: Option<&TopicSource>,
+    ) -> Result<Option<ReaderSchema>> {
+        let choice = reader_choice(create, source)?;
+        if !source.can_have_reader_schema() {
+            return Ok(None);
+        }
+
+        let client = self.scope.client;
+        let earlier =
+            replaced.filter(|it| it.format == source.format && it.can_have_reader_schema());
+        match (choice, earlier) {
+            (Some(ReaderChoice::Writer), _) => Ok(None),
+            (None, Some(earlier)) => Ok(self.kept_reader_schema(source, earlier)),
+            // The same file must give the same catalog, whatever the subject has by now.
+            (Some(ReaderChoice::Latest), Some(earlier))
+                if client.access.applies_file && earlier.reader_schema.is_some() =>
+            {
+                Ok(self.kept_reader_schema(source, earlier))
+            }
+            (Some(choice), _) => {
+                // The servers of a headless service have shown that they can read its file.
+                if !client.has_file() {
+                    client.require_release(Level::RECORDS, FEATURE)?;
+                }
+                let found = self.registered_reader_schema(source, choice);
+                found.map(Some).map_err(|error| match error {
+                    schema::Error::NotFound(_) => Error::new(SqlState::UNDEFINED_OBJECT, error)
+                        .with_hint("reader_schema names a version of the subject TOPIC-value."),
+                    _ => system_error(error),
+                })
+            }
+            (None, None) if !self.has_only_present_servers() => {
+                self.warnings.push(format!(
+                    "another server runs an earlier release, so this source reads each record of {} \
+                     only by the schema that has written it; after the upgrade, replace it with the \
+                     option reader_schema = 'latest'",
+                    source.topic
+                ));
+                Ok(None)
+            }
+            (None, None) => Ok(Some(self.latest_reader_schema(source))),
+        }
+    }
+
+    /// Whether no server is known that would ignore what this release stores about a source.
+    pub(super) fn has_only_present_servers(&self) -> bool {
+        let client = self.scope.client;
+        client.require_release(Level::RECORDS, FEATURE).is_ok()
+    }
+
+    /// Only a new column is looked up.
+    fn kept_reader_schema(
+        &mut self,
+        source: &TopicSource,
+        earlier: &TopicSource,
+    ) -> Option<ReaderSchema> {
+        let mut kept = earlier.reader_schema.clone()?;
+        kept.columns.retain(|name, _| source.has_column(name));
+
+        let columns = &source.description.columns;
+        if columns.iter().any(|it| !earlier.has_column(&it.name)) {
+            let latest = self.latest_reader_schema(source).columns.into_iter();
+            kept.columns
+                .extend(latest.filter(|(name, _)| !earlier.has_column(name)));
+        }
+        Some(kept)
+    }
+
+    /// A declaration needs no schema, so an outage must not refuse it.
+    fn latest_reader_schema(&mut self, source: &TopicSource) -> ReaderSchema {
+        self.registered_reader_schema(source, ReaderChoice::Latest)
+            .unwrap_or_else(|error| {
+                self.warnings.push(format!(
+                    "the defaults and aliases of {}-value were not looked up: {error}; to use them, \
+                     repeat the statement with the option reader_schema = 'latest'",
+                    source.topic
+                ));
+                ReaderSchema::default()
+            })
+    }
+
+    fn registered_reader_schema(
+        &self,
+        source: &TopicSource,
+        choice: ReaderChoice,
+    ) -> Result<ReaderSchema, schema::Error> {
+        let Some(registry) = &self.scope.client.service.environment.host.registry else {
+            return Ok(ReaderSchema::default());
+        };
+        let subject = format!("{}-value", source.topic);
+        let columns = Vec::from_iter(source.description.columns.iter().map(|it| it.column()));
+
+        blocking(|| {
+            let version = match choice {
+                ReaderChoice::Version(number) => registry.version(&subject, number)?,
+                ReaderChoice::Latest | ReaderChoice::Writer => match registry.latest(&subject) {
+                    // Its producers may not have started yet.
+                    Err(schema::Error::NotFound(_)) => return Ok(ReaderSchema::default()),
+                    latest => latest?,
+                },
+            };
+            reader_schema::of_version(registry, &version, source.format, &columns)
+        })
+    }
+}
