@@ -165,10 +165,17 @@ def test_json_schema_has_later_properties_and_nested_names(dev, registry):
     name = "customer ->> 'first_name' AS name"
     check_readers(dev, "in_json", f"{name}, qty", expected, "customer ->> 'FIRST_NAME', qty")
 
+    dev.query("CREATE SOURCE exact FROM KAFKA (topic = 'in_json', reader_schema = 'none')")
+    rows, warning = with_warnings(dev, f"SELECT DISTINCT {name} FROM exact")
+    assert rows == [(None,)]
+    assert "reader_schema = 'latest'" in warning
+
 
 def test_a_source_keeps_its_reading_until_a_statement_asks(dev, registry, tmp_path):
     send_avro_versions(dev, registry, "kept")
-    create = "CREATE OR REPLACE SOURCE kept (item text, test boolean) FROM KAFKA (format = 'avro'{})"
+    create = (
+        "CREATE OR REPLACE SOURCE kept (item text, test boolean) FROM KAFKA (format = 'avro'{})"
+    )
     dev.query(create.format(", reader_schema = 'none'"))
     dev.query("CREATE MATERIALIZED VIEW genuine AS SELECT item FROM kept WHERE NOT test")
 
@@ -188,7 +195,9 @@ def test_a_source_keeps_its_reading_until_a_statement_asks(dev, registry, tmp_pa
     run(MAINSTEM, "sql", "apply", path, "--url", dev.addresses["sql"])
     *others, test = avro_versions()[1]
     customer = {"FIRST_NAME": "Ada", "sent": SENT}
-    write_avro(registry, "kept", [*others, test | {"default": True}], {"item": "", "customer": customer})
+    write_avro(
+        registry, "kept", [*others, test | {"default": True}], {"item": "", "customer": customer}
+    )
     run(MAINSTEM, "sql", "plan", path, "--check", "--url", dev.addresses["sql"])
     dev.query(create.format(""))
     assert dev.query("TABLE genuine") == [("tea",)]

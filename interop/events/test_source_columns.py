@@ -515,7 +515,9 @@ def test_a_headless_server_waits_for_the_first_record(dev, start_sql_server, tmp
     path = tmp_path / "site.sql"
     path.write_text("CREATE SOURCE awaited FROM KAFKA;")
     dev.command("topic", "create", "awaited")
-    server = start_sql_server(dev.addresses["kafka"], f"ksql.queries.file={path}", service="patient")
+    server = start_sql_server(
+        dev.addresses["kafka"], f"ksql.queries.file={path}", service="patient"
+    )
     assert "Produce some records first" in (server.home / "log").read_text()
 
     send(dev, "awaited", {"ms": 1})

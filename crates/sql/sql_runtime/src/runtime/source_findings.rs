@@ -146,7 +146,10 @@ impl SharedFindings {
     }
 
     pub fn note_unresolved(&self, column: &str) {
-        self.0.write().unresolved_columns.insert(column.to_owned());
+        let is_known = self.0.read().unresolved_columns.contains(column);
+        if !is_known {
+            self.0.write().unresolved_columns.insert(column.to_owned());
+        }
     }
 
     pub fn set_hidden_row(&self, row: Option<(String, i32)>) {
@@ -174,7 +177,7 @@ impl RunningFindings {
         if source.is_keyed()
             || source.warns_of_new_fields
             || has_modifier
-            || source.format.is_registered()
+            || source.can_have_reader_schema()
         {
             readers.push((source.clone(), Arc::downgrade(findings)));
         }

@@ -4,7 +4,7 @@
 //! their digits.
 use super::{
     decimals::{MAX_DECIMAL_SIZE, decimal},
-    values::{DAY_MICROS, DAYS, misfit},
+    values::{DAY_MICROS, DAYS, is_in_capitals, misfit},
 };
 use query::{Json, Result, Type, Value, Zone};
 use schema::{
@@ -228,8 +228,6 @@ impl Shape {
     /// Whether its `jsonb` misleads without a reader's schema: a timestamp lacks its zone, or a key
     /// in capitals is not found in lower case.
     pub(super) fn needs_resolution(&self) -> bool {
-        let is_in_capitals =
-            |key: &str| key.contains(char::is_uppercase) && !key.contains(char::is_lowercase);
         self.contains(&|shape| match shape {
             Self::Time(time) => time.is_instant,
             Self::Record(record) => record.members.iter().any(|(key, _)| is_in_capitals(key)),

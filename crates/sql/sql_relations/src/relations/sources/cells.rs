@@ -2,7 +2,7 @@
 use super::{
     field_names::Field,
     shortcuts,
-    values::{Conventions, epoch_timestamp, misfit, parse_text, value_of},
+    values::{Conventions, epoch_timestamp, is_in_capitals, misfit, parse_text, value_of},
 };
 use crate::relations::record_parts::RawJson;
 use query::{Column, Result, Type, Value};
@@ -55,6 +55,12 @@ impl RecordFields for JsonFields<'_, '_> {
             Value::Jsonb(json) if let Some(content) = cells.content(column) => {
                 Value::Jsonb(with_structs(json, Some(content)))
             }
+            Value::Jsonb(json) if cells.warns_of_capitals => {
+                if json.entries().iter().any(|(key, _)| is_in_capitals(key)) {
+                    cells.findings.note_unresolved(&cells.columns[column].name);
+                }
+                value
+            }
             _ => value,
         })
     }
@@ -70,6 +76,9 @@ pub(super) struct Cells {
     is_required: Vec<bool>,
     /// Nobody has declared the source that reads the rows of a view.
     warns_of_rounding: bool,
+    /// JSON Schema's records are read without their schemas, so only their keys show that a reader's
+    /// schema would find more of them.
+    warns_of_capitals: bool,
 }
 
 impl Cells {
@@ -83,6 +92,9 @@ impl Cells {
             findings: Arc::default(),
             is_required: declared.iter().map(|it| it.rules.is_required).collect(),
             warns_of_rounding: source.format != RecordFormat::TableRows,
+            warns_of_capitals: source.format == RecordFormat::JsonSchema
+                && source.can_have_reader_schema()
+                && source.reader_schema.is_none(),
         }
     }
 
@@ -122,7 +134,8 @@ impl Cells {
     /// Like [`Self::read_cell`], for a value that has the column's type already.
     #[inline]
     pub(super) fn converted_cell(&self, index: usize, value: Value) -> Result<Value> {
-        if self.columns[index].modifier < 0 && !value.is_null() {
+        let lacks_value = value.is_null() && self.is_required[index];
+        if self.columns[index].modifier < 0 && !lacks_value {
             return Ok(value);
         }
         self.read_cell(index, Ok(value))

@@ -147,6 +147,11 @@ pub(super) fn parse_text(text: &str, kind: Type) -> Result<Value> {
     Value::parse(text, kind, &Zone::utc())
 }
 
+/// Whether a key is spelled as ksqlDB writes it, so that its readers will ask in lower case.
+pub(super) fn is_in_capitals(key: &str) -> bool {
+    key.contains(char::is_uppercase) && !key.contains(char::is_lowercase)
+}
+
 /// Says why a record has no row.
 pub(super) fn misfit(reason: impl Display) -> Error {
     Error::new(SqlState::DATA_EXCEPTION, reason)
