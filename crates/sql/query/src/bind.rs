@@ -23,6 +23,7 @@ mod records;
 mod scope;
 mod select;
 mod sessions;
+mod spelling;
 mod view;
 mod window;
 mod with;

@@ -68,6 +68,7 @@ pub(super) const SHORT_FORMS: &[ShortForm] = &[
             "test_application_records.py::",
             "test_iceberg_and_parquet_have_the_types",
             "test_rejected_rows.py::",
+            "test_registered_sources.py::",
             "test_source_columns.py::",
             "test_time.py::",
             "test_webhooks.py::",
