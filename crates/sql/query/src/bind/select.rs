@@ -3,7 +3,6 @@ use super::{
     Binder, Relation,
     coercion::{require_comparable, without_padding},
     column_of, intern,
-    naming::column_name,
     placement::{forbid_rows, forbid_windows},
     scope::{Attribute, find_column},
 };
@@ -206,8 +205,8 @@ impl<'a> Binder<'a> {
             let columns = match self.star(node)? {
                 Some(columns) => columns,
                 None => {
-                    let name = label.as_deref().unwrap_or_else(|| column_name(node));
-                    vec![(name.to_owned(), self.expression(node)?)]
+                    let name = label.clone().unwrap_or_else(|| self.result_name(node));
+                    vec![(name, self.expression(node)?)]
                 }
             };
 

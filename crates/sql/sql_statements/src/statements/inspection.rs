@@ -20,7 +20,7 @@ use sql_catalog::{
         source::{DeclaredSource, ProofMethod},
         stored_table::StoredTable,
     },
-    options::declared::{SOURCE_ENVELOPE, SOURCE_FORMAT},
+    options::declared::{SOURCE_ENVELOPE, SOURCE_FORMAT, SOURCE_KEY_FORMAT},
     views::sink_options::plain_options,
 };
 use sql_relations::{running::Relations, views::indirect_sources::running_warnings};
@@ -145,10 +145,12 @@ fn source_summary(source: &DeclaredSource) -> [(&'static str, &str); 4] {
 fn source_details(source: &DeclaredSource) -> Vec<(&'static str, String)> {
     let mut properties =
         Vec::from(source_summary(source).map(|(name, value)| (name, value.to_owned())));
-    if source.rows.is_keyed() {
+    if !source.rows.key_positions().is_empty() {
         properties.push((
             "key_format",
-            SOURCE_FORMAT.word_for(&source.rows.key_format).to_owned(),
+            SOURCE_KEY_FORMAT
+                .word_for(&source.rows.key_format)
+                .to_owned(),
         ));
     }
 
