@@ -151,7 +151,10 @@ fn job(
             ViewSource::Topic(source) => {
                 let registry = context.environment.host.registry.as_ref();
                 let columns = &view.plan.sources()[source_index].columns;
-                let decoder = SourceDecoder::new(source, registry, wait)?.reading(columns);
+                let mut decoder = SourceDecoder::new(source, registry, wait)?.reading(columns);
+                if view.passes_records_of(source_index) {
+                    decoder = decoder.ignoring_unread_columns();
+                }
                 context
                     .services
                     .source_findings

@@ -304,7 +304,9 @@ fn details(scope: &Scope<'_>, view: &Relation) -> Result<Rows> {
                     .map(|it| ("late rows before a rebuild", it)),
             );
         }
-        if definition.output().is_some() {
+        if let Some(output) = definition.output() {
+            let schemas = output.layout.pinned_schemas();
+            properties.extend(schemas.map(|(option, it)| (option, it.to_string())));
             let envelope = if view.emits() { "append" } else { "upsert" };
             properties.push(("envelope", envelope.to_owned()));
             properties.push(("workers", definition.plan.partitions().to_string()));

@@ -94,6 +94,19 @@ impl SourceDecoder {
         self
     }
 
+    /// Makes the decoder of a stream neither decode nor check the columns that it does not read.
+    pub(crate) fn ignoring_unread_columns(mut self) -> Self {
+        self.layout.fields.retain(|it| it.position.is_some());
+        self.layout.generated.retain(|it| it.0.position.is_some());
+
+        let fields = &self.layout.fields;
+        if !fields.iter().any(|it| self.key.contains(&it.column)) {
+            self.key.clear();
+        }
+        self.source.warns_of_new_fields = false;
+        self
+    }
+
     /// Returns what it has noticed in the records so far.
     pub fn findings(&self) -> &Arc<SharedFindings> {
         &self.cells.findings
