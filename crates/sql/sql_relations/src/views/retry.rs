@@ -172,7 +172,7 @@ impl Retry {
         }
     }
 
-    /// Reads some rows of the first list, or else finishes that.
+    /// Reads a batch of rows from the first list, or else finishes that.
     async fn read_list(&mut self, list: &Extent) -> Result<()> {
         let reader = match &mut self.reader {
             Some(reader) => reader,
@@ -182,24 +182,31 @@ impl Retry {
             }
         };
 
-        let Some((_, records)) = reader.next().await.map_err(system_error)? else {
-            self.reader = None;
-            self.lists.pop_front();
-
-            // The markers of transactions follow its last row, and their expiry is no loss.
-            self.writer.ledger.settle(list, list.ends[0]);
-            return self.writer.commit(&[]).await;
-        };
-        for listed in records {
-            let entry = entry_of(&listed)?;
-            let position = check_entry(&entry, &self.view.extents);
-            self.rows.push_back(OpenRow {
-                entry,
-                listed,
-                position,
-            });
+        let mut bytes = 0;
+        while self.rows.len() < MAX_BATCH_ROWS
+            && bytes < MAX_BATCH_BYTES
+            && let Some((_, records)) = reader.next().await.map_err(system_error)?
+        {
+            for listed in records {
+                bytes += listed.value.as_ref().map_or(0, bytes::Bytes::len);
+                let entry = entry_of(&listed)?;
+                let position = check_entry(&entry, &self.view.extents);
+                self.rows.push_back(OpenRow {
+                    entry,
+                    listed,
+                    position,
+                });
+            }
         }
-        Ok(())
+        if !self.rows.is_empty() {
+            return Ok(());
+        }
+
+        // The markers of transactions follow its last row, and their expiry is no loss.
+        self.reader = None;
+        self.lists.pop_front();
+        self.writer.ledger.settle(list, list.ends[0]);
+        self.writer.commit(&[]).await
     }
 
     /// Returns what to commit. It computes and blocks, so it must not run on the server's runtime.
