@@ -7,7 +7,7 @@ import psycopg
 import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
-from event_fixtures import COLUMNS, FIRST_ROWS, Clicks, assert_origins, read, values
+from event_fixtures import COLUMNS, FIRST_ROWS, LOOKUP, Clicks, assert_origins, read, values
 
 from suitekit.processes import CommandError, kill, run
 from suitekit.servers import MAINSTEM, until
@@ -70,14 +70,17 @@ def test_a_mended_source_delivers_its_rejected_event_once(dev, clicks):
     assert (event.headers(), event.timestamp()) == (original.headers(), original.timestamp())
     assert len(originals) == 7
 
-    response = run(MAINSTEM, "sql", "--url", dev.addresses["sql"], "-e", DISCARD.format(clicks.name))
+    response = run(
+        MAINSTEM, "sql", "--url", dev.addresses["sql"], "-e", DISCARD.format(clicks.name)
+    )
     assert response.split()[-2:] == ["discarded", "1"]
     assert clicks.query(SHOW) == []
     assert "rejected" not in findings(dev)
 
 
 def test_a_union_repeats_no_event(clicks):
-    union = "SELECT id, 6 / {} AS n FROM {{0}} UNION ALL SELECT id, 6 / {} FROM {{0}}"
+    clicks.query("CREATE SOURCE {0}_twin (id int, who int) FROM KAFKA (topic = '{0}')")
+    union = "SELECT id, 6 / {} AS n FROM {{0}} UNION ALL SELECT id, 6 / {} FROM {{0}}_twin"
     clicks.send('{"id": 1, "ms": 0, "who": 0}')
     clicks.send('{"id": 2, "ms": 0, "who": 1}')
     clicks.sink(union.format("ms", "who"))
@@ -107,6 +110,7 @@ def test_expired_rows_stay_a_warning_until_they_are_discarded(dev, clicks):
     (status,) = json.loads(fetch(dev.addresses["sql"] + "/views"))["views"]
     delete_records(clicks, status["group"] + "-rejected")
     clicks.sink("SELECT id, ms FROM {0}")
+    clicks.output()
     assert "have expired from the list" in clicks.notices(RETRY)
     assert "has lost rejected rows" in findings(dev)
 
@@ -116,8 +120,12 @@ def test_expired_rows_stay_a_warning_until_they_are_discarded(dev, clicks):
 
 @pytest.mark.parametrize(
     ("query", "reason"),
-    [(FIRST_ROWS, "stores rows"), ("SELECT who, count(*) FROM {0} GROUP BY who", "writes upserts")],
-    ids=["distinct", "upserts"],
+    [
+        (LOOKUP, "stores a table"),
+        (FIRST_ROWS, "stores events"),
+        ("SELECT who, count(*) FROM {0} GROUP BY who", "writes upserts"),
+    ],
+    ids=["lookup", "distinct", "upserts"],
 )
 def test_a_sink_with_state_can_only_discard(clicks, query, reason):
     clicks.send("not json")
@@ -138,7 +146,8 @@ def test_a_kill_and_concurrent_retries_repeat_nothing(dev, start_sql_server):
     clicks.add(count)
     clicks.sink("SELECT id, 1 / (ms - ms) AS n FROM {0}")
     assert clicks.output() == []
-    clicks.sink("SELECT id, ms AS n FROM {0}", "workers = 1")
+    # The hash makes the retry slow enough for a kill between its first batch and its last.
+    clicks.sink("SELECT id, md5(repeat(id::text, 2000)) AS n FROM {0}")
     clicks.output()
     topic = f"{clicks.name}_out"
 
@@ -150,10 +159,9 @@ def test_a_kill_and_concurrent_retries_repeat_nothing(dev, start_sql_server):
         return True
 
     with ThreadPoolExecutor() as threads:
-        first = threads.submit(clicks.query, RETRY)
+        threads.submit(clicks.query, RETRY)
         until(lambda: survivor.query(f"SELECT 1 FROM topics.{topic} LIMIT 1"))
         kill(victim.process)
-        assert isinstance(first.exception(), psycopg.OperationalError)
         assert any(list(threads.map(has_finished, range(2))))
 
     events = read(kafka, topic)

@@ -105,17 +105,27 @@ fn check_stateless(name: &Name, sink: &Definition) -> Result<()> {
         return Ok(());
     }
 
-    let (kind, way) = if sink.plan.emits() {
-        (
-            "stores rows for a lookup, a join, DISTINCT or a window",
-            "Send the records to their topic again, as `mainstem connect dlq replay` does from a \
-             dead_letter_topic. All readers of that topic then get them.",
-        )
-    } else {
+    let mut sources = sink.sources.iter().enumerate();
+    let remembers_events =
+        sources.any(|(index, it)| it.is_append_only() && sink.plan.remembers(index));
+    let (kind, way) = if !sink.plan.emits() {
         (
             "writes upserts",
             "Mend its source or its query with CREATE OR REPLACE. It then computes its result \
              from all records again.",
+        )
+    } else if remembers_events {
+        // A record that is sent again would count twice, or be dropped as a duplicate.
+        (
+            "stores events for a join, DISTINCT or a window",
+            "A replacement adds the mended records to its state, but does not write the results \
+             that were due before. For those, let a new sink write all results to another topic.",
+        )
+    } else {
+        (
+            "stores a table for a lookup",
+            "Send the records to their topic again, as `mainstem connect dlq replay` does from a \
+             dead_letter_topic. All readers of that topic then get them.",
         )
     };
     let message = format!("the sink {name} {kind}, so it cannot retry single records");
