@@ -15,13 +15,13 @@ use super::{
 use crate::{
     context::read_threads::on_read_thread,
     partitions::{
-        fetch_sessions::{LastResponse, Wanted},
+        fetch_sessions::{LastResponse, PartitionKey, Wanted},
         partition::Partition,
         waiters::Waiter,
     },
 };
 use protocol::ErrorCode;
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use storage::fs::cached_only;
 use tokio::time::{Instant, timeout_at};
 
@@ -78,11 +78,20 @@ impl Fetch {
         waiter: &Arc<Waiter>,
     ) -> (Arc<Self>, Vec<Part>) {
         let begun = Instant::now();
+        let mut failures = BTreeMap::new();
         loop {
             let everything: Vec<usize> = (0..self.admitted.wanted.len()).collect();
             // Registering before the read misses no append.
             let not_served = self.register(waiter);
             let mut found = self.read_partitions(Parts::default(), &everything).await;
+
+            // The remote tier forgets an error after a moment, and begins to load again. The
+            // response must still have that error.
+            for (wanted, part) in self.admitted.wanted.iter().zip(&mut found.parts) {
+                if let Some(failure) = failures.remove(&wanted.key).filter(|_| part.is_loading) {
+                    *part = failure;
+                }
+            }
 
             // This broker may have begun to serve them between the two steps. Their records would
             // not wake the session, so they stay due.
@@ -102,12 +111,21 @@ impl Fetch {
             // Records are not held while the fetch waits.
             self.admitted.settle(found.parts.iter().map(summary));
             let until = found.wait_until(deadline);
-            drop(found);
+            failures = self.failures(found);
             let _ = timeout_at(until, waiter.woken()).await;
 
             let admitted = self.admitted.with_changes();
             self = Self::new(&self.context, admitted, self.limits.clone());
         }
+    }
+
+    /// Keeps the parts with an error, and drops the others.
+    fn failures(&self, found: Parts) -> BTreeMap<PartitionKey, Part> {
+        let parts = self.admitted.wanted.iter().zip(found.parts);
+        parts
+            .filter(|(_, part)| ErrorCode(part.data.error_code) != ErrorCode::NONE)
+            .map(|(wanted, part)| (wanted.key.clone(), part))
+            .collect()
     }
 
     /// Registers a session with its partitions. Returns the indexes of those that are not served
