@@ -339,7 +339,7 @@ impl FetchSessions {
         let slot = Arc::new(Slot {
             partitions: AtomicUsize::new(session.len()),
             session: Mutex::new(session),
-            waiter: Arc::default(),
+            waiter: Arc::new(Waiter::of_session()),
             from_follower: priority.from_follower,
             opened_ms: now_ms,
             last_used_ms: AtomicI64::new(now_ms),

@@ -425,7 +425,7 @@ impl Partition {
         }
 
         if high_watermark.is_some() {
-            // Sessions learn it first, so that a fetch after the acknowledgement has the record.
+            // Sessions learn it first, so that the fetch after an acknowledgement need not wait.
             self.waiters.wake_all();
             self.complete_commits();
 

@@ -17,9 +17,19 @@ use tokio::sync::Notify;
 pub(crate) struct Waiter {
     woken: Notify,
     changed: Mutex<Vec<usize>>,
+    /// Whether a partition's new number replaces its earlier ones.
+    renumbers: bool,
 }
 
 impl Waiter {
+    /// Returns one for a fetch session, which has one number for a partition at a time.
+    pub(crate) fn of_session() -> Self {
+        Self {
+            renumbers: true,
+            ..Self::default()
+        }
+    }
+
     /// Waits until it is woken. Returns the numbers of the partitions that have changed since the
     /// last call; a number may be there twice.
     pub(crate) async fn changed(&self) -> Vec<usize> {
@@ -44,8 +54,10 @@ impl Waiter {
 /// The waiters of one partition, each with its number for it.
 #[derive(Debug, Default)]
 pub(crate) struct Waiters {
-    waiting: Mutex<Vec<(Weak<Waiter>, usize)>>,
+    waiting: Mutex<Vec<Registration>>,
 }
+
+type Registration = (Weak<Waiter>, usize);
 
 impl Waiters {
     /// Registers `waiter` for the next change. The caller must look once more after registering, so
@@ -53,14 +65,7 @@ impl Waiters {
     pub(crate) fn register(&self, waiter: &Arc<Waiter>, number: usize) {
         let mut waiting = self.waiting.lock();
         if waiting.len() == waiting.capacity() && !waiting.is_empty() {
-            let mut seen = HashSet::with_capacity(waiting.len());
-            waiting.retain(|(other, other_number)| {
-                other.strong_count() > 0 && seen.insert((other.as_ptr(), *other_number))
-            });
-
-            // With as much room again, a sweep costs a constant time for each registration.
-            let kept = waiting.len();
-            waiting.reserve(kept);
+            sweep(&mut waiting);
         }
         waiting.push((Arc::downgrade(waiter), number));
     }
@@ -84,6 +89,22 @@ impl Waiters {
             }
         }
     }
+}
+
+/// Keeps the newest of equal registrations, and none of a waiter that has gone.
+fn sweep(waiting: &mut Vec<Registration>) {
+    let mut seen = HashSet::with_capacity(waiting.len());
+    waiting.reverse();
+    waiting.retain(|(weak, number)| {
+        weak.upgrade().is_some_and(|waiter| {
+            let number = (!waiter.renumbers).then_some(*number);
+            seen.insert((weak.as_ptr(), number))
+        })
+    });
+    waiting.reverse();
+
+    // With as much room again, a sweep costs a constant time for each registration.
+    waiting.reserve(waiting.len());
 }
 
 /// The followers that wait at one partition.
@@ -122,14 +143,15 @@ mod tests {
     #[test]
     fn sessions_that_register_again_and_again_take_bounded_room() {
         let waiters = Waiters::default();
-        let sessions: [Arc<Waiter>; 100] = std::array::from_fn(|_| Arc::default());
-        for session in sessions.iter().cycle().take(100_000) {
-            waiters.register(session, 0);
+        let sessions: [Arc<Waiter>; 100] = std::array::from_fn(|_| Arc::new(Waiter::of_session()));
+        // A consumer that pauses and resumes a partition gives it another number each time.
+        for number in 0..1000 {
+            sessions.iter().for_each(|it| waiters.register(it, number));
         }
         assert!(waiters.waiting.lock().capacity() <= 4 * sessions.len());
 
         waiters.wake_all();
-        assert!(sessions.iter().all(|it| !it.take_changed().is_empty()));
+        assert!(sessions.iter().all(|it| it.take_changed().contains(&999)));
     }
 
     #[tokio::test]
