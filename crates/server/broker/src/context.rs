@@ -18,6 +18,7 @@ pub(crate) mod principal;
 pub(crate) mod progress;
 pub(crate) mod quotas;
 pub(crate) mod read_threads;
+pub(crate) mod replica_fetchers;
 pub(crate) mod security;
 pub(crate) mod tasks;
 pub(crate) mod zookeeper;

@@ -2,7 +2,7 @@
 //!
 //! Those that stand in for a topic's settings are not here: a topic asks for them when it is told
 //! its own.
-use crate::context::{NodeContext, config_view::to_properties};
+use crate::context::{NodeContext, config_view::to_properties, replica_fetchers};
 use ::metadata::{ConfigResource, ConfigValues, MetadataImage};
 use config::{Error, Properties, ServerConfig, Target};
 
@@ -13,7 +13,7 @@ const THREADS: [&str; 6] = [
     "num.io.threads",
     "num.network.threads",
     "num.recovery.threads.per.data.dir",
-    "num.replica.fetchers",
+    replica_fetchers::SETTING,
 ];
 
 /// What may be 0 in the file, but not be set to 0 while the broker runs.
@@ -53,7 +53,7 @@ pub(crate) fn check(
     if let Ok(before) = effective(node, &image, None) {
         THREADS
             .into_iter()
-            .try_for_each(|key| check_threads(key, &before, &after))?;
+            .try_for_each(|key| check_threads(node, key, &before, &after))?;
     }
 
     node.security.check(&after)?;
@@ -91,7 +91,15 @@ pub(crate) fn check_security(
     after.map_or(Ok(()), |after| node.security.check(&after))
 }
 
-fn check_threads(key: &str, before: &ServerConfig, after: &ServerConfig) -> Result<(), String> {
+fn check_threads(
+    node: &NodeContext,
+    key: &str,
+    before: &ServerConfig,
+    after: &ServerConfig,
+) -> Result<(), String> {
+    // A step may start from Kafka's default, or from the number that this node has chosen.
+    let chosen = (key == replica_fetchers::SETTING)
+        .then(|| i64::from(replica_fetchers::loops(before, node.shard_count())));
     let (Ok(before), Ok(after)) = (before.number(key), after.number(key)) else {
         return Ok(());
     };
@@ -102,6 +110,7 @@ fn check_threads(key: &str, before: &ServerConfig, after: &ServerConfig) -> Resu
         ));
     }
 
+    let before = chosen.unwrap_or(before);
     if after > before * 2 {
         return Err(format!(
             "`{key}` is {before}, so it may become {} at most, not {after}",

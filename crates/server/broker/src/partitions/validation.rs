@@ -47,9 +47,11 @@ pub(crate) struct DecompressionPool {
 }
 
 impl DecompressionPool {
-    /// It takes at most half of the cores that the node is meant to use.
+    /// It takes half of the cores. Beyond four threads, only those count that the node has shards
+    /// for.
     pub(crate) fn new(node: &NodeContext) -> Self {
-        let count = (node.shard_count() / 2).max(1);
+        let cores = node.host.threads.cores();
+        let count = (cores / 2).clamp(1, 4).max(node.shard_count() / 2);
         Self {
             threads: node.host.threads.clone(),
             permits: Arc::new(Semaphore::new(count)),

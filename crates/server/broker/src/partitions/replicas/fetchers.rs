@@ -3,7 +3,7 @@
 //! For each leader there are `num.replica.fetchers` loops, each with a connection and an
 //! incremental fetch session of its own. A loop asks for all its partitions at once, stores what
 //! comes, and asks again: by the offsets that it names, the leader learns what is here. They run on
-//! threads on which they may wait for the disk; `spread` says how many loops and threads there are.
+//! threads on which they may wait for the disk; `spread` says which loops share one.
 //! There is no thread as long as nothing is followed.
 //!
 //! Replicas that are being moved or throttled have loops and threads of their own until they have
@@ -19,7 +19,7 @@ mod spread;
 
 use super::{FollowerPartition, Key};
 use crate::{
-    context::NodeContext,
+    context::{NodeContext, replica_fetchers},
     partitions::{
         capabilities::Capabilities,
         followed::{Copying, Lane},
@@ -88,7 +88,7 @@ struct Common {
     tiering: Option<Arc<Tiering>>,
     storage: Weak<LogManager>,
     threads: Threads,
-    shards: u32,
+    shards: usize,
     /// Held while a partition comes to a fetcher or leaves it.
     running: Mutex<Running>,
 }
@@ -148,7 +148,7 @@ impl Fetchers {
             tiering,
             storage: Arc::downgrade(storage),
             threads: host.threads.clone(),
-            shards: u32::try_from(node.shard_count()).unwrap_or(u32::MAX),
+            shards: node.shard_count(),
             running: Mutex::default(),
         };
 
@@ -162,13 +162,8 @@ impl Fetchers {
 
     /// Takes over changed settings. They hold for partitions that are followed from now on.
     pub(crate) fn configure(&self, config: &ServerConfig) {
-        let is_set = config.properties.contains_key("num.replica.fetchers");
-        let count = if is_set {
-            config.replication.num_replica_fetchers.unsigned_abs()
-        } else {
-            spread::default_loops(self.common.shards)
-        };
-        self.count.store(count.max(1), Relaxed);
+        let count = replica_fetchers::loops(config, self.common.shards);
+        self.count.store(count, Relaxed);
     }
 
     /// Takes over where the other brokers are, and under which epoch this one is registered.
@@ -272,8 +267,7 @@ impl Fetchers {
     }
 
     fn number_of(&self, (topic, index): Key) -> u32 {
-        let spread = topic.0.as_u128() as u32;
-        spread.wrapping_add(index.unsigned_abs()) % self.count.load(Relaxed)
+        spread::loop_number(topic, index, self.count.load(Relaxed))
     }
 }
 

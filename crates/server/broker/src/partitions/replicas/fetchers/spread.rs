@@ -1,20 +1,23 @@
-//! Pure: how many loops copy from each leader, and which of them share a thread.
+//! Pure: which loop copies a partition, and which loops share a thread.
 //!
 //! With three replicas, two thirds of what a node writes comes through these loops. So they may take
 //! half of its cores. On a small machine they share one thread, which is woken less often.
+use crate::context::replica_fetchers::default_loops;
+use base::TopicId;
 
-/// Returns the number of loops for each leader, if `num.replica.fetchers` is not set. The two
-/// leaders of the smallest cluster then use all threads.
-pub(super) fn default_loops(shards: u32) -> u32 {
-    (shards / 4).clamp(1, MAX_DEFAULT_LOOPS)
+/// Returns which of its leader's loops copies a partition.
+pub(super) fn loop_number(topic: TopicId, index: i32, loops: u32) -> u32 {
+    // Leaders go round by the index, so a plain remainder could give one loop all partitions of a
+    // leader. Multiples of the golden ratio spread any such series evenly.
+    const GOLDEN_RATIO: u32 = 0x9e37_79b9;
+    let position = index.unsigned_abs().wrapping_mul(GOLDEN_RATIO);
+    let position = position.wrapping_add(topic.0.as_u128() as u32);
+    ((u64::from(position) * u64::from(loops)) >> 32) as u32
 }
 
-/// Each loop takes a connection and a fetch session of its leader, and has a response in memory.
-const MAX_DEFAULT_LOOPS: u32 = 8;
-
 /// Returns the thread of a leader's loop with this number. The loops of one leader never share one.
-pub(super) fn thread_number(leader_position: u32, number: u32, shards: u32) -> u32 {
-    let threads = (shards / 2).max(1);
+pub(super) fn thread_number(leader_position: u32, number: u32, shards: usize) -> u32 {
+    let threads = (shards / 2).max(1) as u32;
     if number >= threads {
         // The setting asks for more threads than the cores would get.
         return number;
@@ -26,6 +29,14 @@ pub(super) fn thread_number(leader_position: u32, number: u32, shards: u32) -> u
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
+
+    #[test]
+    fn the_partitions_of_one_leader_reach_all_its_loops() {
+        for (brokers, loops) in [(3, 3), (4, 2), (4, 4), (6, 8)] {
+            let led = (0..24).map(|turn| loop_number(TopicId::NONE, turn * brokers, loops));
+            assert_eq!(BTreeSet::from_iter(led), (0..loops).collect());
+        }
+    }
 
     #[test]
     fn threads_grow_with_the_shards_and_with_the_setting() {
