@@ -63,6 +63,7 @@ impl<'a> Batch<'a> {
         let directory = self.directory;
         let threads = self.threads;
 
+        self.step(|pending| pending.keep_flush_interval(threads));
         self.step(|pending| pending.write_back_records(directory, threads));
         let syncs = if directory.barrier.is_worthwhile(self.checkpoints.len()) {
             directory.barrier.sync(directory)?
@@ -79,9 +80,9 @@ impl<'a> Batch<'a> {
 
         self.step(|pending| pending.move_recovery_point());
         // Until this is written, a start after a kill needs the former snapshots.
-        let written = directory.write_recovery_points();
+        directory.write_recovery_points()?;
         self.step(|pending| pending.remove_passed_snapshots());
-        written
+        Ok(())
     }
 
     /// Lets each checkpoint take a step, and drops those that cannot.
@@ -173,6 +174,16 @@ impl<'a> Pending<'a> {
         }
     }
 
+    /// The records of the other logs and a barrier can take longer than `flush.ms` allows.
+    fn keep_flush_interval(&self, threads: usize) -> Result<(), Stop> {
+        let log = self.log;
+        if policy::millis(log.config().flush_ms) < i64::MAX {
+            log.write_back(threads)?;
+            log.flush_data()?;
+        }
+        Ok(())
+    }
+
     fn write_back_records(&self, directory: &Directory, threads: usize) -> Result<(), Stop> {
         let log = self.log;
         // It has moved while it was queued, so this directory's barriers do not cover it.
@@ -180,11 +191,6 @@ impl<'a> Pending<'a> {
             return Err(Stop::Void);
         }
         log.write_back(threads)?;
-
-        // A barrier can take longer than `flush.ms` allows.
-        if policy::millis(log.config().flush_ms) < i64::MAX {
-            log.flush_data()?;
-        }
         Ok(())
     }
 
