@@ -170,6 +170,17 @@ fn many_logs_share_their_syncs_and_leave_the_same_files() {
 }
 
 #[test]
+fn what_a_kill_has_left_unflushed_counts_for_the_next_checkpoint() {
+    let disk = Scene::new(MANY).disk;
+    assert_eq!(check(&disk.files), Offset(BATCHES));
+
+    let manager = open_on(&disk, ByteCount(4000));
+    manager.maintain(NOW);
+    drop(manager);
+    assert_eq!(check(&disk.files), END);
+}
+
+#[test]
 fn the_power_may_fail_in_each_step_of_a_shared_checkpoint() {
     let scene = Scene::new(MANY);
     let fs = scene.disk.files.clone();

@@ -229,7 +229,7 @@ impl Log {
             manifest: Mutex::new(manifest),
             writer: Mutex::new(Writer {
                 snapshots,
-                unflushed_bytes: 0,
+                unflushed_bytes: estimate_bytes_after(&recovered, trusted),
                 unflushed_messages: 0,
                 unflushed_since_ms: None,
                 written_ms: segments
@@ -327,6 +327,27 @@ impl Log {
     }
 }
 
+/// Estimates what the next start would read again, as if a segment's records were of one size.
+fn estimate_bytes_after(recovered: &RecoveredLog, trusted: Offset) -> u64 {
+    segment_extents(recovered)
+        .filter(|(base, _, end)| *end > trusted.max(*base))
+        .map(|(base, size, end)| {
+            let after = end.0 - trusted.max(base).0;
+            u64::from(size).saturating_mul(after.unsigned_abs()) / (end.0 - base.0).unsigned_abs()
+        })
+        .sum()
+}
+
+/// Returns the base offset, the size and the end offset of each segment.
+fn segment_extents(recovered: &RecoveredLog) -> impl Iterator<Item = (Offset, u32, Offset)> {
+    let closed = recovered
+        .closed
+        .values()
+        .map(|segment| (segment.base, segment.size, segment.end));
+    let active = &recovered.active;
+    closed.chain([(active.base, active.size, recovered.end)])
+}
+
 /// Where a log starts. What the checkpoint says is no reason to throw all records away: beyond the
 /// end it is wrong, and the epochs, which start with the log, tell.
 fn log_start(
@@ -364,12 +385,7 @@ fn rebuild_epochs(
     epochs: &mut LeaderEpochs,
 ) -> Result<(), Error> {
     epochs.clear();
-    let closed = recovered
-        .closed
-        .values()
-        .map(|segment| (segment.base, segment.size, segment.end));
-    let active = &recovered.active;
-    for (base, size, end) in closed.chain([(active.base, active.size, recovered.end)]) {
+    for (base, size, end) in segment_extents(recovered) {
         let file = files.log_file(base)?;
         let mut headers = HeaderScan::new(&*file, 0, size).up_to(end);
         while let Some((_, header)) = headers.next_sound(files, base)? {
