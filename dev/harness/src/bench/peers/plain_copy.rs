@@ -2,7 +2,7 @@
 
 use super::Cost;
 use anyhow::{Context, Result, anyhow, ensure};
-use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use std::{
     fs::{self, File},
     io::{Read, Write},
@@ -24,7 +24,7 @@ pub(super) fn there_and_back(path: &Path, mib: u64) -> Result<[Cost; 2]> {
 
 /// The same with AES-GCM in both directions, for which the bytes must leave the kernel.
 pub(super) fn encrypted_there_and_back(path: &Path, mib: u64) -> Result<[Cost; 2]> {
-    let key = UnboundKey::new(&AES_128_GCM, &[0; 16]).map_err(|_| anyhow!("the key is refused"))?;
+    let key = UnboundKey::new(&AES_256_GCM, &[0; 32]).map_err(|_| anyhow!("the key is refused"))?;
     copy(path, mib, Some(&LessSafeKey::new(key)))
 }
 
