@@ -4,7 +4,7 @@ use super::{last_stable_offset, producer::*};
 use crate::acls::{acl, create_acls, delete_acls};
 use protocol::{DeleteTopicsRequest, FetchRequest, FetchResponse, fetch::request::ForgottenTopic};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, thread, time::Duration};
 use testkit::{TestBroker, Wire, eventually, fetch_request, text, values_in};
 
 /// Transactions write to the first two. The last is deleted and created again.
@@ -73,6 +73,7 @@ struct Consumer {
     forgotten: Vec<Key>,
     isolation_level: i8,
     max_bytes: i32,
+    max_wait_ms: i32,
 }
 
 impl Consumer {
@@ -82,6 +83,7 @@ impl Consumer {
         FetchRequest {
             isolation_level: self.isolation_level,
             max_bytes: self.max_bytes,
+            max_wait_ms: self.max_wait_ms,
             ..fetch_request(&wanted)
         }
     }
@@ -118,6 +120,22 @@ impl Consumer {
 
         assert_eq!(parts_of(response), expected, "step {step}");
         expected
+    }
+
+    /// The record comes while the session's fetch waits. Nothing else may be due.
+    fn wait_and_compare(&mut self, step: usize, wire: &mut Wire, key: Key) -> Vec<Part> {
+        self.max_wait_ms = 20_000;
+        let parts = thread::scope(|scope| {
+            scope.spawn(|| {
+                thread::sleep(Duration::from_millis(20));
+                wire.append(key.0, key.1, &["awaited"]);
+            });
+            self.fetch_and_compare(step)
+        });
+        self.max_wait_ms = 0;
+
+        assert_eq!(Vec::from_iter(parts.iter().map(|it| it.key)), [key]);
+        parts
     }
 
     /// Partitions with records go to the end of the order, also if the consumer stays where it is.
@@ -178,6 +196,7 @@ fn a_session_answers_as_a_fetch_of_all_partitions() {
         forgotten: Vec::new(),
         isolation_level: 1,
         max_bytes: 1 << 20,
+        max_wait_ms: 0,
     };
     for topic in TOPICS {
         wire.create(topic, PARTITIONS);
@@ -188,6 +207,7 @@ fn a_session_answers_as_a_fetch_of_all_partitions() {
         ["t", "u"].map(|topic| (topic, Producer::start(&mut wire, topic, V1), false));
     let mut is_denied = false;
     let mut error_codes = BTreeSet::new();
+    let mut waits = 0;
 
     consumer.fetch_and_compare(0);
     for step in 1..STEPS {
@@ -237,7 +257,15 @@ fn a_session_answers_as_a_fetch_of_all_partitions() {
         let parts = consumer.fetch_and_compare(step);
         error_codes.extend(parts.iter().map(|it| it.error_code));
         consumer.take(&parts, &mut random);
+
+        // An open transaction could hold back a record in partition 0.
+        if parts.is_empty() && key.1 > 0 && consumer.index_of(key).is_some() {
+            let parts = consumer.wait_and_compare(step, &mut wire, key);
+            consumer.take(&parts, &mut random);
+            waits += 1;
+        }
     }
+    println!("{waits} waits");
     assert!(error_codes.len() >= 3, "{error_codes:?}");
 }
 
