@@ -182,7 +182,8 @@ fn time_left(left_ms: i64) -> String {
     }
 }
 
-/// The readers of a view are warned of its late rows, but those of a sink's topic are not.
+/// The readers of a view are warned of its late rows, but those of a sink's topic are not. No
+/// statement settles late rows, so that warning ends after a day.
 fn late_rows(view: &Value, name: &str) -> Option<Diagnosis> {
     let count = view["lateRows"].as_u64().filter(|it| *it > 0)?;
     let remedy = if view["couldAdmitLateRows"] == true {
@@ -191,8 +192,10 @@ fn late_rows(view: &Value, name: &str) -> Option<Diagnosis> {
         "a longer interval in the source's `WATERMARK` lets such rows count"
     };
 
+    let is_recent = view["lastLateAgeMs"].as_i64().is_some_and(|it| it < DAY_MS);
+    let needs_warning = kind_of(view) == SINK && is_recent;
     Some(Diagnosis::new(
-        if kind_of(view) == SINK { Warning } else { Note },
+        if needs_warning { Warning } else { Note },
         format!("has {} that it left out as late", counted(count, "row")),
         format!("`SHOW LATE ROWS FROM {name}` lists them; {remedy}"),
     ))

@@ -23,6 +23,9 @@ pub(crate) struct Trends {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     future_watermarks: Vec<String>,
     pub late_rows: i64,
+    /// How long ago the last of those came.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_late_age_ms: Option<i64>,
     /// Whether it has late rows, and `late_after = 'window'` could let such rows count.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub could_admit_late_rows: bool,
@@ -84,6 +87,9 @@ impl Trends {
     pub(super) fn of(view: &Definition, progress: &Progress, now_ms: i64) -> Self {
         let mut trends = Self {
             late_rows: progress.sum(|report| report.late_rows),
+            last_late_age_ms: progress
+                .max(|report| report.last_late_ms)
+                .map(|time| now_ms - time),
             future_rows: progress.sum(|report| report.future_rows),
             waiting_lookups: progress
                 .reports

@@ -157,6 +157,8 @@ pub(super) struct EventTime {
     late: Vec<(LateRecord, Option<Bytes>)>,
     /// The size of those that were written since the last report.
     unreported_late_bytes: usize,
+    /// When it has last kept one, if that was after the last report.
+    last_late_ms: Option<i64>,
 }
 
 impl EventTime {
@@ -191,6 +193,7 @@ impl EventTime {
             read_ms: 0,
             late: Vec::new(),
             unreported_late_bytes: 0,
+            last_late_ms: None,
         }
     }
 
@@ -274,6 +277,7 @@ impl EventTime {
             return;
         }
 
+        self.last_late_ms = Some(task.wall_time());
         let topic = &self.job.event_time.sources[&source].late_topic;
         for (record, value) in self.late.drain(..) {
             let key = serde_json::to_vec(&record).expect("it has only a text and numbers");
@@ -462,6 +466,7 @@ impl EventTime {
 
     pub(super) fn add_to(&mut self, report: &mut Report) {
         report.late_bytes += std::mem::take(&mut self.unreported_late_bytes) as i64;
+        report.last_late_ms = self.last_late_ms.take().or(report.last_late_ms);
         report.late_rows = self.clocks.values().map(|it| it.late_rows).sum();
         report.future_rows = self.clocks.values().map(|it| it.future_rows).sum();
         report.watermarks = self.clocks.values().map(|it| it.watermark).collect();

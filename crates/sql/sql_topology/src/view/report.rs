@@ -54,6 +54,9 @@ pub struct Report {
     pub unfit_values: i64,
     /// The rows that it has left out, because they were behind a watermark.
     pub late_rows: i64,
+    /// When it has left out the last one, in milliseconds since 1970. Release 0.4.0 has not noted it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_late_ms: Option<i64>,
     /// The size of all late records that it has ever kept.
     pub late_bytes: i64,
     /// The rows that were too far ahead to move a watermark.
