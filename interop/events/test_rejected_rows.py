@@ -16,6 +16,7 @@ from suitekit.web import fetch
 RETRY = "RETRY REJECTED ROWS FROM {0}_out"
 DISCARD = "DISCARD REJECTED ROWS FROM {0}_out"
 SHOW = "SHOW REJECTED ROWS FROM {0}_out"
+CITIES = "(SELECT min(who) AS who, city FROM {0}_users GROUP BY city)"
 
 
 @pytest.fixture
@@ -121,7 +122,7 @@ def test_expired_rows_stay_a_warning_until_they_are_discarded(dev, clicks):
 @pytest.mark.parametrize(
     ("query", "reason"),
     [
-        (LOOKUP, "stores a table"),
+        (LOOKUP.replace("{0}_users", CITIES), "in a grouping"),
         (FIRST_ROWS, "stores events"),
         ("SELECT who, count(*) FROM {0} GROUP BY who", "writes upserts"),
     ],
@@ -136,6 +137,41 @@ def test_a_sink_with_state_can_only_discard(clicks, query, reason):
         clicks.query(RETRY)
     assert settle(clicks, DISCARD) == {"discarded": 1}
     assert clicks.query(SHOW) == []
+
+
+def test_a_lookup_is_retried_with_the_present_tables(clicks):
+    clicks.query(
+        "CREATE MATERIALIZED VIEW {0}_sizes AS SELECT city, count(*) n FROM {0}_users GROUP BY 1"
+    )
+    query = """SELECT id, u.city, n, 100 / {} AS rate FROM {{0}} c
+      LEFT JOIN {{0}}_users FOR SYSTEM_TIME AS OF PROCTIME() u ON u.who = c.who AND c.id <> 3
+      LEFT JOIN {{0}}_sizes FOR SYSTEM_TIME AS OF PROCTIME() s ON s.city = u.city"""
+    clicks.add(20)
+    clicks.sink(query.format("coalesce(n - n, 0)"), "workers = 2")
+    assert clicks.output() == []
+
+    clicks.query("UPDATE {0}_users SET city = 'Bern' WHERE who < 5")
+    clicks.sink(query.format("(ms + 1)"), "workers = 2")
+    clicks.output()
+    with pytest.raises(psycopg.Error, match="in a transaction that has written"):
+        clicks.query(f"BEGIN; DELETE FROM {{0}}_users; {RETRY}")
+
+    assert settle(clicks, RETRY) == {"delivered": 20}
+    events = clicks.output()
+    clicks.assert_equal(events, query.format("(ms + 1)"))
+    assert_origins(events)
+    clicks.query("DROP TABLE {0}_users CASCADE")
+
+
+def test_upserts_have_no_rejected_row_once_a_replacement_has_counted_it(dev, clicks):
+    clicks.add(1)
+    clicks.sink("SELECT who, sum(1 / ms) FROM {0} GROUP BY who")
+    clicks.output()
+    assert "has rejected 1 row" in findings(dev)
+
+    clicks.sink("SELECT who, sum(1 / (ms + 1)) FROM {0} GROUP BY who")
+    assert values(clicks.output()) == [{"who": 0, "sum": 1}]
+    assert "rejected" not in findings(dev)
 
 
 def test_a_kill_and_concurrent_retries_repeat_nothing(dev, start_sql_server):

@@ -1,6 +1,6 @@
 //! Plans the query of a sink: as events if it only appends, and else as upserts by a proven key.
 use super::{
-    Content, PlanOptions, ResultKey, SINK_VERSION, StepKind, ViewPlan, choose_key, placement,
+    Content, PlanOptions, ResultKey, SINK_VERSION, Step, StepKind, ViewPlan, choose_key, placement,
     suits_key,
 };
 use query::{
@@ -185,8 +185,19 @@ impl Update {
 
         let changes = |input: &usize| !graph.nodes[*input].is_append_only;
         let mut node = Some(graph.result()).filter(|it| !it.is_append_only)?;
+        let is_outer_join_of_streams = |mut index: usize| {
+            while graph.nodes[index].operation.is_stateless()
+                && let [input] = graph.nodes[index].inputs[..]
+            {
+                index = input;
+            }
+            let node = &graph.nodes[index];
+            matches!(node.operation, Operation::Join(_)) && !node.inputs.iter().any(changes)
+        };
         while let Some(input) = node.inputs.iter().copied().find(changes)
-            && (node.operation.is_stateless() || node.inputs.iter().all(changes))
+            && (node.operation.is_stateless()
+                || node.inputs.iter().all(changes)
+                || is_outer_join_of_streams(input))
         {
             node = &graph.nodes[input];
         }
@@ -215,7 +226,8 @@ impl Update {
             ),
             Operation::Join(_) => (
                 "an outer join can find a match later",
-                "For events, bound it by an interval of times with a watermark.",
+                "For events, bound it by an interval of times with a watermark. The time on its left \
+                 must not come from the right side of another outer join, where it can be NULL.",
             ),
             Operation::Aggregate(_) => ("an aggregate changes with each row", CLOSE),
             Operation::Window(_) => ("a window function changes earlier rows", CLOSE),
@@ -260,6 +272,40 @@ impl ViewPlan {
     /// Whether it has no stages, so that a [`Pipeline`](crate::Pipeline) runs it.
     pub fn is_stateless(&self) -> bool {
         self.stages().is_empty()
+    }
+
+    /// Whether the results of an event depend only on that event, and on tables that it looks up
+    /// without a grouping or a join of their own. A [`Pipeline`](crate::Pipeline) can run it.
+    pub fn treats_events_singly(&self) -> bool {
+        if self.is_stateless() {
+            return true;
+        }
+
+        let is_per_row = |step: &Step| match &step.kind {
+            StepKind::Compute(operation) => operation.is_stateless() || is_lookup(&step.kind),
+            kind => matches!(kind, StepKind::Exchange(_) | StepKind::Emit),
+        };
+        let has_one_role = |source: usize| {
+            if self.is_driven_by(source) {
+                return self.takes_origins(source) && !self.remembers(source);
+            }
+            !self.reaches(source, |kind, port| is_lookup(kind).then_some(port == 0))
+        };
+
+        self.emits()
+            && self.0.layout.steps.iter().all(is_per_row)
+            && self.sources().iter().all(|it| it.event_time.is_none())
+            && (0..self.sources().len()).all(has_one_role)
+    }
+
+    /// Whether each row of a stream gives at most one event.
+    pub fn gives_single_events(&self) -> bool {
+        let keeps_count = |operation: &Operation| match operation {
+            Operation::Scan(_) | Operation::Map(_) | Operation::Filter(_) => true,
+            Operation::Join(join) => join.timing == JoinTiming::Lookup && join.is_unique[1],
+            _ => false,
+        };
+        self.treats_events_singly() && self.operations().all(keeps_count)
     }
 
     /// Whether it calls neither `now()`, nor `random()`, nor WebAssembly for a row.

@@ -103,7 +103,7 @@ pub(super) async fn launch(
     start.await.map_err(system_error)
 }
 
-/// Returns the job of a sink that stores nothing, for use outside its application.
+/// Returns the job of a sink that stores no events, for use outside its application.
 pub(super) async fn detached_job(
     context: &Arc<ViewContext>,
     wanted: &WantedView,

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use query::Result;
 use serde::Serialize;
 use sql_catalog::catalog::{
-    definition::{Definition, DefinitionKind},
+    definition::{Definition, DefinitionKind, ViewSource},
     errors::system_error,
     sink::RETENTION,
 };
@@ -69,7 +69,7 @@ pub(super) async fn look_up(
     };
 
     let mut open = count.open;
-    open.can_retry = view.plan.is_stateless();
+    open.can_retry = can_retry(view);
     open.expires_in_ms = first_expiry_ms(context, &count)
         .await
         .map(|time| time - context.environment.now());
@@ -80,6 +80,15 @@ pub(super) async fn look_up(
 
     *cache.lock() = Some((extents, count));
     Ok(Some(open))
+}
+
+/// Whether `RETRY` takes a sink. Stored events have gone on without the rejected record, so its
+/// results could not be made exact. The tables of ksqlDB's dialect are not copied for a lookup.
+pub fn can_retry(sink: &Definition) -> bool {
+    let is_readable = |(index, source): (usize, &ViewSource)| {
+        sink.plan.is_driven_by(index) || !matches!(source, ViewSource::Records(_))
+    };
+    sink.plan.treats_events_singly() && sink.sources.iter().enumerate().all(is_readable)
 }
 
 fn is_sink(view: &Definition) -> bool {

@@ -12,6 +12,8 @@ mod originals;
 pub mod outcome;
 mod writer;
 
+pub use super::open_rejections::can_retry;
+
 use super::{
     context::ViewContext,
     launch::detached_job,
@@ -19,6 +21,7 @@ use super::{
     rights::{UNCONFIRMED, judge},
     service::MaterializedViews,
 };
+use incremental::Pipeline;
 use originals::Originals;
 use outcome::{Obstacle, Outcome, Tally, check_entry};
 use query::{Error, Result};
@@ -81,7 +84,7 @@ impl MaterializedViews {
         Ok(tally)
     }
 
-    /// Returns `None` if the sink has never rejected a row. Its plan must be stateless.
+    /// Returns `None` if the sink has never rejected a row. [`can_retry`] must hold for it.
     pub async fn begin_retry(&self, view: &Definition) -> Result<Option<Retry>> {
         let context = &self.context;
         let wanted = self.retried_generation(view)?;
@@ -145,6 +148,17 @@ pub struct Retry {
 pub struct Batch(Vec<std::result::Result<InputRecord, Obstacle>>);
 
 impl Retry {
+    /// Returns the operators, which need the rows of all tables before the first batch.
+    pub fn pipeline(&mut self) -> &mut Pipeline {
+        self.retrier.pipeline()
+    }
+
+    /// Whether a row was open when it began.
+    pub fn has_rows(&self) -> bool {
+        let mut open = self.lists.iter().map(|it| self.writer.ledger.open_part(it));
+        open.any(|it| it.starts != it.ends)
+    }
+
     /// Returns `None` at the end.
     pub async fn read_batch(&mut self) -> Result<Option<Batch>> {
         while self.rows.is_empty() {
@@ -190,7 +204,8 @@ impl Retry {
             for listed in records {
                 bytes += listed.value.as_ref().map_or(0, bytes::Bytes::len);
                 let entry = entry_of(&listed)?;
-                let position = check_entry(&entry, &self.view.extents);
+                let position = check_entry(&entry, &self.view.extents)
+                    .and_then(|position| in_stream(&self.view, position));
                 self.rows.push_back(OpenRow {
                     entry,
                     listed,
@@ -268,7 +283,7 @@ impl Retry {
             Retried::Passed(events) => (Outcome::Delivered, events),
             Retried::Failed(mut entry) => {
                 entry.is_partial = row.entry.is_partial;
-                let listed = entry.to_record(self.retrier.job(), value, now_ms);
+                let listed = entry.to_record(self.retrier.job(), record.value.as_ref(), now_ms);
                 (Outcome::Failed, vec![listed])
             }
         };
@@ -280,6 +295,14 @@ impl Retry {
     pub async fn commit(&mut self, output: &[OutputRecord]) -> Result<()> {
         self.writer.commit(output).await
     }
+}
+
+fn in_stream(sink: &Definition, position: Position) -> std::result::Result<Position, Obstacle> {
+    let (topic, ..) = &position;
+    let mut sources = sink.extents.iter().enumerate();
+    let causes_events =
+        sources.any(|(index, it)| it.topic == *topic && sink.plan.is_driven_by(index));
+    causes_events.then_some(position).ok_or(Obstacle::LookedUp)
 }
 
 fn size_of_record(record: &OutputRecord) -> usize {

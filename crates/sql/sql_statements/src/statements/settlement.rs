@@ -1,4 +1,6 @@
 //! `RETRY REJECTED ROWS FROM sink` and `DISCARD REJECTED ROWS FROM sink`.
+mod tables;
+
 use super::scope::{Client, Scope};
 use postgres_wire::codes;
 use query::{
@@ -10,7 +12,10 @@ use sql_catalog::{
     engine::object_changes::Edit,
 };
 use sql_relations::views::{
-    retry::outcome::{Outcome, Tally},
+    retry::{
+        can_retry,
+        outcome::{Outcome, Tally},
+    },
     rights::to_read_sources,
 };
 use sql_runtime::releases::level::Level;
@@ -79,7 +84,7 @@ fn retry(
     sink: &Relation,
     definition: &Definition,
 ) -> Result<Tally> {
-    check_stateless(name, definition)?;
+    check_kind(name, definition)?;
     let owner = scope.execution.roles_as_owner(sink)?;
     let rights = to_read_sources(scope.engine(), definition, owner);
     scope.execution.require(rights)?;
@@ -90,6 +95,10 @@ fn retry(
     let Some(mut retry) = control.wait(Box::pin(begin))?? else {
         return Ok(Tally::default());
     };
+    if retry.has_rows() {
+        tables::copy_for_lookups(scope, sink, definition, retry.pipeline())?;
+    }
+
     while let Some(batch) = control.wait(Box::pin(retry.read_batch()))?? {
         let output = retry.run_batch(batch)?;
         control.wait(Box::pin(retry.commit(&output)))??;
@@ -99,9 +108,8 @@ fn retry(
     Ok(retry.tally)
 }
 
-/// State has gone on without the rejected record, so its events could not be made exact.
-fn check_stateless(name: &Name, sink: &Definition) -> Result<()> {
-    if sink.plan.is_stateless() {
+fn check_kind(name: &Name, sink: &Definition) -> Result<()> {
+    if can_retry(sink) {
         return Ok(());
     }
 
@@ -123,9 +131,9 @@ fn check_stateless(name: &Name, sink: &Definition) -> Result<()> {
         )
     } else {
         (
-            "stores a table for a lookup",
-            "Send the records to their topic again, as `mainstem connect dlq replay` does from a \
-             dead_letter_topic. All readers of that topic then get them.",
+            "looks rows up in a grouping, a join or a table of ksqlDB's dialect",
+            "Make that a materialized view, replace the sink so that it looks the view up, and \
+             retry then.",
         )
     };
     let message = format!("the sink {name} {kind}, so it cannot retry single records");

@@ -1,4 +1,4 @@
-//! Takes single records through a plan that stores nothing, for a worker or for a retry.
+//! Takes single records through a plan that stores no events, for a worker or for a retry.
 use super::{
     decoders::rejection_reason,
     error::{Error, Result},
@@ -14,9 +14,9 @@ use std::sync::Arc;
 use streams::InputRecord;
 
 pub(super) struct Processor {
-    /// One for each source.
-    decoders: Vec<Box<dyn RowDecoder>>,
-    pipeline: Pipeline,
+    /// One for each source that causes events.
+    decoders: Vec<Option<Box<dyn RowDecoder>>>,
+    pub pipeline: Pipeline,
     is_repeatable: bool,
     passes_tombstones: bool,
     /// The rows of the current record.
@@ -29,11 +29,13 @@ pub(super) struct Processor {
 impl Processor {
     pub(super) fn new(job: &Arc<ViewJob>) -> Result<Self> {
         let mut decoders = Vec::new();
-        for source in &job.sources {
-            let SourceFormat::Records(make) = &source.format else {
-                unreachable!("a stateless plan reads only streams")
-            };
-            decoders.push(make().map_err(Error::Host)?);
+        for (index, source) in job.sources.iter().enumerate() {
+            decoders.push(match &source.format {
+                SourceFormat::Records(make) if job.plan.is_driven_by(index) => {
+                    Some(make().map_err(Error::Host)?)
+                }
+                _ => None,
+            });
         }
 
         Ok(Self {
@@ -55,7 +57,7 @@ impl Processor {
         }
     }
 
-    /// Adds what a record gives to the outbox. `sources` are all that read its topic.
+    /// Adds what a record gives to the outbox. `sources` are all streams that read its topic.
     pub(super) fn process(
         &mut self,
         sources: &[usize],
@@ -75,7 +77,9 @@ impl Processor {
     }
 
     fn process_branch(&mut self, place: Place<'_>) -> Result<()> {
-        let decoder = &mut *self.decoders[place.source];
+        let decoder = self.decoders[place.source]
+            .as_deref_mut()
+            .expect("only streams cause events");
         let decoded = decoder
             .decode(place.partition, place.record)
             .map_err(Error::Host)?;

@@ -72,9 +72,10 @@ impl RejectedEntry {
         }
     }
 
-    /// Whether a record of the list has the value of a source's record.
+    /// Whether a record of the list has the value of a source's record. It may have none, because a
+    /// row does not take its record's value through a lookup.
     pub fn has_value_of(listed: &InputRecord, original: &InputRecord) -> bool {
-        listed.value == original.value.as_ref().map(listed_part)
+        listed.value.is_none() || listed.value == original.value.as_ref().map(listed_part)
     }
 }
 
@@ -137,8 +138,9 @@ impl<'a> Rejection<'a> {
 
         // Operators with state write each row by itself. Without them, the processor of the record
         // knows whether it has given events.
-        let is_unread = self.step == FailedStep::Reading && readers.count() == 1;
-        let is_partial = !job.plan.is_stateless() && !is_unread;
+        let has_no_other_row = readers.count() == 1
+            && (self.step == FailedStep::Reading || job.plan.gives_single_events());
+        let is_partial = !job.plan.is_stateless() && !has_no_other_row;
 
         RejectedEntry {
             record: RejectedRecord {

@@ -1,7 +1,9 @@
-//! Takes rejected records through the present query of a sink that stores nothing.
+//! Takes rejected records through the present query of a sink that stores no events.
 //!
 //! Such a query gives the same events wherever it runs, so a retry needs none of the sink's workers.
+//! For a lookup, it gets its own copy of the table.
 use super::{job::ViewJob, processor::Processor, rejections::RejectedEntry};
+use incremental::Pipeline;
 use std::sync::Arc;
 use streams::{BoxError, InputRecord, OutputRecord};
 
@@ -22,7 +24,7 @@ pub enum Retried {
 }
 
 impl Retrier {
-    /// The plan of the job must be stateless.
+    /// The plan of the job must treat its events singly.
     pub fn new(mut job: ViewJob) -> Result<Self, BoxError> {
         // A record that fails again stops nothing, and has its dead letter already.
         job.skips_errors = true;
@@ -38,6 +40,11 @@ impl Retrier {
         &self.job
     }
 
+    /// Returns the operators, which need the rows of all tables before the first record.
+    pub fn pipeline(&mut self) -> &mut Pipeline {
+        &mut self.processor.pipeline
+    }
+
     /// Fails only for an outage, and never for what is wrong with the record.
     pub fn retry(
         &mut self,
@@ -45,8 +52,9 @@ impl Retrier {
         record: &InputRecord,
         now_ms: i64,
     ) -> Result<Retried, BoxError> {
-        let all = &self.job.sources;
-        let sources = Vec::from_iter((0..all.len()).filter(|it| all[*it].topic == topic));
+        let job = &self.job;
+        let is_reader = |it: &usize| job.sources[*it].topic == topic && job.plan.is_driven_by(*it);
+        let sources = Vec::from_iter((0..job.sources.len()).filter(is_reader));
         self.processor.set_time(now_ms);
         self.processor.process(&sources, partition, record)?;
 
