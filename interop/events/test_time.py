@@ -119,7 +119,7 @@ def test_late_rows_are_reported_or_count_while_their_window_is_open(dev):
     assert messages["strict"].startswith("late rows: 5 (late_after = 'window'")
     assert messages["lenient"] == "late rows: 1"
     report = doctor(dev)
-    assert "sink `public.strict` has 5 rows that it left out as late" in report
+    assert "warning sink `public.strict` has 5 rows that it left out as late" in report
     assert "late_after = 'window'" in report
 
     dev.query(f"CREATE OR REPLACE MATERIALIZED VIEW hours WITH (late_after = 'window') AS {query}")
@@ -135,6 +135,9 @@ def test_pairs_leave_at_once_and_are_not_late_for_a_following_window(dev):
     source(dev, "payments")
     sink(dev, "paid", pairs.format("JOIN"))
     sink(dev, "outcomes", pairs.format("LEFT JOIN"))
+    refunds = " LEFT JOIN orders r ON r.at BETWEEN p.at AND p.at + INTERVAL '1 hour'"
+    with pytest.raises(psycopg.Error, match="right side of another outer join"):
+        sink(dev, "chain", pairs.format("LEFT JOIN") + refunds)
     dev.query("""CREATE SOURCE paid_orders (at timestamptz, WATERMARK FOR at AS at - INTERVAL '5 s')
         FROM KAFKA (topic = 'paid', idle_timeout = '100 ms')""")
     minutes = "SELECT window_end, count(*) AS n FROM TUMBLE(paid_orders, at, '1 minute') GROUP BY 1"
@@ -175,6 +178,18 @@ def test_a_ranking_becomes_upserts_and_responses_name_surprises(dev):
     assert sink(dev, "top", ranking, ", key = 'who, place'") == ""
     latest = {(it["who"], it["place"]): second_of(it["at"]) for it in output(dev, "top")}
     assert latest == {("a", 1): 3, ("a", 2): 2, ("b", 1): 4}
+
+    windows = "SELECT window_end, count(*) FROM {} GROUP BY 1" + CLOSE
+    unmatched = "SELECT a.who FROM plays a LEFT JOIN plays b ON b.at BETWEEN a.at AND a.at + '{}'"
+    for name, query, before, after in [
+        ("sizes", windows, "TUMBLE(plays, at, '1 hour')", "TUMBLE(plays, at, '1 minute')"),
+        ("gaps", windows, "SESSION(plays, at, '1 hour')", "SESSION(plays, at, '1 minute')"),
+        ("intervals", unmatched, "1 hour", "1 minute"),
+    ]:
+        sink(dev, name, query.format(before))
+        wider = query.replace("SELECT", "SELECT 1 AS one,").replace("BY 1", "BY 2")
+        assert "can be missing" not in sink(dev, name, wider.format(before))
+        assert "can be missing" in sink(dev, name, query.format(after))
 
     assert "ORDER BY has no effect" in sink(dev, "sorted", "SELECT * FROM plays ORDER BY at")
     assert "ORDER BY" not in sink(dev, "first", "SELECT * FROM plays ORDER BY at LIMIT 1")

@@ -21,6 +21,7 @@ mod comparison;
 mod continuation;
 mod event_time;
 mod explain;
+mod finality;
 mod graft;
 mod join_delay;
 mod lineage;

@@ -25,6 +25,10 @@ use sql_runtime::{
 };
 use sql_topology::topology::random_seed;
 
+const OTHER_WINDOWS: &str = "the new query has other windows or another interval, and writes only \
+    the results that it closes from now on. So the rows of those that are open can be missing or \
+    repeated; for all results, create another one with a new topic";
+
 impl ViewCreator<'_> {
     /// Returns the next generation, or the previous one if nothing has changed.
     pub(super) async fn define_events(
@@ -78,6 +82,9 @@ impl ViewCreator<'_> {
             }
             warnings.extend(self.check_succession(previous, &new).await?);
             warnings.extend(state_warning(&new, &extents));
+            if new.plan.waits_differently_from(&previous.plan) {
+                warnings.push(OTHER_WINDOWS.to_owned());
+            }
             if matches!(previous.kind, DefinitionKind::Retained { .. }) {
                 warnings.push(
                     "a view with retention applies its new query only to later events".to_owned(),
