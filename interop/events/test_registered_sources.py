@@ -103,8 +103,10 @@ def test_avro_has_defaults_aliases_and_zones(dev, registry):
         assert sent.fetchall() == [(it["customer"]["sent"],) for it in orders]
 
 
-def payment_class(version):
+def payment_class(version, is_first=True):
     file = descriptor_pb2.FileDescriptorProto(name="pay.proto", package="shop", syntax="proto3")
+    if not is_first:
+        file.message_type.add(name="Other")
     pay = file.message_type.add(name="Pay")
     ship = pay.nested_type.add(name="Ship")
     pay.oneof_decl.add(name="how")
@@ -141,6 +143,31 @@ def test_protobuf_has_oneofs_numbers_and_both_spellings(dev, registry):
     check_readers(dev, "in_protobuf", f"{shared}, card", expected, f"{shared}, how_0 ->> 'card'")
     nested = "SELECT ship_to, ship_to ->> 'zipCode', iban FROM in_protobuf WHERE id = 1"
     assert dev.query(nested) == [({"zipCode": "02"}, "02", "CH93")]
+
+
+def test_a_message_need_not_be_the_first_of_its_file(dev, registry):
+    old, new = (payment_class(it, is_first=False) for it in (1, 2))
+    for message in [old(payer="ada", card="4111"), new(sender="bob", iban="CH93", fee=5)]:
+        write = ProtobufSerializer(type(message), registry)
+        send(dev, "second", write(message, context("second")))
+
+    dev.query("CREATE SOURCE second FROM KAFKA")
+    rows = [("ada", 0, "4111", None), ("bob", 5, None, "CH93")]
+    assert with_warnings(dev, "SELECT sender, fee, card, iban FROM second") == (ordered(rows), "")
+
+
+def test_json_schema_has_connects_times(dev, registry):
+    def counted(name, bits):
+        title = f"org.apache.kafka.connect.data.{name}"
+        return {"type": "integer", "title": title, "connect.type": f"int{bits}"}
+
+    properties = {"sent": counted("Timestamp", 64), "day": counted("Date", 32)}
+    schema = json.dumps({"title": "Order", "type": "object", "properties": properties})
+    order = {"sent": round(SENT.timestamp() * 1000), "day": 20484}
+    send(dev, "counted", JSONSerializer(schema, registry)(order, context("counted")))
+
+    dev.query("CREATE SOURCE counted FROM KAFKA")
+    assert with_warnings(dev, "SELECT sent, day FROM counted") == ([(SENT, SENT.date())], "")
 
 
 def test_json_schema_has_later_properties_and_nested_names(dev, registry):

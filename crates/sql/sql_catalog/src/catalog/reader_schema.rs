@@ -31,6 +31,11 @@ pub struct ReaderField {
     /// Its number in Protobuf, unless the numbers of its message only count the fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u32>,
+    /// Its type in Avro, and then those of the items of its arrays and maps. They tell where another
+    /// version has a union instead, or bytes for a string. In JSON Schema, only Connect's logical
+    /// types have an entry.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub types: Vec<String>,
     /// Its value as JSON, for records whose schema lacks it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default: Option<String>,

@@ -16,7 +16,7 @@ use sql_plan::{
     catalogue::{Format, Source},
     text::{Field, SqlType},
 };
-use sql_relations::relations::sources::avro;
+use sql_relations::relations::sources::{avro, reader_schema::message_path};
 use sql_runtime::{
     inference::{TopicName, survey::TopicSurvey},
     registry::sql_type,
@@ -67,8 +67,13 @@ impl AdHocTables {
         let registry = inference.environment.host.registry.clone();
         let describe = move || {
             let latest = topic_columns::latest_schema(&stream, registry.as_ref())?;
+            let message = sampled_message(&stream, registry.as_ref())?;
             let key = KeyShape::new(&stream, registry.as_ref())?;
-            Ok::<_, schema::Error>(TopicShape::new(&stream, &survey, latest.as_ref(), key))
+            let mut shape = TopicShape::new(&stream, &survey, latest.as_ref(), key);
+            if let Some(fields) = message.as_deref().and_then(Schema::fields) {
+                shape.expand_oneofs(fields);
+            }
+            Ok::<_, schema::Error>(shape)
         };
         let shape = inference.user_limits.compute(access, describe).await?;
         shape.map_err(Failure::internal)
@@ -101,13 +106,6 @@ impl TopicShape {
         for (mut column, part) in topic_columns::of(stream, survey, latest) {
             let field = fields.and_then(|all| all.named(&column.name));
             match part {
-                // Connect's model has a struct for a `oneof`, but a message has only its members.
-                Part::Decoded(..)
-                    if let Some(members) = field.and_then(|it| oneof_members(&it.schema)) =>
-                {
-                    shape.columns.extend(columns_of(members, shape.format));
-                    continue;
-                }
                 Part::Member(_) if matches!(column.kind, Type::Date | Type::TimestampTz) => {
                     shape.likely_times.push(column.clone());
                     column.kind = Type::Text;
@@ -128,6 +126,53 @@ impl TopicShape {
             shape.columns.push(column);
         }
         shape
+    }
+
+    /// Connect's model has a struct for a `oneof`, but a message has only its members.
+    fn expand_oneofs(&mut self, fields: &Fields) {
+        for column in std::mem::take(&mut self.columns) {
+            let mut same = fields
+                .iter()
+                .filter(|it| it.name.eq_ignore_ascii_case(&column.name));
+            match same.find_map(|it| oneof_members(&it.schema)) {
+                Some(members) => self.columns.extend(columns_of(members, self.format)),
+                None => self.columns.push(column),
+            }
+        }
+    }
+}
+
+/// Returns the latest schema of the message that a topic of Protobuf has, which need not be the
+/// first in its file. It blocks on the registry.
+fn sampled_message(
+    stream: &Source,
+    registry: Option<&Arc<dyn Registry>>,
+) -> Result<Option<Arc<Schema>>, schema::Error> {
+    let info = &stream.formats.value_format;
+    let Some(registry) = registry.filter(|_| info.format == Format::Protobuf) else {
+        return Ok(None);
+    };
+    let id = match registry.latest(&format!("{}-value", stream.topic)) {
+        Err(schema::Error::NotFound(_)) => return Ok(None),
+        latest => latest?.id,
+    };
+
+    let codec = schema_codec(info, schema::registry::Format::Protobuf, registry, false);
+    // A message with required fields cannot be empty, and ends the search.
+    let mut messages = (0..).map_while(|index| {
+        let empty = [&[0][..], &id.to_be_bytes(), &message_path(index)].concat();
+        codec.decode(&empty.into()).ok()?.schema
+    });
+
+    let sampled = stream.schema.fields();
+    let has_sampled_fields = |message: &Arc<Schema>| {
+        let own = message.fields().into_iter().flatten();
+        let names = own.map(|it| it.name.to_uppercase());
+        names.eq(sampled.iter().map(|it| it.name.to_uppercase()))
+    };
+    match messages.find(has_sampled_fields) {
+        Some(message) => Ok(Some(message)),
+        None => codec.schema(id).map(Some),
     }
 }
 

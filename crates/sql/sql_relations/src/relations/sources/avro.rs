@@ -2,14 +2,17 @@
 //!
 //! A [`Shape`] is made once for each schema that has written records. Decimals and times keep all
 //! their digits.
+pub(super) mod promotion;
+
 use super::{
     decimals::{MAX_DECIMAL_SIZE, decimal},
     values::{DAY_MICROS, DAYS, is_in_capitals, misfit},
 };
+use promotion::{Expected, Promotion};
 use query::{Json, Result, Type, Value, Zone};
 use schema::{
     avro::{ALIASES, LOGICAL_TYPE},
-    data::{Decimal, Fields, Kind, Logical, Schema, Value as Datum},
+    data::{Decimal, Fields, Kind, Logical, Schema, Value as Datum, names},
     json::{Dialect, Writer},
 };
 use sql_catalog::catalog::reader_schema::{ReaderContent, ReaderField, with_structs};
@@ -41,6 +44,8 @@ pub(super) enum Shape {
         has_text_keys: bool,
         values: Box<Shape>,
     },
+    /// The reader's schema has another type for it.
+    Promoted(Box<Promotion>),
 }
 
 /// An integer that counts since 1970 or since midnight.
@@ -49,6 +54,7 @@ pub(super) struct TimeShape {
     pub kind: Type,
     unit: Unit,
     is_instant: bool,
+    reading: Reading,
 }
 
 #[derive(Clone, Copy)]
@@ -90,8 +96,11 @@ pub(super) fn aliases_of(field: &Schema) -> Vec<&str> {
 }
 
 impl Shape {
-    pub(super) fn new(schema: &Schema, reader: Option<&ReaderContent>, reading: Reading) -> Self {
-        let inner = |items| Box::new(Self::new(items, ReaderContent::items(reader), reading));
+    pub(super) fn new(schema: &Schema, expected: Expected<'_>, reading: Reading) -> Self {
+        let inner = |items| Box::new(Self::new(items, expected.items(), reading));
+        if let Some(promotion) = Promotion::new(schema, expected, reading) {
+            return Self::Promoted(Box::new(promotion));
+        }
         if let Some(Logical::Decimal { scale }) = schema.logical() {
             return Self::Decimal { scale };
         }
@@ -116,7 +125,7 @@ impl Shape {
             Kind::Struct(_) if schema.name() == Some(VARIABLE_DECIMAL) => Self::VariableDecimal,
             Kind::Struct(fields) => Self::Record(RecordShape::new(
                 fields,
-                ReaderContent::fields(reader),
+                ReaderContent::fields(expected.content),
                 reading,
             )),
         }
@@ -125,6 +134,10 @@ impl Shape {
     /// Appends a value as plain JSON.
     pub(super) fn write(&self, out: &mut String, value: &Datum) -> Result<()> {
         match (self, value) {
+            (Self::Promoted(promotion), _) => {
+                let (shape, value) = promotion.apply(value);
+                shape.write(out, &value)?;
+            }
             (Self::Time(time), _) if let Some(number) = integer_of(value) => {
                 write_text(out, &time.text(number));
             }
@@ -164,6 +177,10 @@ impl Shape {
     pub(super) fn json(&self, value: &Datum) -> Option<Json> {
         let without_zero = |text: &str| (!text.contains('\0')).then(|| Arc::from(text));
         Some(match (self, value) {
+            (Self::Promoted(promotion), _) => {
+                let (shape, value) = promotion.apply(value);
+                shape.json(&value)?
+            }
             (_, Datum::Null) => Json::Null,
             (_, Datum::Boolean(truth)) => Json::Bool(*truth),
             (_, Datum::String(text)) => Json::String(without_zero(text)?),
@@ -209,6 +226,7 @@ impl Shape {
     pub(super) fn max_sure_bytes(&self, kind: Type) -> usize {
         let has_odd_scale = |it: &Self| matches!(it, Self::Decimal { scale } if scale.unsigned_abs() as usize > MAX_DECIMAL_SIZE);
         match (self, kind) {
+            _ if self.contains(&|it| matches!(it, Self::Promoted(_))) => 0,
             (Self::List(items), Type::Array(element)) => match (&**items, *element) {
                 (Self::Scalar(Type::Int4), Type::Int8) => usize::MAX,
                 (Self::Scalar(own), wanted) if *own == wanted && wanted != Type::Float8 => {
@@ -262,8 +280,7 @@ impl RecordShape {
             });
 
             let key = wanted.map_or(field.name.as_str(), |it| &it.name);
-            let content = wanted.and_then(|it| it.content.as_ref());
-            let shape = Shape::new(&field.schema, content, reading);
+            let shape = Shape::new(&field.schema, Expected::of(wanted), reading);
             members.push((Arc::<str>::from(key), Member::Written(shape)));
         }
 
@@ -274,6 +291,26 @@ impl RecordShape {
             }
         }
 
+        Self::of_members(members, reading)
+    }
+
+    /// Returns a union of which one branch is written.
+    fn of_branch(name: &str, shape: Shape, branches: &[ReaderField]) -> Self {
+        let mut members = vec![(name.into(), Member::Written(shape))];
+        for other in branches.iter().filter(|it| it.name != name) {
+            members.push((other.name.as_str().into(), Member::Default(Json::Null)));
+        }
+        Self::of_members(members, Reading::Resolved)
+    }
+
+    fn first_written(&self) -> Option<&Shape> {
+        match self.members.first()? {
+            (_, Member::Written(shape)) => Some(shape),
+            (_, Member::Default(_)) => None,
+        }
+    }
+
+    fn of_members(members: Vec<(Arc<str>, Member)>, reading: Reading) -> Self {
         let mut sorted = Vec::from_iter(0..members.len());
         sorted.sort_by_key(|index| (members[*index].0.len(), &members[*index].0));
         Self {
@@ -322,6 +359,17 @@ impl TimeShape {
         }
     }
 
+    /// Returns the shape of a number that has the name of one of Connect's times.
+    pub(super) fn of_connect(name: &str) -> Option<Self> {
+        let schema = match name {
+            names::DATE => Schema::date(),
+            names::TIME => Schema::time(),
+            names::TIMESTAMP => Schema::timestamp(),
+            _ => return None,
+        };
+        Self::new(&schema, Reading::Resolved)
+    }
+
     /// Goes by Debezium's name, or else by Avro's logical type.
     fn annotated(schema: &Schema, reading: Reading) -> Option<Self> {
         let of_debezium = schema
@@ -354,6 +402,7 @@ impl TimeShape {
             kind: if has_zone { Type::TimestampTz } else { kind },
             unit,
             is_instant,
+            reading,
         })
     }
 
@@ -374,10 +423,18 @@ impl TimeShape {
 
     fn text(self, number: i64) -> String {
         match self.value(number) {
+            Some(value) if self.has_nanos(number) => {
+                with_nanos(&value.to_text(self.kind, &Zone::utc()), number)
+            }
             Some(value) => value.to_text(self.kind, &Zone::utc()),
             // This fails only a source that has a column for it.
             None => format!("{} microseconds", self.micros(number)),
         }
+    }
+
+    /// Whether its text has more digits than a column of its type keeps.
+    fn has_nanos(self, number: i64) -> bool {
+        matches!(self.unit, Unit::Nanos) && self.reading == Reading::Resolved && number % 1000 != 0
     }
 
     #[inline]
@@ -390,6 +447,13 @@ impl TimeShape {
             Unit::Nanos => number.div_euclid(1000),
         }
     }
+}
+
+/// Gives the text of a time in UTC all nine places of its seconds.
+fn with_nanos(text: &str, nanos: i64) -> String {
+    let (time, zone) = text.split_at(text.find('+').unwrap_or(text.len()));
+    let (whole, _) = time.split_once('.').unwrap_or((time, ""));
+    format!("{whole}.{:09}{zone}", nanos.rem_euclid(1_000_000_000))
 }
 
 /// Returns the number that Avro has written for an integer, a date or a time.

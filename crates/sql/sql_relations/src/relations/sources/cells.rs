@@ -1,7 +1,9 @@
 //! Turns what a record has for a column into its value, with the column's rules.
 use super::{
+    avro::TimeShape,
     field_names::Field,
     shortcuts,
+    typed::are_alike,
     values::{Conventions, epoch_timestamp, is_in_capitals, misfit, parse_text, value_of},
 };
 use crate::relations::record_parts::RawJson;
@@ -74,6 +76,8 @@ pub(super) struct Cells {
     pub timestamp_unit: Option<TimestampUnit>,
     pub findings: Arc<SharedFindings>,
     is_required: Vec<bool>,
+    /// Connect's converter and ksqlDB write times as numbers, whose unit only their JSON Schema has.
+    connect_times: Vec<Option<TimeShape>>,
     /// Nobody has declared the source that reads the rows of a view.
     warns_of_rounding: bool,
     /// JSON Schema's records are read without their schemas, so only their keys show that a reader's
@@ -85,7 +89,9 @@ impl Cells {
     pub(super) fn new(source: &TopicSource) -> Self {
         let declared = &source.description.columns;
         let reader_of = |name: &String| source.reader_schema.as_ref()?.columns.get(name).cloned();
+        let time_of = |name: &String| TimeShape::of_connect(reader_of(name)?.field.types.first()?);
         Self {
+            connect_times: declared.iter().map(|it| time_of(&it.name)).collect(),
             columns: declared.iter().map(|it| it.column()).collect(),
             reader: declared.iter().map(|it| reader_of(&it.name)).collect(),
             timestamp_unit: source.timestamp_unit,
@@ -122,7 +128,21 @@ impl Cells {
         {
             return self.converted_cell(index, value);
         }
-        self.read_cell(index, self.json_value(&json.to_tree(), kind, conventions))
+
+        let tree = json.to_tree();
+        let value = self.connect_time(index, &tree).map(Ok);
+        self.read_cell(
+            index,
+            value.unwrap_or_else(|| self.json_value(&tree, kind, conventions)),
+        )
+    }
+
+    fn connect_time(&self, index: usize, json: &Json<'_>) -> Option<Value> {
+        let time = self.connect_times[index].filter(|it| are_alike(it.kind, self.kind(index)))?;
+        match json {
+            Json::Number(digits) => time.value(digits.parse().ok()?),
+            _ => None,
+        }
     }
 
     pub(super) fn text_cell(&self, index: usize, text: &str) -> Result<Value> {

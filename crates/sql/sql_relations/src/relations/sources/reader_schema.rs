@@ -1,15 +1,19 @@
 //! Pure: takes what a source must remember from a registered schema.
 use super::{
-    avro::{Reading, Shape, aliases_of},
+    avro::{
+        Reading, Shape, aliases_of,
+        promotion::{Expected, type_names},
+    },
     field_names::FieldNames,
     protobuf::stable_number,
     writer_schema::ParsedSchema,
 };
+use base::varint::{to_zigzag, write_varint};
 use query::{Column, Json};
 use schema::{
     Codec, Options,
     data::{Kind, Schema},
-    protobuf::MessageType,
+    protobuf::{FieldType, MessageType, tree::File},
     registry::{Format, Registry, Version},
 };
 use sql_catalog::catalog::{
@@ -33,8 +37,9 @@ pub fn of_version(
 ) -> Result<ReaderSchema, schema::Error> {
     let mut outline = Outline {
         fields_left: MAX_NESTED_FIELDS,
-        has_defaults: format == RecordFormat::Avro,
+        is_avro: format == RecordFormat::Avro,
     };
+    let names = FieldNames::new(columns, format);
     let (record, fields) = match (format, version.definition.format) {
         (RecordFormat::JsonSchema, Format::Json) => {
             let codec = Codec::new(
@@ -49,16 +54,15 @@ pub fn of_version(
             match ParsedSchema::new(&**registry, &version.definition)? {
                 ParsedSchema::Avro(_, schema) => outline.of_root(&schema),
                 ParsedSchema::Protobuf(file) => {
-                    let (first, _) = file.split_message(&[0])?;
-                    let fields = outline.of_message(first, 0)?;
-                    (short_name(first.full_name()).to_owned(), fields)
+                    let message = message_of_columns(&file, &names)?;
+                    let fields = outline.of_message(message, 0)?;
+                    (short_name(message.full_name()).to_owned(), fields)
                 }
             }
         }
         _ => return Ok(ReaderSchema::default()),
     };
 
-    let names = FieldNames::new(columns, format);
     let by_name = names.best_fields(fields.iter().map(|it| it.name.as_str()).enumerate());
     let aliases = fields
         .iter()
@@ -79,10 +83,41 @@ pub fn of_version(
     Ok(reader)
 }
 
+/// Returns the first outermost message that has fields for most columns. A subject does not say
+/// which one its topic has.
+fn message_of_columns<'a>(
+    file: &'a File,
+    names: &FieldNames,
+) -> Result<MessageType<'a>, schema::Error> {
+    let matches = |message: MessageType<'_>| {
+        let found = names.best_fields(message.fields().map(FieldType::name).enumerate());
+        found.iter().flatten().count()
+    };
+
+    let (mut best, _) = file.split_message(&[0])?;
+    for index in 1.. {
+        let Ok((message, _)) = file.split_message(&message_path(index)) else {
+            break;
+        };
+        if matches(message) > matches(best) {
+            best = message;
+        }
+    }
+    Ok(best)
+}
+
+/// Returns the bytes after a schema's id that name an outermost message of Protobuf.
+pub fn message_path(index: i64) -> Vec<u8> {
+    let mut path = Vec::new();
+    write_varint(to_zigzag(1), &mut path);
+    write_varint(to_zigzag(index), &mut path);
+    path
+}
+
 struct Outline {
     fields_left: usize,
-    /// The deserializers of JSON Schema fill in no defaults.
-    has_defaults: bool,
+    /// The deserializers of JSON Schema fill in no defaults, and promote no types.
+    is_avro: bool,
 }
 
 impl Outline {
@@ -99,7 +134,13 @@ impl Outline {
                 name: field.name.to_string(),
                 aliases: aliases.map(str::to_owned).collect(),
                 number: None,
-                default: default_text(&field.schema).filter(|_| self.has_defaults),
+                types: if self.is_avro {
+                    type_names(&field.schema)
+                } else {
+                    let logical = field.schema.logical().and(field.schema.name());
+                    Vec::from_iter(logical.map(str::to_owned))
+                },
+                default: default_text(&field.schema).filter(|_| self.is_avro),
                 content: self.content(&field.schema, depth + 1),
             });
         }
@@ -146,6 +187,7 @@ impl Outline {
                 name: field.json_name().to_owned(),
                 aliases: Vec::from_iter(declared_name.map(str::to_owned)),
                 number: stable_number(message, field),
+                types: Vec::new(),
                 default: defaults.get(field.json_name()).map(Json::to_string),
                 content: match content {
                     Some(record) if field.is_repeated() => {
@@ -173,6 +215,6 @@ fn default_text(field: &Schema) -> Option<String> {
     };
 
     let mut text = String::new();
-    let shape = Shape::new(field, None, Reading::Resolved);
+    let shape = Shape::new(field, Expected::default(), Reading::Resolved);
     shape.write(&mut text, default).ok().map(|()| text)
 }

@@ -23,6 +23,7 @@ pub(super) fn convert(
 ) -> Option<Value> {
     Some(match (raw, shape, kind) {
         (RawField::Null, ..) => Value::Null,
+        (_, Shape::Promoted(_), _) => return None,
         (RawField::Integer(number) | RawField::QuotedInteger(number), Shape::Scalar(_), _) => {
             integer(number, kind, unit)?
         }
@@ -60,6 +61,10 @@ pub(super) fn convert_nested(
 ) -> Option<Value> {
     let raw = match (value, shape, kind) {
         (Datum::Null, ..) => RawField::Null,
+        (_, Shape::Promoted(promotion), _) => {
+            let (shape, value) = promotion.apply(value);
+            return convert_nested(&value, shape, kind, unit);
+        }
         (_, _, Type::Jsonb) => {
             let json = shape.json(value)?;
             json.check_limits().ok()?;
@@ -84,6 +89,7 @@ pub(super) fn convert_nested(
 #[inline]
 pub(super) fn surely_fits(raw: RawField<'_>, shape: &Shape, kind: Type) -> bool {
     match (raw, shape, kind) {
+        (_, Shape::Promoted(_), _) => false,
         (RawField::String(text), _, Type::Text | Type::Varchar) => has_no_zero(text),
         (
             RawField::Integer(_) | RawField::QuotedInteger(_),
@@ -114,7 +120,7 @@ fn integer(number: i64, kind: Type, unit: Option<TimestampUnit>) -> Option<Value
 
 /// A timestamp without a zone is in UTC, so both kinds have the same microseconds.
 #[inline]
-fn are_alike(own: Type, wanted: Type) -> bool {
+pub(super) fn are_alike(own: Type, wanted: Type) -> bool {
     let is_timestamp = |kind| matches!(kind, Type::Timestamp | Type::TimestampTz);
     own == wanted || (is_timestamp(own) && is_timestamp(wanted))
 }

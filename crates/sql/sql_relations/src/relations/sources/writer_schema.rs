@@ -3,7 +3,7 @@
 //! Which field a column takes is decided once for the schema. A record is then scanned in one pass,
 //! and only the values that somebody wants are built.
 use super::{
-    avro::{Reading, Shape, aliases_of},
+    avro::{Reading, Shape, aliases_of, promotion::Expected},
     cells::{Cells, RecordFields},
     field_names::FieldNames,
     protobuf, shortcuts, typed,
@@ -20,7 +20,7 @@ use schema::{
     protobuf::{FieldType, MessageType, tree::File},
     registry::{self, Definition, Format, Registry},
 };
-use sql_catalog::catalog::reader_schema::{ReaderColumn, ReaderContent, short_name, with_structs};
+use sql_catalog::catalog::reader_schema::{ReaderColumn, ReaderField, short_name, with_structs};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering::Relaxed},
@@ -136,7 +136,7 @@ impl WriterSchema {
     ) -> Result<Self> {
         let (encoding, body) = match parsed {
             ParsedSchema::Avro(avro, schema) => {
-                let whole = Shape::new(&schema, None, wanted.reading);
+                let whole = Shape::new(&schema, Expected::default(), wanted.reading);
                 (Encoding::Avro(avro, schema, whole), payload)
             }
             ParsedSchema::Protobuf(file) => {
@@ -271,10 +271,7 @@ impl WriterSchema {
                 return default.map_or(Origin::Absent, Origin::Default);
             };
 
-            let shape = self.shape_of(
-                index,
-                of_this_record.and_then(|it| it.field.content.as_ref()),
-            );
+            let shape = self.shape_of(index, of_this_record.map(|it| &it.field));
             Origin::Field {
                 index,
                 max_sure_bytes: shape.max_sure_bytes(wanted.columns[column].kind),
@@ -306,10 +303,10 @@ impl WriterSchema {
     }
 
     /// The scan of Protobuf gives values that need no shape.
-    fn shape_of(&self, field: usize, reader: Option<&ReaderContent>) -> Shape {
+    fn shape_of(&self, field: usize, reader: Option<&ReaderField>) -> Shape {
         match &self.encoding {
             Encoding::Avro(_, schema, _) if let Some(fields) = schema.fields() => {
-                Shape::new(&fields[field].schema, reader, self.reading)
+                Shape::new(&fields[field].schema, Expected::of(reader), self.reading)
             }
             _ => Shape::Scalar(Type::Text),
         }
@@ -409,7 +406,7 @@ impl ScannedRecord<'_> {
         shape: &Shape,
         cells: &Cells,
     ) -> Result<Value> {
-        if let Some(nested) = self.nested_value(index)?
+        if let Some(nested) = self.built_value(index, shape)?
             && let Some(value) =
                 typed::convert_nested(&nested, shape, cells.kind(column), cells.timestamp_unit)
         {
@@ -440,10 +437,14 @@ impl ScannedRecord<'_> {
         )
     }
 
-    fn nested_value(&self, index: usize) -> Result<Option<Datum>> {
+    /// Builds a value of Avro that is nested, or that the reader's schema converts.
+    fn built_value(&self, index: usize, shape: &Shape) -> Result<Option<Datum>> {
         match (&self.schema.encoding, self.fields[index]) {
             (Encoding::Avro(avro, ..), RawField::Encoded { bytes, .. }) => {
                 avro.read_field(index, bytes).map(Some).map_err(misfit)
+            }
+            (_, scalar) if let Shape::Promoted(promotion) = shape => {
+                Ok(promotion.written_scalar(scalar))
             }
             _ => Ok(None),
         }
@@ -451,7 +452,7 @@ impl ScannedRecord<'_> {
 
     fn field_text(&self, index: usize, shape: &Shape) -> Result<String> {
         let mut text = String::new();
-        match (self.nested_value(index)?, self.fields[index], shape) {
+        match (self.built_value(index, shape)?, self.fields[index], shape) {
             (Some(nested), ..) => shape.write(&mut text, &nested)?,
             (None, RawField::Json { start, end }, _) => text.push_str(&self.json[start..end]),
             (None, RawField::Integer(number), _) => shape.write(&mut text, &number.into())?,

@@ -254,6 +254,46 @@ fn only_a_source_with_a_reader_schema_resolves_old_records() {
     }
 }
 
+/// The type and the value of a written field, its type for the reader, and its column with the value.
+#[rustfmt::skip]
+const PROMOTIONS: &[[&str; 5]] = &[
+    [r#""string""#, r#""abcd""#, r#""bytes""#, "bytea", r"\x61626364"],
+    [r#""bytes""#, r#""abcd""#, r#""string""#, "text", "abcd"],
+    [r#""int""#, "1", r#"["string","long"]"#, "jsonb", r#"{"long": 1, "string": null}"#],
+    [r#"["null","int"]"#, "null", r#"["null","int","string"]"#, "jsonb", "NULL"],
+    [r#"["int","string"]"#, r#"{"string":"a"}"#, r#""string""#, "text", "a"],
+    [r#"["int","string"]"#, r#"{"string":"a"}"#, r#""int""#, "jsonb", r#"{"int": null, "string": "a"}"#],
+    [r#"{"type":"array","items":["int",CARD]}"#, r#"[{"Card":{"n":4}}]"#,
+        r#"{"type":"array","items":CARD}"#, "jsonb", r#"[{"n": 4}]"#],
+    [r#"["null",CARD]"#, r#"{"n":4}"#, r#"["null",CARD,"int"]"#, "jsonb", r#"{"int": null, "Card": {"n": 4}}"#],
+    [NANOS, "-999999999", NANOS, "jsonb", r#""1969-12-31 23:59:59.000000001+00""#],
+];
+const NANOS: &str = r#"{"type":"long","logicalType":"timestamp-nanos"}"#;
+
+#[test]
+fn a_value_has_the_form_of_the_readers_type() {
+    const CARD: &str = r#"{"type":"record","name":"Card","fields":[{"name":"n","type":"int"}]}"#;
+    let field = |kind: &str| format!(r#"{{"name":"a","type":{}}}"#, kind.replace("CARD", CARD));
+
+    for [written, value, reader, column, expected] in PROMOTIONS {
+        let topic = Topic::new(RecordFormat::Avro);
+        let record = topic.write(&field(written), &format!(r#"{{"a":{value}}}"#));
+        let latest = format!(
+            r#"{{"type":"record","name":"R","fields":[{}]}}"#,
+            field(reader)
+        );
+        let latest = Definition::new(Format::Avro, latest);
+        topic.registry.register("t-value", &latest).unwrap();
+
+        let decoder = topic.decoder(&topic.resolving_source(&format!("a {column}")));
+        assert_eq!(
+            shown(&decoder, None, &record),
+            *expected,
+            "{written} as {reader}"
+        );
+    }
+}
+
 #[test]
 fn the_keys_of_records_match_in_other_spellings_and_those_of_maps_do_not() {
     let record = r#"{"name":"a","type":{"type":"record","name":"S","fields":[{"name":"ZIP_CODE","type":"int"}]}}"#;
