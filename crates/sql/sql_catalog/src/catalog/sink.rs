@@ -188,6 +188,12 @@ impl Objects {
         self.relations.values().filter(|it| it.is_unlisted())
     }
 
+    /// It ignores case, because ksqlDB's dialect has its names in capitals.
+    pub(crate) fn has_sink_named(&self, name: &str) -> bool {
+        let mut sinks = self.relations.values().filter_map(|it| it.sink());
+        sinks.any(|it| it.name.eq_ignore_ascii_case(name))
+    }
+
     pub fn find_sink_view(&self, name: &Name, path: &[String]) -> Option<&Arc<Relation>> {
         let path = name.schema.as_ref().map_or(path, std::slice::from_ref);
         let has_name = |view: &Relation| view.sink().is_some_and(|it| it.name == name.name);

@@ -74,6 +74,12 @@ impl Parser<'_> {
     fn selection(&mut self) -> Result<QuerySelection> {
         if self.take("ALL") {
             Ok(QuerySelection::All)
+        } else if self.peek().is("SINK") && Self::is_name(self.peek_at(1)) {
+            let message = "A sink cannot be paused, resumed or terminated".to_owned();
+            Err(self.error(self.peek().at, message).advise(
+                "Only DROP SINK stops it. To hold its rows back, pause the consumers of its topic, \
+                 or its connector if it has one.",
+            ))
         } else {
             self.name().map(QuerySelection::Id)
         }
