@@ -183,6 +183,13 @@ fn queries_and_registries_say_what_stops_them() {
 
     let late = json!({ "recordErrors": { "late": 2, "failed": 0 }, "lastRecordErrorMs": NOW_MS });
     check(&of(late), Warning, "could not process some records: 2 late");
+    let grown = json!({ "name": "stock", "state": "RUNNING", "hasMovedKeys": true });
+    check(
+        &views::problems(&grown),
+        Warning,
+        "writes upserts to a topic that has gained partitions, so old rows of moved keys stay",
+    );
+
     let metrics = "mainstem_registry_leader_known 0\nmainstem_registry_subjects 1\n";
     check(
         &registry::problems("r", Origin::Setting, metrics),

@@ -51,6 +51,7 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
     }
     found.extend(stalled_watermark(view).or_else(|| missing_watermark(view)));
     found.extend(future_watermark(view));
+    found.extend(moved_keys(view, name));
     found.extend(late_rows(view, name));
     // The readers of a view learn of its bad records, but those of a sink's topic do not. A server
     // of release 0.4.0 cannot settle them, and says only how many it has rejected.
@@ -129,6 +130,19 @@ pub(super) fn problems(view: &Value) -> Vec<Problem> {
         .into_iter()
         .map(|diagnosis| Problem::of(Part::Queries, diagnosis.about(&subject)))
         .collect()
+}
+
+fn moved_keys(view: &Value, name: &str) -> Option<Diagnosis> {
+    (view["hasMovedKeys"] == true).then(|| {
+        Diagnosis::new(
+            Warning,
+            "writes upserts to a topic that has gained partitions, so old rows of moved keys stay",
+            format!(
+                "run `DROP SINK {name} DELETE TOPIC`, and create it again; if the topic always had \
+                 them, replace the sink with their number in the option `partitions`"
+            ),
+        )
+    })
 }
 
 /// Returns the rejected rows of a sink that nobody has retried or discarded.

@@ -251,7 +251,10 @@ impl<'a> ViewCreator<'a> {
         };
         if let DefinitionKind::Upserts { output, .. } = &mut view.kind {
             let earlier = previous.filter(|it| it.topic_id == view.topic_id);
-            output.upsert_partitions = match earlier.and_then(Definition::output) {
+            let earlier = earlier.and_then(Definition::output);
+            // A replacement must not hide that the topic has grown.
+            output.partitions = earlier.map_or(output.partitions, |it| it.partitions);
+            output.upsert_partitions = match earlier {
                 Some(earlier) => earlier.upsert_partitions,
                 None => Some(
                     extent(self.context.cluster(), &view.topic)

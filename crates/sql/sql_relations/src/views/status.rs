@@ -13,11 +13,15 @@ use futures_util::future::join_all;
 use query::Result;
 use serde::Serialize;
 use serde_json::{Value, json};
-use sql_catalog::catalog::definition::{Definition, ViewRole, WantedView};
+use sql_catalog::{
+    catalog::definition::{Definition, DefinitionKind, ViewRole, WantedView},
+    options::declared::SINK_PARTITIONS,
+};
 use sql_runtime::{
     cluster::{
         brokers::{Offsets, ends, lag},
         interface::BoxFuture,
+        kafka::partitions_of,
     },
     request::failure::Failure,
     rights::{access::Access, roles::Roles},
@@ -55,6 +59,9 @@ pub struct ViewStatus {
     pub written_events: i64,
     /// The values that its topic has as NULL, because their type there cannot hold them.
     pub(crate) unfit_values: i64,
+    /// Whether its upserts have followed their topic into further partitions.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_moved_keys: bool,
     #[serde(flatten)]
     pub(crate) trends: Trends,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -94,6 +101,7 @@ impl ViewStatus {
         ] {
             lines.extend((count > 0).then(|| format!("{name}: {count}")));
         }
+        lines.extend(self.moved_keys_note().map(|it| format!("Warning: {it}")));
         lines.extend(self.trends.lines());
         lines
     }
@@ -113,6 +121,15 @@ impl ViewStatus {
             ""
         };
         (count > 0).then(|| format!("late rows: {count}{remedy}"))
+    }
+
+    /// Returns what to do about upserts whose keys have moved.
+    pub fn moved_keys_note(&self) -> Option<&'static str> {
+        self.has_moved_keys.then_some(
+            "its topic has gained partitions, so old rows of moved keys stay there; run DROP SINK \
+             with DELETE TOPIC, and create it again. If the topic always had them, replace the \
+             sink with their number in the option partitions",
+        )
     }
 
     /// Whether only readers of the sources may see its error, which can quote a record. An owner
@@ -245,7 +262,30 @@ impl MaterializedViews {
                 .map(|time| self.context.environment.now() - time),
             written_events: progress.sum(|report| report.written_events),
             unfit_values: progress.sum(|report| report.unfit_values),
+            has_moved_keys: self.has_moved_keys(&generation.view).await,
         })
+    }
+
+    /// Only the upserts of release 0.4.0 follow their topic. A missing topic is another's report.
+    async fn has_moved_keys(&self, view: &Definition) -> bool {
+        let DefinitionKind::Upserts { output, .. } = &view.kind else {
+            return false;
+        };
+        if output.upsert_partitions.is_some() {
+            return false;
+        }
+
+        // That release has stored only what a new topic would get. For one that was there before,
+        // the statement can say how many it had.
+        let engine = self.context.engine.current();
+        let stated = engine
+            .objects()
+            .writers_of(&view.topic)
+            .find_map(|sink| sink.query.option(SINK_PARTITIONS.name)?.parse().ok());
+        let at_first = stated.unwrap_or(output.partitions.unsigned_abs() as usize);
+
+        let present = partitions_of(self.context.cluster(), &view.topic).await;
+        present.is_ok_and(|(_, all)| all.len() > at_first)
     }
 
     /// Returns the age of an epoch that has not ended.

@@ -104,6 +104,7 @@ fn state(status: &ViewStatus) -> String {
 
 fn message(scope: &Scope<'_>, view: &Relation, status: ViewStatus) -> Result<String> {
     let late_rows = status.late_rows_note();
+    let moved_keys = status.moved_keys_note();
     let rejected_rows = status.open_rejected_rows();
     let has_lost_rows = status.open_rejections.is_some_and(|it| it.has_lost_rows);
     let own = match (status.error, rejected_rows, status.failing_rows) {
@@ -116,6 +117,7 @@ fn message(scope: &Scope<'_>, view: &Relation, status: ViewStatus) -> Result<Str
     let mut parts = Vec::from_iter(Some(own).filter(|it| !it.is_empty()));
     parts.extend(has_lost_rows.then(|| "rejected rows have expired".to_owned()));
     parts.extend(late_rows);
+    parts.extend(moved_keys.map(str::to_owned));
     let upstream = scope
         .client
         .relations
