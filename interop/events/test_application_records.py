@@ -380,6 +380,34 @@ def test_a_sink_that_rewrites_records_says_so(topics):
     assert 'the topic as_json now writes "at" as timestamp with time zone' in warnings
 
 
+def test_a_source_fits_its_own_schema_and_key(topics):
+    entry = {
+        "type": "record",
+        "name": "Entry",
+        "connect.internal.type": "MapEntry",
+        "fields": [{"name": "key", "type": ["null", "string"]}, {"name": "value", "type": "int"}],
+    }
+    fields = [
+        ("ID", "int"),
+        ("COUNTS", {"type": "array", "items": entry}),
+        ("NEXT", ["null", "Row"]),
+        ("NOTHING", "null"),
+    ]
+    last = {"ID": 2, "COUNTS": [], "NEXT": None, "NOTHING": None}
+    first = {"ID": 1, "COUNTS": [{"key": "tea", "value": 3}], "NEXT": last, "NOTHING": None}
+    value = topics.register("chain-value", *fields) + avro_bytes(*fields, **first)
+    topics.create("chain", 1)
+    topics.send("chain", (None, value))
+    topics.run("CREATE SOURCE chain FROM KAFKA")
+
+    topics.sink("linked", "TABLE chain", "schema = 'chain-value', key = 'id', key_format = 'kafka'")
+    assert [(it.key(), it.value()) for it in topics.output("linked")] == [(to_key(1), value)]
+
+    for statement in ["PAUSE linked", "PAUSE SINK linked"]:
+        with pytest.raises(psycopg.Error, match="pause the consumers"):
+            topics.run(statement)
+
+
 def test_numeric_keys_and_defaults_are_read(topics, dev):
     application = Avro(dev.addresses["registry"])
     topics.create("keyed")

@@ -9,6 +9,7 @@ use crate::{
         Declaration, Options, declared, invalid, statements,
         values::{Number, Text},
     },
+    sources::options::matching_name,
 };
 use incremental::SinkRequest;
 use query::{
@@ -254,6 +255,12 @@ fn find_column(option: &str, name: &str, columns: &[Column]) -> Result<usize> {
     let position = |name: &str| columns.iter().position(|it| it.name == name);
     position(name.trim_matches('"'))
         .or_else(|| position(&name.to_lowercase()))
+        .or_else(|| {
+            position(matching_name(
+                columns.iter().map(|it| it.name.as_str()),
+                name,
+            )?)
+        })
         .ok_or_else(|| {
             let names = Vec::from_iter(columns.iter().map(|it| it.name.as_str())).join(", ");
             Error::new(

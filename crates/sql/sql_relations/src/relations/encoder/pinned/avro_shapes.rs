@@ -80,6 +80,12 @@ impl Reader {
     fn defined(&mut self, name: &str, namespace: &str) -> Branch {
         for name in [full_name(name, namespace), name.to_owned()] {
             if let Some(&shape) = self.named.get(&name) {
+                let is_being_defined = matches!(self.shapes[shape], Shape::Any);
+                let shape = if is_being_defined {
+                    self.shapes.add(Shape::Recursive(shape))
+                } else {
+                    shape
+                };
                 return Branch { name, shape };
             }
         }

@@ -104,7 +104,12 @@ impl<'a> Conformer<'a> {
             (Shape::Null, Json::Null) => self.out.push_str("null"),
             // The encoders of the other formats know where a value may be absent.
             (_, Json::Null) if !is_avro => self.out.push_str("null"),
-            (Shape::Any, _) => self.out.push_str(&text_of(json)),
+            (Shape::Any | Shape::Document, _) => self.out.push_str(&text_of(json)),
+            (Shape::Recursive(record), Json::String(text)) => {
+                let parsed = Json::parse(text).map_err(|_| self.mismatch(id, json))?;
+                return self.value_within_limits(*record, &parsed);
+            }
+            (Shape::Recursive(record), _) => return self.value_within_limits(*record, json),
             (Shape::Union(branches), _) => return self.union(id, branches, json),
             (Shape::Record(fields), Json::Object { entries, .. }) => {
                 self.record(fields, entries)?;
@@ -113,6 +118,9 @@ impl<'a> Conformer<'a> {
             // Connect's converters write a map as a list of its entries.
             (Shape::Map(_), Json::Array(_)) if !is_avro => self.out.push_str(&text_of(json)),
             (Shape::Array(shape), Json::Array(items)) => self.array(*shape, items)?,
+            (Shape::Array(shape), Json::Object { entries, .. }) if self.is_entry(*shape) => {
+                self.array(*shape, &Vec::from_iter(entries.iter().map(entry_record)))?;
+            }
             (Shape::Scalar(scalar), _) => {
                 let converted = scalars::convert(scalar, shapes.format, json);
                 let converted = converted.ok_or_else(|| self.mismatch(id, json))?;
@@ -121,6 +129,14 @@ impl<'a> Conformer<'a> {
             _ => return Err(self.mismatch(id, json)),
         }
         Ok(())
+    }
+
+    /// Whether it is the record with which Connect's converters and ksqlDB write a map as an array.
+    fn is_entry(&self, id: ShapeId) -> bool {
+        let Shape::Record(fields) = &self.shapes[id] else {
+            return false;
+        };
+        fields.iter().map(|it| &it.name).eq(["key", "value"])
     }
 
     fn array(&mut self, shape: ShapeId, items: &[Json]) -> Result<(), Misfit> {
@@ -148,7 +164,12 @@ impl<'a> Conformer<'a> {
         self.out.push('{');
 
         for (name, json) in members {
-            match self.shapes.find_field(fields, name) {
+            // A member with a field's own spelling has the better claim to it.
+            let found = self.shapes.find_field(fields, name).filter(|index| {
+                let own = &*fields[*index].name;
+                own == &**name || members.iter().all(|(other, _)| &**other != own)
+            });
+            match found {
                 Some(index) if is_set[index] => {
                     return Err(Misfit::new("two members match it").within(&fields[index].name));
                 }
@@ -156,6 +177,8 @@ impl<'a> Conformer<'a> {
                     is_set[index] = true;
                     self.field(&fields[index], json)?;
                 }
+                // A later version has added it, and nothing is lost.
+                None if self.shapes.format != Format::Json && matches!(json, Json::Null) => {}
                 None if self.shapes.format == Format::Avro => {
                     return Err(Misfit::new("the schema has no such field").within(name));
                 }
@@ -260,6 +283,13 @@ fn named_branch<'a>(branches: &'a [Branch], json: &'a Json) -> Option<(&'a Branc
         .filter(|(_, value)| !matches!(value, Json::Null));
     let (name, value) = set.next().filter(|_| set.next().is_none())?;
     Some((find(name)?, value))
+}
+
+fn entry_record((key, value): &(Arc<str>, Json)) -> Json {
+    Json::object(vec![
+        ("key".into(), Json::String(Arc::clone(key))),
+        ("value".into(), value.clone()),
+    ])
 }
 
 fn text_of(json: &Json) -> String {

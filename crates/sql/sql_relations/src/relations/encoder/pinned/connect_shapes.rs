@@ -1,7 +1,7 @@
 //! Pure: the shapes of a message of Protobuf or of a JSON Schema, from their schemas in Connect's model.
 use super::{
     row_mapping::Mismatch,
-    shape::{Branch, Digits, Field, Scalar, Shape, ShapeId, Shapes},
+    shape::{Digits, Field, Scalar, Shape, ShapeId, Shapes},
 };
 use schema::{
     data::{Kind, Logical, Schema},
@@ -32,7 +32,11 @@ pub(super) fn of_protobuf(
     let parsed = Protobuf::parse(text, texts(used), selector, Nulls::Wrapper)?;
 
     let mut shapes = Shapes::new(Format::Protobuf);
-    let fields = fields_of(parsed.schema(), &mut shapes);
+    let mut fields = fields_of(parsed.schema(), &mut shapes);
+    // For a `google.protobuf.Value`, JSON's null would be a value.
+    for field in &mut fields {
+        field.omits_null = true;
+    }
     shapes.root = shapes.add(Shape::Record(fields));
     Ok(shapes)
 }
@@ -42,7 +46,10 @@ pub(super) fn of_json_schema(text: &str, used: &References) -> Result<Shapes, Mi
     let schema = parsed.schema();
     let mut shapes = Shapes::new(Format::Json);
 
-    let mut root = shape_of(schema, &mut shapes);
+    let mut root = match shape_of(schema, &mut shapes) {
+        Shape::Document => Shape::Any,
+        shape => shape,
+    };
     if let Shape::Record(fields) = &mut root {
         // Connect's model does not tell these from other fields. The validation of each row finds
         // the nested ones.
@@ -52,6 +59,9 @@ pub(super) fn of_json_schema(text: &str, used: &References) -> Result<Shapes, Mi
             .map_or(&[][..], Vec::as_slice);
         for field in fields {
             field.is_required = required.iter().any(|it| *it == field.name);
+            // Connect's model has each of these as optional, even if it cannot be null.
+            field.omits_null |=
+                !field.is_required && matches!(shapes[field.shape], Shape::Document);
         }
     }
     shapes.root = shapes.add(root);
@@ -72,7 +82,7 @@ fn shape_of(schema: &Schema, shapes: &mut Shapes) -> Shape {
     let name = schema.name().unwrap_or_default();
 
     match schema.kind() {
-        _ if schema.is_json() => Shape::Any,
+        _ if schema.is_json() => Shape::Document,
         Kind::Array(items) => Shape::Array(add(items, shapes)),
         Kind::Map(_, values) => Shape::Map(add(values, shapes)),
         Kind::Struct(_) if is_protobuf && SPECIAL_MESSAGES.contains(&name) => Shape::Any,
@@ -80,14 +90,7 @@ fn shape_of(schema: &Schema, shapes: &mut Shapes) -> Shape {
             Shape::Any
         }
         Kind::Struct(_) => Shape::Record(fields_of(schema, shapes)),
-        // A reader gives the number of a value whose name it does not know.
-        _ if schema.parameter(PROTOBUF_ENUM).is_some() => {
-            let branches = [Scalar::Text, Scalar::INT].map(|scalar| Branch {
-                name: String::new(),
-                shape: shapes.add(Shape::Scalar(scalar)),
-            });
-            Shape::Union(branches.into())
-        }
+        _ if schema.parameter(PROTOBUF_ENUM).is_some() => Shape::Scalar(Scalar::OpenEnum),
         _ if is_protobuf => Shape::Scalar(protobuf_scalar(schema)),
         _ => Shape::Scalar(json_scalar(schema)),
     }
@@ -137,7 +140,12 @@ fn protobuf_scalar(schema: &Schema) -> Scalar {
 }
 
 fn json_scalar(schema: &Schema) -> Scalar {
+    const MILLI: i128 = 1_000_000;
+
     match (schema.logical(), schema.kind()) {
+        (Some(Logical::Date), _) => Scalar::Date,
+        (Some(Logical::Time), _) => Scalar::Time(MILLI),
+        (Some(Logical::Timestamp), _) => Scalar::Timestamp(MILLI),
         (Some(Logical::Decimal { .. }), _) | (_, Kind::Float32 | Kind::Float64) => Scalar::Number,
         (_, Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64) => {
             Scalar::Integer(i128::MIN..=i128::MAX)

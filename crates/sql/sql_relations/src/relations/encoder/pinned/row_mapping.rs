@@ -3,7 +3,7 @@ use super::{
     conform::{Conformer, Misfit},
     shape::{Field, Shape, Shapes},
 };
-use query::{Column, Json, Type, Value, Zone, to_json_text};
+use query::{Column, Json, Type, Value, Zone, quote_identifier, to_json_text};
 use schema::{data::Decimal, registry::Format};
 use std::sync::Arc;
 
@@ -40,6 +40,10 @@ pub(super) enum Mismatch {
         expected: String,
         column: Column,
     },
+    #[error(
+        "its field {field} takes any JSON value, and the text of the column \"{column}\" could mean a string or a document"
+    )]
+    AmbiguousText { field: String, column: String },
     #[error("it is {expected}, which needs one column, and not {count}")]
     NoRecord { expected: String, count: usize },
     #[error("it has no messages, because its format is {0}")]
@@ -53,13 +57,19 @@ impl Mismatch {
         match self {
             Self::NoField { fields, .. } => {
                 format!(
-                    "Leave it out, or rename it with AS. The fields are {}.",
+                    "Leave it out, rename it with AS, or name it in the option key. The fields \
+                     are {}.",
                     fields.join(", ")
                 )
             }
             Self::NoColumn(field) => format!("Select a value for it, as in ... AS \"{field}\"."),
             Self::TwoColumns { .. } => "Leave one of them out.".to_owned(),
             Self::Type { .. } => "Cast the column. Records and maps come from jsonb.".to_owned(),
+            Self::AmbiguousText { column, .. } => format!(
+                "If it is a column of a source, declare it there as in (*, {name} jsonb). To write \
+                 a string, select to_jsonb({name}).",
+                name = quote_identifier(column)
+            ),
             Self::NoRecord { .. } => {
                 "Select one column, or name the schema of a record.".to_owned()
             }
@@ -143,6 +153,13 @@ fn matched(
             return Err(Mismatch::TwoColumns {
                 field: field.name.clone(),
                 columns: [columns[other].name.clone(), column.name.clone()],
+            });
+        }
+        let is_text = column.kind.element().unwrap_or(column.kind).is_string();
+        if is_text && shapes.has_documents(field.shape) {
+            return Err(Mismatch::AmbiguousText {
+                field: field.name.clone(),
+                column: column.name.clone(),
             });
         }
         if !shapes.may_hold(field.shape, column.kind) {

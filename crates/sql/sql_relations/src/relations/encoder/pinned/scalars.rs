@@ -26,6 +26,8 @@ pub(super) fn convert(scalar: &Scalar, format: Format, json: &Json) -> Option<St
         (Scalar::Enum(symbols), Json::String(text)) if symbols.iter().any(|it| **it == **text) => {
             string_text(text)
         }
+        (Scalar::OpenEnum, Json::String(name)) if name.parse::<i32>().is_err() => string_text(name),
+        (Scalar::OpenEnum, _) => convert(&Scalar::INT, format, json)?,
         (Scalar::Bytes, Json::String(text)) => {
             let bytes = bytes_of(text)?;
             let text = match format {
@@ -132,7 +134,9 @@ where
     let shortest = float.to_string();
     let is_exact = is_number(&shortest)
         || is_number(&double.to_string())
-        || (double.fract() == 0.0 && is_number(&format!("{double:.0}")));
+        || (double.fract() == 0.0 && is_number(&format!("{double:.0}")))
+        // Java prints at least two digits, so its smallest double is 4.9E-324.
+        || is_number(&format!("{double:.1e}"));
     is_exact.then_some(shortest)
 }
 

@@ -18,6 +18,11 @@ pub(super) struct ShapeId(usize);
 pub(super) enum Shape {
     /// Only the format's own encoder looks at such a value.
     Any,
+    /// The same for a value that a source infers as text with JSON in it. Such text cannot be told
+    /// from a string, so no column of text may fill it.
+    Document,
+    /// A record of Avro inside itself. A source has it as a string with JSON in it.
+    Recursive(ShapeId),
     Null,
     Scalar(Scalar),
     Array(ShapeId),
@@ -38,6 +43,8 @@ pub(super) enum Scalar {
     Decimal(Option<Digits>),
     Text,
     Enum(Vec<String>),
+    /// An enum of Protobuf. A reader gives the number of a value whose name it does not know.
+    OpenEnum,
     Bytes,
     Date,
     /// These two count in units of so many nanoseconds.
@@ -108,15 +115,19 @@ impl Shapes {
     pub(super) fn may_hold(&self, id: ShapeId, kind: Type) -> bool {
         let is_number =
             kind.is_integer() || matches!(kind, Type::Numeric | Type::Float4 | Type::Float8);
-        // Avro's dates and times are numbers too.
-        let is_count = kind.is_integer() && self.format == Format::Avro;
+        // The dates and times of Avro and of Connect's JSON are numbers too.
+        let is_count = kind.is_integer() && self.format != Format::Protobuf;
 
         match &self[id] {
             _ if matches!(kind, Type::Json | Type::Jsonb) => true,
-            Shape::Any => true,
-            Shape::Null | Shape::Map(_) | Shape::Record(_) => false,
+            Shape::Any | Shape::Document => true,
+            // A source infers text for both.
+            Shape::Null | Shape::Recursive(_) => kind.is_string(),
+            Shape::Map(_) | Shape::Record(_) => false,
             Shape::Array(items) => kind.element().is_some_and(|it| self.may_hold(*items, it)),
-            Shape::Union(branches) => branches.iter().any(|it| self.may_hold(it.shape, kind)),
+            Shape::Union(branches) => branches
+                .iter()
+                .any(|it| it.name != "null" && self.may_hold(it.shape, kind)),
             Shape::Scalar(scalar) => match scalar {
                 Scalar::Boolean => kind == Type::Bool,
                 Scalar::Integer(_)
@@ -128,6 +139,7 @@ impl Shapes {
                     !(is_number || kind.is_array() || matches!(kind, Type::Bool | Type::Bytea))
                 }
                 Scalar::Enum(_) => kind.is_string(),
+                Scalar::OpenEnum => is_number || kind.is_string(),
                 Scalar::Bytes => kind == Type::Bytea,
                 Scalar::Date => is_count || kind == Type::Date,
                 Scalar::Time(_) => is_count || kind == Type::Time,
@@ -138,15 +150,24 @@ impl Shapes {
         }
     }
 
+    /// Whether it is a [`Shape::Document`], or an array of them.
+    pub(super) fn has_documents(&self, id: ShapeId) -> bool {
+        match &self[id] {
+            Shape::Array(items) => self.has_documents(*items),
+            shape => matches!(shape, Shape::Document),
+        }
+    }
+
     /// Names a type for a message.
     pub(super) fn describe(&self, id: ShapeId) -> String {
         match &self[id] {
             Shape::Any => "any value".to_owned(),
+            Shape::Document => "a JSON value".to_owned(),
             Shape::Null => "null".to_owned(),
             Shape::Scalar(scalar) => scalar.describe(),
             Shape::Array(items) => format!("an array with {} in it", self.describe(*items)),
             Shape::Map(_) => "a map".to_owned(),
-            Shape::Record(_) => "a record".to_owned(),
+            Shape::Record(_) | Shape::Recursive(_) => "a record".to_owned(),
             Shape::Union(branches) => {
                 Vec::from_iter(branches.iter().map(|it| self.describe(it.shape))).join(" or ")
             }
@@ -196,6 +217,7 @@ impl Scalar {
                     symbols[..symbols.len().min(MAX_SYMBOLS)].join(", ")
                 )
             }
+            Self::OpenEnum => "an enum".to_owned(),
             Self::Bytes => "bytes".to_owned(),
             Self::Date => "a date".to_owned(),
             Self::Time(nanos) => format!("a time in {}", unit(*nanos)),

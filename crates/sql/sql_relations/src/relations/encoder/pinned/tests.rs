@@ -14,6 +14,8 @@ const NODE: &str = r#"{"type":"record","name":"Node","namespace":"a","fields":[
     {"name":"next","type":["null","Node"]}, {"name":"n","type":"int","default":7}]}"#;
 const CHOICE: &str = r#"["null","int","long","string",
     {"type":"record","name":"a.Card","fields":[{"name":"last","type":"int"}]}]"#;
+const ENTRIES: &str = r#"{"type":"array","items":{"type":"record","name":"Entry","fields":[
+    {"name":"key","type":["null","string"]}, {"name":"value","type":"int"}]}}"#;
 
 #[rustfmt::skip]
 const AVRO: &[Case] = &[
@@ -43,6 +45,11 @@ const AVRO: &[Case] = &[
     (NODE, Type::Jsonb, r#"{"AT": "1970-01-01 00:00:00.000000001", "next": {"at": 2}}"#,
         r#"{"at":1,"next":{"at":2,"next":null,"n":7},"n":7}"#),
     (NODE, Type::Jsonb, r#"{"at": 1, "next": {"at": 2, "x": 3}}"#, "field `Value.next.x`"),
+    (NODE, Type::Jsonb, r#"{"at": 1, "next": "{\"at\": 2}", "later": null}"#,
+        r#"{"at":1,"next":{"at":2,"next":null,"n":7},"n":7}"#),
+    (ENTRIES, Type::Jsonb, r#"{"a": 1}"#, r#"[{"key":"a","value":1}]"#),
+    (r#"["null","int"]"#, Type::Text, "5", "and the column"),
+    (r#""null""#, Type::Text, "x", "cannot be written exactly as null"),
     (NODE, Type::Jsonb, "{}", "field `Value.at`: it is missing"),
     (CHOICE, Type::Int8, "3000000000", r#"{"long":3000000000}"#),
     (CHOICE, Type::Text, "5", r#"{"string":"5"}"#),
@@ -57,6 +64,9 @@ const PROTOBUF: &[Case] = &[
     ("uint64", Type::Numeric, "18446744073709551615", r#""18446744073709551615""#),
     ("uint64", Type::Int4, "-1", "field `Value`"),
     ("Color", Type::Text, "RED", r#""RED""#),
+    ("Color", Type::Text, "77", "77"),
+    ("google.protobuf.Value", Type::Text, "5", "a string or a document"),
+    ("google.protobuf.Value", Type::Jsonb, "[true]", "[true]"),
     ("Color", Type::Text, "BLUE", "one of NONE, RED"),
     ("google.protobuf.Timestamp", Type::TimestampTz, "1969-12-31 23:59:59.000001",
         r#""1969-12-31T23:59:59.000001Z""#),
@@ -83,6 +93,10 @@ const JSON: &[Case] = &[
     (r#"{"type":["string","null"]}"#, Type::Jsonb, "null", "null"),
     (PLACE, Type::Jsonb, r#"{"ZIP": "01", "more": [1]}"#, r#"{"zip":"01","more":[1]}"#),
     (PLACE, Type::Jsonb, r#"{"zip": null}"#, "{}"),
+    (PLACE, Type::Jsonb, r#"{"ZIP": 1, "zip": "01"}"#, r#"{"ZIP":1,"zip":"01"}"#),
+    (r#"{"type":"array"}"#, Type::Array(&Type::Text), "{1}", "a string or a document"),
+    (r#"{"type":"integer","title":"org.apache.kafka.connect.data.Date","connect.type":"int32"}"#,
+        Type::Date, "1970-01-03", "2"),
 ];
 
 fn schema_with(format: Format, field: &str) -> String {
@@ -98,7 +112,8 @@ fn schema_with(format: Format, field: &str) -> String {
         Format::Protobuf => format!(
             r#"syntax = "proto3";
             import "google/protobuf/timestamp.proto"; import "google/protobuf/wrappers.proto";
-            import "google/type/date.proto"; import "confluent/type/decimal.proto";
+            import "google/protobuf/struct.proto"; import "google/type/date.proto";
+            import "confluent/type/decimal.proto";
             message R {{ reserved 1; {field} Value = 2; }}
             message Ship {{ string zip_code = 1; oneof how {{ string card = 2; string iban = 3; }} }}
             enum Color {{ NONE = 0; RED = 1; }}"#
