@@ -343,6 +343,8 @@ public class Clients {
             long begun = System.nanoTime();
             producer.beginTransaction();
             producer.send(new ProducerRecord<>(topic, new byte[100]));
+            // Otherwise a sender thread that the system has interrupted can send the commit before the record.
+            producer.flush();
             producer.commitTransaction();
             return System.nanoTime() - begun;
         }
