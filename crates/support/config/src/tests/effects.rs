@@ -188,7 +188,7 @@ fn a_setting_that_can_change_at_run_time_is_read_again() {
         "coordinators/share/dead_letters.rs",
         "partitions/cleaning.rs",
         "context/limits/connections.rs",
-        "partitions/replicas/fetchers.rs",
+        "context/replica_fetchers.rs",
     ];
 
     let read = |path| {
