@@ -38,7 +38,8 @@ impl Binder<'_> {
             ),
             None => "Write the name of its table before it.".to_owned(),
         };
-        Err(error!(AMBIGUOUS_COLUMN, "column reference \"{name}\" is ambiguous").with_hint(hint))
+        // No column has exactly this name, and programs know that by this code.
+        Err(error!(UNDEFINED_COLUMN, "column reference \"{name}\" is ambiguous").with_hint(hint))
     }
 
     /// Returns the name of a result column without a label. A field keeps its own spelling.
