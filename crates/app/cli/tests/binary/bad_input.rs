@@ -169,17 +169,24 @@ fn a_wrong_advertised_address_is_named() {
             server.address
         );
 
-        for line in [
-            "group list",
-            "topic describe t",
-            "consume t -e",
-            "produce t x",
-            "log-dirs describe",
-            "top",
-        ] {
+        let check = |line: &str| {
             run_without_retries(line, &server.address)
                 .failed(3, &[&told, says, "advertised.listeners"]);
-        }
+        };
+
+        // Each command waits for the silent address, so they run side by side.
+        std::thread::scope(|scope| {
+            for line in [
+                "group list",
+                "topic describe t",
+                "consume t -e",
+                "produce t x",
+                "log-dirs describe",
+                "top",
+            ] {
+                scope.spawn(move || check(line));
+            }
+        });
 
         // What needs no broker in particular works.
         run("topic list", &server.address).ok();
