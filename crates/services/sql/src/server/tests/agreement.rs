@@ -366,19 +366,26 @@ fn late_records(node: &Node) -> Value {
 
 #[test]
 fn a_join_finds_all_pairs_if_one_topic_is_loaded_first() {
-    for column in ["k", "g"] {
-        let broker = quick_broker();
-        let node = Node::start(&broker);
-        let mut push = node.push(&join_streams(&node, "", "INNER", column), &[]);
-        for (first, second, days) in [("a", "b", 0..10), ("b", "a", 10..20)] {
-            write_days(&node, first, days.clone());
-            await_watermark(&node, days.end - 1);
-            write_days(&node, second, days);
+    // The cases mostly wait for watermarks, so they run side by side.
+    std::thread::scope(|scope| {
+        for column in ["k", "g"] {
+            scope.spawn(move || check_loads_in_turn(column));
         }
-        node.await_pull("SELECT * FROM j;", &["k k"; 20]);
-        assert_eq!(push.take(20), ["k k"; 20]);
-        assert_eq!(late_records(&node), 0);
+    });
+}
+
+fn check_loads_in_turn(column: &str) {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    let mut push = node.push(&join_streams(&node, "", "INNER", column), &[]);
+    for (first, second, days) in [("a", "b", 0..10), ("b", "a", 10..20)] {
+        write_days(&node, first, days.clone());
+        await_watermark(&node, days.end - 1);
+        write_days(&node, second, days);
     }
+    node.await_pull("SELECT * FROM j;", &["k k"; 20]);
+    assert_eq!(push.take(20), ["k k"; 20]);
+    assert_eq!(late_records(&node), 0);
 }
 
 #[test]
