@@ -150,7 +150,6 @@ impl Platform {
         let more = [
             ("exactly.once.source.support", support),
             ("session.timeout.ms", "3000"),
-            ("heartbeat.interval.ms", "100"),
             ("status.storage.partitions", "1"),
         ];
         let worker = Worker::of(catalogue, &broker.to_string(), "0", &more);

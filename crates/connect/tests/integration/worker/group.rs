@@ -52,6 +52,8 @@ impl Worker {
             ("status.storage.topic", "statuses"),
             ("status.storage.replication.factor", "1"),
             ("scheduled.rebalance.max.delay.ms", delay),
+            // A worker learns of a rebalance from its next heartbeat.
+            ("heartbeat.interval.ms", "100"),
             ("key.converter", "Text"),
             ("value.converter", "Text"),
             ("header.converter", "Text"),
