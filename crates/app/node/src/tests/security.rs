@@ -381,6 +381,7 @@ async fn every_route_refuses_strangers_and_users_without_rights() {
     let mut fixture = Fixture::start().await;
     let connect = Box::pin(connect::check(&mut fixture)).await;
     let mut servers = vec![connect, Box::pin(sql::check(&mut fixture, connect)).await];
+    Box::pin(connect::check_granted_table(&fixture, connect)).await;
     servers.push(Box::pin(registry::check(&mut fixture)).await);
     if let Some(port) = fixture.admin_port {
         for (call, expected) in [("GET /livez", 200), ("GET /unknown", 401)] {

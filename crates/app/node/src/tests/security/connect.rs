@@ -20,6 +20,8 @@ status.storage.replication.factor=1
 status.storage.partitions=1
 ";
 
+const GET_TABLE: &str = "GET /iceberg/v1/namespaces/db/tables/t";
+
 pub(super) async fn start(fixture: &mut Fixture, settings: &str) -> SocketAddr {
     let settings = Settings::review(fixture.settings(settings)).unwrap();
     assert_eq!(settings.notices(), []);
@@ -198,7 +200,6 @@ async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
     })
     .await;
 
-    let call = "GET /iceberg/v1/namespaces/db/tables/t";
     fixture
         .allow(
             "reader",
@@ -208,10 +209,10 @@ async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
         )
         .await;
     until("it is served", async || {
-        fixture.status(worker, "admin", call).await == 200
+        fixture.status(worker, "admin", GET_TABLE).await == 200
     })
     .await;
-    assert_eq!(fixture.status(worker, "reader", call).await, 404);
+    assert_eq!(fixture.status(worker, "reader", GET_TABLE).await, 404);
     fixture
         .allow(
             "reader",
@@ -220,8 +221,13 @@ async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
             "lake-b",
         )
         .await;
-    until("the reader sees it", async || {
-        fixture.status(worker, "reader", call).await == 200
+}
+
+/// The end of [`check_iceberg_catalog`]. The worker remembers for ten seconds that the reader
+/// lacked a right, so other checks run in between.
+pub(super) async fn check_granted_table(fixture: &Fixture, worker: SocketAddr) {
+    until("the reader sees the table", async || {
+        fixture.status(worker, "reader", GET_TABLE).await == 200
     })
     .await;
 }
