@@ -17,6 +17,7 @@ import psycopg
 from . import waiting
 from .ports import free_port, is_listening
 from .processes import run, start, stop
+from .services import Service
 from .web import StatusError, fetch, http
 
 MAINSTEM = os.environ["MAINSTEM_BINARY"]
@@ -73,19 +74,18 @@ class Server:
         )
 
 
+def launch_dev(
+    *options: object, binary: str = MAINSTEM
+) -> tuple[subprocess.Popen[str], dict[str, Any]]:
+    """Starts `mainstem dev` on free ports, and returns it with the addresses that it prints."""
+    process = start(binary, "dev", "--json", "--free-ports", *options, stdout=subprocess.PIPE)
+    return process, json.loads(process.stdout.readline())
+
+
 class Dev(Server):
     def __init__(self, *settings: str) -> None:
         overrides = (f"--override={it}" for it in settings)
-        self.process = start(
-            MAINSTEM,
-            "dev",
-            "--ephemeral",
-            "--json",
-            "--free-ports",
-            *overrides,
-            stdout=subprocess.PIPE,
-        )
-        self.addresses = json.loads(self.process.stdout.readline())
+        self.process, self.addresses = launch_dev("--ephemeral", *overrides)
         super().__init__(int(psycopg.conninfo.conninfo_to_dict(self.addresses["postgres"])["port"]))
 
     def command(self, *arguments: object, stdin: str = "") -> str:
@@ -111,13 +111,13 @@ class Dev(Server):
         return metric(self.addresses["sql"], name)
 
 
-class SqlServer(Server):
+class SqlServer(Server, Service):
     """One of the SQL servers of a service. It can start again with the same ports and state."""
 
     def __init__(
         self, kafka: str, *settings: str, service: str = "pair", binary: str = MAINSTEM
     ) -> None:
-        super().__init__(free_port())
+        Server.__init__(self, free_port())
         self.binary = binary
         self.home, self.http = folder(), f"http://127.0.0.1:{free_port()}"
         lines = [
@@ -129,13 +129,15 @@ class SqlServer(Server):
             *settings,
         ]
         (self.home / "settings").write_text("\n".join(lines))
+        Service.__init__(self, [], self.home / "log")
         self.start()
 
-    def start(self) -> None:
-        self.process = start(
-            self.binary, "sql", "server", self.home / "settings", log=self.home / "log"
-        )
-        until(lambda: is_listening(self.port) and http("GET", f"{self.http}/chc/ready")[0] == 200)
+    def launch(self) -> None:
+        # Tests of upgrades change the binary between two starts.
+        super().launch(self.binary, "sql", "server", self.home / "settings")
+
+    def is_ready(self) -> bool:
+        return is_listening(self.port) and http("GET", f"{self.http}/chc/ready")[0] == 200
 
 
 def start_postgres(*arguments: str) -> Server:
