@@ -250,7 +250,7 @@ def the_steps_of_a_refusal_move_a_chain(it: Service) -> None:
 def a_file_of_queries_is_edited(it: Service) -> None:
     it.source("s")
     file = it.server.folder / "queries.sql"
-    it.server.command += ["--queries-file", str(file)]
+    it.server.command_line += ["--queries-file", str(file)]
     source = f"CREATE STREAM s ({EVENTS}) WITH (KAFKA_TOPIC='{it.prefix}s', VALUE_FORMAT='JSON');"
     copy = "CREATE STREAM c AS SELECT * FROM s;"
     insert = "INSERT INTO c SELECT * FROM s WHERE v = {};"
@@ -275,7 +275,7 @@ def a_file_of_queries_is_edited(it: Service) -> None:
         it.server.await_swap()
 
     file.write_text(source + "CREATE TABLE t AS SELECT v, COUNT(*) AS n FROM s GROUP BY v;")
-    command = [*it.server.command, "--override=listeners=http://127.0.0.1:0"]
+    command = [*it.server.command_line, "--override=listeners=http://127.0.0.1:0"]
     ended = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
     assert "cannot be rebuilt: its key changes" in ended.stderr, ended.stderr
 
@@ -525,7 +525,7 @@ def numbers_widen_and_other_meanings_warn(it: Service) -> None:
 
 @case
 def a_setting_keeps_the_group_of_an_ended_query(it: Service) -> None:
-    it.server.command.append("--override=mainstem.sql.keep.ended.groups=true")
+    it.server.command_line.append("--override=mainstem.sql.keep.ended.groups=true")
     it.restart()
     it.source("s")
     it.send("s", ticks(0, 5))
