@@ -21,9 +21,9 @@ from pymongo.collection import Collection
 from pymongo.errors import ConnectionFailure, WriteConcernError
 
 from suitekit import waiting
-from suitekit.ports import free_port, is_listening
+from suitekit.ports import free_port
 from suitekit.processes import peak_memory_mib
-from suitekit.services import Service, write_settings
+from suitekit.services import PortService, write_settings
 from suitekit.web import StatusError, fetch
 
 Json = dict[str, Any]
@@ -57,7 +57,7 @@ def contents(collection: Collection) -> list[bytes]:
     return sorted(bytes(document.raw) for document in raw.find())
 
 
-class Server(Service):
+class Server(PortService):
     """A process with a port and a folder. Both go when the stack is closed."""
 
     def __init__(self, stack: ExitStack) -> None:
@@ -66,11 +66,8 @@ class Server(Service):
         self.folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
 
         log = Path(os.environ["LOGS"], f"{type(self).__name__}-{self.port}.log")
-        super().__init__([], log, stdin=subprocess.DEVNULL, cwd=self.folder)
+        super().__init__(self.port, [], log, stdin=subprocess.DEVNULL, cwd=self.folder)
         stack.callback(self.kill)
-
-    def is_ready(self) -> bool:
-        return is_listening(self.port)
 
     def peak_mebibytes(self) -> float:
         return peak_memory_mib(self.process.pid)
@@ -84,7 +81,7 @@ class Mongod(Server):
         super().__init__(stack)
         (self.folder / "data").mkdir()
         fixed = "--dbpath=data --bind_ip=127.0.0.1 --nounixsocket --wiredTigerCacheSizeGB=0.25 --setParameter=enableTestCommands=1"
-        self.command = [os.environ["MONGOD"], f"--port={self.port}", *fixed.split(), *options]
+        self.command_line = [os.environ["MONGOD"], f"--port={self.port}", *fixed.split(), *options]
         self.start()
         self.client = stack.enter_context(
             MongoClient(self.address, directConnection=True, w="majority")
@@ -167,8 +164,13 @@ class Router(Server):
         config = ReplicaSet(stack, options=["--configsvr", FREQUENT_NOOPS], name="config")
         super().__init__(stack)
         program = str(Path(os.environ["MONGOD"]).with_name("mongos"))
-        self.command = [program, f"--port={self.port}", "--bind_ip=127.0.0.1", "--nounixsocket"]
-        self.command.append(f"--configdb=config/{config.members[0].address}")
+        self.command_line = [
+            program,
+            f"--port={self.port}",
+            "--bind_ip=127.0.0.1",
+            "--nounixsocket",
+        ]
+        self.command_line.append(f"--configdb=config/{config.members[0].address}")
         self.start()
         self.uri = f"mongodb://{self.address}/?readPreference=secondaryPreferred"
         self.client = stack.enter_context(MongoClient(self.address, w="majority"))
@@ -187,7 +189,7 @@ class Broker(Server):
             "group.min.session.timeout.ms": 1000,
             "group.initial.rebalance.delay.ms": 0,
         }
-        self.command = [os.environ["MAINSTEM"], "server", self.configure(settings)]
+        self.command_line = [os.environ["MAINSTEM"], "server", self.configure(settings)]
         self.start()
         self.consumer = Consumer(
             {
@@ -263,7 +265,7 @@ class Worker(Server):
                     client + "heartbeat.interval.ms": 300,
                 }
             program = [os.environ["MAINSTEM"], "connect", "run"]
-        self.command = [*program, self.configure(settings)]
+        self.command_line = [*program, self.configure(settings)]
         self.start()
         until("worker", lambda: self.request("GET", "/connectors") == [])
 
@@ -295,6 +297,6 @@ class Worker(Server):
             lambda: self.request("POST", f"/connectors/{name}/accept-loss")["accepted"],
         )
 
-    def stop(self, name: str) -> None:
+    def stop_connector(self, name: str) -> None:
         self.request("PUT", f"/connectors/{name}/stop")
         self.wait_for_status(name, '"tasks": []')

@@ -92,7 +92,7 @@ class Cases(unittest.TestCase):
             "restart", self.database.source("restart") | {"heartbeat.interval.ms": "100"}
         )
         self.broker.wait_for("__mongodb_heartbeats", 1)
-        self.worker.stop("restart")
+        self.worker.stop_connector("restart")
         collection.insert_one({"_id": 1})
         self.worker.request("PUT", "/connectors/restart/resume")
         self.assertEqual(
@@ -126,7 +126,7 @@ class Cases(unittest.TestCase):
             "signal", self.database.debezium("signal") | {"signal.enabled.channels": "kafka"}
         )
         self.broker.wait_for("p.signal.c", 2)
-        self.worker.stop("signal")
+        self.worker.stop_connector("signal")
         self.broker.write("p-signal", [("p", '{"type": "unheard-of"}')])
         self.worker.request("PUT", "/connectors/signal/resume")
         self.worker.wait_for_status("signal", "unheard-of")
@@ -189,7 +189,7 @@ class Cases(unittest.TestCase):
     def test_another_name_of_the_server_keeps_the_position(self) -> None:
         settings = self.database.source("moved") | {"topic.prefix": "p"}
         collection = self.capture("moved", settings)
-        self.worker.stop("moved")
+        self.worker.stop_connector("moved")
         collection.insert_one({"_id": 1})
 
         settings["connection.uri"] = self.database.uri.replace("127.0.0.1", "localhost")
@@ -218,7 +218,7 @@ class Cases(unittest.TestCase):
             batches = {"poll.max.batch.size" if name == "resume" else "max.batch.size": 5}
             self.create(name, source(name) | batches | {"topic.prefix": "p"})
             self.worker.wait_for_status(name, "max.request.size")
-            self.worker.stop(name)
+            self.worker.stop_connector(name)
 
             collection.delete_one({"_id": 40})
             self.worker.request("PUT", f"/connectors/{name}/resume")

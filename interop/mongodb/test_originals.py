@@ -398,7 +398,7 @@ class Originals(unittest.TestCase):
                 self.broker.wait_for(f"move.{name}.c", 2 * turn + 1)
                 collection.insert_one({"_id": 2 * turn + 1})
                 self.broker.wait_for(f"move.{name}.c", 2 * turn + 2)
-                worker.stop(connector)
+                worker.stop_connector(connector)
                 offsets = worker.request("GET", f"/connectors/{connector}/offsets")
             keys = [record.key() for record in self.broker.read(f"move.{name}.c", 6)]
             self.assertEqual((len(keys), len(set(keys))), (6, 6))

@@ -128,7 +128,7 @@ class Faults(Case):
         self.expect_equal(source, database.client["copy"]["d.shop.orders"])
 
     def test_a_stream_is_exactly_once_through_kills(self) -> None:
-        with Path(self.worker.command[-1]).open("a") as settings:
+        with Path(self.worker.command_line[-1]).open("a") as settings:
             settings.write("exactly.once.source.support=enabled\n")
         self.worker.restart()
         database, found = ReplicaSet(self.stack), []
@@ -196,7 +196,7 @@ class Faults(Case):
         database.client.shop.orders.insert_one({"_id": 1})
         source, copy = self.start_the_manuals_copy(database)
         self.expect_equal(source, copy)
-        self.worker.stop("orders")
+        self.worker.stop_connector("orders")
         source.insert_one({"_id": 2})
         stopped = Timestamp(int(time.time()) + 2, 0)
 
@@ -355,7 +355,7 @@ class Faults(Case):
                     "offsets"
                 ],
             )
-            self.worker.stop(str(server.port))
+            self.worker.stop_connector(str(server.port))
         for server in servers:
             server.copy_files("backup", "data")
             self.worker.request("PUT", f"/connectors/{server.port}/resume")
@@ -449,7 +449,7 @@ class Deployments(Case):
         roles = [{"role": "read", "db": "shop"}, {"role": "readWrite", "db": "archive"}]
         database.client.admin.command("createUser", "user", pwd="hunter2", roles=roles)
         database.client.shop.orders.insert_one({})
-        server.command.remove("--transitionToAuth")
+        server.command_line.remove("--transitionToAuth")
         server.copy_files("data", "backup")
         database.client = self.stack.enter_context(
             MongoClient(database.uri, username="root", password="root")
