@@ -242,7 +242,7 @@ def objects() -> None:
                 ),
             )
             cluster.run("perf", "consume", "t", "-n", 500)
-            status = Path(f"/proc/{cluster.processes[0].pid}/status").read_text()
+            status = Path(f"/proc/{cluster.nodes[0].process.pid}/status").read_text()
             report(
                 f"peak memory with {count} objects and a cache of 16 MiB",
                 "MiB",

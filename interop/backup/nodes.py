@@ -11,8 +11,7 @@ from typing import Any
 from servers import ACCESS_KEY, SECRET_KEY, Settings
 
 from suitekit.ports import free_ports
-from suitekit.processes import running
-from suitekit.services import write_settings
+from suitekit.services import HttpService, wait_until_all_ready, write_settings
 from suitekit.waiting import until
 from suitekit.web import http
 
@@ -81,24 +80,23 @@ class Cluster(contextlib.ExitStack):
 
     def kill(self, places: slice = slice(None)) -> None:
         """Kills nodes of the last start. Whatever else belongs to the cluster runs on."""
-        for process in self.processes[places]:
-            process.kill()
-            process.wait()
+        for node in self.nodes[places]:
+            node.kill()
 
     def start(self, places: slice = slice(None)) -> None:
-        self.processes = [
-            self.enter_context(running([BINARY, "server", str(it)], it.parent))
-            for it in self.files[places]
-        ]
-
-        def is_ready() -> bool:
-            for process, file in zip(self.processes, self.files[places], strict=True):
-                assert process.poll() is None, (file.parent / "log").read_text()[-2000:]
-            return all(
-                http("GET", f"http://{admin}/readyz")[0] == 200 for admin in self.admins[places]
+        self.nodes = [
+            HttpService(
+                f"http://{admin}/readyz",
+                [BINARY, "server", file],
+                file.parent / "log",
+                cwd=file.parent,
             )
-
-        until("cluster", is_ready)
+            for file, admin in zip(self.files[places], self.admins[places], strict=True)
+        ]
+        for node in self.nodes:
+            node.launch()
+            self.callback(node.kill)
+        wait_until_all_ready(self.nodes)
 
     def run(self, *words: object) -> str:
         return mainstem(*words, "-b", self.address)

@@ -119,7 +119,7 @@ def a_platform_is_restored_under_its_old_parts(folder: Path, s3: S3) -> None:
         lost_id = register(platform.registry, "string")
         cluster.run("topic", "delete", "t", "--yes")
 
-        old_node = cluster.processes[2]
+        old_node = cluster.nodes[2].process
         cluster.kill(slice(2))
         restore(cluster.files[:2], "--point", point, "--brokers", "1,2,3", "--name", "second")
         cluster.start(slice(2))
@@ -481,11 +481,11 @@ def a_replaced_leader_acknowledges_nothing_and_controllers_may_fail(folder: Path
 
         send(b"first")
         until("commit", lambda: producer.flush(1) == 0 and read(cluster, "t"))
-        cluster.processes[3].send_signal(signal.SIGSTOP)
+        cluster.nodes[3].process.send_signal(signal.SIGSTOP)
         send(b"frozen")
         logs = list(folder.glob("*/log"))
         until("failover", lambda: any("the broker is silent" in it.read_text() for it in logs))
-        cluster.processes[3].send_signal(signal.SIGCONT)
+        cluster.nodes[3].process.send_signal(signal.SIGCONT)
         assert producer.flush(TIMEOUT_S) == 0
         until("record", lambda: b"frozen" in dict(read(cluster, "t")).values(), 30)
 
