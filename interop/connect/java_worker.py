@@ -27,6 +27,7 @@ from servers import JAVA, Settings, Worker
 from suitekit.checks import run_check
 from suitekit.ports import free_port
 from suitekit.processes import running
+from suitekit.services import write_settings
 from suitekit.waiting import until
 from suitekit.web import HTTP, http
 
@@ -101,9 +102,7 @@ class Workers(contextlib.ExitStack):
         }
         java |= group("java")
         install_plugins(folder)
-        (folder / "java.properties").write_text(
-            "".join(f"{key}={value}\n" for key, value in java.items())
-        )
+        write_settings(folder / "java.properties", java)
         main_class = "org.apache.kafka.connect.cli.ConnectDistributed"
         command = [
             *JAVA,
@@ -294,7 +293,7 @@ def a_worker_without_a_group_forwards_its_files(workers: Workers) -> None:
             "offset.storage.file.filename": "offsets",
         },
     ) as worker:
-        worker.close()
+        worker.kill()
         (folder / "file.json").write_text(
             json.dumps({"name": "file", "config": source("from-file")})
         )

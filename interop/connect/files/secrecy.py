@@ -199,7 +199,7 @@ def check_missing_keys(platform: Platform) -> None:
     with platform.sql_server():
         assert "lacks the key" in platform.sql("SHOW VIEWS;")
 
-    platform.worker.close()
+    platform.worker.kill()
     (platform.folder / "worker/secrets.keys").unlink()
     refusal = mainstem("connect", "run", platform.folder / "worker/worker.properties")
     assert "cannot read the key file" in refusal, refusal

@@ -14,10 +14,11 @@ import urllib.request
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from suitekit.ports import free_port, free_ports
 from suitekit.processes import peak_memory_mib, running
+from suitekit.services import HttpService, write_settings
 from suitekit.waiting import until
 from suitekit.web import http
 
@@ -26,11 +27,11 @@ ACCESS_KEY, SECRET_KEY = "tester", "secret-of-the-tests"
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m"]
 
 
-class Worker(contextlib.ExitStack):
+class Worker(HttpService):
+    """It starts at once, and is killed at the end of a `with` block."""
+
     def __init__(self, folder: Path, settings: Settings) -> None:
-        super().__init__()
         self.folder, self.url = folder, f"http://127.0.0.1:{free_port()}"
-        folder.mkdir(parents=True, exist_ok=True)
         common = {
             "bootstrap.servers": os.environ["BOOTSTRAP"],
             "listeners": self.url,
@@ -38,17 +39,17 @@ class Worker(contextlib.ExitStack):
             "key.converter": "org.apache.kafka.connect.storage.StringConverter",
             "value.converter": "org.apache.kafka.connect.json.JsonConverter",
         }
-        (folder / "worker.properties").write_text(
-            "".join(f"{k}={v}\n" for k, v in (common | settings).items())
-        )
-        self.restart()
+        write_settings(folder / "worker.properties", common | settings)
 
-    def restart(self) -> None:
-        """Kills the worker if it runs, and starts it."""
-        self.close()
         command = [os.environ["MAINSTEM_BINARY"], "connect", "run", "worker.properties"]
-        self.process = self.enter_context(running(command, self.folder))
-        until("worker", lambda: http("GET", f"{self.url}/health")[0] == 200)
+        super().__init__(f"{self.url}/health", command, folder / "log", cwd=folder)
+        self.start()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.kill()
 
     def validate(self, config: Settings) -> bytes:
         url = f"{self.url}/connector-plugins/{config['connector.class']}/config/validate"

@@ -130,7 +130,7 @@ def spark_tables_reach_firestore_through_kills(folder: Path, hdfs: Hdfs) -> None
         kills = []
         for count in range(300, 2 * ORDERS - 300, 400):
             topics.await_records("tables", count)
-            worker.close()
+            worker.kill()
             kills.append(len(topics.consume("tables", count)))
             worker.restart()
         read = [

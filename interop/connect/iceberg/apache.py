@@ -13,6 +13,7 @@ from stage import Stage
 
 from suitekit.ports import free_port
 from suitekit.processes import running
+from suitekit.services import write_settings
 from suitekit.waiting import until
 
 OURS = [os.environ["MAINSTEM_BINARY"], "connect", "run"]
@@ -51,7 +52,7 @@ def standalone(
     }
     folder.mkdir()
     for name, settings in files.items():
-        (folder / name).write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+        write_settings(folder / name, settings)
     return running([*command, *files], folder)
 
 

@@ -11,9 +11,9 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from servers import Settings, Worker
 
-from suitekit.ports import free_port, free_ports, is_listening
-from suitekit.processes import running
-from suitekit.waiting import TIMEOUT_S, until
+from suitekit.ports import free_port, free_ports
+from suitekit.services import PortService
+from suitekit.waiting import TIMEOUT_S
 
 
 class Stage(contextlib.ExitStack):
@@ -21,7 +21,11 @@ class Stage(contextlib.ExitStack):
         super().__init__()
         self.folder, self.warehouse, [self.port] = (folder, str(folder / "lake"), free_ports(1))
         os.environ["BOOTSTRAP"] = self.address = f"127.0.0.1:{self.port}"
-        self.broker = self.enter_context(contextlib.ExitStack())
+
+        home = folder / "broker"
+        command = [os.environ["MAINSTEM_BINARY"], "server"]
+        self.broker = PortService(self.port, command, home / "log", cwd=home)
+        self.callback(self.broker.kill)
 
     def start(self) -> None:
         self.restart_broker()
@@ -34,17 +38,11 @@ class Stage(contextlib.ExitStack):
         self.worker = self.enter_context(Worker(self.folder / "worker", settings))
 
     def restart_broker(self) -> None:
-        self.broker.close()
+        self.broker.log.parent.mkdir(parents=True, exist_ok=True)
         settings = [f"listeners=PLAINTEXT://{self.address}", "log.dirs=data", "num.partitions=3"]
         settings += ["group.min.session.timeout.ms=1000", "group.initial.rebalance.delay.ms=0"]
         settings += [f"mainstem.admin.listener=127.0.0.1:{free_port()}"]
-        command = [
-            os.environ["MAINSTEM_BINARY"],
-            "server",
-            *(f"--override={it}" for it in settings),
-        ]
-        self.broker.enter_context(running(command, self.folder / "broker"))
-        until("broker", lambda: is_listening(self.port))
+        self.broker.restart(*(f"--override={it}" for it in settings))
 
     def create_topic(self, name: str, partitions: int) -> None:
         admin = AdminClient({"bootstrap.servers": self.address})
