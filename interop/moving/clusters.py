@@ -20,9 +20,9 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from suitekit.ports import free_port
-from suitekit.processes import kill, run, start, stop
+from suitekit.processes import run
 from suitekit.servers import MAINSTEM, folder
-from suitekit.services import write_settings
+from suitekit.services import Service, write_settings
 from suitekit.waiting import TIMEOUT_S, attempts, until
 
 KAFKA, OURS = "Kafka", "Mainstem"
@@ -71,12 +71,15 @@ def new_id() -> str:
     return "M" + base64.urlsafe_b64encode(uuid.uuid4().bytes).decode()[1:22]
 
 
-class Node:
+class Node(Service):
+    start_timeout_s = 400
+    stop_signal = signal.SIGTERM
+
     def __init__(self, cluster: "Cluster", number: int) -> None:
+        super().__init__([], log_path(f"{cluster.name}-{number}"))
         self.cluster = cluster
         self.id = number
         self.data = cluster.home / str(number)
-        self.log = log_path(f"{cluster.name}-{number}")
         self.log.write_text("")
         self.addresses = {
             use: f"127.0.0.1:{free_port()}" for use in ("broker", "controller", "admin")
@@ -86,7 +89,6 @@ class Node:
         self.software = OURS
         # A command that runs the server, such as `nsenter`.
         self.launcher: list[object] = []
-        self.process: subprocess.Popen[str] | None = None
         self.earlier_starts = 0
 
     def settings(self) -> Settings:
@@ -107,34 +109,17 @@ class Node:
     def format(self, *options: str) -> None:
         run(MAINSTEM, "kafka-storage", "format", "-t", self.cluster.id, "-c", self.file(), *options)
 
-    def start(self, software: str | None = None) -> Self:
+    def launch(self, software: str | None = None) -> None:
         self.software = software or self.software
         self.earlier_starts = self.log.read_text().count("Server started")
         if self.software == KAFKA:
             program = [*JAVA, LOGGING, "-cp", os.environ["KAFKA_CLASSES"], "kafka.Kafka"]
         else:
             program = [MAINSTEM, "server"]
-        self.process = start(*self.launcher, *program, self.file(), log=self.log)
-        return self
+        super().launch(*self.launcher, *program, self.file())
 
-    def runs(self) -> bool:
-        return self.process is not None and self.process.poll() is None
-
-    def wait(self) -> None:
-        def has_started() -> bool:
-            log = self.log.read_text()
-            assert self.runs(), log[-2000:]
-            return log.count("Server started") > self.earlier_starts
-
-        until(f"node {self.id} has started", has_started, timeout_s=400)
-
-    def stop(self) -> None:
-        if self.process:
-            stop(self.process, signal.SIGTERM)
-
-    def kill(self) -> None:
-        if self.process:
-            kill(self.process)
+    def is_ready(self) -> bool:
+        return self.log.read_text().count("Server started") > self.earlier_starts
 
 
 class Cluster:
@@ -190,9 +175,9 @@ class Cluster:
         for node in nodes:
             if not node.data.exists():
                 node.format()
-            node.start(software)
+            node.launch(software)
         for node in nodes:
-            node.wait()
+            node.wait_until_ready()
         return self
 
     def admin(self) -> AdminClient:

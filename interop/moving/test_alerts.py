@@ -126,10 +126,10 @@ def test_each_alert_fires_at_its_fault(cluster: Cluster, prometheus: Prometheus)
     prometheus.expect('kafka_topic_partition_leader{topic="pair"}', -1)
     assert_counted_once(prometheus)
 
-    one.start().wait()
+    one.start()
     cluster.tool("leader-election", "--election-type unclean --topic pair --partition 0")
     prometheus.fires("unclean_election", "isr_expands")
-    two.start().wait()
+    two.start()
     prometheus.clears("under_replicated", "under_min_isr", "offline_partition")
 
     disk = cluster.home / "second"

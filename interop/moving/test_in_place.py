@@ -117,16 +117,17 @@ class Operator:
             self.note(step["text"])
             if step["step"] == "done":
                 assert number > unlucky
-                assert {it.software for it in self.cluster.nodes.values() if it.runs()} == {goal}
+                running = [it for it in self.cluster.nodes.values() if it.is_running()]
+                assert {it.software for it in running} == {goal}
                 return
 
             self.do(step)
             workload.progress()
             if number == unlucky:
-                victim = dice.choice([it for it in self.cluster.nodes.values() if it.runs()])
+                victim = dice.choice([it for it in self.cluster.nodes.values() if it.is_running()])
                 self.note(f"node {victim.id} is killed")
                 victim.kill()
-                victim.start().wait()
+                victim.start()
         raise AssertionError(self.journal.read_text())
 
     def do(self, step: dict[str, Any]) -> None:
@@ -146,7 +147,7 @@ class Operator:
         if step["step"] == "start-controller":
             shutil.rmtree(node.data, ignore_errors=True)
             node.format("--no-initial-controllers")
-        node.start(step["software"]).wait()
+        node.start(step["software"])
 
     def run_command(self, command: str, node: Node) -> None:
         _, tool, *words = command.split()
@@ -197,7 +198,7 @@ def test_a_running_cluster_moves_over_and_back(layout: str, dice: random.Random)
             voter = cluster.voters[0]
             voter.stop()
             assert_refused_unchanged(voter)
-            voter.start().wait()
+            voter.start()
 
             for goal in (OURS, KAFKA):
                 before = cluster.read("output")

@@ -178,7 +178,7 @@ def test_a_copy_outlives_another_history_of_its_source(old: Cluster, new: Cluste
         old.write(topic, range(5))
     node.stop()
     backup = shutil.copytree(node.data, old.home / "backup")
-    node.start().wait()
+    node.start()
 
     with Mirror(old, new, ".*") as mirror:
         for topic in topics:
@@ -189,7 +189,7 @@ def test_a_copy_outlives_another_history_of_its_source(old: Cluster, new: Cluste
     node.stop()
     shutil.rmtree(node.data)
     backup.rename(node.data)
-    node.start().wait()
+    node.start()
     old.tool("topics", "--delete --topic recreated")
     old.tool("topics", "--create --topic recreated")
     for topic in ("longer", "recreated"):
@@ -247,7 +247,7 @@ def test_a_copy_can_begin_after_billions_of_offsets(old: Cluster) -> None:
         mirror.catch_up("aged")
         leader = new.leader("aged")
         leader.kill()
-        leader.start().wait()
+        leader.start()
         old.write("aged", ["later"])
         mirror.catch_up("aged")
         mirror.assert_same("aged")

@@ -76,7 +76,7 @@ def kill_leader(cluster: Cluster) -> None:
     leader = cluster.leader("output")
     leader.kill()
     until("another leader", lambda: cluster.leader("output") is not leader)
-    leader.start().wait()
+    leader.start()
 
 
 def assert_same(mirror: Mirror) -> None:
