@@ -139,9 +139,9 @@ def test_javas_transactions_and_share_groups_work_in_turmoil(tmp_path, third):
         cluster = site.cluster
         for node, software in zip(cluster.brokers, [OURS, OURS, third], strict=True):
             node.format()
-            node.start(software)
+            node.launch(software)
         for node in cluster.brokers:
-            node.wait()
+            node.wait_until_ready()
 
         # Kafka does not know the setting, so commands go to a broker that does.
         cluster.address = cluster.nodes[1].addresses["broker"]

@@ -43,7 +43,7 @@ class ZonedCluster(Cluster):
         self.run("config", "set", "topic", topic, f"mainstem.replication={path}")
 
     def total(self, name: str) -> float:
-        ours = [node for node in self.brokers if node.software == OURS and node.runs()]
+        ours = [node for node in self.brokers if node.software == OURS and node.is_running()]
         return sum(metric_of(node, name) for node in ours)
 
     def wait_for_more(self, name: str, amount: float = 1) -> None:
