@@ -2,12 +2,11 @@
 
 import os
 import signal
-import subprocess
 from pathlib import Path
 
 from suitekit import processes
-from suitekit.ports import is_listening
-from suitekit.waiting import eventually, until
+from suitekit.services import PortService
+from suitekit.waiting import eventually
 
 NODE_PORTS = {1: 19092, 2: 29092, 3: 39092}
 BOOTSTRAP = ",".join(f"localhost:{port}" for port in NODE_PORTS.values())
@@ -15,25 +14,22 @@ CONNECT_PORTS = (8083, 8084)
 SQL_PORTS = (8088, 8089)
 
 
-class Server:
+class Server(PortService):
+    stop_signal = signal.SIGTERM
+
     def __init__(self, name: str, port: int, command: str) -> None:
+        super().__init__(port, [], Path(f"{name}.log"))
         self.name = name
-        self.port = port
-        self.command = command.split()
-        self.process: subprocess.Popen[str]
+        self.arguments = command.split()
 
-    def start(self, binary: str) -> None:
-        self.process = processes.start(binary, *self.command, log=Path(f"{self.name}.log"))
-
-    def wait_until_listening(self) -> None:
-        until(self.name, lambda: self.process.poll() is not None or is_listening(self.port))
-        assert self.process.poll() is None, Path(f"{self.name}.log").read_text()
+    def launch(self, binary: str) -> None:
+        super().launch(binary, *self.arguments)
 
     def restart(self, binary: str) -> None:
-        assert self.process.poll() is None, f"{self.name} has ended by itself"
-        processes.stop(self.process, signal.SIGTERM)
+        """Stops it gracefully, as an operator would."""
+        assert self.is_running(), f"{self.name} has ended by itself"
+        self.stop()
         self.start(binary)
-        self.wait_until_listening()
 
 
 def settings_file(name: str, template: str, settings: dict[str, object]) -> str:
@@ -105,9 +101,9 @@ class Platform:
     def start(self) -> None:
         for servers in (self.nodes.values(), self.services):
             for server in servers:
-                server.start(self.binary)
+                server.launch(self.binary)
             for server in servers:
-                server.wait_until_listening()
+                server.wait_until_ready()
         eventually(self.run, "connect list")
         eventually(self.sql, "SHOW QUERIES;")
 
