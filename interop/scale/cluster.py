@@ -2,13 +2,14 @@
 
 import os
 import resource
+import signal
 from pathlib import Path
 
 from suitekit.measurements import cpu_seconds
 from suitekit.ports import free_ports
-from suitekit.processes import kill, run, start
-from suitekit.waiting import until
-from suitekit.web import fetch, http
+from suitekit.processes import run
+from suitekit.services import HttpService, write_settings
+from suitekit.web import fetch
 
 BINARY = os.environ["MAINSTEM"]
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
@@ -16,11 +17,15 @@ CONTROLLER_IDS = [1001, 1002, 1003]
 REPLICAS = 3
 
 
-class Node:
+class Node(HttpService):
+    stop_signal = signal.SIGTERM
+
     def __init__(self, node_id: int, folder: Path) -> None:
         self.id, self.folder = node_id, folder / str(node_id)
         self.port, self.admin_port = free_ports(2)
         self.file = self.folder / "server.properties"
+        probe = f"http://127.0.0.1:{self.admin_port}/readyz"
+        super().__init__(probe, [BINARY, "server", self.file], self.folder / "log")
 
     def format(self, voters: str) -> None:
         is_controller = self.id in CONTROLLER_IDS
@@ -36,19 +41,8 @@ class Node:
             "offsets.topic.replication.factor": REPLICAS,
             "min.insync.replicas": 2,
         }
-        self.folder.mkdir(parents=True)
-        self.file.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+        write_settings(self.file, settings)
         run(BINARY, "storage", "format", "-c", self.file, "-t", CLUSTER_ID)
-
-    def start(self) -> None:
-        self.process = start(BINARY, "server", self.file, log=self.folder / "log")
-
-    def wait_until_ready(self) -> None:
-        def is_ready() -> bool:
-            assert self.process.poll() is None, (self.folder / "log").read_text()[-2000:]
-            return http("GET", f"http://127.0.0.1:{self.admin_port}/readyz")[0] == 200
-
-        until(f"node {self.id}", is_ready)
 
     def metrics(self) -> str:
         return fetch(f"http://127.0.0.1:{self.admin_port}/metrics")
@@ -67,7 +61,7 @@ class Cluster:
         voters = ",".join(f"{node.id}@127.0.0.1:{node.port}" for node in self.controllers)
         for node in self.nodes:
             node.format(voters)
-            node.start()
+            node.launch()
         for node in self.nodes:
             node.wait_until_ready()
 
@@ -83,4 +77,4 @@ class Cluster:
 
     def close(self) -> None:
         for node in self.nodes:
-            kill(node.process)
+            node.kill()

@@ -8,7 +8,6 @@ The run fails if an acknowledged record or a committed offset is missing at its 
 import argparse
 import asyncio
 import resource
-import signal
 import tempfile
 import time
 from collections import defaultdict
@@ -29,7 +28,7 @@ from members import Member, start_members
 from writes import Partition, produce_to_all
 
 from suitekit.measurements import CpuTimer, open_files, own_memory_mib, report
-from suitekit.processes import kill, run, stop
+from suitekit.processes import run
 from suitekit.waiting import TIMEOUT_S, until
 
 PARTITIONS_PER_TOPIC = 100
@@ -90,7 +89,7 @@ class Benchmark:
         victim = self.cluster.brokers[-1]
         led = self.by_leader(self.partitions)[victim.port]
         with self.timed("kill a broker, and write to each partition that it led"):
-            kill(victim.process)
+            victim.kill()
             self.write(led)
         with self.timed("start it, until all replicas are in sync"):
             self.start(victim)
@@ -98,19 +97,18 @@ class Benchmark:
     def fail_controller(self) -> None:
         victim = self.cluster.active_controller()
         with self.timed("kill the active controller, and create a topic"):
-            kill(victim.process)
+            victim.kill()
             self.create("after-failover", 1)
 
         began = time.monotonic()
         victim.start()
-        victim.wait_until_ready()
         report("start of a controller", "s", time.monotonic() - began)
         report("start of a controller, itself", "CPU-s", victim.cpu_seconds())
 
     def restart_brokers(self) -> None:
         with self.timed("rolling restart of the brokers"):
             for node in self.cluster.brokers:
-                stop(node.process, signal.SIGTERM)
+                node.stop()
                 self.start(node)
 
     def check(self) -> None:
@@ -159,7 +157,6 @@ class Benchmark:
 
     def start(self, broker: Node) -> None:
         broker.start()
-        broker.wait_until_ready()
         self.wait_until_in_sync()
 
     def wait_until_in_sync(self) -> None:
