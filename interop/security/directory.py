@@ -22,7 +22,7 @@ from secured import (
 )
 
 from suitekit.ports import free_port
-from suitekit.processes import run, stop
+from suitekit.processes import run
 
 PASSWORD = "pä ß*(\\,"
 SPECIAL_NAMES = ["Doe, Jane (ops)", "a*b\\c", "zoë+1@example.test"]
@@ -179,7 +179,7 @@ def an_outage_is_no_wrong_password(platform: Platform, ldap: Ldap) -> None:
     ldap.write(user_dn("bob"), "modify", userPassword="changed")
     assert answer(platform, "bob", "changed") == "accepted"
 
-    stop(ldap.process)
+    ldap.stop()
     assert topics(platform, "alice") == ["shop-orders"]
     for login in (("alice", "wrong"), ("bob", PASSWORD), ("dave", PASSWORD)):
         assert answer(platform, *login) == "closed", login

@@ -14,14 +14,14 @@ from secured import (
     enter_folder,
     fails,
     options,
-    properties,
     run_checks,
     serve,
     wait,
 )
 
 from suitekit.ports import free_ports
-from suitekit.processes import kill, run, start
+from suitekit.processes import run, start
+from suitekit.services import write_settings
 
 NODE = "kafka/localhost"
 RULES = f"RULE:[2:$1@$0](Job@{REALM})s/@.*/-runner//L,RULE:[1:$1](stranger)s/$/@/,DEFAULT"
@@ -101,7 +101,7 @@ def start_cluster(platform: Platform, kdc: Kdc) -> None:
 
 
 def java_writes_and_renews_its_session(platform: Platform, kdc: Kdc) -> None:
-    Path("java.properties").write_text(properties(client(platform, "alice")))
+    write_settings(Path("java.properties"), client(platform, "alice"))
     line = "--topic shop-orders --num-records 200 --throughput 10 --record-size 9 --print-metrics"
     line += " --command-config java.properties"
     output = run(*java(kdc), "org.apache.kafka.tools.ProducerPerformance", *line.split())
@@ -174,7 +174,7 @@ def a_producer_outlasts_its_ticket_and_the_kdc(platform: Platform, kdc: Kdc) -> 
         print(second, file=producer.stdin, flush=True)
         time.sleep(1)
         if second == TICKET_S:
-            kill(kdc.process)
+            kdc.kill()
 
     kdc.start()
     producer.communicate(timeout=TIMEOUT_S)
@@ -196,7 +196,7 @@ def our_client_logs_in_to_apache_kafka(platform: Platform, kdc: Kdc) -> None:
         "super.users": "User:ANONYMOUS;User:kafka;User:job-runner",
         "log.dirs": "kafka-data",
     }
-    Path("kafka.properties").write_text(properties(settings | server_settings("sasl_plaintext")))
+    write_settings(Path("kafka.properties"), settings | server_settings("sasl_plaintext"))
     run(
         *java(kdc),
         "kafka.tools.StorageTool",

@@ -4,7 +4,7 @@ import base64
 import os
 from pathlib import Path
 
-from secured import BINARY, FOLDER, serve
+from secured import BINARY, FOLDER, Server
 
 from suitekit.ports import free_port, free_ports
 from suitekit.processes import run
@@ -16,7 +16,7 @@ REALM = "EXAMPLE.TEST"
 BASE = "dc=example,dc=test"
 
 
-class Kdc:
+class Kdc(Server):
     def __init__(self) -> None:
         self.port = free_port()
         address = f"127.0.0.1:{self.port}"
@@ -48,10 +48,8 @@ class Kdc:
         os.environ["KRB5RCACHEDIR"] = str(FOLDER)
 
         run(PROGRAMS / "kdb5_util", "create", "-s", "-P", "master-secret")
+        super().__init__("kdc", self.port, PROGRAMS / "krb5kdc", "-n")
         self.start()
-
-    def start(self) -> None:
-        self.process = serve("kdc", self.port, PROGRAMS / "krb5kdc", "-n")
 
     def add(self, principal: str, lifetime: str = "1h") -> None:
         run(PROGRAMS / "kadmin.local", "addprinc", "-randkey", "-maxlife", lifetime, principal)
@@ -69,7 +67,7 @@ def kinit(principal: str) -> None:
     run(PACKAGES / "usr/bin/kinit", "-kt", keytab(principal), principal)
 
 
-class Ldap:
+class Ldap(Server):
     """It refuses connections without TLS. As Active Directory does, it accepts empty passwords."""
 
     def __init__(self) -> None:
@@ -97,16 +95,15 @@ class Ldap:
         ]
         Path("slapd.conf").write_text("\n".join(lines) + "\n")
         os.environ["LDAPTLS_CACERT"] = str(FOLDER / "secure/ca.pem")
+
+        urls = f"ldap://127.0.0.1:{self.port} ldaps://127.0.0.1:{self.tls_port}"
+        slapd = ["env", f"LD_LIBRARY_PATH={LIBRARIES}", PROGRAMS / "slapd", "-d", "stats"]
+        super().__init__("slapd", self.tls_port, *slapd, "-f", "slapd.conf", "-h", urls)
         self.start()
 
         self.write(BASE, objectClass="domain")
         for unit in ("users", "groups"):
             self.write(f"ou={unit},{BASE}", objectClass="organizationalUnit")
-
-    def start(self) -> None:
-        urls = f"ldap://127.0.0.1:{self.port} ldaps://127.0.0.1:{self.tls_port}"
-        slapd = ["env", f"LD_LIBRARY_PATH={LIBRARIES}", PROGRAMS / "slapd", "-d", "stats"]
-        self.process = serve("slapd", self.tls_port, *slapd, "-f", "slapd.conf", "-h", urls)
 
     def write(self, dn: str, changetype: str = "add", **attributes: str | list[str]) -> None:
         lines = [f"dn: {dn}", f"changetype: {changetype}"]

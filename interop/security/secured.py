@@ -18,8 +18,9 @@ from http.client import HTTPSConnection
 from pathlib import Path
 
 from suitekit.checks import run_check
-from suitekit.ports import free_port, is_listening
-from suitekit.processes import CommandError, kill, run, start, stop
+from suitekit.ports import free_port
+from suitekit.processes import CommandError, kill, run, stop
+from suitekit.services import PortService, write_settings
 from suitekit.waiting import until
 
 BINARY = Path(os.environ["MAINSTEM_BINARY"]).absolute()
@@ -69,14 +70,23 @@ def replace_file(path: Path, text: str) -> None:
     Path("next").replace(path)
 
 
+class Server(PortService):
+    """It is killed at exit, because the last node would wait for its quorum."""
+
+    start_timeout_s = TIMEOUT_S
+
+    def __init__(self, name: str, port: int, *command: object) -> None:
+        super().__init__(port, list(command), Path(f"{name}.log"))
+
+    def launch(self, *arguments: object) -> None:
+        super().launch(*arguments)
+        atexit.register(kill, self.process)
+
+
 def serve(name: str, port: int, *command: object) -> subprocess.Popen[str]:
-    """Starts a server. It is killed at exit, because the last node would wait for its quorum."""
-    log = Path(f"{name}.log")
-    process = start(*command, log=log)
-    atexit.register(kill, process)
-    wait(f"{name} listens", lambda: process.poll() is not None or is_listening(port))
-    assert process.poll() is None, log.read_text()
-    return process
+    server = Server(name, port, *command)
+    server.start()
+    return server.process
 
 
 def ports_in_a_row(count: int) -> int:
@@ -150,7 +160,7 @@ class Platform:
         return len(json.loads(self.command("cluster info -o json"))["brokers"])
 
     def is_in_sync(self) -> bool:
-        Path("tool.properties").write_text(properties(self.client(self.admin)))
+        write_settings(Path("tool.properties"), self.client(self.admin))
         line = "kafka-topics --describe --under-replicated-partitions"
         line += f" --bootstrap-server {self.bootstrap} --command-config tool.properties"
         return not run(BINARY, *line.split()).strip()

@@ -7,8 +7,6 @@ from entrances import create_sink, delivered
 from login_servers import user_dn
 from secured import wait
 
-from suitekit.processes import stop
-
 # Servers ask twice in this time.
 CHECKS_S = 11
 
@@ -34,7 +32,7 @@ def test_work_outlasts_an_outage_and_ends_with_a_membership(company: Company) ->
     wait("the rows arrive", lambda: MARK in delivered("mover.out"))
     assert company.reads("friend", "mover.lent")
 
-    stop(company.ldap.process)
+    company.ldap.stop()
     try:
         time.sleep(CHECKS_S)
         wait("doctor names the outage", lambda: "cannot ask its directory" in doctor())

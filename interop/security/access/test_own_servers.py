@@ -8,10 +8,11 @@ from urllib.request import Request, urlopen
 
 import pytest
 from company import Company
-from secured import BINARY, TIMEOUT_S, properties, wait
+from secured import BINARY, TIMEOUT_S, wait
 
 from suitekit.ports import free_port
 from suitekit.processes import kill, start
+from suitekit.services import write_settings
 
 EVERYTHING = "--topic * --group * --transactional-id *"
 
@@ -33,7 +34,7 @@ def own_server(company: Company, kind: str, user: str) -> Iterator[Path]:
         | {f"{it}.storage.topic": f"_connect-{it}" for it in topics},
     }[kind]
     file = Path(f"{name}.properties")
-    file.write_text(properties(settings | {"listeners": f"http://127.0.0.1:{company.ports[name]}"}))
+    write_settings(file, settings | {"listeners": f"http://127.0.0.1:{company.ports[name]}"})
 
     log = Path(f"{name}.log")
     process = start(BINARY, kind, "run" if kind == "connect" else "server", file, log=log)
