@@ -4,11 +4,10 @@ from nodes import Cluster
 
 from suitekit.ports import free_port
 from suitekit.servers import MAINSTEM
-from suitekit.services import Service, write_settings
-from suitekit.web import http
+from suitekit.services import HttpService, write_settings
 
 
-class Worker(Service):
+class Worker(HttpService):
     def __init__(self, cluster: Cluster, delay_ms: int = 0) -> None:
         port = free_port()
         self.url = f"http://127.0.0.1:{port}"
@@ -25,9 +24,7 @@ class Worker(Service):
             settings[f"{kind}.storage.replication.factor"] = 1
 
         file = write_settings(cluster.home / f"worker-{port}", settings)
-        super().__init__([MAINSTEM, "connect", "run", file], file.with_suffix(".log"))
+        command = [MAINSTEM, "connect", "run", file]
+        super().__init__(f"{self.url}/health", command, file.with_suffix(".log"))
         cluster.callback(self.kill)
         self.start()
-
-    def is_ready(self) -> bool:
-        return http("GET", f"{self.url}/health")[0] == 200

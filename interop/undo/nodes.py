@@ -16,9 +16,8 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 from suitekit.ports import free_port
 from suitekit.processes import kill, run, start
 from suitekit.servers import MAINSTEM
-from suitekit.services import write_settings
+from suitekit.services import HttpService, wait_until_all_ready, write_settings
 from suitekit.waiting import TIMEOUT_S, until
-from suitekit.web import http
 
 Settings = dict[str, object]
 UNDO: Settings = {"mainstem.undo.retention.ms": 3_600_000}
@@ -31,7 +30,7 @@ POSITIONS = ["__consumer_offsets-*", "__transaction_state-*", "*offset*", "__sha
 SHUTDOWN_WITHOUT_FLUSH = (0x8004587D, struct.pack("I", 2))
 
 
-class Node:
+class Node(HttpService):
     def __init__(self, home: Path, number: int) -> None:
         self.number = number
         self.home = home / f"node-{number}"
@@ -42,16 +41,8 @@ class Node:
         self.controller = f"127.0.0.1:{free_port()}"
         self.admin = f"127.0.0.1:{free_port()}"
         self.disk.mkdir(parents=True)
-
-    def start(self) -> None:
-        self.process = start(MAINSTEM, "server", self.file, log=self.home / "log")
-
-    def is_ready(self) -> bool:
-        assert self.process.poll() is None, (self.home / "log").read_text()[-2000:]
-        return http("GET", f"http://{self.admin}/readyz")[0] == 200
-
-    def kill(self) -> None:
-        kill(self.process)
+        command = [MAINSTEM, "server", self.file]
+        super().__init__(f"http://{self.admin}/readyz", command, self.home / "log")
 
     def mount(self) -> None:
         run("mount", "-o", "loop", self.home / "image", self.disk)
@@ -123,8 +114,8 @@ class Cluster(contextlib.ExitStack):
 
     def start(self, nodes: list[Node]) -> None:
         for node in nodes:
-            node.start()
-        until("ready nodes", lambda: all(node.is_ready() for node in nodes))
+            node.launch()
+        wait_until_all_ready(nodes)
 
     def restart(self) -> None:
         for node in self.nodes:
