@@ -36,7 +36,7 @@ def test_declared_topics_wait_for_their_brokers_and_change_nothing(tmp_path, mon
         second = Node(tmp_path, 1)
         broker = {"process.roles": "broker", "listeners": f"CLIENTS://{second.address}"}
         write_settings(second.file, cluster.settings_of(second) | broker)
-        second.start()
+        second.launch()
         cluster.callback(second.kill)
         until("the topic with two replicas", lambda: "wide" in describe(cluster))
 

@@ -15,8 +15,9 @@ import pytest
 from nodes import Node
 from stage import Postgres, texts
 
-from suitekit.processes import CommandError, run, start
+from suitekit.processes import CommandError, run
 from suitekit.servers import MAINSTEM
+from suitekit.services import Service, wait_until_all_ready
 from suitekit.waiting import eventually, until
 from suitekit.web import fetch
 
@@ -34,6 +35,12 @@ PIPELINE = [
 ]
 
 
+class Machine(Service):
+    def is_ready(self):
+        log = self.log.read_text()
+        return all(line in log for line in READY)
+
+
 class Site(contextlib.ExitStack):
     """The machines share one file system, so that one power cut hits them all."""
 
@@ -42,7 +49,7 @@ class Site(contextlib.ExitStack):
         self.home = home
         self.power = Node(home, 0)
         self.folder = self.power.disk / "prod"
-        self.processes = {}
+        self.machines = {}
         self.numbers = []
 
     def set_up(self):
@@ -76,26 +83,20 @@ class Site(contextlib.ExitStack):
         for it in numbers:
             self.log(it).write_text("")
             command = [MAINSTEM, "server", self.folder / f"node-{it}/server.properties"]
-            self.processes[it] = start(
-                *command, log=self.log(it), env=self.variables, cwd=self.home
-            )
+            self.machines[it] = Machine(command, self.log(it), env=self.variables, cwd=self.home)
+            self.machines[it].launch()
 
     def wait_until_ready(self):
-        def is_ready(number):
-            log = self.log(number).read_text()
-            assert self.processes[number].poll() is None, log[-2000:]
-            return all(line in log for line in READY)
-
-        until("all parts", lambda: all(map(is_ready, self.processes)))
+        wait_until_all_ready(self.machines.values())
 
     def end(self, how):
-        for process in self.processes.values():
-            process.send_signal(how)
-        return [self.processes.pop(it).wait(180) for it in list(self.processes)]
+        for machine in self.machines.values():
+            machine.process.send_signal(how)
+        return [self.machines.pop(it).process.wait(180) for it in list(self.machines)]
 
     def cut_power(self):
-        for process in self.processes.values():
-            process.send_signal(signal.SIGSTOP)
+        for machine in self.machines.values():
+            machine.process.send_signal(signal.SIGSTOP)
         self.power.drop_unwritten()
         self.end(signal.SIGKILL)
         run("umount", self.power.disk)
@@ -103,7 +104,7 @@ class Site(contextlib.ExitStack):
 
     def port(self, usual):
         """Returns that port of the last machine that runs."""
-        return usual + 100 * (max(self.processes) - 1)
+        return usual + 100 * (max(self.machines) - 1)
 
     def sql(self, statement):
         [password] = re.findall('password="(.*)"', (self.folder / "admin.properties").read_text())
@@ -173,9 +174,7 @@ def test_three_machines_run_a_pipeline_and_two_go_on_after_a_power_cut(tmp_path)
             lambda: "no problems" in eventually(site.run, "doctor", "--parts", "brokers"),
         )
         print(eventually(site.run, "doctor"))
-        lost = site.processes.pop(2)
-        lost.kill()
-        lost.wait()
+        site.machines.pop(2).kill()
         site.write_and_check()
         assert site.end(signal.SIGTERM) == [0, 0]
 

@@ -5,7 +5,6 @@ import json
 from distributed import Worker
 from nodes import Cluster
 
-from suitekit.processes import kill, stop
 from suitekit.waiting import eventually, until
 from suitekit.web import fetch
 
@@ -39,8 +38,8 @@ def test_a_worker_that_returns_gets_its_tasks_at_once(tmp_path):
         until("a task on each worker", lambda: len(set(running_at(leader).values())) == 3)
         before = running_at(leader)
 
-        stop(others[0].process)
-        kill(others[1].process)
+        others[0].stop()
+        others[1].kill()
         for name in "abc":
             (tmp_path / name).write_text(f"{name}\n")
 
