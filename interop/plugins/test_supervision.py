@@ -12,7 +12,7 @@ from workers import CHEAP_JVM, LOGS, PUBLISHED, TOOLS, Client, Worker, group, is
 
 from suitekit import waiting
 from suitekit.ports import free_port, is_listening
-from suitekit.processes import CommandError, kill, run, running
+from suitekit.processes import CommandError, run, running
 from suitekit.servers import MAINSTEM, Dev
 from suitekit.web import fetch, http
 
@@ -74,7 +74,7 @@ def test_a_task_moves_when_java_or_mainstem_is_killed(dev: Dev, counter: Path) -
         remembered.write_text(str(PUBLISHED))
         until("a new Java", lambda: http("GET", f"{bereaved.url}/connectors")[0] == 200)
 
-        kill(heir.process)
+        heir.kill()
         until("the end of the orphan", lambda: not is_running(second))
         assert next_writer(dev, "numbers", second) == bereaved.java()
 

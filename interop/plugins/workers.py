@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Any, Self
 
 from suitekit.ports import free_port
-from suitekit.processes import run, start, stop
+from suitekit.processes import run
 from suitekit.servers import MAINSTEM, folder
-from suitekit.waiting import until
+from suitekit.services import Service
 
 Settings = dict[str, str]
 TOOLS = Path(os.environ["TOOLS"])
@@ -42,14 +42,13 @@ class Client:
         return json.loads(self.command("status", name, "-o", "json"))[-1]
 
 
-class Worker(Client):
+class Worker(Client, Service):
     """It inherits no variable of AWS, and asks no metadata service unless a test names its own."""
 
     def __init__(self, kafka: str, settings: Settings, variables: Settings | None = None) -> None:
         self.port = free_port()
-        super().__init__(f"http://127.0.0.1:{self.port}")
+        Client.__init__(self, f"http://127.0.0.1:{self.port}")
         self.home = folder()
-        self.log = LOGS / f"worker-{self.port}.log"
         self.settings = {"bootstrap.servers": kafka, "listeners": self.url} | settings
         self.variables = {
             "HOME": str(self.home),
@@ -58,27 +57,18 @@ class Worker(Client):
             "NO_GCE_CHECK": "true",
         } | (variables or {})
 
-    def start(self, *files: Path) -> None:
-        self.launch(*files)
-        until(
-            "a ready worker",
-            lambda: "Connect is ready" in self.log.read_text() or self.process.poll() is not None,
-        )
-        assert self.process.poll() is None, self.log.read_text()
+        # Tests change the variables in place before the start.
+        options = {"env": self.variables, "cwd": self.home, "stdin": subprocess.DEVNULL}
+        log = LOGS / f"worker-{self.port}.log"
+        Service.__init__(self, [MAINSTEM, "connect", "run"], log, **options)
 
-    def launch(self, *files: Path) -> None:
+    def launch(self, *files: object) -> None:
         overrides = [f"--override={key}={value}" for key, value in self.settings.items()]
         self.log.write_text("")
-        self.process = start(
-            *(MAINSTEM, "connect", "run", *files, *overrides),
-            log=self.log,
-            env=self.variables,
-            cwd=self.home,
-            stdin=subprocess.DEVNULL,
-        )
+        super().launch(*files, *overrides)
 
-    def stop(self) -> None:
-        stop(self.process)
+    def is_ready(self) -> bool:
+        return "Connect is ready" in self.log.read_text()
 
     def __enter__(self) -> Self:
         self.start()
