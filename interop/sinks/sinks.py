@@ -1,7 +1,5 @@
 """What the tests of sinks ask Mainstem."""
 
-import json
-import subprocess
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -11,8 +9,7 @@ from typing import Any
 
 import psycopg
 
-from suitekit.processes import start
-from suitekit.servers import MAINSTEM, Dev, Server, folder
+from suitekit.servers import Dev, Server, folder, launch_dev
 from suitekit.waiting import until, until_matches
 from suitekit.web import fetch
 
@@ -28,9 +25,7 @@ class DurableDev(Dev):
         self.start()
 
     def start(self) -> None:
-        options = ["--data-dir", self.data, "--json", "--free-ports"]
-        self.process = start(MAINSTEM, "dev", *options, stdout=subprocess.PIPE)
-        self.addresses = json.loads(self.process.stdout.readline())
+        self.process, self.addresses = launch_dev("--data-dir", self.data)
         self.port = int(psycopg.conninfo.conninfo_to_dict(self.addresses["postgres"])["port"])
 
 

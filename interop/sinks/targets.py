@@ -16,9 +16,9 @@ from pyiceberg.table import StaticTable
 from sinks import Record
 
 from suitekit.ports import free_port
-from suitekit.processes import run, start, stop
+from suitekit.processes import CommandError, run
 from suitekit.servers import folder, start_postgres
-from suitekit.waiting import eventually
+from suitekit.services import Service
 
 
 class Target:
@@ -55,7 +55,9 @@ class Postgres(Target):
         self.server.stop()
 
 
-class MariaDb(Target):
+class MariaDb(Service, Target):
+    stop_signal = signal.SIGTERM
+
     def __init__(self, *settings: str) -> None:
         home = folder()
         self.port = free_port()
@@ -65,18 +67,25 @@ class MariaDb(Target):
         run("mariadb-install-db", *options, "--auth-root-authentication-method=normal")
 
         listener = [self.socket, f"--port={self.port}", "--bind-address=127.0.0.1"]
-        self.process = start("/usr/sbin/mariadbd", *options, *listener, *settings, log=home / "log")
+        self.serve(["/usr/sbin/mariadbd", *options, *listener, *settings], home)
+
+    def serve(self, command: list[str], home: Path) -> None:
         self.into = f"JDBC (url = 'mysql://root@127.0.0.1:{self.port}/test')"
-        eventually(self.query, "SELECT 1")
+        Service.__init__(self, command, home / "log")
+        self.start()
+
+    def is_ready(self) -> bool:
+        try:
+            self.query("SELECT 1")
+        except CommandError:
+            return False
+        return True
 
     def query(self, statement: str) -> list[Record]:
         options = ["--no-defaults", self.socket, "-uroot", "--default-character-set=utf8mb4"]
         output = run("mariadb", *options, "--xml", "test", stdin=statement)
         rows = ElementTree.fromstring(output) if output else []
         return [{field.attrib["name"]: field.text for field in row} for row in rows]
-
-    def stop(self) -> None:
-        stop(self.process, signal.SIGTERM)
 
 
 class MySql(MariaDb):
@@ -91,9 +100,7 @@ class MySql(MariaDb):
         (home / "init.sql").write_text("CREATE DATABASE test;")
         options += ["--mysqlx=0", f"--init-file={home}/init.sql"]
         listener = [self.socket, f"--port={self.port}", "--bind-address=127.0.0.1"]
-        self.process = start(program, *options, *listener, log=home / "log")
-        self.into = f"JDBC (url = 'mysql://root@127.0.0.1:{self.port}/test')"
-        eventually(self.query, "SELECT 1")
+        self.serve([program, *options, *listener], home)
 
 
 class Sqlite(Target):
