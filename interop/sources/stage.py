@@ -13,7 +13,7 @@ import psycopg
 
 from suitekit.ports import free_port
 from suitekit.processes import CommandError, kill, run, start, stop
-from suitekit.servers import MAINSTEM, POSTGRES, Dev, Server, folder, start_postgres
+from suitekit.servers import POSTGRES, Dev, Server, folder, launch_dev, start_postgres
 from suitekit.waiting import until
 from suitekit.web import fetch
 
@@ -54,17 +54,7 @@ class Platform(Dev):
         self.start()
 
     def start(self) -> None:
-        self.process = start(
-            MAINSTEM,
-            "dev",
-            "--json",
-            "--free-ports",
-            "--data-dir",
-            self.data,
-            *self.options,
-            stdout=subprocess.PIPE,
-        )
-        self.addresses = json.loads(self.process.stdout.readline())
+        self.process, self.addresses = launch_dev("--data-dir", self.data, *self.options)
         until("SQL", lambda: self.run("SHOW SCHEMAS"), ignoring=(psycopg.Error,))
 
     def kill(self) -> None:
