@@ -12,9 +12,10 @@ from typing import Any
 import psycopg
 from servers import TIMEOUT
 
-from suitekit.ports import free_port, is_listening
-from suitekit.processes import run, start
+from suitekit.ports import free_port
+from suitekit.processes import run
 from suitekit.servers import MAINSTEM, folder, until
+from suitekit.services import PortService
 
 PASSWORD = "secret"
 DEFAULT_PORTS = {
@@ -88,12 +89,10 @@ class Platform:
     def start(self, server: str, command: str) -> subprocess.Popen[str]:
         log = self.home / f"{server}.log"
         settings = f"secure/{server}/server.properties"
-        process = start(
-            MAINSTEM, *command.split(), settings, log=log, cwd=self.home, env=self.environment
-        )
-        until(lambda: process.poll() is not None or is_listening(self.ports[server]))
-        assert process.poll() is None, log.read_text()
-        return process
+        words = [MAINSTEM, *command.split(), settings]
+        service = PortService(self.ports[server], words, log, cwd=self.home, env=self.environment)
+        service.start()
+        return service.process
 
     def url(self, server: str) -> str:
         return f"https://localhost:{self.ports[server]}"

@@ -5,15 +5,14 @@ MAINSTEM_OLD_BINARY names that release.
 
 import json
 import os
-import subprocess
 from collections.abc import Callable, Iterator
 from decimal import Decimal
 
 import pytest
 from subscriber import with_warnings
 
-from suitekit.processes import run, start, stop
-from suitekit.servers import MAINSTEM, Server, SqlServer, start_postgres, until
+from suitekit.processes import run, stop
+from suitekit.servers import MAINSTEM, Server, SqlServer, launch_dev, start_postgres, until
 from suitekit.web import fetch
 
 OLD = os.environ["MAINSTEM_OLD_BINARY"]
@@ -24,10 +23,7 @@ class OldCluster:
     """A broker and a Connect worker of 0.4.0, whose upgrade nobody can have confirmed."""
 
     def __init__(self) -> None:
-        self.process = start(
-            OLD, "dev", "--ephemeral", "--json", "--free-ports", stdout=subprocess.PIPE
-        )
-        self.addresses = json.loads(self.process.stdout.readline())
+        self.process, self.addresses = launch_dev("--ephemeral", binary=OLD)
 
     def command(self, *arguments: str, stdin: str = "") -> str:
         return run(MAINSTEM, *arguments, "-b", self.addresses["kafka"], stdin=stdin)

@@ -12,6 +12,7 @@ from test_protocol import message, startup
 from suitekit.ports import free_port, is_listening
 from suitekit.processes import run, start
 from suitekit.servers import MAINSTEM, Server, folder, until
+from suitekit.services import PortService
 
 JAAS = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="secret"'
 
@@ -69,13 +70,9 @@ class Security(Case):
             home / "client",
             "--force",
         ]
-        with (home / "log").open("w") as log:
-            for role, file, port in [
-                (["server"], "broker", kafka),
-                (["sql", "server"], "sql", cls.server.port),
-            ]:
-                start(MAINSTEM, *role, home / file, stdout=log, stderr=log)
-                until(lambda port=port: is_listening(port))
+        log = home / "log"
+        PortService(kafka, [MAINSTEM, "server", home / "broker"], log).start()
+        PortService(cls.server.port, [MAINSTEM, "sql", "server", home / "sql"], log).start()
 
     def connect(
         self, user: str, password: str = "secret", mode: str = "verify-full"

@@ -12,16 +12,16 @@ from psycopg import errors
 from subscriber import Subscriber, with_warnings
 from test_table_faults import EAGER_COMPACTION
 
-from suitekit.ports import free_port, is_listening
+from suitekit.ports import free_port
 from suitekit.processes import kill, run
 from suitekit.servers import MAINSTEM, Dev, SqlServer, until
-from suitekit.services import Service
+from suitekit.services import PortService
 from suitekit.web import http
 
 HOUR_MS = 3_600_000
 
 
-class Node(Service):
+class Node(PortService):
     """A cluster of one node, with backups."""
 
     def __init__(self, home: Path) -> None:
@@ -44,11 +44,8 @@ class Node(Service):
             transaction.state.log.num.partitions=1""")
         cluster_id = run(MAINSTEM, "kafka-storage", "random-uuid").strip()
         run(MAINSTEM, "storage", "format", "-c", self.file, "-t", cluster_id)
-        super().__init__([MAINSTEM, "server", self.file], home / "log")
+        super().__init__(self.port, [MAINSTEM, "server", self.file], home / "log")
         self.start()
-
-    def is_ready(self) -> bool:
-        return is_listening(self.port)
 
     def restore(self, point: str) -> None:
         self.kill()

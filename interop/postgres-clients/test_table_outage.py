@@ -1,8 +1,6 @@
 """The broker is killed during writes, or fails a commit. No write is lost or repeated."""
 
-import json
 import random
-import subprocess
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing
@@ -13,8 +11,8 @@ from commit_proxy import CommitProxy
 from subscriber import Subscriber
 
 from suitekit.ports import free_port
-from suitekit.processes import kill, run, start, stop
-from suitekit.servers import MAINSTEM, SqlServer, folder, until
+from suitekit.processes import kill, run, stop
+from suitekit.servers import MAINSTEM, SqlServer, folder, launch_dev, until
 from suitekit.web import http
 
 OUTAGES = 3
@@ -33,9 +31,9 @@ class Broker:
         self.start()
 
     def start(self) -> None:
-        options = ["--json", "--free-ports", "--data-dir", self.home, "--kafka-port", self.port]
-        self.process = start(MAINSTEM, "dev", *options, *self.options, stdout=subprocess.PIPE)
-        self.address = json.loads(self.process.stdout.readline())["kafka"]
+        options = ["--data-dir", self.home, "--kafka-port", self.port, *self.options]
+        self.process, addresses = launch_dev(*options)
+        self.address = addresses["kafka"]
 
 
 class Writer(threading.Thread):
