@@ -1108,9 +1108,15 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "dbt",
         about: "a project of views and materialized views in dbt-postgres",
-        areas: &[areas::POSTGRES_SQL],
+        areas: &[
+            areas::POSTGRES_SQL,
+            Area {
+                covers: &[],
+                reads: &["docs/sql/dbt.md", "interop/guides"],
+            },
+        ],
         set: Set::All,
-        needs: &[Need::PostgresClients, Need::Pytest, Need::Dbt],
+        needs: &[Need::PostgresClients, Need::Pytest, Need::Dbt, Need::Hosts],
         minutes: 5,
         run: views::run_dbt,
         ..DEFAULTS
