@@ -2,6 +2,7 @@
 
 A `console` block has commands behind `$ ` and SQL statements behind `> `, each followed by its
 output. There, `…` stands for any text. Any block after "Save this as `NAME`" is a file.
+A command that ends with `& NAME=$!` runs in the background, and `$NAME` is then its process id.
 """
 
 import re
@@ -9,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 BLOCK = re.compile(r"([^\n]*)\n\n```(\w+)\n(.*?)^```", re.DOTALL | re.MULTILINE)
-FILE_NAME = re.compile(r"[Ss]ave [^.]*? as `([\w.-]+)`")
+FILE_NAME = re.compile(r"[Ss]ave [^.]*? as `([\w.-][\w./-]*)`")
 # A command goes on behind a backslash, and a statement up to its semicolon.
 STEP = re.compile(
     r"^(?:\$ (?P<command>.*?(?<!\\))|> (?P<statement>.*?;))\n(?P<output>.*?)(?=^\n?[$>] |\Z)",

@@ -19,12 +19,15 @@ from suitekit.processes import kill, run, start, stop
 from suitekit.waiting import attempts, eventually, until
 
 ROOT = Path(__file__).resolve().parents[2]
-CLUSTER_PAGES = ("clusters.md", "moving-data.md")
+CLUSTER_PAGES = ("clusters.md", "moving-data.md", "sql/service.md")
 POSTGRES = Path("/usr/lib/postgresql/15/bin")
 # What a page exports before it starts the platform: a database's URL, or a webhook's secret.
 VARIABLE = re.compile(
     r"^export (\w+_URL(?==(?:postgres|mysql)://)|SQL_SECRET_\w+)=(.*)", re.MULTILINE
 )
+# The settings with which a page starts the platform.
+OVERRIDES = re.compile(r"`mainstem dev --ephemeral((?: --override \S+)+)`")
+BACKGROUND = re.compile(r"(?P<command>.*) & (?P<variable>\w+)=\$!", re.DOTALL)
 TIMEOUT_S = 60
 # With `--write`, a result counts as final after this time.
 SETTLE_S = 5
@@ -99,7 +102,8 @@ def start_mariadb() -> None:
 
 
 def start_platform(page: Path) -> None:
-    variables = dict(VARIABLE.findall(page.read_text("utf-8")))
+    text = page.read_text("utf-8")
+    variables = dict(VARIABLE.findall(text))
     os.environ.update(variables)
     if any(value.startswith("postgres://") for value in variables.values()):
         start_postgres()
@@ -118,9 +122,20 @@ def start_platform(page: Path) -> None:
         until("the node", lambda: is_listening(9092))
         eventually(run, "mainstem", "topic", "list")
     else:
-        command = ["cluster", "local"] if page.name in CLUSTER_PAGES else ["dev", "--ephemeral"]
+        command = ["dev", "--ephemeral"]
+        if any(page.match(name) for name in CLUSTER_PAGES):
+            command = ["cluster", "local"]
+        elif overrides := OVERRIDES.search(text):
+            command += overrides[1].split()
+
         start("mainstem", *command, log=log)
         until("the banner", lambda: "Ctrl-C" in log.read_text())
+
+
+def start_in_background(command: str, variable: str) -> None:
+    """Each step has its own shell, so later ones get the process id from the environment."""
+    process = start("sh", "-c", f"exec {command}", stdin=subprocess.DEVNULL, log=Path("jobs.log"))
+    os.environ[variable] = str(process.pid)
 
 
 def type_step(step: Step, settings: str) -> subprocess.CompletedProcess[str]:
@@ -147,7 +162,12 @@ def follow(page: Path, rewrites: bool) -> None:
     # The README's program goes on from its earlier steps, which other checks type without it.
     for step in examples(text, has_text_steps=page == ROOT / "README.md"):
         if isinstance(step, File):
+            Path(step.name).parent.mkdir(parents=True, exist_ok=True)
             Path(step.name).write_text(step.text, "utf-8")
+            continue
+        if job := BACKGROUND.fullmatch(step.text):
+            assert not step.output.strip(), f"nothing checks the output of {step.text}"
+            start_in_background(job["command"], job["variable"])
             continue
 
         for _ in attempts(SETTLE_S if rewrites else TIMEOUT_S, max_pause_s=2):

@@ -22,6 +22,8 @@ def main(folder: Path, arguments: list[str]) -> None:
 
     pages = {str(page.relative_to(DOCS)): page for page in sorted(DOCS.rglob("*.md"))}
     pages["five-minutes"] = ROOT / "README.md"
+    # The suite `dbt` types this page, so that the gate need not install dbt.
+    del pages["sql/dbt.md"]
 
     for name, page in pages.items():
         if "```console\n" in page.read_text("utf-8") and any(text in name for text in filters):

@@ -1,4 +1,7 @@
-"""dbt-postgres runs, tests and runs again one project, on Mainstem and on PostgreSQL."""
+"""dbt-postgres runs, tests and runs again one project, on Mainstem and on PostgreSQL.
+
+The manual's guide to dbt is typed here too, because only this suite installs dbt.
+"""
 
 import importlib
 import json
@@ -9,10 +12,14 @@ from pathlib import Path
 from doctor import about
 from servers import PACKAGES, Case, pair
 
+from suitekit.processes import run
 from suitekit.servers import Server, folder
 
-# dbt takes seconds to import, so all its commands run in this process.
-sys.path.insert(0, str(PACKAGES.parent / "dbt"))
+ROOT = Path(__file__).resolve().parents[2]
+DBT = PACKAGES.parent / "dbt"
+
+# dbt takes seconds to import, so the project's commands run in this process.
+sys.path.insert(0, str(DBT))
 os.environ["DO_NOT_TRACK"] = "1"
 RUNNER = importlib.import_module("dbt.cli.main").dbtRunner
 
@@ -111,3 +118,14 @@ class Dbt(Case):
         ours.query("FLUSH goals")
         self.assertIn("MT", ours.command("consume", "out", "-o", "beginning", "-e", "-K", "|"))
         self.assertEqual(about(ours, "CASCADE"), [])
+
+
+def test_the_guide_prints_what_it_shows() -> None:
+    environment = os.environ | {
+        "PATH": f"{DBT / 'bin'}:{os.environ['PATH']}",
+        "PYTHONPATH": f"{DBT}:{os.environ['PYTHONPATH']}",
+    }
+    reader = [sys.executable, ROOT / "interop/guides/reader.py", ROOT / "docs/sql/dbt.md", folder()]
+
+    # The guide uses the default ports.
+    run("unshare", "--net", *reader, env=environment)
