@@ -423,11 +423,10 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
 
     // The leader remembers a broker that was removed for some minutes. Nothing depends on it, or on
     // a controller that does not vote.
-    let observers = quorum.observers.iter().filter(|observer| {
-        state
-            .brokers
-            .iter()
-            .any(|broker| broker.id == observer.id.0)
+    // A broker with a new disk is listed twice meanwhile, and only its latest entry counts.
+    let observers = state.brokers.iter().filter_map(|broker| {
+        let entries = quorum.observers.iter().filter(|it| it.id.0 == broker.id);
+        entries.max_by_key(|it| it.last_fetch_ms)
     });
 
     for replica in quorum.voters.iter().chain(observers) {

@@ -671,6 +671,27 @@ fn a_silent_observer_counts_only_while_it_is_a_registered_broker() {
 }
 
 #[test]
+fn the_lost_disk_of_a_replaced_broker_is_no_silent_observer() {
+    let mut state = quorum(Some(1), 0, 0);
+    state.brokers.push(BrokerState {
+        id: 2,
+        address: "host-2:9092".to_owned(),
+        fenced: false,
+        connect_error: None,
+    });
+
+    let described = state.quorum.as_mut().unwrap();
+    let lost = described.voters.remove(1);
+    let new = QuorumReplica {
+        id: lost.id,
+        ..described.voters[0].clone()
+    };
+    described.observers = vec![new, lost];
+
+    assert_eq!(diagnose(&state, Error::to_string), []);
+}
+
+#[test]
 fn a_marked_broker_is_named_with_the_command_that_ends_the_mark() {
     for (mark, command) in [
         (crate::Mark::Maintenance, "maintenance 2 --end"),
