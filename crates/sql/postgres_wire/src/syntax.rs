@@ -10,6 +10,10 @@ mod tests;
 
 pub use statements::STATEMENTS;
 
+/// Nobody has to type the dots of `CREATE SOURCE ... FROM KAFKA`, and no name has the optional words
+/// that can follow `CREATE`.
+const IGNORED_WORDS: [&str; 6] = ["...", "OR", "REPLACE", "UNIQUE", "TEMP", "TEMPORARY"];
+
 /// The description of one statement.
 #[derive(Debug)]
 pub struct Syntax {
@@ -38,7 +42,7 @@ pub fn find(words: &str) -> Vec<&'static Syntax> {
     found.collect()
 }
 
-/// Nobody has to type the dots of `CREATE SOURCE ... FROM KAFKA`.
 fn keywords(name: &str) -> impl Iterator<Item = &str> {
-    name.split_whitespace().filter(|word| *word != "...")
+    name.split_whitespace()
+        .filter(|word| !IGNORED_WORDS.contains(word))
 }

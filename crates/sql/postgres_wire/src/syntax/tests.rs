@@ -43,6 +43,8 @@ fn a_statement_is_found_by_the_start_of_any_name() {
         ("create table", &["CREATE TABLE", "CREATE TABLE ... AS"]),
         ("create source from mysql", &["CREATE SOURCE ... FROM POSTGRES"]),
         ("CREATE SOURCE ... FROM KAFKA", &["CREATE SOURCE ... FROM KAFKA"]),
+        ("create or replace mat", &["CREATE MATERIALIZED VIEW"]),
+        ("create unique index", &["CREATE INDEX"]),
         ("abort", &["ROLLBACK"]),
         ("close all", &[]),
         ("vacuum", &[]),
