@@ -55,7 +55,7 @@ pub(crate) enum Command {
 
 #[derive(Debug, Args)]
 pub(crate) struct ClientArguments {
-    /// Run these statements, and end. Repeatable.
+    /// Run these statements, and end. Repeatable: the values are the lines of one script.
     #[arg(short, long, value_name = "STATEMENTS")]
     execute: Vec<String>,
     /// Run the statements in this file, and end.
