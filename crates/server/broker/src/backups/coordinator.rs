@@ -35,7 +35,9 @@ use std::{
 
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
-const CLOCK_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the first point waits for a verdict on the clock. A newly elected controller learns the
+/// other clocks only within five seconds.
+const CLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest pause after uploads have failed slowly.
 const MAX_PAUSE: Duration = Duration::from_secs(120);
 /// The shortest time between two signs of life from an idle site. A takeover watches for longer.
@@ -122,7 +124,7 @@ pub(super) async fn run(
     // The first comparison of the clocks gives an outvoted node the right time for its points.
     let clock = coordinator.node.clock.clone();
     let compared = async {
-        while clock.expiry_ms().is_none() && clock.problems().is_empty() {
+        while clock.lacks_witnesses() {
             tokio::time::sleep(FIRST_BACKOFF).await;
         }
     };

@@ -120,6 +120,11 @@ impl Clock {
         self.trust.lock().doubt()
     }
 
+    /// Whether the clocks of further nodes are needed for a verdict on this one.
+    pub(crate) fn lacks_witnesses(&self) -> bool {
+        self.trust.lock().lacks_witnesses()
+    }
+
     /// Returns lines of the form `clock KIND NODE SECONDS` for `mainstem doctor`. They also name
     /// other nodes, because one that is only a controller reports nothing.
     pub(crate) fn problems(&self) -> Vec<String> {

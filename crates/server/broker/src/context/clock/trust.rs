@@ -75,6 +75,15 @@ impl Trust {
         self.doubt
     }
 
+    /// Whether the clock is neither trusted nor outvoted, because too few others are known.
+    pub(super) fn lacks_witnesses(&self) -> bool {
+        let is_open = matches!(
+            self.doubt,
+            None | Some(Doubt::NoWitness | Doubt::Disputed { .. })
+        );
+        is_open && self.trusted.is_none() && self.majority.is_none()
+    }
+
     /// Returns the other nodes that disagree with this node and its majority.
     pub(super) fn outvoted_nodes(&self) -> Vec<(NodeId, Doubt)> {
         let Some(own) = self.trusted.filter(|_| self.doubt.is_none()) else {
@@ -127,7 +136,11 @@ impl Trust {
             self.trusted = None;
         }
         let shared = all.iter().find(|base| twice_support(**base) > all.len());
-        self.majority = shared.copied();
+        // A new controller knows only some clocks at first. That must not undo an earlier vote.
+        let earlier = self
+            .majority
+            .filter(|base| is_tie && !agree(*base, own) && twice_support(*base) == all.len());
+        self.majority = shared.copied().or(earlier);
         Some(match self.majority {
             Some(base) => Doubt::Outvoted {
                 ahead_ms: own.saturating_sub(base),
@@ -228,6 +241,20 @@ mod tests {
         check(true, &[(0, 30, &[0]), (900, 30, &[0])], disputed);
         check(true, &[(0, 0, &[0]), (1, 0, &[30])], None);
         check(true, &[(0, 0, &[0]), (1, 30, &[0])], disputed);
+
+        let outvoted = Some(Doubt::Outvoted { ahead_ms: 30 * DAY });
+        check(true, &[(0, 30, &[0, 0]), (1, 30, &[0])], outvoted);
+        check(true, &[(0, 30, &[9, 9]), (1, 30, &[0])], disputed);
+    }
+
+    #[test]
+    fn a_tie_at_the_start_is_no_verdict() {
+        let lacks_witnesses = |rounds| play(Trust::default(), true, rounds).lacks_witnesses();
+        assert!(lacks_witnesses(&[]));
+        assert!(lacks_witnesses(&[(0, 30, &[])]));
+        assert!(lacks_witnesses(&[(0, 30, &[0])]));
+        assert!(!lacks_witnesses(&[(0, 30, &[0]), (1, 30, &[0, 0])]));
+        assert!(!lacks_witnesses(&[(0, 0, &[0])]));
     }
 
     #[test]
