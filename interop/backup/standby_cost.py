@@ -86,7 +86,9 @@ def a_standby_costs_what_changes(folder: Path, s3: S3) -> None:
         active.run("topic", "create", "wide", "-p", PARTITIONS, "--replication-factor", 1)
         producer = Producer({"bootstrap.servers": active.address, "log_level": 0})
 
+        # Without a point, `standby status` fails.
         write(producer, range(PARTITIONS))
+        active.run("backup", "now")
         small = bytes_per_point(gateway, producer, standby)
         for _ in range(9):
             write(producer, range(PARTITIONS))
