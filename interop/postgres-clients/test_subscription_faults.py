@@ -167,5 +167,8 @@ def test_an_outage_of_the_registry_costs_no_record(
     subscriber.resume(server)
     assert subscriber.next_state() == [(1, 5)]
     until(lambda: server.query("TABLE v"))
+
+    # After an outage of 20 seconds, the view counts as stalled until the server's next look.
+    until(lambda: "no work done" not in with_warnings(server, "TABLE v")[1])
     for name in "sv":
         assert with_warnings(server, f"TABLE {name}") == ([(1, 5)], "")
