@@ -180,13 +180,18 @@ def test_the_status_shows_a_renamed_table_that_is_held_back(source, tmp_path):
 
     source.run("ALTER TABLE users RENAME TO people; ALTER TABLE tokens RENAME TO tickets")
     source.flush()
+
     # The worker takes the status of a task between its polls, so that can come after the FLUSH.
-    until("the status", lambda: "people" in [it[0] for it in sql.run(f"SHOW SOURCE {source.name}")])
-    for subject in (f"SOURCE {source.name}", f"SINK {sink}"):
+    # MySQL's catalog is ahead of its log, so `tickets` can be listed until the log has its rename.
+    def settled_status(subject):
         rows = {it[0]: it for it in sql.run(f"SHOW {subject}")}
+        return rows if "people" in rows and "tickets" not in rows else None
+
+    for subject in (f"SOURCE {source.name}", f"SINK {sink}"):
+        rows = until("the status", lambda subject=subject: settled_status(subject))
         assert rows["people"][1] == "stopped"
         assert "ALTER SOURCE" in rows["people"][-1]
-        assert "tickets" not in rows
+    assert f"{source.name}-tickets" not in sql.command("topic", "list")
     assert "has not delivered all rows" in sql.error(f"FLUSH {sink}")
 
     sql.run(
@@ -196,6 +201,7 @@ def test_the_status_shows_a_renamed_table_that_is_held_back(source, tmp_path):
     assert "stopped" not in str(sql.run(f"SHOW SINK {sink}"))
     with closing(sqlite3.connect(tmp_path / "copy")) as target:
         assert target.execute("SELECT * FROM people").fetchall() == [(1, "Ada")]
+        assert not target.execute("SELECT * FROM sqlite_master WHERE name = 'tickets'").fetchall()
 
 
 def test_a_publication_chooses_columns_and_rows(pg):
