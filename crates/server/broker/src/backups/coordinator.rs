@@ -36,8 +36,9 @@ use std::{
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 /// How long the first point waits for a verdict on the clock. A newly elected controller learns the
-/// other clocks only within five seconds.
-const CLOCK_TIMEOUT: Duration = Duration::from_secs(10);
+/// other clocks only within five seconds. A longer wait would let this site look lost to a takeover,
+/// which watches it for an interval and six seconds.
+const CLOCK_TIMEOUT: Duration = Duration::from_secs(6);
 /// Longest pause after uploads have failed slowly.
 const MAX_PAUSE: Duration = Duration::from_secs(120);
 /// The shortest time between two signs of life from an idle site. A takeover watches for longer.

@@ -55,6 +55,8 @@ pub(super) struct Trust {
     long_absence_ms: Option<i64>,
     /// The other nodes of the last comparison.
     others: Vec<(NodeId, i64)>,
+    /// [`Witnesses::has_peers`] of the last comparison.
+    has_peers: bool,
 }
 
 fn agree(one: i64, other: i64) -> bool {
@@ -75,12 +77,13 @@ impl Trust {
         self.doubt
     }
 
-    /// Whether the clock is neither trusted nor outvoted, because too few others are known.
+    /// Whether the clock is neither trusted nor outvoted, and more clocks could decide.
     pub(super) fn lacks_witnesses(&self) -> bool {
-        let is_open = matches!(
-            self.doubt,
-            None | Some(Doubt::NoWitness | Doubt::Disputed { .. })
-        );
+        let is_open = match self.doubt {
+            None | Some(Doubt::NoWitness | Doubt::Disputed { .. }) => true,
+            Some(Doubt::LongAbsence { .. }) => self.has_peers,
+            Some(Doubt::Outvoted { .. } | Doubt::Jumped { .. }) => false,
+        };
         is_open && self.trusted.is_none() && self.majority.is_none()
     }
 
@@ -118,6 +121,7 @@ impl Trust {
             self.waiting = None;
         }
         self.others = witnesses.others;
+        self.has_peers = witnesses.has_peers;
     }
 
     fn judge_by_others(&mut self, witnesses: &Witnesses) -> Option<Doubt> {
@@ -255,6 +259,16 @@ mod tests {
         assert!(lacks_witnesses(&[(0, 30, &[0])]));
         assert!(!lacks_witnesses(&[(0, 30, &[0]), (1, 30, &[0, 0])]));
         assert!(!lacks_witnesses(&[(0, 0, &[0])]));
+    }
+
+    #[test]
+    fn only_peers_can_explain_a_long_absence() {
+        for has_peers in [true, false] {
+            let mut trust = Trust::default();
+            trust.note_absence(30 * DAY);
+            let trust = play(trust, has_peers, &[(0, 30, &[])]);
+            assert_eq!(trust.lacks_witnesses(), has_peers);
+        }
     }
 
     #[test]
