@@ -31,6 +31,10 @@ pub struct Syntax {
 /// word can be shortened, as in `create mat`.
 pub fn find(words: &str) -> Vec<&'static Syntax> {
     let words = words.to_uppercase();
+    if keywords(&words).next().is_none() {
+        return Vec::new();
+    }
+
     let begins_with_words = |name: &&str| {
         let mut own_words = keywords(name);
         keywords(&words).all(|word| own_words.next().is_some_and(|it| it.starts_with(word)))

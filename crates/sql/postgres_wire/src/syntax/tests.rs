@@ -48,6 +48,7 @@ fn a_statement_is_found_by_the_start_of_any_name() {
         ("abort", &["ROLLBACK"]),
         ("close all", &[]),
         ("vacuum", &[]),
+        ("unique", &[]),
     ];
     for (words, expected) in cases {
         let found = Vec::from_iter(find(words).iter().map(|it| it.names[0]));
