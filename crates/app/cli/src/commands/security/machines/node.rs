@@ -153,7 +153,8 @@ fn print_steps(
 
     if are_new {
         output::say(&format!(
-            "then run `mainstem cluster balance`; {} now lists the new machine too",
+            "when `mainstem cluster info` shows the new broker, run `mainstem cluster balance`; {} \
+             now lists the new machine too",
             root.join(ADMIN_SETTINGS).display()
         ))
     } else if members.iter().any(|it| description.is_installed(it.site)) {
