@@ -3,6 +3,7 @@
 import os
 import signal
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
@@ -149,9 +150,11 @@ def test_a_follower_serves_the_tier_in_its_rack_while_it_reaches_the_bucket(tmp_
         assert list(records) == [0, 1, 2, 8, 9, 10]
         assert metric_of(near, TIER_READS) > 0
 
+        # If both brokers send consumers to each other, only some of them get stuck.
         (tmp_path / str(cut_off.id)).unlink()
         cluster.client["client.rack"] = f"zone-{cut_off.id}"
-        assert cluster.read("events") == records
+        with ThreadPoolExecutor(8) as readers:
+            assert list(readers.map(cluster.read, ["events"] * 8)) == [records] * 8
         assert metric_of(leader, TIER_READS) > 0
 
         # The follower still has a manifest with the deleted records.

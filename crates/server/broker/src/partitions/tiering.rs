@@ -88,6 +88,8 @@ pub(crate) struct Tiering {
     last_slow: Mutex<Option<Instant>>,
     /// When this broker last failed to serve the tier of a partition that it follows.
     last_follower_failure: Mutex<Option<Instant>>,
+    /// When it last told a leader that it serves the tier.
+    last_offer: Mutex<Option<Instant>>,
     pub cache: cache::Cache,
     read_ahead: Mutex<read_ahead::ReadAheadLimit>,
     uploads: Semaphore,
@@ -156,6 +158,7 @@ impl Tiering {
             new_leaders: Mutex::default(),
             last_slow: Mutex::default(),
             last_follower_failure: Mutex::default(),
+            last_offer: Mutex::default(),
             read_ahead: Mutex::default(),
             threads: Mutex::new(Some(BTreeMap::new())),
         }

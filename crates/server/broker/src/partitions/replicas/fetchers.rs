@@ -369,7 +369,7 @@ impl Fetcher {
                 .common
                 .tiering
                 .as_deref()
-                .is_some_and(Tiering::serves_as_follower),
+                .is_some_and(Tiering::offer_to_leader),
         }
     }
 

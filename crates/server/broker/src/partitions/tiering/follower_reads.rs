@@ -17,6 +17,8 @@ use tier::Manifest;
 
 /// How long the leaders serve the tier after a failure here.
 const FAILURE_PAUSE: Duration = Duration::from_secs(60);
+/// How long a follower's next fetch may take to reach its leader, after the wait of the last one.
+const NOTICE_MARGIN: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) enum FollowerManifest {
@@ -27,8 +29,28 @@ pub(super) enum FollowerManifest {
 }
 
 impl Tiering {
+    /// Returns whether a fetch tells its leader that this broker serves the tier.
+    pub(crate) fn offer_to_leader(&self) -> bool {
+        let serves = self.serves_as_follower();
+        if serves {
+            *self.last_offer.lock() = Some(Instant::now());
+        }
+        serves
+    }
+
+    /// Sends a consumer back to the leader, but lets it wait while that may still rely on an offer.
+    /// The leader would send it here again at once, and after some of these rounds librdkafka can
+    /// take this broker for the leader, and read nothing more.
+    fn refusal(&self) -> Option<Poll<TierRecords>> {
+        let notice_time = self.node.config.replication.replica_fetch_wait_max_ms + NOTICE_MARGIN;
+        let last_offer = *self.last_offer.lock();
+        last_offer
+            .is_some_and(|at| at.elapsed() < notice_time)
+            .then_some(Poll::Pending)
+    }
+
     /// Whether this broker serves the tier of the partitions that it follows.
-    pub(crate) fn serves_as_follower(&self) -> bool {
+    fn serves_as_follower(&self) -> bool {
         self.node.config.replication.replica_selector_class == Some(ReplicaSelector::RackAware)
             && self.guard.standing() == Standing::Owner
             && !self.guard.had_old_disk()
@@ -55,8 +77,11 @@ impl RemoteLog {
         read: Read,
         epoch: LeaderEpoch,
     ) -> Option<Poll<TierRecords>> {
-        if self.is_compacted() || !self.tiering.serves_as_follower() {
+        if self.is_compacted() {
             return None;
+        }
+        if !self.tiering.serves_as_follower() {
+            return self.tiering.refusal();
         }
 
         let mut state = self.follower_manifest.lock();
@@ -83,7 +108,7 @@ impl RemoteLog {
             Poll::Ready(Ok(records)) => Some(Poll::Ready(records)),
             Poll::Ready(Err(error)) => {
                 self.leave_reads_to_leader(&error.to_string());
-                None
+                self.tiering.refusal()
             }
         }
     }
