@@ -38,15 +38,13 @@ impl Tiering {
         serves
     }
 
-    /// Sends a consumer back to the leader, but lets it wait while that may still rely on an offer.
-    /// The leader would send it here again at once, and after some of these rounds librdkafka can
-    /// take this broker for the leader, and read nothing more.
-    fn refusal(&self) -> Option<Poll<TierRecords>> {
+    /// While this holds, a consumer waits here instead of being refused. The leader would send it
+    /// back at once, and after some of these rounds librdkafka can take this broker for the leader,
+    /// and read nothing more.
+    fn leader_may_rely_on_offer(&self) -> bool {
         let notice_time = self.node.config.replication.replica_fetch_wait_max_ms + NOTICE_MARGIN;
         let last_offer = *self.last_offer.lock();
-        last_offer
-            .is_some_and(|at| at.elapsed() < notice_time)
-            .then_some(Poll::Pending)
+        last_offer.is_some_and(|at| at.elapsed() < notice_time)
     }
 
     /// Whether this broker serves the tier of the partitions that it follows.
@@ -80,8 +78,14 @@ impl RemoteLog {
         if self.is_compacted() {
             return None;
         }
+
+        let wait_or_refuse = || {
+            self.tiering
+                .leader_may_rely_on_offer()
+                .then_some(Poll::Pending)
+        };
         if !self.tiering.serves_as_follower() {
-            return self.tiering.refusal();
+            return wait_or_refuse();
         }
 
         let mut state = self.follower_manifest.lock();
@@ -108,7 +112,7 @@ impl RemoteLog {
             Poll::Ready(Ok(records)) => Some(Poll::Ready(records)),
             Poll::Ready(Err(error)) => {
                 self.leave_reads_to_leader(&error.to_string());
-                self.tiering.refusal()
+                wait_or_refuse()
             }
         }
     }

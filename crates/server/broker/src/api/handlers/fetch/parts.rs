@@ -18,6 +18,7 @@ pub(super) struct Part {
     /// in-sync replicas.
     pub has_more: bool,
     /// Its records are on their way from the remote tier.
+    /// A follower that is about to refuse them also says so.
     pub is_loading: bool,
     /// The response must leave now, even with fewer than `min_bytes`.
     pub is_urgent: bool,
