@@ -6,10 +6,14 @@ use config::{ServerConfig, TopicConfig};
 use parking_lot::Mutex;
 use replication::{Allowance, Throttle, ThrottledReplicas};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
-    time::Instant,
+    time::{Duration, Instant},
 };
+
+/// How long a follower's offer to serve the remote tier outlasts the wait of its fetch. The next
+/// fetch renews or withdraws it.
+pub(super) const OFFER_MARGIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct ReplicationState {
@@ -29,8 +33,8 @@ struct Fetches {
     count: u64,
     /// Who has fetched since the previous check.
     followers: BTreeSet<NodeId>,
-    /// Whose last fetch has offered to serve consumers of the remote tier.
-    tier_servers: BTreeSet<NodeId>,
+    /// Whose last fetch has offered to serve consumers of the remote tier, and until when.
+    tier_offers: BTreeMap<NodeId, Instant>,
 }
 
 impl ReplicationState {
@@ -49,23 +53,34 @@ impl ReplicationState {
             .set_rate("follower", rate("follower.replication.throttled.rate"));
     }
 
-    /// Takes note of a follower's request. Returns a number that is larger than those of all
-    /// earlier ones.
-    pub(crate) fn note_fetch(&self, follower: NodeId, capabilities: Capabilities) -> u64 {
+    /// Takes note of a follower's request, which waits until `deadline` at most. Returns a number
+    /// that is larger than those of all earlier ones.
+    pub(crate) fn note_fetch(
+        &self,
+        follower: NodeId,
+        capabilities: Capabilities,
+        deadline: Instant,
+    ) -> u64 {
         let mut fetches = self.fetches.lock();
         fetches.followers.insert(follower);
         if capabilities.serves_tier {
-            fetches.tier_servers.insert(follower);
+            fetches
+                .tier_offers
+                .insert(follower, deadline + OFFER_MARGIN);
         } else {
-            fetches.tier_servers.remove(&follower);
+            fetches.tier_offers.remove(&follower);
         }
 
         fetches.count += 1;
         fetches.count
     }
 
-    pub(crate) fn serves_tier(&self, follower: NodeId) -> bool {
-        self.fetches.lock().tier_servers.contains(&follower)
+    pub(crate) fn serves_tier(&self, follower: NodeId, now: Instant) -> bool {
+        let fetches = self.fetches.lock();
+        fetches
+            .tier_offers
+            .get(&follower)
+            .is_some_and(|end| now < *end)
     }
 
     /// Returns the followers that have fetched since the previous call.
@@ -141,5 +156,45 @@ impl ThrottledTopic {
             leaders: ThrottledReplicas::parse(leaders),
             followers: ThrottledReplicas::parse(followers),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FOLLOWER: NodeId = NodeId(2);
+
+    fn fetch(state: &ReplicationState, serves_tier: bool, deadline: Instant) {
+        let capabilities = Capabilities {
+            takes_extents: false,
+            serves_tier,
+        };
+        state.note_fetch(FOLLOWER, capabilities, deadline);
+    }
+
+    #[test]
+    fn an_offer_to_serve_the_tier_ends_if_no_fetch_renews_it() {
+        let state = ReplicationState::default();
+        let deadline = Instant::now();
+        let later = deadline + OFFER_MARGIN;
+
+        fetch(&state, true, deadline);
+        assert!(state.serves_tier(FOLLOWER, deadline));
+        assert!(!state.serves_tier(FOLLOWER, later));
+
+        fetch(&state, true, later);
+        assert!(state.serves_tier(FOLLOWER, later));
+    }
+
+    #[test]
+    fn a_fetch_without_the_offer_withdraws_it() {
+        let state = ReplicationState::default();
+        let deadline = Instant::now();
+
+        fetch(&state, true, deadline);
+        fetch(&state, false, deadline);
+
+        assert!(!state.serves_tier(FOLLOWER, deadline));
     }
 }

@@ -23,7 +23,8 @@
 //!
 //! A consumer reads from the leader, or from a follower up to the high watermark that is known
 //! there. With `replica.selector.class`, the leader reports a follower in the consumer's rack
-//! instead of sending records.
+//! instead of sending records. If that follower refuses the consumer, the error does not end the
+//! wait.
 //!
 //! This module applies the quota and the session. Then `waiting` reads until there is enough,
 //! `reading` does that for one partition, and `response` assembles the `parts` that were found.
@@ -51,7 +52,11 @@ use base::{BrokerEpoch, NodeId};
 use config::ReplicaSelector;
 use protocol::{FetchRequest, FetchResponse};
 use replication::InSyncReplica;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::Fetch,
@@ -246,13 +251,14 @@ pub(crate) fn follower(context: &RequestContext, request: &FetchRequest) -> Opti
 }
 
 impl Follower {
-    fn of(context: &RequestContext, request: &FetchRequest) -> Option<Self> {
+    fn of(context: &RequestContext, request: &FetchRequest, max_wait: Duration) -> Option<Self> {
         let replica = follower(context, request)?;
         let capabilities = Capabilities::from_rack(&request.rack_id);
-        let request = context
-            .services()
-            .replication
-            .note_fetch(replica.broker, capabilities);
+        let request = context.services().replication.note_fetch(
+            replica.broker,
+            capabilities,
+            Instant::now() + max_wait,
+        );
 
         let image = context.node().image();
         let is_in_other_rack = crosses_racks(&image, context.node().node_id, replica.broker);
@@ -272,13 +278,14 @@ impl Limits {
         let max_bytes =
             bytes(request.max_bytes).min(context.node().config.network.fetch_max_bytes.as_usize());
 
-        let follower = Follower::of(context, request);
+        let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+        let follower = Follower::of(context, request, max_wait);
         let from_any_replica = follower.is_none() && context.version() >= FOLLOWERS_FROM_VERSION;
         let selector = context.node().config.replication.replica_selector_class;
         let knows_racks = from_any_replica && selector == Some(ReplicaSelector::RackAware);
 
         Self {
-            max_wait: Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)),
+            max_wait,
             min_bytes: bytes(request.min_bytes).min(max_bytes),
             max_bytes,
             read_committed: request.isolation_level == READ_COMMITTED,

@@ -18,6 +18,7 @@ use wire::Text;
 
 const TOPIC: Uuid = Uuid::from_u128(0x7_0001);
 const NOBODY: i32 = -1;
+const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
 struct Nodes {
     servers: Vec<TestServer>,
@@ -642,8 +643,7 @@ async fn a_follower_begins_where_the_leaders_log_begins() {
 /// Consumers read from the replica in their rack (KIP-392).
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_serves_consumers_up_to_its_high_watermark() {
-    let selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
-    let nodes = Nodes::start(3, &[("replica.selector.class", selector)]).await;
+    let nodes = Nodes::start(3, &[("replica.selector.class", RACK_AWARE)]).await;
 
     // Node 3 is behind.
     nodes.elect(1, &[1, 2], &[1, 2]).await;
@@ -716,6 +716,52 @@ async fn a_follower_serves_consumers_up_to_its_high_watermark() {
         .partitions
         .remove(0);
     assert_eq!(values_in(answer.records), [(2, "c".to_owned())]);
+}
+
+/// The leader does not know of the damage, and would send the consumer here again at once.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_follower_sends_a_consumer_back_only_after_its_wait() {
+    let settings = [
+        ("replica.selector.class", RACK_AWARE),
+        ("mainstem.tail.cache.bytes", "0"),
+    ];
+    let nodes = Nodes::start(2, &settings).await;
+    nodes.elect(1, &[1, 2], &nodes.all()).await;
+    let mut wire = nodes.connect(1);
+    for value in ["a", "b", "c", "d", "e"] {
+        wire.append("t", 0, &[value]);
+    }
+
+    // The leader does not hear of this epoch, so it repairs nothing.
+    nodes.elect(1, &[1, 2], &[2]).await;
+    nodes.damage(2);
+
+    let mut near = nodes.connect(2);
+    let mut refuse = |rack: &str, max_wait_ms, (session_id, session_epoch)| {
+        let request = FetchRequest {
+            rack_id: rack.into(),
+            max_wait_ms,
+            session_id,
+            session_epoch,
+            ..fetch_request(&[("t", 0, 0)])
+        };
+        let begun = std::time::Instant::now();
+        let answer = near.ask(12, &request);
+        assert_eq!(
+            answer.responses[0].partitions[0].error_code,
+            ErrorCode::NOT_LEADER_OR_FOLLOWER.0
+        );
+        (begun.elapsed().as_millis(), answer.session_id)
+    };
+
+    let (waited_ms, session_id) = refuse("rack-2", 200, (0, 0));
+    assert!(waited_ms >= 200);
+    let (waited_ms, _) = refuse("rack-2", 200, (session_id, 1));
+    assert!(waited_ms >= 200);
+
+    // A consumer without a rack was not sent here, and must find its leader.
+    let (waited_ms, _) = refuse("", 20_000, (0, -1));
+    assert!(waited_ms < 20_000);
 }
 
 #[tokio::test(flavor = "multi_thread")]

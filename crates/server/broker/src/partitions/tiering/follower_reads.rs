@@ -4,7 +4,7 @@
 //! offset: the consumer goes back to the leader, which decides. After a failure, the follower's
 //! fetches tell all leaders to keep such consumers for a while.
 use super::{READER_THREAD, RemoteLog, TierRecords, Tiering};
-use crate::cluster::bucket_guard::Standing;
+use crate::{cluster::bucket_guard::Standing, partitions::replication_state::OFFER_MARGIN};
 use base::LeaderEpoch;
 use config::ReplicaSelector;
 use std::{
@@ -17,8 +17,8 @@ use tier::Manifest;
 
 /// How long the leaders serve the tier after a failure here.
 const FAILURE_PAUSE: Duration = Duration::from_secs(60);
-/// How long a follower's next fetch may take to reach its leader, after the wait of the last one.
-const NOTICE_MARGIN: Duration = Duration::from_millis(500);
+/// How long a follower's fetch may take to reach its leader.
+const TRANSIT_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) enum FollowerManifest {
@@ -42,9 +42,12 @@ impl Tiering {
     /// back at once, and after some of these rounds librdkafka can take this broker for the leader,
     /// and read nothing more.
     fn leader_may_rely_on_offer(&self) -> bool {
-        let notice_time = self.node.config.replication.replica_fetch_wait_max_ms + NOTICE_MARGIN;
+        // This must outlast the offer at the leader, which counts from the arrival of the fetch.
+        let fetch_wait = self.node.config.replication.replica_fetch_wait_max_ms;
+        let lifetime = TRANSIT_TIME + fetch_wait + OFFER_MARGIN;
+
         let last_offer = *self.last_offer.lock();
-        last_offer.is_some_and(|at| at.elapsed() < notice_time)
+        last_offer.is_some_and(|at| at.elapsed() < lifetime)
     }
 
     /// Whether this broker serves the tier of the partitions that it follows.

@@ -64,6 +64,10 @@ impl Part {
         }
     }
 
+    pub(super) fn has_failed(&self) -> bool {
+        ErrorCode(self.data.error_code) != ErrorCode::NONE
+    }
+
     pub(super) fn record_bytes(&self) -> usize {
         self.data.records.as_ref().map_or(0, RecordBytes::len)
     }

@@ -21,7 +21,7 @@ use protocol::{
     fetch::response::{AbortedTransaction, EpochEndOffset, PartitionData},
 };
 use replication::{Allowance, FetchPosition, relay::Route};
-use std::{ops::Range, sync::Arc, task::Poll};
+use std::{ops::Range, sync::Arc, task::Poll, time::Instant};
 use storage::{Gap, Log, Read, RecordLocation};
 use wire::RecordBytes;
 
@@ -80,7 +80,8 @@ impl Fetch {
         }
 
         let from = interest.fetch_offset;
-        let serves_tier = |id| self.context.services().replication.serves_tier(id);
+        let replication = &self.context.services().replication;
+        let serves_tier = |id| replication.serves_tier(id, Instant::now());
         if let (Source::Leader(partition), Some(rack)) = (&source, &self.limits.rack)
             && let Some(nearest) =
                 partition.nearest(rack, from, &self.context.node().image(), serves_tier)
@@ -122,6 +123,31 @@ impl Fetch {
                 self.read_local(&source, read, &mut part)?;
                 Ok(part)
             }
+        }
+    }
+
+    /// Returns the part for a partition that could not be read.
+    ///
+    /// A follower's refusal of a consumer with a rack is not urgent. The leader learns of the
+    /// reason only with the follower's next fetch, and until then it would send the consumer here
+    /// again at once.
+    pub(super) fn failed_part(
+        &self,
+        topics: &TopicTable,
+        key: &PartitionKey,
+        code: ErrorCode,
+    ) -> Part {
+        let is_followed = || {
+            find_topic(topics, &key.topic)
+                .is_some_and(|topic| topic.followed.contains_key(&key.partition))
+        };
+        let sends_consumer_back = code == ErrorCode::NOT_LEADER_OR_FOLLOWER
+            && self.limits.rack.is_some()
+            && is_followed();
+
+        Part {
+            is_urgent: !sends_consumer_back,
+            ..Part::failed(self.context.version(), key, code)
         }
     }
 

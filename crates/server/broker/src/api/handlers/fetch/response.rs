@@ -47,7 +47,7 @@ pub(super) fn assemble(fetch: &Fetch, parts: Vec<Part>) -> ResponseWithFiles<Fet
 /// Returns what the session needs to know of a part.
 pub(super) fn summary(part: &Part) -> PartitionResponse {
     let data = &part.data;
-    let has_error = ErrorCode(data.error_code) != ErrorCode::NONE;
+    let has_error = part.has_failed();
     let has_diverged = data.diverging_epoch.epoch >= 0;
     let is_redirected = data.preferred_read_replica >= 0;
 
@@ -159,7 +159,7 @@ pub(super) fn record_metrics(fetch: &Fetch, parts: &[Part]) {
             |topic| &topic.bytes_out,
             part.record_bytes() as u64,
         );
-        if part.data.error_code != 0 {
+        if part.has_failed() {
             counters.of_topic(&topic.counters, |topic| &topic.failed_fetch_requests, 1);
         }
     }

@@ -98,9 +98,10 @@ impl Fetch {
             for index in &not_served {
                 found.parts[*index].has_more = true;
             }
+            let is_newly_served = |index: &usize| !found.parts[*index].has_failed();
 
             let deadline = begun + self.max_wait(&found);
-            if !not_served.is_empty()
+            if not_served.iter().any(is_newly_served)
                 || self.is_enough(&found)
                 || self.has_offsets_to_report(&found)
                 || Instant::now() >= deadline
@@ -123,7 +124,7 @@ impl Fetch {
     fn failures(&self, found: Parts) -> BTreeMap<PartitionKey, Part> {
         let parts = self.admitted.wanted.iter().zip(found.parts);
         parts
-            .filter(|(_, part)| ErrorCode(part.data.error_code) != ErrorCode::NONE)
+            .filter(|(_, part)| part.has_failed())
             .map(|(wanted, part)| (wanted.key.clone(), part))
             .collect()
     }
@@ -281,7 +282,7 @@ impl Fetch {
                 part = self.read_partition(&topics, key, interest, found);
             }
 
-            let part = part.unwrap_or_else(|code| Part::failed(self.context.version(), key, code));
+            let part = part.unwrap_or_else(|code| self.failed_part(&topics, key, code));
             found.put(index, part);
         }
     }
