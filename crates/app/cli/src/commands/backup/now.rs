@@ -28,11 +28,20 @@ pub(crate) struct Arguments {
 
 pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
     let admin = Admin::new(&arguments.cluster.connect().await?);
-    let begun = Instant::now();
+    let mut begun = Instant::now();
+    let mut coordinator = current_coordinator(&admin);
     let mut request = Request::Start;
 
     loop {
-        let problem = match ask(&admin, request).await? {
+        let response = ask(&admin, &coordinator, request).await;
+        let present = current_coordinator(&admin);
+        if present != coordinator && !matches!(response, Ok(Response::Written { .. })) {
+            // The successor knows nothing of the request.
+            (coordinator, request, begun) = (present, Request::Start, Instant::now());
+            continue;
+        }
+
+        let problem = match response? {
             Response::Written { number, lacks } if lacks.is_empty() => {
                 return output::say(&format!("restore point {number} is written"));
             }
@@ -50,22 +59,20 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
 }
 
-/// Asks the coordinator, which is the broker with the lowest id.
-async fn ask(admin: &Admin, request: Request) -> Result<Response, Failure> {
-    let coordinator = admin
-        .cluster()
-        .metadata()
-        .brokers
-        .keys()
-        .next()
-        .map(ToString::to_string)
-        .unwrap_or_default();
+/// The coordinator is the broker with the lowest id.
+fn current_coordinator(admin: &Admin) -> String {
+    let metadata = admin.cluster().metadata();
+    let lowest = metadata.brokers.keys().next();
+    lowest.map(ToString::to_string).unwrap_or_default()
+}
+
+async fn ask(admin: &Admin, coordinator: &str, request: Request) -> Result<Response, Failure> {
     let options = DescribeConfigsOptions {
         names: Some(vec![request.to_string()]),
         ..Default::default()
     };
     let entries = admin
-        .describe_configs(&[Resource::Broker(coordinator.clone())], &options)
+        .describe_configs(&[Resource::Broker(coordinator.to_owned())], &options)
         .await
         .only()?;
 
