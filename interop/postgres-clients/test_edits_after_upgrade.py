@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from decimal import Decimal
 
 import pytest
+from psycopg.rows import dict_row
 from subscriber import with_warnings
 
 from suitekit.processes import run, stop
@@ -30,6 +31,10 @@ class OldCluster:
 
     def sell(self, topic: str, shop: int, amount: int) -> None:
         self.command("produce", topic, stdin=json.dumps({"shop": shop, "amount": amount}) + "\n")
+
+    def records(self, topic: str) -> list[str]:
+        committed = ["-X", "isolation.level=read_committed"]
+        return self.command("consume", topic, "-e", "--raw", "-o", "json", *committed).splitlines()
 
 
 @pytest.fixture(scope="module")
@@ -106,6 +111,71 @@ def test_the_last_release_runs_what_is_no_obstacle(
 
 def queries(server: SqlServer) -> list[str]:
     return [str(it) for it in server.query("SHOW QUERIES")]
+
+
+def names(server: SqlServer, kind: str) -> list[str]:
+    with server.connect(row_factory=dict_row) as connection:
+        return sorted(it["name"] for it in connection.execute(f"SHOW {kind}"))
+
+
+def test_what_a_skipped_command_has_dropped_does_not_come_back(
+    cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
+) -> None:
+    server = start_sql_server(cluster.addresses["kafka"], service="dropped", binary=OLD)
+    original = "CREATE SINK raw FROM bills INTO KAFKA (topic = 'raw', format = 'original')"
+    cluster.command("topic", "create", "bills")
+    server.query("CREATE SOURCE bills (shop int, amount int) FROM KAFKA")
+    server.query("CREATE SINK copied FROM bills INTO KAFKA (topic = 'copied')")
+    server.query("CREATE VIEW lower AS TABLE bills; CREATE VIEW upper AS TABLE lower")
+
+    restart(server, MAINSTEM)
+    server.query(f"BEGIN; DROP SINK copied; {original}; COMMIT")
+    assert obstacles(server) == ["public.copied", "public.raw"]
+    server.query("DROP SINK raw")
+    assert obstacles(server) == []
+
+    # To the last release, `upper` still reads `lower`. So that drop must wait, and the name is taken.
+    replace = "CREATE OR REPLACE VIEW upper AS TABLE bills"
+    server.query(f"BEGIN; {replace}; {original}; COMMIT")
+    server.query("DROP VIEW lower")
+    server.query("DROP SINK raw")
+    server.query("CREATE VIEW lower AS SELECT 7")
+    assert {"public.lower", "public.upper"} <= set(obstacles(server))
+    server.query("BEGIN; COMMENT ON VIEW lower IS 'kept'; COMMENT ON VIEW upper IS 'kept'; COMMIT")
+    assert obstacles(server) == []
+
+    restart(server, OLD)
+    assert names(server, "SINKS") == []
+    assert server.query("TABLE lower") == [(7,)]
+    assert server.query("TABLE upper") == []
+    server.stop()
+
+
+def test_the_last_release_skips_a_sink_that_it_would_run_in_another_format(
+    cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
+) -> None:
+    registry = cluster.addresses["registry"]
+    fields = [{"name": name, "type": ["null", "int"]} for name in ("shop", "amount")]
+    schema = json.dumps({"type": "record", "name": "Fee", "fields": fields})
+    fetch(f"{registry}/subjects/paid-value/versions", {"schema": schema})
+
+    setting = f"ksql.schema.registry.url={registry}"
+    server = start_sql_server(cluster.addresses["kafka"], setting, service="pinned")
+    cluster.command("topic", "create", "fees")
+    server.query("CREATE SOURCE fees (shop int, amount int) FROM KAFKA")
+    server.query("CREATE SINK paid FROM fees INTO KAFKA (topic = 'paid', schema = 'paid-value')")
+    server.query("CREATE SINK plain FROM fees INTO KAFKA (topic = 'plain')")
+    assert obstacles(server) == ["public.paid"]
+
+    restart(server, OLD)
+    cluster.sell("fees", 1, 100)
+    until(lambda: cluster.records("plain"))
+    assert names(server, "SINKS") == ["plain"]
+    assert any("COMMAND_" in it for it in queries(server))
+
+    restart(server, MAINSTEM)
+    until(lambda: len(cluster.records("paid")) == 1)
+    server.stop()
 
 
 def test_only_a_statement_converts_a_view_before_the_confirmation(

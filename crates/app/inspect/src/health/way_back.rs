@@ -19,6 +19,8 @@ pub struct SqlObstacle {
     pub feature: Option<String>,
     /// `unreadable` or `ignored`.
     pub effect: Option<String>,
+    /// What to do, if defining the object without its feature is not the remedy.
+    pub remedy: Option<String>,
 }
 
 /// The obstacles of each service by its id, or why none of its servers has listed them.

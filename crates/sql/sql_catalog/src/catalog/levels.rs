@@ -63,6 +63,11 @@ pub enum Effect {
 /// What a user calls the feature that lets a sink outlast its input.
 pub(crate) const CASCADE_OPTION: &str = "the option on_cascade";
 
+/// What a user calls the schema in which a source reads all versions of its records.
+pub(crate) const READER_SCHEMA: &str = "the reader's schema of a source";
+
+pub(crate) const DELETED_GROUPS: &str = "DELETE on a materialized view";
+
 /// What a user calls the feature that lets a source follow whole schemas.
 pub const SCHEMA_CHOICE: &str = "FOR TABLES IN SCHEMA";
 
@@ -140,7 +145,7 @@ fn add_view_features(view: &Definition, features: &mut Vec<Feature>) {
     // This covers a deletion that the workers have yet to carry out, which is stored after the note.
     features.push((
         view.history.has_deleted_groups,
-        "DELETE on a materialized view",
+        DELETED_GROUPS,
         Effect::Ignored,
     ));
 
@@ -174,11 +179,11 @@ fn source_features(source: &TopicSource) -> [Feature; 3] {
         (
             !source.key_columns.is_empty(),
             "a source with the option key",
-            Effect::Ignored,
+            Effect::Unreadable,
         ),
         (
             source.reader_schema.is_some(),
-            "a source without reader_schema = 'none'",
+            READER_SCHEMA,
             Effect::Ignored,
         ),
     ]
@@ -199,12 +204,12 @@ fn layout_features(layout: &RecordLayout) -> [Feature; 4] {
         (
             layout.passes_tombstones,
             "tombstones = 'pass'",
-            Effect::Ignored,
+            Effect::Unreadable,
         ),
         (
             layout.pinned_schemas().next().is_some(),
             "the option schema or key_schema",
-            Effect::Ignored,
+            Effect::Unreadable,
         ),
     ]
 }

@@ -9,6 +9,7 @@ use crate::catalog::{
     definition::{Definition, DefinitionKind, ViewRole, WantedView},
     deployments::Deployment,
     functions::StoredFunction,
+    levels::Effect,
     objects::{Objects, Privileges},
     relation::{Input, Relation, RelationId, Target},
 };
@@ -31,6 +32,9 @@ const CHANGES: &str = "mainstem.objects.v1";
 
 /// The same for changes with a stored table, a source, a sink or a function, which 0.2.0 lacks.
 const CHANGES_WITH_TABLES: &str = "mainstem.objects.v2";
+
+/// The same for changes that 0.4.0 must skip. It could read some of them, but would run them wrongly.
+const UNREADABLE_CHANGES: &str = "mainstem.objects.v3";
 
 /// The new state of each object that changes. A dropped one has none.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -61,6 +65,13 @@ impl Changes {
             && self.connectors.is_empty()
             && self.deployments.is_empty()
             && self.cascaded.is_empty()
+    }
+
+    /// Whether it stores an object that the previous release cannot run.
+    pub(super) fn has_unreadable(&self) -> bool {
+        let relations = self.views.values().flatten();
+        let mut requirements = relations.flat_map(Relation::requirements);
+        requirements.any(|it| it.effect == Effect::Unreadable)
     }
 
     fn needs_second_format(&self) -> bool {
@@ -246,7 +257,7 @@ impl Engine {
     /// Returns the command of a transaction, unless that changes nothing.
     pub fn object_command(self: &Arc<Self>, edits: &[Edit], time_ms: i64) -> Result<Option<Write>> {
         let edited = Arc::clone(self).with_edits(edits)?;
-        let changes = Changes {
+        let mut changes = Changes {
             time_ms,
             deleted_topic: edits.iter().find_map(|it| it.deleted_topic.clone()),
             ..Changes::between(&self.objects, &edited.objects)
@@ -264,6 +275,8 @@ impl Engine {
                 edited.check_flows(definition)?;
             }
         }
+        self.skipped
+            .repeat_drops(&mut changes, &self.objects, &edited.objects);
         Self::clone(self).change_objects(&changes)?;
 
         // The text is for people. An earlier release fails at its first word, and so applies none.
@@ -273,7 +286,9 @@ impl Engine {
         }
 
         let mut command = self.command(&(text + "COMMIT;"), &Session::default(), None);
-        let entry = if changes.needs_second_format() {
+        let entry = if changes.has_unreadable() {
+            UNREADABLE_CHANGES
+        } else if changes.needs_second_format() {
             CHANGES_WITH_TABLES
         } else {
             CHANGES
@@ -295,9 +310,8 @@ impl Engine {
         &mut self,
         command: &Command,
     ) -> Option<Result<(), text::Error>> {
-        let stored = command
-            .stored(CHANGES)
-            .or_else(|| command.stored(CHANGES_WITH_TABLES))?;
+        let entries = [CHANGES, CHANGES_WITH_TABLES, UNREADABLE_CHANGES];
+        let stored = entries.into_iter().find_map(|it| command.stored(it))?;
         let changes = match serde_json::from_str::<Changes>(&stored) {
             Ok(changes) => changes,
             Err(error) => {

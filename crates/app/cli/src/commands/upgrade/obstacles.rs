@@ -6,6 +6,7 @@ use base::NodeId;
 use client::admin::{ConfigEntry, ConfigSource, Resource};
 use inspect::health::SqlObstacle;
 use metadata::release::UpgradeState;
+use protocol::ErrorCode;
 use serde::Serialize;
 use terminal::with_causes;
 
@@ -74,6 +75,10 @@ pub(super) fn of_settings(
     };
     let entries = match entries {
         Ok(entries) => entries,
+        // It has been deleted since the topics were listed.
+        Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+            return Vec::new();
+        }
         Err(error) => {
             let what = format!("its settings cannot be checked: {}", with_causes(&error));
             return vec![obstacle(
@@ -134,18 +139,21 @@ fn of_object(object: &SqlObstacle) -> Obstacle {
             };
             (
                 format!("{PREVIOUS_RELEASE} {verb} this: {feature}"),
-                "drop it, or replace it without that",
+                object
+                    .remedy
+                    .as_deref()
+                    .unwrap_or("drop it, or create it again without that"),
             )
         }
         ("skippedDrop", None) => (
             format!(
-                "would come back, because {PREVIOUS_RELEASE} skips the command that has dropped it"
+                "can come back, because {PREVIOUS_RELEASE} may skip the command that has dropped it"
             ),
-            "drop it again after going back, before it runs",
+            "follow the other steps, which drop it again",
         ),
         _ => (
-            format!("was last stored by a command that {PREVIOUS_RELEASE} skips"),
-            "drop what that release cannot read, and then change this once more, or create it again",
+            format!("was last stored by a command that {PREVIOUS_RELEASE} may skip"),
+            "drop what that release cannot read, and then change all such objects once more in one transaction, or create them again",
         ),
     };
     obstacle(&object.object, &what, next_step)

@@ -42,5 +42,13 @@ pub(super) async fn obstacles(server: Server) -> RestResult<Json<Value>> {
             },
         });
     }
-    Ok(Json(json!({ "obstacles": obstacles })))
+
+    let listed = Vec::from_iter(obstacles.iter().map(with_remedy));
+    Ok(Json(json!({ "obstacles": listed })))
+}
+
+fn with_remedy(obstacle: &Obstacle) -> Value {
+    let mut listed = json!(obstacle);
+    listed["remedy"] = json!(obstacle.remedy());
+    listed
 }
