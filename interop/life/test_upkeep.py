@@ -10,7 +10,7 @@ from test_sites import ADDRESSES
 
 from suitekit.processes import CommandError
 from suitekit.servers import MAINSTEM
-from suitekit.waiting import until, until_matches
+from suitekit.waiting import until, until_clear, until_matches
 
 OLD = os.environ["MAINSTEM_OLD_BINARY"]
 TLS_PORTS = (9092, 8088, 8083, 8081, 8080)
@@ -102,6 +102,14 @@ def test_the_folders_of_the_last_release_serve_to_renew_grow_and_replace(company
     company.check("a takeover by four machines")
 
 
+def report_of_unhealthy_parts(admin):
+    report = admin.doctor()
+    # A webhook can refuse requests during the failover, and `doctor` warns of that for an hour.
+    queries = "warning" if "with the status 503" in report else "healthy"
+    expected = f"connectors healthy, queries {queries}, registry healthy"
+    return None if expected in report else report
+
+
 def test_the_profile_survives_a_machine_and_a_restore_the_loss_of_all(company):
     company.make_files(has_standby=False)
     company.begin()
@@ -114,7 +122,7 @@ def test_the_profile_survives_a_machine_and_a_restore_the_loss_of_all(company):
     assert "Bern" in company.sql("SELECT city FROM revenue")
     assert "shop" in admin.run("connect", "status")
     admin.run("schema", "list")
-    until_matches(admin.doctor, "connectors healthy, queries healthy, registry healthy")
+    until_clear(lambda: report_of_unhealthy_parts(admin))
     assert "mainstem cluster node DIR 1" in admin.doctor()
     assert "decommission" not in admin.doctor()
 
