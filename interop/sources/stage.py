@@ -256,7 +256,10 @@ class Source:
             status = self.status_of(table)
             return status.get("phase") == "copying" and status["rows"] >= rows and status["rows"]
 
-        return until(f"{rows} rows of {table}", copied, 300)
+        try:
+            return until(f"{rows} rows of {table}", copied, 300)
+        except AssertionError as error:
+            raise AssertionError(f"its last status is {self.status_of(table)}") from error
 
 
 class Session:

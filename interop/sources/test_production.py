@@ -112,7 +112,8 @@ def copy_through_a_kill(source, app, pool):
     pool.submit(sql.error, f"ALTER SOURCE {name} FOR ALL TABLES")
     source.await_copied("accounts", 1)
     app.migrate("ALTER TABLE accounts ADD kind int DEFAULT 7")
-    before = source.await_copied("accounts", ROWS // 2)
+    # A release build copies the second half within two looks at the status.
+    before = source.await_copied("accounts", ROWS // 4)
 
     app.phase = None
     sql.kill()
