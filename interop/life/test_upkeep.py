@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 
 import pytest
@@ -105,9 +106,18 @@ def test_the_folders_of_the_last_release_serve_to_renew_grow_and_replace(company
 def report_of_unhealthy_parts(admin):
     report = admin.doctor()
     # A webhook can refuse requests during the failover, and `doctor` warns of that for an hour.
-    queries = "warning" if "with the status 503" in report else "healthy"
+    warned_of = re.findall(r"warning [\w ]+`(\S+)` (has refused)?", report)
+    queries = "warning" if warned_of == [("public.clicks", "has refused")] else "healthy"
     expected = f"connectors healthy, queries {queries}, registry healthy"
     return None if expected in report else report
+
+
+def confirm_a_change(database):
+    """Lets the source's slot move on, and leaves all totals as they are."""
+    [(before,)] = database.run("SELECT pg_current_wal_lsn()")
+    database.run("INSERT INTO orders VALUES (0, 'Bern')")
+    slots = f"SELECT 1 FROM pg_replication_slots WHERE confirmed_flush_lsn > '{before}'"
+    until("the slot moves on", lambda: database.run(slots))
 
 
 def test_the_profile_survives_a_machine_and_a_restore_the_loss_of_all(company):
@@ -141,6 +151,7 @@ def test_the_profile_survives_a_machine_and_a_restore_the_loss_of_all(company):
 
     company.stop_producers()
     admin.run("backup", "now")
+    confirm_a_change(company.database)
     addresses = {node: it.address for node, it in company.machines["primary"].items()}
     for machine, _ in company.each_machine("primary"):
         machine.destroy()
@@ -156,5 +167,7 @@ def test_the_profile_survives_a_machine_and_a_restore_the_loss_of_all(company):
 
     # Without a standby, a source has confirmed changes that no restore point has.
     until("the brokers", lambda: admin.run("cluster", "info"), ignoring=(CommandError,))
+    until_matches(admin.doctor, "REFRESH SOURCE")
+    company.sql("REFRESH SOURCE shop")
     company.start_producers()
     company.check("the restore")
