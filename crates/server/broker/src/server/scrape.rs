@@ -19,9 +19,14 @@ mod tiering;
 mod time_lag;
 mod transactions;
 
+use self::{groups::GroupMetrics, share::ShareProgress};
 use crate::{api::services::Services, context::metrics::Totals};
 use std::time::{Duration, Instant};
 use telemetry::{Encoder, collect_process};
+
+/// How long a scrape waits for a coordinator. Its responses wait for the high watermark, which stands
+/// still while too few replicas are in sync, and the node's other metrics matter most just then.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The partitions whose leaders and replicas a node reports under the names of kafka_exporter.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -61,8 +66,12 @@ pub(crate) async fn text(services: &Services, scope: PartitionScope) -> String {
     }
 
     transactions::write(services, &mut encoder);
-    groups::write(services, &mut encoder).await;
-    share::write(services, &mut encoder).await;
+    let (groups, shares) = tokio::join!(
+        GroupMetrics::collect(services),
+        ShareProgress::collect(services)
+    );
+    groups::write(services, groups.as_ref(), &mut encoder);
+    share::write(services, &shares, &mut encoder);
     clients::write(&services.node, &mut encoder);
     telemetry::audit::collect(&mut encoder);
     collect_process(&mut encoder);
@@ -84,4 +93,44 @@ struct MetricsWindow<'a> {
     earlier: &'a Totals,
     /// Since the earlier ones.
     elapsed: Duration,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::TestServer;
+    use testkit::commit_request;
+
+    const OFFSET: &str = "kafka_consumergroup_current_offset{";
+    const GROUP_COUNT: &str = "kafka_coordinator_group_groupmetadatamanager_numgroups ";
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_coordinator_that_cannot_commit_costs_only_the_metrics_of_groups() {
+        let server = TestServer::start(&[
+            ("offsets.topic.num.partitions", "1"),
+            ("offsets.commit.timeout.ms", "600000"),
+        ])
+        .await;
+        let scrape = || text(server.services(), PartitionScope::All);
+        let mut wire = server.connect();
+        wire.create("t", 1);
+        wire.find_coordinator("readers");
+        wire.ask(8, &commit_request("readers", "t", 0, 1));
+        assert!(scrape().await.contains(OFFSET));
+
+        let disk = server.hold_disk("__consumer_offsets", 0);
+        wire.send(8, &commit_request("readers", "t", 0, 2));
+        assert!(!wire.has_bytes_within(Duration::from_millis(500)));
+
+        let page = tokio::time::timeout(10 * COORDINATOR_TIMEOUT, scrape())
+            .await
+            .unwrap();
+        assert!(page.contains("kafka_controller_kafkacontroller_activecontrollercount 1"));
+        assert!(!page.contains(OFFSET) && !page.contains(GROUP_COUNT));
+
+        drop(disk);
+        wire.receive::<protocol::OffsetCommitRequest>(8);
+        let page = scrape().await;
+        assert!(page.contains(OFFSET) && page.contains(GROUP_COUNT));
+    }
 }

@@ -1,5 +1,5 @@
 //! Groups of every kind, and how far they have read.
-use super::time_lag;
+use super::{COORDINATOR_TIMEOUT, time_lag};
 use crate::{api::services::Services, context::progress::GroupPartition};
 use base::{CollectOrdered, NodeId};
 use group::{FetchOffsets, GroupId, GroupType, List};
@@ -9,6 +9,7 @@ use protocol::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use telemetry::{Encoder, Kind};
+use tokio::time::timeout;
 use wire::Text;
 
 /// What ListOffsets takes for the high watermark.
@@ -27,8 +28,11 @@ pub(crate) enum Bound {
 /// By topic and partition.
 type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
 
-pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
-    GroupMetrics::collect(services).await.write(encoder);
+pub(super) fn write(services: &Services, groups: Option<&GroupMetrics>, encoder: &mut Encoder) {
+    if let Some(groups) = groups {
+        groups.write(encoder);
+    }
+
     let mut family = encoder.family(
         "mainstem_group_rebalances_total",
         Kind::Counter,
@@ -41,7 +45,7 @@ pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
 
 /// What kafka_exporter tells of groups.
 #[derive(Default)]
-struct GroupMetrics {
+pub(super) struct GroupMetrics {
     members: BTreeMap<String, usize>,
     /// Committed offset by group, topic and partition.
     committed: BTreeMap<(String, String, i32), i64>,
@@ -54,17 +58,17 @@ struct GroupMetrics {
 }
 
 impl GroupMetrics {
-    async fn collect(services: &Services) -> Self {
+    /// Returns `None` if a coordinator does not respond in time.
+    pub(super) async fn collect(services: &Services) -> Option<Self> {
         let mut metrics = Self::default();
         // A group that vanishes, or whose partition is still loading, is simply not told of this
         // time.
-        let listed = services
-            .groups
-            .list(&List::default())
+        let all = List::default();
+        let listed = timeout(COORDINATOR_TIMEOUT, services.groups.list(&all))
             .await
-            .unwrap_or_default();
+            .ok()?;
 
-        for group in listed {
+        for group in listed.unwrap_or_default() {
             *metrics
                 .by_state
                 .entry((group.group_type, group.state.to_lowercase()))
@@ -72,9 +76,12 @@ impl GroupMetrics {
             metrics
                 .members
                 .insert(group.group_id.to_string(), group.members);
-            metrics
-                .committed
-                .extend(committed_offsets(services, group.group_id).await);
+
+            let offsets = timeout(
+                COORDINATOR_TIMEOUT,
+                committed_offsets(services, group.group_id),
+            );
+            metrics.committed.extend(offsets.await.ok()?);
         }
 
         let partitions = metrics
@@ -84,7 +91,7 @@ impl GroupMetrics {
             .collect_set();
         metrics.ends = list_offsets(services, partitions, Bound::HighWatermark).await;
         metrics.collect_time_lag(services).await;
-        metrics
+        Some(metrics)
     }
 
     fn end(&self, topic: &str, index: i32) -> Option<i64> {

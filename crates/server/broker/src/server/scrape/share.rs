@@ -1,15 +1,12 @@
 //! Share groups: what this broker's partitions deliver, and the lag of the groups that it
 //! coordinates.
+use super::COORDINATOR_TIMEOUT;
 use crate::api::{services::Services, share_offsets};
 use base::{CollectOrdered, Offset};
 use group::{GroupId, GroupType, List, share::ListInitialized};
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::sync::atomic::Ordering::Relaxed;
 use telemetry::{Encoder, Kind};
 use wire::Text;
-
-/// A scrape waits this long for share coordinators and leaders. Groups that are not done by then
-/// are left out.
-const TIMEOUT: Duration = Duration::from_secs(3);
 
 struct Sample {
     group_id: GroupId,
@@ -18,25 +15,34 @@ struct Sample {
     value: i64,
 }
 
-pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
-    let mut starts = Vec::new();
-    let mut lags = Vec::new();
-    let _ = tokio::time::timeout(
-        TIMEOUT,
-        Box::pin(collect_progress(services, &mut starts, &mut lags)),
-    )
-    .await;
+#[derive(Default)]
+pub(super) struct ShareProgress {
+    starts: Vec<Sample>,
+    lags: Vec<Sample>,
+}
+
+impl ShareProgress {
+    /// Leaves out the groups whose coordinators and leaders have not responded in time.
+    pub(super) async fn collect(services: &Services) -> Self {
+        let mut progress = Self::default();
+        let collection = collect_progress(services, &mut progress.starts, &mut progress.lags);
+        let _ = tokio::time::timeout(COORDINATOR_TIMEOUT, Box::pin(collection)).await;
+        progress
+    }
+}
+
+pub(super) fn write(services: &Services, progress: &ShareProgress, encoder: &mut Encoder) {
     by_partition(
         encoder,
         "kafka_sharegroup_start_offset",
         "Offset below which the share group has completed all records.",
-        &starts,
+        &progress.starts,
     );
     by_partition(
         encoder,
         "kafka_sharegroup_lag",
         "Committed records that the share group has not completed.",
-        &lags,
+        &progress.lags,
     );
 
     let image = services.node.image();

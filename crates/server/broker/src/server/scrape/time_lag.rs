@@ -109,7 +109,11 @@ pub(super) async fn measure(
         done.extend(remote.extract_if(.., |search| search.is_done()));
     }
 
-    done.extend(local.await.unwrap_or_default());
+    // The thread heeds the deadline only between two reads, and a disk can hang.
+    if let Ok(read) = tokio::time::timeout(2 * BUDGET, local).await {
+        done.extend(read.unwrap_or_default());
+    }
+
     let found = done
         .iter()
         .filter_map(|search| Some((search.position.clone(), search.timestamp?)));
