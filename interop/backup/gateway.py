@@ -14,8 +14,14 @@ class Gateway(ThreadingHTTPServer):
 
     request_queue_size = 128
 
-    def __init__(self, port: int, rule: Rule) -> None:
-        super().__init__(("127.0.0.1", 0), Handler)
+    def __init__(
+        self,
+        port: int,
+        rule: Rule,
+        address: str = "127.0.0.1",
+        handler: type["Handler"] | None = None,
+    ) -> None:
+        super().__init__((address, 0), handler or Handler)
         self.port, self.rule = port, rule
         # The method and path of each forwarded request, with the bytes of both bodies.
         self.requests: list[tuple[str, str, int]] = []

@@ -2,11 +2,10 @@
 
 import contextlib
 import enum
-import threading
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 
-from gateway import Handler
+from gateway import Gateway, Handler
 
 WRITE_DELAY_S = 0.1
 READ_DELAY_S = 0.04
@@ -20,17 +19,13 @@ class Fault(enum.Enum):
     RETURNS_WRONG_BYTES = enum.auto()
 
 
-class DistantBucket(ThreadingHTTPServer):
-    request_queue_size = 128
-
+class DistantBucket(Gateway):
     def __init__(self, address: str, port: int) -> None:
-        super().__init__((address, 0), DistantHandler)
-        self.port = port
-        self.url = f"http://{address}:{self.server_port}"
         self.fault: Fault | None = None
-        threading.Thread(target=self.serve_forever, daemon=True).start()
+        super().__init__(port, self.delay_or_refuse, address, DistantHandler)
+        self.url = f"http://{address}:{self.server_port}"
 
-    def rule(self, request: BaseHTTPRequestHandler) -> int | None:
+    def delay_or_refuse(self, request: BaseHTTPRequestHandler) -> int | None:
         """Delays a request, and returns the status with which it is refused."""
         is_read = request.command == "GET"
         time.sleep(READ_DELAY_S if is_read else WRITE_DELAY_S)
