@@ -89,19 +89,23 @@ impl Failure {
         self.exit
     }
 
-    pub(crate) fn report(self) -> ExitCode {
+    /// Prints the message, unless the command has already shown it.
+    pub(crate) fn print(&self) {
         if !self.is_quiet {
             note!("{}", self.line());
         }
+    }
+
+    pub(crate) fn report(self) -> ExitCode {
+        self.print();
         ExitCode::from(self.exit as u8)
     }
 
     pub(crate) fn report_and_exit(self) -> ! {
         // The threads of a failed role still log while they are cancelled.
         let _locked = (!self.is_quiet).then(|| std::io::stderr().lock());
-        let code = self.exit as i32;
-        self.report();
-        std::process::exit(code)
+        self.print();
+        std::process::exit(self.exit as i32)
     }
 
     pub(crate) fn line(&self) -> String {

@@ -523,7 +523,7 @@ fn named(api: &Api, names: &[String]) -> (Vec<ConnectorRow>, Option<Failure>) {
             Err(next) => {
                 // The last one is the result of the command.
                 if let Some(earlier) = failure.replace(next) {
-                    earlier.report();
+                    earlier.print();
                 }
             }
         }
