@@ -19,7 +19,7 @@ defaults:
     shell: bash
 
 env:
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
   # For `mainstem --version`. In a container, git does not trust the checkout.
   MAINSTEM_COMMIT: ${{ github.sha }}
 
@@ -83,7 +83,7 @@ jobs:
           - {system: ubuntu-24.04, processor: x86_64}
           - {system: ubuntu-24.04-arm, processor: aarch64}
     runs-on: ${{ matrix.system }}
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v5
       - uses: actions/download-artifact@v5
@@ -109,7 +109,7 @@ jobs:
       matrix:
         system: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.system }}
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5

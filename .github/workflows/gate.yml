@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: 360
     # The suites install Debian's packages, mount file systems and make network namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
