@@ -2,4 +2,3 @@
 //!
 //! Every crate has it as a development dependency, so `cargo test -p NAME` finds the dependencies
 //! compiled that `cargo test --workspace` has compiled. `cargo xtask unify` writes the manifest.
-#![forbid(unsafe_code)]

@@ -1,6 +1,6 @@
 //! Times and spans as people write them: `2026-11-22T10:00:00Z`, `1h`, `7d`.
 use jiff::{
-    Span, SpanRelativeTo, Timestamp, Zoned,
+    Span, SpanRelativeTo, Timestamp, ZonedDateTime,
     civil::{Date, DateTime},
     tz::TimeZone,
 };
@@ -21,7 +21,7 @@ pub(crate) fn length(span: Span) -> Result<Duration, String> {
 
 /// Returns the time that was this long before `now`, in milliseconds since 1970. A day ends at the
 /// same time of day.
-pub(crate) fn before(now: &Zoned, span: Span) -> Result<i64, String> {
+pub(crate) fn before(now: &ZonedDateTime, span: Span) -> Result<i64, String> {
     let then = now
         .checked_sub(span)
         .map_err(|_| "expected a span that is not so long".to_owned())?;
@@ -32,7 +32,7 @@ pub(crate) fn before(now: &Zoned, span: Span) -> Result<i64, String> {
 pub(crate) fn after(ms: i64, span: Span) -> Option<i64> {
     let then = Timestamp::from_millisecond(ms)
         .ok()?
-        .to_zoned(TimeZone::system())
+        .to_zoned_datetime(TimeZone::system())
         .checked_add(span)
         .ok()?;
     Some(then.timestamp().as_millisecond())
@@ -57,14 +57,14 @@ pub(crate) fn time(text: &str) -> Result<i64, String> {
         .parse::<DateTime>()
         .or_else(|_| text.parse::<Date>().map(|date| date.at(0, 0, 0, 0)));
     if let Ok(local) = local
-        && let Ok(zoned) = local.to_zoned(TimeZone::system())
+        && let Ok(zoned) = local.to_zoned_datetime(TimeZone::system())
     {
         return Ok(zoned.timestamp().as_millisecond());
     }
 
     // `-1h` means the same as `1h`.
     let ago = span(text.strip_prefix('-').unwrap_or(text));
-    if let Ok(then) = ago.and_then(|ago| before(&Zoned::now(), ago)) {
+    if let Ok(then) = ago.and_then(|ago| before(&ZonedDateTime::now(), ago)) {
         return Ok(then);
     }
 
@@ -86,7 +86,7 @@ mod tests {
         let now = "2026-11-22T10:00:00Z"
             .parse::<Timestamp>()
             .unwrap()
-            .to_zoned(TimeZone::UTC);
+            .to_zoned_datetime(TimeZone::UTC);
         for (text, ms) in [
             ("30s", Some(30_000)),
             ("15m", Some(HOUR / 4)),

@@ -229,7 +229,7 @@ fn print(out: &mut impl Write, tokens: &[DelegationToken]) -> Outcome {
 /// In the local time zone, to the minute.
 fn date(ms: i64) -> String {
     let time = jiff::Timestamp::from_millisecond(ms).unwrap_or(jiff::Timestamp::MAX);
-    time.to_zoned(jiff::tz::TimeZone::system())
+    time.to_zoned_datetime(jiff::tz::TimeZone::system())
         .strftime("%Y-%m-%dT%H:%M")
         .to_string()
 }

@@ -99,7 +99,7 @@ impl Destination {
         {
             folder = folder.join(
                 &time
-                    .to_zoned(jiff::tz::TimeZone::system())
+                    .to_zoned_datetime(jiff::tz::TimeZone::system())
                     .date()
                     .to_string(),
             );

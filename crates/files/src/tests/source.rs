@@ -260,7 +260,7 @@ async fn a_folder_that_cannot_be_listed_stops_no_others() {
 #[tokio::test]
 async fn late_files_in_the_folder_of_the_period_before_are_read() {
     let folder = folder(&[]);
-    let year = jiff::Zoned::now().year();
+    let year = jiff::ZonedDateTime::now().year();
     for (age, number) in [(2, "0"), (1, "1"), (0, "3")] {
         fs::create_dir(folder.path().join(format!("in/{}", year - age))).unwrap();
         put(

@@ -129,7 +129,7 @@ pub(crate) fn append_voters(
     membership: &Membership,
     now_ms: i64,
 ) -> io::Result<()> {
-    let learners: BTreeSet<VoterKey> = membership.learner_ids().collect_set();
+    let learners: BTreeSet<VoterKey> = membership.non_write_voter_ids().collect_set();
     for voters in membership.get_joint_config() {
         let mut value = voters_record(voters, membership)
             .to_bytes(VOTERS_VERSION)

@@ -13,9 +13,7 @@ use crate::{
 };
 use base::{NodeId, Offset};
 use bytes::Bytes;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use records::RecordBatch;
 use std::io;
 use uuid::Uuid;
@@ -35,7 +33,11 @@ pub(crate) struct Recipient {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Message {
-    Vote(VoteRequest<Metadata>),
+    Vote {
+        request: VoteRequest<Metadata>,
+        /// Whether the leader of the term before has asked the candidate to take over.
+        is_transfer: bool,
+    },
     PreVote(VoteRequest<Metadata>),
     Append(AppendEntriesRequest<Metadata>),
     Snapshot(SnapshotPart),
@@ -51,7 +53,7 @@ impl Message {
     /// Returns the vote of a sender that leads or stands for election.
     pub(crate) fn vote(&self) -> Option<&Vote> {
         match self {
-            Self::Vote(request) | Self::PreVote(request) => Some(&request.vote),
+            Self::Vote { request, .. } | Self::PreVote(request) => Some(&request.vote),
             Self::Append(request) => Some(&request.vote),
             Self::Snapshot(part) => Some(&part.vote),
             Self::TransferLeader(_) | Self::Moved(_) | Self::Run(_) | Self::LastEntry => None,
@@ -78,7 +80,7 @@ pub(crate) struct SnapshotPart {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
     Vote(VoteResponse<Metadata>),
-    Append(AppendEntriesResponse<Metadata>),
+    Append(AppendAnswer),
     /// The receiver's vote once it has the whole snapshot.
     Snapshot(Option<Vote>),
     TransferLeader {
@@ -91,6 +93,15 @@ pub(crate) enum Answer {
     SameRun,
 }
 
+/// What a follower made of entries. It names none of them, because the leader knows what it sent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum AppendAnswer {
+    Success,
+    /// The follower lacks the entry before the first one that was sent.
+    Conflict,
+    HigherVote(Vote),
+}
+
 const VOTE: i8 = 1;
 const PRE_VOTE: i8 = 2;
 const APPEND: i8 = 3;
@@ -101,7 +112,6 @@ const RUN: i8 = 7;
 const LAST_ENTRY: i8 = 8;
 
 const SUCCESS: i8 = 0;
-const PARTIAL_SUCCESS: i8 = 1;
 const CONFLICT: i8 = 2;
 const HIGHER_VOTE: i8 = 3;
 
@@ -151,16 +161,16 @@ fn read_log_id(reader: &mut Reader) -> Result<Option<LogId>, DecodeError> {
     )))
 }
 
-fn put_vote_request(bytes: &mut Vec<u8>, request: &VoteRequest<Metadata>) {
+fn put_vote_request(bytes: &mut Vec<u8>, request: &VoteRequest<Metadata>, is_transfer: bool) {
     put_vote(bytes, &request.vote);
     put_log_id(bytes, request.last_log_id);
-    bytes.put_bool(request.leadership_transfer);
+    bytes.put_bool(is_transfer);
 }
 
-fn read_vote_request(reader: &mut Reader) -> Result<VoteRequest<Metadata>, DecodeError> {
-    let mut request = VoteRequest::new(read_vote(reader)?, read_log_id(reader)?);
-    request.leadership_transfer = reader.read_bool()?;
-    Ok(request)
+/// Returns the request, and whether it belongs to a transfer of leadership.
+fn read_vote_request(reader: &mut Reader) -> Result<(VoteRequest<Metadata>, bool), DecodeError> {
+    let request = VoteRequest::new(read_vote(reader)?, read_log_id(reader)?);
+    Ok((request, reader.read_bool()?))
 }
 
 /// Writes a message. Of many entries, only the first are written; the second part of the result is
@@ -177,13 +187,16 @@ pub(crate) fn encode(
 
     let mut last_sent = None;
     match message {
-        Message::Vote(request) => {
+        Message::Vote {
+            request,
+            is_transfer,
+        } => {
             bytes.put_i8(VOTE);
-            put_vote_request(&mut bytes, request);
+            put_vote_request(&mut bytes, request, *is_transfer);
         }
         Message::PreVote(request) => {
             bytes.put_i8(PRE_VOTE);
-            put_vote_request(&mut bytes, request);
+            put_vote_request(&mut bytes, request, false);
         }
         Message::Append(request) => {
             bytes.put_i8(APPEND);
@@ -260,8 +273,17 @@ pub(crate) fn decode(bytes: Bytes) -> io::Result<(Recipient, Message)> {
 
     let recipient = read_recipient(reader).map_err(invalid)?;
     let message = match reader.read_i8().map_err(invalid)? {
-        VOTE => Message::Vote(read_vote_request(reader).map_err(invalid)?),
-        PRE_VOTE => Message::PreVote(read_vote_request(reader).map_err(invalid)?),
+        VOTE => {
+            let (request, is_transfer) = read_vote_request(reader).map_err(invalid)?;
+            Message::Vote {
+                request,
+                is_transfer,
+            }
+        }
+        PRE_VOTE => {
+            let (request, _) = read_vote_request(reader).map_err(invalid)?;
+            Message::PreVote(request)
+        }
         APPEND => Message::Append(read_append(reader)?),
         SNAPSHOT => Message::Snapshot(read_snapshot_part(reader).map_err(invalid)?),
         TRANSFER_LEADER => Message::TransferLeader(read_transfer(reader).map_err(invalid)?),
@@ -358,13 +380,9 @@ pub(crate) fn encode_answer(answer: &Answer) -> Bytes {
         Answer::Append(response) => {
             bytes.put_i8(APPEND);
             match response {
-                AppendEntriesResponse::Success => bytes.put_i8(SUCCESS),
-                AppendEntriesResponse::PartialSuccess(id) => {
-                    bytes.put_i8(PARTIAL_SUCCESS);
-                    put_log_id(&mut bytes, *id);
-                }
-                AppendEntriesResponse::Conflict => bytes.put_i8(CONFLICT),
-                AppendEntriesResponse::HigherVote(vote) => {
+                AppendAnswer::Success => bytes.put_i8(SUCCESS),
+                AppendAnswer::Conflict => bytes.put_i8(CONFLICT),
+                AppendAnswer::HigherVote(vote) => {
                     bytes.put_i8(HIGHER_VOTE);
                     put_vote(&mut bytes, vote);
                 }
@@ -405,10 +423,9 @@ fn read_answer(reader: &mut Reader) -> Result<Option<Answer>, DecodeError> {
             Answer::Vote(VoteResponse::new(vote, last_log_id, reader.read_bool()?))
         }
         APPEND => Answer::Append(match reader.read_i8()? {
-            SUCCESS => AppendEntriesResponse::Success,
-            PARTIAL_SUCCESS => AppendEntriesResponse::PartialSuccess(read_log_id(reader)?),
-            CONFLICT => AppendEntriesResponse::Conflict,
-            HIGHER_VOTE => AppendEntriesResponse::HigherVote(read_vote(reader)?),
+            SUCCESS => AppendAnswer::Success,
+            CONFLICT => AppendAnswer::Conflict,
+            HIGHER_VOTE => AppendAnswer::HigherVote(read_vote(reader)?),
             _ => return Ok(None),
         }),
         SNAPSHOT => Answer::Snapshot(if reader.read_bool()? {
@@ -488,7 +505,14 @@ mod tests {
         let transfer = TransferLeaderRequest::new(Vote::new_committed(3, key(1)), key(2), None);
 
         for message in [
-            Message::Vote(vote.clone()),
+            Message::Vote {
+                request: vote.clone(),
+                is_transfer: false,
+            },
+            Message::Vote {
+                request: vote.clone(),
+                is_transfer: true,
+            },
             Message::PreVote(vote),
             Message::Append(append(vec![EntryPayload::Blank, record(10)])),
             Message::Append(append(Vec::new())),
@@ -531,15 +555,42 @@ mod tests {
         assert_eq!(read.entries.len(), 2);
     }
 
+    /// Controllers of two releases share a quorum during a rolling upgrade.
+    #[test]
+    fn votes_and_answers_to_entries_keep_their_bytes() {
+        let vote = Vote::new(4, key(1));
+        let vote_bytes = [
+            &4i64.to_be_bytes()[..],
+            &1i32.to_be_bytes(),
+            &101u128.to_be_bytes(),
+            &[0],
+        ]
+        .concat();
+
+        let transfer = Message::Vote {
+            request: VoteRequest::new(vote, None),
+            is_transfer: true,
+        };
+        let (bytes, _) = encode(&recipient(), &transfer, 0).unwrap();
+        assert!(bytes.ends_with(&[&[1], &vote_bytes[..], &[0, 1]].concat()));
+
+        let answer = |answer| encode_answer(&Answer::Append(answer));
+        assert_eq!(answer(AppendAnswer::Success), [3, 0][..]);
+        assert_eq!(answer(AppendAnswer::Conflict), [3, 2][..]);
+        assert_eq!(
+            answer(AppendAnswer::HigherVote(vote)),
+            [&[3, 3], &vote_bytes[..]].concat()
+        );
+    }
+
     #[test]
     fn answers_are_read_as_they_were_written() {
         let vote = Vote::new_committed(3, key(1));
         for answer in [
             Answer::Vote(VoteResponse::new(vote, Some(log_id(1, 2)), true)),
-            Answer::Append(AppendEntriesResponse::Success),
-            Answer::Append(AppendEntriesResponse::PartialSuccess(Some(log_id(1, 2)))),
-            Answer::Append(AppendEntriesResponse::Conflict),
-            Answer::Append(AppendEntriesResponse::HigherVote(vote)),
+            Answer::Append(AppendAnswer::Success),
+            Answer::Append(AppendAnswer::Conflict),
+            Answer::Append(AppendAnswer::HigherVote(vote)),
             Answer::Snapshot(None),
             Answer::Snapshot(Some(vote)),
             Answer::TransferLeader { is_accepted: true },

@@ -8,7 +8,7 @@ use crate::{
     disk::invalid,
     life::{self, OwnLife},
     log_store::now_ms,
-    messages::{self, Answer, Message, MovedVoter, Recipient, SnapshotPart},
+    messages::{self, Answer, AppendAnswer, Message, MovedVoter, Recipient, SnapshotPart},
     node::fatal,
     origin::{Claim, OwnOrigin, SenderLog},
     raft_types::{LogId, Metadata, Vote, Voter},
@@ -25,7 +25,7 @@ use openraft::{
     errors::{RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable},
     network::{RPCOption, RaftNetworkFactory, RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+        AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
     type_config::alias::SnapshotOf,
@@ -322,8 +322,8 @@ impl Peer {
                 .cloned();
             let endpoints = newest.as_ref().unwrap_or(&self.endpoints);
 
-            // openraft gives up on votes and heartbeats by itself. For the rest, its times are too
-            // short for a slow link.
+            // openraft's times fit votes and heartbeats. For the rest, they are too short for a slow
+            // link.
             let limit = match purpose {
                 MessagePurpose::Election => option.hard_ttl(),
                 MessagePurpose::Log | MessagePurpose::Snapshot => {
@@ -348,6 +348,14 @@ impl Peer {
     }
 }
 
+/// Returns the vote of the leader that has handed over to a candidate, if this voter follows it.
+///
+/// The message does not name that leader. But a term has only one, and the candidate stands for the
+/// next term.
+fn transferring_leader(own: Vote, candidate: Vote) -> Option<Vote> {
+    (own.leader_id.term + 1 == candidate.leader_id.term).then_some(own)
+}
+
 fn unexpected(answer: &Answer) -> Unreachable<Metadata> {
     Unreachable::from_string(format!(
         "the answer belongs to another question: {answer:?}"
@@ -361,18 +369,24 @@ impl RaftNetworkV2<Metadata> for Peer {
         &mut self,
         request: AppendEntriesRequest<Metadata>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Metadata>, RPCError<Metadata>> {
+    ) -> Result<AppendResult<Metadata>, RPCError<Metadata>> {
         let purpose = if request.entries.is_empty() {
             MessagePurpose::Election
         } else {
             MessagePurpose::Log
         };
+        let previous = request.prev_log_id;
+        let last = request.entries.last().map(|entry| entry.log_id);
+
         let asked = self.ask(purpose, &Message::Append(request), &option).await;
         match asked.map_err(RPCError::Unreachable)? {
-            (Answer::Append(AppendEntriesResponse::Success), Some(last_sent)) => {
-                Ok(AppendEntriesResponse::PartialSuccess(Some(last_sent)))
+            (Answer::Append(AppendAnswer::Success), cut_at) => Ok(Ok(cut_at.or(last).or(previous))),
+            (Answer::Append(AppendAnswer::Conflict), _) if let Some(log_id) = previous => {
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
             }
-            (Answer::Append(response), _) => Ok(response),
+            (Answer::Append(AppendAnswer::HigherVote(vote)), _) => {
+                Ok(Err(AppendError::HigherVote(vote)))
+            }
             (other, _) => Err(RPCError::Unreachable(unexpected(&other))),
         }
     }
@@ -382,9 +396,12 @@ impl RaftNetworkV2<Metadata> for Peer {
         request: VoteRequest<Metadata>,
         option: RPCOption,
     ) -> Result<VoteResponse<Metadata>, RPCError<Metadata>> {
-        let asked = self
-            .ask(MessagePurpose::Election, &Message::Vote(request), &option)
-            .await;
+        let is_transfer = request.leadership_transfer_from.is_some();
+        let message = Message::Vote {
+            request,
+            is_transfer,
+        };
+        let asked = self.ask(MessagePurpose::Election, &message, &option).await;
         match asked.map_err(RPCError::Unreachable)? {
             (Answer::Vote(response), _) => Ok(response),
             (other, _) => Err(RPCError::Unreachable(unexpected(&other))),
@@ -542,7 +559,7 @@ impl Quorum {
         };
         let is_refused = match &message {
             Message::PreVote(_) if self.has_live_leader() => true,
-            Message::Vote(request) | Message::PreVote(request) => {
+            Message::Vote { request, .. } | Message::PreVote(request) => {
                 sender_log == SenderLog::WithoutOrigin
                     || self.may_lack_what_counts(request).await
                     || self.was_removed(request)
@@ -553,7 +570,16 @@ impl Quorum {
         let answer = match message {
             _ if is_refused => without_vote(),
             Message::LastEntry => without_vote(),
-            Message::Vote(request) => Answer::Vote(raft.vote(request).await.map_err(failed)?),
+            Message::Vote {
+                mut request,
+                is_transfer,
+            } => {
+                if is_transfer {
+                    let own = raft.metrics().borrow_watched().vote;
+                    request.leadership_transfer_from = transferring_leader(own, request.vote);
+                }
+                Answer::Vote(raft.vote(request).await.map_err(failed)?)
+            }
             Message::PreVote(request) => {
                 Answer::Vote(raft.pre_vote(request).await.map_err(failed)?)
             }
@@ -561,7 +587,11 @@ impl Quorum {
                 if request.vote.leader_id.term >= raft.metrics().borrow_watched().current_term {
                     self.contact().note_message();
                 }
-                Answer::Append(raft.append_entries(request).await.map_err(failed)?)
+                Answer::Append(match raft.append_entries(request).await.map_err(failed)? {
+                    Ok(_) => AppendAnswer::Success,
+                    Err(AppendError::Conflict { .. }) => AppendAnswer::Conflict,
+                    Err(AppendError::HigherVote(vote)) => AppendAnswer::HigherVote(vote),
+                })
             }
             Message::Snapshot(part) => {
                 let vote = part.vote;

@@ -210,7 +210,7 @@ impl Quorum {
 
         let raft = Raft::new(key, raft_config, network.clone(), log.clone(), machine)
             .await
-            .map_err(fatal)?;
+            .map_err(|error| Error::Raft(error.to_string()))?;
         let is_new = log.log_end_offset() == Offset::ZERO;
         let is_standalone = voters.as_ref().is_some_and(|voters| voters.len() == 1);
         let is_too_late = match config
@@ -566,8 +566,12 @@ impl Quorum {
         let deadline = Instant::now() + at_most;
         let membership = self.stored_membership();
         let is_sole_voter = is_sole_voter(membership.membership(), key);
-        if !raft.is_leader() && is_sole_voter {
-            raft.trigger().elect(false).await.map_err(fatal)?;
+        if is_sole_voter {
+            // With its own vote, openraft stands at once. A second election would skip an epoch.
+            let vote = raft.with_raft_state(|state| *state.vote_ref()).await;
+            if vote.map_err(fatal)?.leader_id.voted_for != *key {
+                raft.trigger().elect(false).await.map_err(fatal)?;
+            }
         }
 
         let has_leader = |metrics: &RaftMetrics<Metadata>| {

@@ -90,7 +90,7 @@ openraft::declare_raft_types!(
 
 pub(crate) type CommittedLeader = openraft::type_config::alias::CommittedLeaderIdOf<Metadata>;
 pub(crate) type Entry = openraft::type_config::alias::EntryOf<Metadata>;
-pub(crate) type EntryPayload = openraft::EntryPayload<MetadataBatch, VoterKey, Voter>;
+pub(crate) type EntryPayload = openraft::EntryPayload<MetadataBatch, Membership>;
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<Metadata>;
 pub(crate) type Membership = openraft::Membership<VoterKey, Voter>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Metadata>;

@@ -40,7 +40,7 @@ impl Spool {
         self.bytes += length as u64;
 
         if self.tail.len() >= BLOCK_BYTES {
-            let block = lz4_flex::compress_prepend_size(&self.tail);
+            let block = lz4_flex::block::compress_prepend_size(&self.tail);
             let offset = self.file.append(&block).map_err(Error::Host)?;
             self.blocks.push((offset, block.len()));
             self.tail.clear();
@@ -81,7 +81,8 @@ impl Spool {
 
         let mut block = vec![0; length];
         self.file.read_at(offset, &mut block).map_err(Error::Host)?;
-        lz4_flex::decompress_size_prepended(&block).map_err(|error| Error::Disk(error.into()))
+        lz4_flex::block::decompress_size_prepended(&block)
+            .map_err(|error| Error::Disk(error.into()))
     }
 }
 

@@ -21,7 +21,7 @@ use broker::{DeclaredTopic, StartError};
 use clap::Args;
 use config::{Properties, ServerConfig, WithoutEffect};
 use embedded::{EmbeddedParts, PartAddresses};
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use parts::{OpenPorts, PartSettings};
 use site::{Lease, Site};
 use std::{io, net::SocketAddr, path::PathBuf};
@@ -220,7 +220,7 @@ pub(super) fn serve(
             kafka,
             admin,
             embedded,
-            log_lines: banner.lines(&listeners, &Zoned::now()) + "\n",
+            log_lines: banner.lines(&listeners, &ZonedDateTime::now()) + "\n",
             part_lines,
         }))
     })
@@ -373,7 +373,7 @@ impl Banner {
 
     /// The first line is the one that most tools wait for, because some read no other. The others
     /// wait for the last one.
-    fn lines(&self, addresses: &[(String, SocketAddr)], now: &Zoned) -> String {
+    fn lines(&self, addresses: &[(String, SocketAddr)], now: &ZonedDateTime) -> String {
         let time = now.strftime("%Y-%m-%d %H:%M:%S,%3f");
         if self.is_for_zookeeper
             && !self.is_broker
@@ -424,7 +424,7 @@ impl Banner {
 }
 
 /// Returns the line of Kafka's log that tools wait for before they use a server.
-fn ready_line(node_id: i32, now: &Zoned) -> String {
+fn ready_line(node_id: i32, now: &ZonedDateTime) -> String {
     let time = now.strftime("%Y-%m-%d %H:%M:%S,%3f");
     format!(
         "[{time}] INFO [BrokerLifecycleManager id={node_id}] The broker has been unfenced. \
@@ -442,7 +442,7 @@ mod tests {
     fn the_ready_line_is_what_tools_wait_for() {
         let now = Timestamp::from_millisecond(1_700_000_000_123)
             .unwrap()
-            .to_zoned(TimeZone::UTC);
+            .to_zoned_datetime(TimeZone::UTC);
         let expected = "[2023-11-14 22:13:20,123] INFO [BrokerLifecycleManager id=1] The broker has been \
              unfenced. Transitioning from RECOVERY to RUNNING. \
              (kafka.server.BrokerLifecycleManager)";
@@ -455,7 +455,7 @@ mod tests {
         let config = ServerConfig::from_properties(settings).unwrap();
         let now = Timestamp::from_millisecond(1_700_000_000_123)
             .unwrap()
-            .to_zoned(TimeZone::UTC);
+            .to_zoned_datetime(TimeZone::UTC);
         let address =
             |(name, port): (&str, u16)| (name.to_owned(), SocketAddr::from(([127, 0, 0, 1], port)));
         let addresses = [("PLAINTEXT", 9092), ("CONTROLLER", 9093)].map(address);

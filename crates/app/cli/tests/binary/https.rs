@@ -50,8 +50,7 @@ fn run(words: &[&str], json: &'static str, is_trusted: bool) -> (CommandOutput, 
     .unwrap();
 
     let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
-    let config =
-        ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let config = ServerConfig::builder_with_provider(Arc::new(transport::tls::crypto_provider()));
     let config = config
         .with_safe_default_protocol_versions()
         .unwrap()

@@ -39,7 +39,7 @@ fn milliseconds(text: &str) -> Option<i64> {
 
     let in_utc = civil
         .ok()?
-        .to_zoned(jiff::tz::TimeZone::UTC)
+        .to_zoned_datetime(jiff::tz::TimeZone::UTC)
         .ok()?
         .timestamp()
         .as_millisecond();

@@ -57,7 +57,14 @@ impl Members {
 
     /// Whoever gives a vote must know it after a crash, or it could give another.
     fn check_vote(&mut self, voter: NodeId, asked: Bytes, answer: Bytes) {
-        let Ok((_, Message::Vote(VoteRequest { vote, .. }))) = messages::decode(asked) else {
+        let Ok((
+            _,
+            Message::Vote {
+                request: VoteRequest { vote, .. },
+                ..
+            },
+        )) = messages::decode(asked)
+        else {
             return;
         };
         let is_given = matches!(messages::decode_answer(answer), Ok(Answer::Vote(answer)) if answer.vote_granted);

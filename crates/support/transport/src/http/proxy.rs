@@ -92,6 +92,11 @@ pub(super) struct Proxies {
     bypassed: Mutex<Vec<(String, Instant)>>,
 }
 
+fn warn_of_no_effect(proxy: &str, error: &dyn std::error::Error) {
+    let proxy = without_credentials(proxy);
+    tracing::warn!("`HTTPS_PROXY={proxy}` has no effect: {error}");
+}
+
 impl Proxies {
     pub(super) fn of_environment() -> Option<Arc<Self>> {
         static PROXIES: LazyLock<Option<Arc<Proxies>>> = LazyLock::new(|| {
@@ -108,17 +113,16 @@ impl Proxies {
         }
 
         if let Err(error) = Url::parse_with_default_port(proxy, 80) {
-            tracing::warn!(
-                "`HTTPS_PROXY={}` has no effect: {error}",
-                without_credentials(proxy)
-            );
+            warn_of_no_effect(proxy, &error);
             return None;
         }
 
         let matcher = Matcher::builder()
             .https(proxy)
             .no(exceptions.replace("*.", "."))
-            .build();
+            .build_strict()
+            .inspect_err(|error| warn_of_no_effect(proxy, error))
+            .ok()?;
         Some(Self {
             matcher,
             bypassed: Mutex::default(),

@@ -339,12 +339,7 @@ fn text(value: &[u8]) -> Option<String> {
         // T61String, which is Latin-1 in practice
         (0x14, bytes) => Some(bytes.iter().copied().map(char::from).collect()),
         // BMPString
-        (0x1e, bytes) if bytes.len() % 2 == 0 => {
-            let units = bytes
-                .chunks_exact(2)
-                .map(|pair| u16::from_be_bytes([pair[0], pair[1]]));
-            char::decode_utf16(units).collect::<Result<_, _>>().ok()
-        }
+        (0x1e, bytes) => String::from_utf16be(bytes).ok(),
         _ => None,
     }
 }
@@ -434,7 +429,7 @@ mod tests {
 
     #[test]
     fn no_changed_certificate_has_the_signature_of_its_issuer() {
-        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        let algorithms = crate::tls::crypto_provider().signature_verification_algorithms;
         let der = issue(|_| ());
         let issuer = CertificateFields::parse(&der).unwrap().as_issuer().unwrap();
         let is_issued = |der: &[u8]| {

@@ -8,7 +8,7 @@ use protocol::ApiKey;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
 };
-use rustls::{ServerConfig, crypto::ring, server::WebPkiClientVerifier};
+use rustls::{ServerConfig, server::WebPkiClientVerifier};
 use std::time::Duration;
 use tokio_rustls::TlsAcceptor;
 
@@ -50,7 +50,7 @@ fn trusting(authority: &Authority) -> Tls {
 
 /// A broker at `host` that shows this certificate, and may want one of `clients`.
 async fn broker(host: &str, shown: &Identity, clients: Option<&Authority>) -> Address {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let builder = ServerConfig::builder_with_provider(provider.clone());
     let builder = builder.with_safe_default_protocol_versions().unwrap();
     let builder = match clients {
@@ -398,7 +398,7 @@ fn clients_with_the_certificates_that_java_takes_are_accepted() {
             .unwrap()
             .clone()
     };
-    let provider = ring::default_provider();
+    let provider = crypto_provider();
     let root = text
         .split_inclusive("END CERTIFICATE-----\n")
         .next()

@@ -231,9 +231,8 @@ fn https_trusts_only_the_configured_issuers() {
     let [own, other] =
         [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
     let key = PrivateKeyDer::try_from(own.signing_key.serialize_der()).unwrap();
-    let config = rustls::ServerConfig::builder_with_provider(Arc::new(
-        rustls::crypto::ring::default_provider(),
-    ));
+    let config =
+        rustls::ServerConfig::builder_with_provider(Arc::new(transport::tls::crypto_provider()));
     let config = config
         .with_safe_default_protocol_versions()
         .unwrap()

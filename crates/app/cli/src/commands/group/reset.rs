@@ -14,7 +14,7 @@ use inspect::{
     PartitionSelection,
     offset_reset::{Error, LogBound, NewOffset, Plan, Target, parse_offsets},
 };
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use std::{
     collections::BTreeMap,
     fs,
@@ -50,7 +50,7 @@ pub(crate) struct Reset {
     to_datetime: Option<i64>,
     /// Move to the first record of the last hour (1h or PT1H), the last 7 days (7d or P7D) and so
     /// on.
-    #[arg(long, value_name = "SPAN", value_parser = |text: &str| ago(text, &Zoned::now()))]
+    #[arg(long, value_name = "SPAN", value_parser = |text: &str| ago(text, &ZonedDateTime::now()))]
     by_duration: Option<i64>,
     /// Move forward by this many records, or back if the number is negative.
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
@@ -72,7 +72,7 @@ pub(crate) struct Reset {
 }
 
 /// Returns the time that was this long ago, in milliseconds since 1970.
-fn ago(text: &str, now: &Zoned) -> Result<i64, String> {
+fn ago(text: &str, now: &ZonedDateTime) -> Result<i64, String> {
     times::before(now, times::span(text)?)
 }
 
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn a_duration_is_before_now() {
-        let now = Zoned::now();
+        let now = ZonedDateTime::now();
         for text in ["PT1H", "1h", "60m"] {
             assert_eq!(
                 ago(text, &now).unwrap(),

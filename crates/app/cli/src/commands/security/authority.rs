@@ -88,7 +88,7 @@ fn own_parameters() -> CertificateParams {
 
 /// The validity begins yesterday, for machines whose clocks are behind.
 fn named(mut parameters: CertificateParams, common_name: &str, days: u16) -> CertificateParams {
-    let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
+    let today = Timestamp::now().to_zoned_datetime(TimeZone::UTC).date();
     let midnight = |days: i32| {
         let date = today.saturating_add(Span::new().days(days));
         rcgen::date_time_ymd(

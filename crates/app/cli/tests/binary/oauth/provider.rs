@@ -34,8 +34,7 @@ impl Provider {
     pub(super) fn start(lifetime_seconds: i64) -> Arc<Self> {
         let own = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
         let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
-        let tls =
-            ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let tls = ServerConfig::builder_with_provider(Arc::new(transport::tls::crypto_provider()));
         let tls = tls
             .with_safe_default_protocol_versions()
             .unwrap()
