@@ -1,5 +1,4 @@
 //! The one binary. Everything is in the library `cli`, so that the pages about it are made from the same.
-#![forbid(unsafe_code)]
 
 use std::process::ExitCode;
 

@@ -36,7 +36,6 @@
 //! (topic ids), KIP-580 (back-off), KIP-794 (sticky partitions), KIP-98 and KIP-360 (idempotent
 //! producers), KIP-890 (transactions), KIP-932 (share groups), KIP-951 (new leaders in error
 //! responses).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 // Programs must be able to name the types of all values that they get.
 #![warn(unnameable_types)]

@@ -38,7 +38,6 @@
 //! (rejected records), KIP-618 (exactly-once sources), KIP-745 (restarts), KIP-875 (offsets),
 //! KIP-980 (initial states).
 
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod control;

@@ -8,7 +8,6 @@
 //! Not here: the worker that runs plug-ins. It is the crate `mainstem-connect`, which a connector
 //! does not need.
 
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod clients;

@@ -4,7 +4,6 @@
 //! Their log lines have targets below `mainstem_connectors`, so that one logger controls them.
 //! Each database driver is a Cargo feature.
 
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod datagen;

@@ -13,9 +13,8 @@
 //!   off. Only one task can create its next entry.
 //! - A commit of another topic or folder never makes a sink skip a record.
 //! - What a reader detects shows in the status, and has a setting.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
-#![deny(clippy::print_stdout, clippy::print_stderr)]
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 mod sink;
 mod source;

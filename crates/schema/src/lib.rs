@@ -25,7 +25,6 @@
 //! and a record costs no more memory than its length allows. Only [`registry`] has I/O, and it asks
 //! for each schema once.
 
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod avro;

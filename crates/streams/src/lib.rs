@@ -82,7 +82,6 @@
 //!   rebuilt.
 //! - A stream thread writes only while its session is alive.
 
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod api;

@@ -6,7 +6,6 @@
 //!
 //! This is a crate of its own so that a program's tests do not compile Connect and SQL.
 //! `mainstem-node` starts those.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 use broker::{Broker, StartError};

@@ -3,7 +3,6 @@
 //!
 //! One module a file. What is made is committed, so that building needs no generator and a change
 //! of the schema shows its consequence in review; `--check` proves that the two agree.
-#![forbid(unsafe_code)]
 
 mod emit;
 mod parse;

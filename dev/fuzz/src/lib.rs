@@ -6,7 +6,6 @@
 //!
 //! A target does more than not crash: what is read is written back and read again, limits are kept,
 //! what one check accepts another does.
-#![forbid(unsafe_code)]
 
 mod batches;
 mod codecs;

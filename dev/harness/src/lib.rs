@@ -9,7 +9,6 @@
 //!
 //! `cargo xtask` is the command line of all of them. Everything that they download or build lands
 //! under `target/`.
-#![forbid(unsafe_code)]
 
 pub mod bench;
 pub mod chaos;

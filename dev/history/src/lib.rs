@@ -28,7 +28,6 @@
 //! The check takes time in proportion to the length of the history. Other questions have modules of
 //! their own: [`transactions`], [`compaction`], [`share`] groups, a [`lost_tail`], and a
 //! [`restore`].
-#![forbid(unsafe_code)]
 
 mod check;
 pub mod compaction;

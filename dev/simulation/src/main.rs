@@ -7,7 +7,6 @@
 //!
 //! Everything is real but the machines: their number and roles, clocks, disks, network and
 //! randomness follow from the seed. So a seed that fails does so again, and can be looked at.
-#![forbid(unsafe_code)]
 
 mod bucket;
 mod clients;

@@ -13,6 +13,8 @@
 //!
 //! Not replaced: direct system calls. Of the libraries here only `ring` makes them, for keys and
 //! nonces.
+#![allow(unsafe_code, reason = "it replaces functions of the C library")]
+
 use crate::Random;
 use std::{
     cell::Cell,

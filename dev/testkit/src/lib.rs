@@ -9,7 +9,6 @@
 //!
 //! Deliberately absent: a client (crate `client`), clusters of several nodes, processes that are
 //! killed (the tests of the command line do that with the binary).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 // Whatever goes wrong here is the failure of a test, and a panic says where.
 #![allow(clippy::unwrap_used)]

@@ -2,7 +2,6 @@
 //!
 //! Each command prints what it does as it goes, ends with one line that says how it went, and exits
 //! with 0 only if everything passed. Everything it downloads or builds lands under `target/`.
-#![forbid(unsafe_code)]
 
 mod docs;
 mod lint_scripts;

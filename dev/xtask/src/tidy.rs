@@ -8,6 +8,7 @@
 mod documents;
 mod layers;
 mod links;
+mod lints;
 mod modules;
 mod pins;
 mod sources;
@@ -50,7 +51,6 @@ pub(crate) fn run() -> Result<()> {
     );
     problems.extend(modules::problems(&files));
     problems.extend(targets::problems(&files));
-    problems.extend(sources::unsafe_problems(&workspace));
     problems.extend(documents::problems(&workspace));
     problems.extend(pins::problems(&workspace));
     problems.extend(links::problems(&paths, &files));

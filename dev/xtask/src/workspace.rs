@@ -30,7 +30,6 @@ pub(crate) struct Member {
     /// The folder's name under `crates/` or `dev/`, which is also the name the design uses.
     pub(crate) name: String,
     pub(crate) package: String,
-    pub(crate) folder: PathBuf,
     pub(crate) dependencies: Vec<Dependency>,
 }
 
@@ -116,10 +115,7 @@ impl Workspace {
 
 fn member(package: &Value) -> Result<Member> {
     let manifest = PathBuf::from(text(package, "manifest_path")?);
-    let folder = manifest
-        .parent()
-        .context("a manifest has a folder")?
-        .to_path_buf();
+    let folder = manifest.parent().context("a manifest has a folder")?;
 
     // The root's folder has whatever name somebody gave to the clone.
     let is_root = folder.join("crates").is_dir();
@@ -150,7 +146,6 @@ fn member(package: &Value) -> Result<Member> {
     Ok(Member {
         name,
         package: text(package, "name")?.to_owned(),
-        folder,
         dependencies,
     })
 }

@@ -21,8 +21,7 @@
 //! typed value that `output` renders. A failure is one line with what went wrong, the value that
 //! caused it and what to do next, and an exit code that scripts can tell apart: see
 //! [`terminal::Exit`]. A closed pipe behind standard output ends a command quietly.
-#![forbid(unsafe_code)]
-#![deny(clippy::print_stdout, clippy::print_stderr)]
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 // For its macros `note!` and `tell!`, which all modules use.
 #[macro_use]

@@ -3,9 +3,8 @@
 //! Each module sends its requests through `client`, computes its result without I/O, and returns
 //! typed values and errors. Nothing here prints, prompts or parses arguments, so any user interface
 //! can show the results.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
-#![deny(clippy::print_stdout, clippy::print_stderr)]
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod acls;
 pub mod audit;

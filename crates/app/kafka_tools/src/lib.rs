@@ -7,9 +7,8 @@
 //!
 //! One file per tool; `options` and `subcommands` read the two kinds of command lines that Kafka
 //! has.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
-#![deny(clippy::print_stdout, clippy::print_stderr)]
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 // For its macros.
 #[macro_use]

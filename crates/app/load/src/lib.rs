@@ -8,9 +8,8 @@
 //! which part of a file it has, and a second load adds only the rest.
 //!
 //! Invariant: a row is written with all its digits, or is reported with its line. All calls block.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
-#![deny(clippy::print_stdout, clippy::print_stderr)]
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 mod column;
 mod error;

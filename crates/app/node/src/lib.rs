@@ -13,9 +13,8 @@
 //! A [`Node`] holds the roles of a process, and stops them in the reverse order of their start.
 //!
 //! Not here: signals, printing, logging setup and exit codes. They belong to the program.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
-#![deny(clippy::print_stdout, clippy::print_stderr)]
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod broker;
 pub mod connect;

@@ -6,7 +6,6 @@
 //!
 //! [`CollectOrdered`] and [`ColdSort`] stand in for the functions of the standard library that cost
 //! the most build time. [`hex`] and [`varint`] are the small encodings that many crates need.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod byte_count;

@@ -8,7 +8,6 @@
 //! same ones, and it has its own leader epochs. Empty batches cover all other offsets.
 //!
 //! The [`ledger`] has what mirrors remember about their copies.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod ledger;

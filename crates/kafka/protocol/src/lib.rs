@@ -23,7 +23,6 @@
 //!
 //! Sources: the message definitions of Kafka 4.4, KIP-482 (flexible versions), KIP-511
 //! (ApiVersions), KIP-893 (nullable structs).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod api_key;

@@ -2,6 +2,7 @@
 //! their length.
 //!
 //! One test in a program of its own, because it counts every allocation of the process.
+#![allow(unsafe_code, reason = "an allocator counts the bytes")]
 #![allow(clippy::unwrap_used, reason = "a test may fail")]
 
 #[path = "oracles/catalog.rs"]

@@ -31,7 +31,6 @@
 //!
 //! Sources: KIP-98 (format v2), KIP-32 (timestamps), KIP-82 (headers), KIP-110 (zstd), KIP-390
 //! (levels), KIP-534 (delete horizon), KIP-595 (leader change), KIP-467 (errors per record).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod attributes;

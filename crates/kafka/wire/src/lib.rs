@@ -22,7 +22,6 @@
 //!
 //! Sources: the protocol guide of Kafka 4.4, KIP-482, and the decoder limits introduced with Kafka
 //! 4.4.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod error;

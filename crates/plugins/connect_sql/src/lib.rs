@@ -5,7 +5,6 @@
 //!
 //! Invariants: a field that passes through keeps its schema and its value. An error in an
 //! expression is the record's error, never NULL.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod plugins;

@@ -4,7 +4,6 @@
 //! requests to HTTP services, and tells an outage from a refusal.
 //!
 //! This crate is internal. Other people's connectors build on `connect_api`.
-#![forbid(unsafe_code)]
 
 pub mod kafka;
 pub mod service;

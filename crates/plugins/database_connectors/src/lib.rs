@@ -10,7 +10,6 @@
 //!   task.
 //!
 //! Programs depend on `mainstem-connectors`, which exports the connectors.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(
     not(feature = "databases"),

@@ -4,12 +4,11 @@
 //! and back. Both block, so a task calls them through [`blocking`].
 //!
 //! This crate is internal. Programs depend on `mainstem-files`.
-#![forbid(unsafe_code)]
 #![allow(
     missing_debug_implementations,
     reason = "the crate is internal, and its types hold credentials and records"
 )]
-#![deny(clippy::print_stdout, clippy::print_stderr)]
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod blocking;
 pub mod format;

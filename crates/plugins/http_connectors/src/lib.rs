@@ -1,7 +1,6 @@
 //! The connectors for systems that are reached over HTTP. None of them uses a cloud's SDK.
 //!
 //! Programs depend on `mainstem-connectors`, which exports these modules.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod elasticsearch;

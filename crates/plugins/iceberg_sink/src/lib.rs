@@ -10,9 +10,8 @@
 //! - Deletes are position deletes, which all readers apply.
 //!
 //! Not here: a control topic, equality deletes, and deletion vectors.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
-#![deny(clippy::print_stdout, clippy::print_stderr)]
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 mod batch;
 mod capture;

@@ -11,7 +11,6 @@
 //! An [`OffsetMirror`] copies without these connectors, and keeps the offsets.
 //!
 //! Sources: KIP-382, KIP-545 (offsets of groups), KIP-690 (names of internal topics).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod acls;

@@ -7,7 +7,6 @@
 //! Invariants: a copy begins only after the position of the change stream is committed. A gap in
 //! the oplog fails the task until somebody accepts it. A sink's `put` returns only after its writes
 //! have met the write concern.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod bson;

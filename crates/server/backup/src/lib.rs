@@ -22,7 +22,6 @@
 //! - A point refers only to its own objects and those of the point before it. So an object is
 //!   garbage if it is not newer than the oldest point, and that point does not refer to it.
 //! - Every byte that a restore reads has a checksum.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod bootstrap;

@@ -10,7 +10,6 @@
 //!
 //! Not here: clocks, requests, moves between the log directories of one broker. Sources: KIP-73
 //! (throttles), KIP-455 (reassignments).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod automatic;

@@ -28,7 +28,6 @@
 
 // The proof that a fetcher is `Send` leads through the tier into the types of the HTTP client.
 #![recursion_limit = "256"]
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod api;

@@ -39,7 +39,6 @@
 //! to read at the high watermark and to revert; rules 3 and 4 give the same guarantees without a
 //! second copy of the state.
 //! Sources: KIP-848 and KIP-98 (who writes what), Kafka's `CoordinatorRuntime` for the problem.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod driver;
@@ -50,7 +49,7 @@ pub use driver::{Driver, Log, Outcome};
 
 use base::{Offset, ProducerEpoch, ProducerId};
 use bytes::Bytes;
-use std::{convert::Infallible, fmt, time::Instant};
+use std::{fmt, time::Instant};
 
 /// Both clocks at one moment: timers are judged by the first, timestamps in records come from the
 /// second.
@@ -126,7 +125,7 @@ pub struct Answer<R, E> {
 /// What a turn asks the shell to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a transition that is not carried out loses records and answers"]
-pub struct Transition<R, E, F = Infallible> {
+pub struct Transition<R, E, F = !> {
     /// To be appended as one batch.
     pub records: Vec<CoordinatorRecord>,
     /// The transaction the batch belongs to.
@@ -207,7 +206,7 @@ pub trait Coordinator {
     type Reply: fmt::Debug;
     /// Why a request failed.
     type Error: fmt::Debug + From<Refusal>;
-    /// Work beyond the log and the answers, such as writing transaction markers. [`Infallible`]
+    /// Work beyond the log and the answers, such as writing transaction markers. `!`
     /// where there is none.
     type Effect: fmt::Debug;
 

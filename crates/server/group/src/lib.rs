@@ -50,7 +50,6 @@
 //! (static members), KIP-389 (size limit), KIP-394 (member id first), KIP-447 (stable offsets),
 //! KIP-496 (deletion of offsets), KIP-518 and KIP-848 (list filters), KIP-559 (protocol in sync),
 //! KIP-800 (reasons).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod classic;

@@ -13,7 +13,6 @@
 //! Not here: tokio, clocks, files, randomness. Times and ids that a decision needs are arguments.
 //! Sources: KIP-631 (the records), KIP-630 (snapshots), KIP-516 (topic ids), KIP-858 (directories),
 //! KIP-966 (ELR).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod acl_filter;

@@ -35,7 +35,6 @@
 //!
 //! Absent: connections and listeners.
 //! Sources: KIP-595, KIP-630, KIP-631, KIP-853, and openraft's guide to its storage traits.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod bootstrap;

@@ -24,7 +24,6 @@
 //! who fetches from whom is the broker's affair.
 //! Sources: KIP-101, KIP-279 and KIP-595 (truncation by epochs), KIP-497 and KIP-903 (changes of
 //! the ISR), KIP-966 (eligible leader replicas), Kafka's `Partition.scala` for the problem.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod commits;

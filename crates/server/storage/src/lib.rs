@@ -36,7 +36,6 @@
 //!
 //! Sources: KIP-33 (time index), KIP-98 (producers, transactions), KIP-101 and KIP-279 (leader
 //! epochs), KIP-113 (moves), KIP-516 (topic ids), KIP-858 (directories), KIP-966 (clean shutdown).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 mod api;
 mod barrier;

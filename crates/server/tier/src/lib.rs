@@ -34,7 +34,6 @@
 //! Not here: tasks, caches and clocks (`broker`).
 //!
 //! Sources: KIP-405, KIP-950 (disabling), KIP-1023 (new followers), KIP-1241 (delayed uploads).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod archive;

@@ -38,7 +38,6 @@
 //! (KIP-939).
 //! Sources: KIP-98, KIP-360 (recovery), KIP-664 (list and describe), KIP-890 (version 2), KIP-994
 //! (duration filter).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod config;

@@ -19,7 +19,6 @@
 //! - No client sees a topic before the positions of its groups.
 //! - A reservation expires, so a step that is never taken blocks nothing for long.
 //! - The metadata log has only Kafka's records, and no feature level that Kafka lacks.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod catalog;

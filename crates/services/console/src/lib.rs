@@ -18,9 +18,8 @@
 //! groups that the caller may describe.
 //!
 //! Nothing is connected and nothing is sampled before the first request.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
-#![deny(clippy::print_stdout, clippy::print_stderr)]
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 mod access;
 mod api;

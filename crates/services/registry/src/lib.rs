@@ -14,9 +14,8 @@
 //! Invariants: a stored text is never printed anew, an id never stands for two schemas, and a
 //! change is confirmed only after this server has read it from the topic, with no foreign record
 //! before it.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
-#![deny(clippy::print_stdout, clippy::print_stderr)]
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 mod contract;
 mod decide;

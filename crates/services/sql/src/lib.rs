@@ -30,7 +30,6 @@
 //!   only while its owner has them.
 //! - Only what is wrong with a record's own bytes skips it.
 
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod engine;

@@ -24,7 +24,6 @@
 //! Not here: threads, topics, transactions, clocks, and when an epoch starts.
 //! Source: Budiu and others, "DBSP: Automatic Incremental View Maintenance for Rich Query
 //! Languages" (2023).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod change;

@@ -16,7 +16,6 @@
 //! | `bridge` | Gives PostgreSQL's dialect the relations and statements of this one. |
 //!
 //! This crate is internal. Programs depend on `mainstem-sql`.
-#![forbid(unsafe_code)]
 #![allow(
     missing_debug_implementations,
     reason = "the crate is internal, and its types hold credentials and records"

@@ -11,7 +11,6 @@
 //! none is recognized by its text.
 //!
 //! Not here: replication, notifications, and cursors that move backward.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod backend;

@@ -15,7 +15,6 @@
 //! [`Options::max_memory_bytes`], and move to a [`SpillSpace`] before they reach it.
 //!
 //! Not here: the protocol, binary formats, the relations of `pg_catalog`, topics and clocks.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod algebra;

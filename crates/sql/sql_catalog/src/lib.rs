@@ -12,7 +12,6 @@
 //! | `sources`, `views` | The rules among options, and which views can share work or keep their state. |
 //!
 //! This crate is internal. Programs depend on `mainstem-sql`.
-#![forbid(unsafe_code)]
 #![allow(
     missing_debug_implementations,
     reason = "the crate is internal, and its types hold credentials and records"

@@ -15,7 +15,6 @@
 //!
 //! Not here: topics, state stores and HTTP. The crate `mainstem-sql` runs the plans, and re-exports
 //! these modules.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod analyse;

@@ -14,7 +14,6 @@
 //! | `upkeep` | Checks and mends tables in the background, and keeps the deadline for deletions. |
 //!
 //! This crate is internal. Programs depend on `mainstem-sql`.
-#![forbid(unsafe_code)]
 #![allow(
     missing_debug_implementations,
     reason = "the crate is internal, and its types hold credentials and records"

@@ -17,7 +17,6 @@
 //! | `service` | The parts of these layers that a server has once. |
 //!
 //! This crate is internal. Programs depend on `mainstem-sql`.
-#![forbid(unsafe_code)]
 #![allow(
     missing_debug_implementations,
     reason = "the crate is internal, and its types hold credentials and records"

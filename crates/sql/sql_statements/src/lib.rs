@@ -10,7 +10,6 @@
 //! | `deployment` (each one module) | Makes the catalog equal a file. |
 //!
 //! This crate is internal. Programs depend on `mainstem-sql`.
-#![forbid(unsafe_code)]
 #![allow(
     missing_debug_implementations,
     reason = "the crate is internal, and its types hold credentials and records"

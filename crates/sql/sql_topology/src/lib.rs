@@ -9,7 +9,6 @@
 //!
 //! Programs use the crate `mainstem-sql`, which re-exports what they need. All other items are for
 //! its server.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod format;

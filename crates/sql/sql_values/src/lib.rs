@@ -4,7 +4,6 @@
 //! re-exports them, and builds its functions on the public modules.
 //!
 //! Not here: parsing, planning and running queries.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod choice;

@@ -23,7 +23,6 @@
 //!   Elsewhere readers skip them, and a [`Survey`] finds the rows to save from compaction.
 //!
 //! Not here: SQL, rights, and the protocols of databases.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod collations;

@@ -12,7 +12,6 @@
 //!   NULL.
 //!
 //! The limits, the metrics and the compiled modules belong to the process.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod cache;

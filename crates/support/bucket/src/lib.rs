@@ -11,7 +11,6 @@
 //!   replaces them.
 //! - A default chain asks the machine's metadata service last, and only for the cloud's own
 //!   endpoints, unless a variable names that service.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod aws;

@@ -19,7 +19,6 @@
 //! This crate reads no files, no environment variables and no clock. Callers pass the text.
 //! Sources: KIP-226 (settings that change at run time), KIP-339 (incremental changes), KIP-524
 //! (documentation and type in DescribeConfigs).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod alter;

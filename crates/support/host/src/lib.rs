@@ -11,7 +11,6 @@
 //!
 //! Clocks and randomness are not here. A simulation replaces them below the process, because
 //! libraries read them too.
-#![deny(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod clock;

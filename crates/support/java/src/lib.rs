@@ -17,7 +17,6 @@
 //! of it with answers recorded from a JDK.
 //!
 //! Not here: `BigDecimal`, which is `Decimal` in `mainstem-schema`.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod calendar;

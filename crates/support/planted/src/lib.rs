@@ -7,7 +7,6 @@
 //! A [`TransactionBug`] or a [`StorageBug`] shows only in a whole cluster, and compiling the broker
 //! a second time would take minutes. So it needs no feature: every build with debug assertions has
 //! it, and only the simulation turns it on.
-#![forbid(unsafe_code)]
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]
 compile_error!("the feature `planted-bugs` is for tests, and this build is optimised");

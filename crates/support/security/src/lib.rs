@@ -17,7 +17,6 @@
 //!
 //! Sources: RFC 4616 (PLAIN), RFC 5802 and RFC 7677 (SCRAM), RFC 7628 (OAUTHBEARER), KIP-84,
 //! KIP-342 (extensions).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod acl;

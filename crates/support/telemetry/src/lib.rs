@@ -12,7 +12,6 @@
 //!
 //! This crate has no HTTP server and no traces, and does not push metrics. OpenMetrics is another
 //! format, which is not supported. Source: Prometheus' "Exposition formats".
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod audit;

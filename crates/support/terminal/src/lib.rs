@@ -3,7 +3,6 @@
 //!
 //! The commands in `cli` and Kafka's tools in `kafka_tools` use this crate, and `inspect` uses its
 //! text functions. It does not depend on the client.
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod errors;

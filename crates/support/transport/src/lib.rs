@@ -19,7 +19,6 @@
 //!
 //! Sources: KIP-35 and KIP-511 (ApiVersions), KIP-302 (several addresses of a host), KIP-368
 //! (sessions that end), KIP-580 (back-off).
-#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![warn(unnameable_types)]
 

@@ -15,7 +15,6 @@
 //! request is refused.
 //!
 //! Not here: cookies and single sign-on. A part that has them gives its login the [`Sessions`].
-#![forbid(unsafe_code)]
 #![warn(missing_docs, unnameable_types)]
 
 mod access;

@@ -1,4 +1,6 @@
 //! Counts the bytes in use, so that an input which makes a decoder reserve too much is found.
+#![allow(unsafe_code, reason = "an allocator counts the bytes")]
+
 use std::{
     alloc::{GlobalAlloc, Layout, System},
     sync::atomic::{AtomicUsize, Ordering::Relaxed},

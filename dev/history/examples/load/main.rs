@@ -13,7 +13,6 @@
 //! `send`, `read`, `transact` and `committed` write what they learn into FILE, one object of JSON a line (`lines.rs`). They end after SECONDS, or earlier
 //! when they get SIGTERM, as does `topics`, which creates and deletes topics and writes no file. `scrub` reads all that each node has. `judge` reads these files and the data folders of the nodes, and prints one object of JSON: counts,
 //! and what is wrong. `cargo xtask chaos` runs it.
-#![forbid(unsafe_code)]
 
 mod committed;
 mod judge;

@@ -1,12 +1,9 @@
 //! What a committed file may not say.
 
-use super::layers::{Kind, place_of};
-use crate::workspace::Workspace;
-use std::fs;
-
-/// Crates with one module of `unsafe`, and that module. All others forbid it in their root.
-const UNSAFE_MODULES: &[(&str, &str)] =
-    &[("host", "src/system.rs"), ("simulation", "src/system.rs")];
+use super::{
+    layers::{Kind, place_of},
+    lints,
+};
 
 /// Words that a pure core does not say outside its tests.
 const IMPURE: &[&str] = &[
@@ -78,6 +75,8 @@ pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String
         });
         problems.extend(found.map(|problem| format!("{path}:{}: {problem}", index + 1)));
     }
+
+    problems.extend(lints::problems(path, text));
 
     if is_pure_source(path) || pure.holds(path) {
         problems.extend(forbidden_words(
@@ -199,29 +198,4 @@ fn contains_word(code: &str, word: &str) -> bool {
         let before = code[..at].chars().next_back();
         before.is_none_or(|before| !before.is_alphanumeric() && before != '_')
     })
-}
-
-/// A crate root forbids unsafe code, or the crate is on the list and keeps it in one module.
-pub(super) fn unsafe_problems(workspace: &Workspace) -> Vec<String> {
-    let mut problems = Vec::new();
-    for member in &workspace.members {
-        if UNSAFE_MODULES.iter().any(|(name, _)| *name == member.name) {
-            continue;
-        }
-        let roots = ["lib.rs", "main.rs"].map(|root| member.folder.join("src").join(root));
-        for root in roots.iter().filter(|root| root.exists()) {
-            let text = fs::read_to_string(root).unwrap_or_default();
-            if !text.contains("#![forbid(unsafe_code)]") {
-                problems.push(format!(
-                    "crate `{}`: {} must say #![forbid(unsafe_code)], or the crate is listed \
-                     with its one unsafe module",
-                    member.name,
-                    root.file_name()
-                        .map(|name| name.to_string_lossy())
-                        .unwrap_or_default(),
-                ));
-            }
-        }
-    }
-    problems
 }
