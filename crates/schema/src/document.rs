@@ -10,7 +10,7 @@ use crate::{
     json::{self, Dialect, Reader, Token, Writer},
 };
 use base::ColdSort;
-use std::{borrow::Cow, collections::HashMap, convert::Infallible, fmt};
+use std::{borrow::Cow, collections::HashMap, fmt};
 
 /// A value, and the offset of its first byte.
 #[derive(Clone, Debug)]
@@ -237,7 +237,7 @@ impl Json {
             Content::String(text) => return out.string(text),
             Content::Array(elements) => out.array(elements, |out, element| {
                 element.write(out, layout);
-                Ok::<(), Infallible>(())
+                Ok::<(), !>(())
             }),
             Content::Object(members) => {
                 let members = if layout.sorted {

@@ -7,6 +7,7 @@ use base64::{
         general_purpose::{STANDARD, STANDARD_NO_PAD},
     },
 };
+use core::fmt::NumBuffer;
 
 /// Takes what other programs write: padding is optional, and unused bits may be set.
 const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -128,7 +129,7 @@ pub(crate) fn wrapped(text: &str, width: usize) -> Vec<String> {
 
 /// Writes decimal digits. This is faster than `fmt`.
 pub(crate) fn decimal(out: &mut Vec<u8>, number: i64) {
-    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+    out.extend_from_slice(number.format_into(&mut NumBuffer::new()).as_bytes());
 }
 
 /// Reads `KEY=VALUE`, as `--config` and `--override` take it.

@@ -339,7 +339,7 @@ impl Member {
                         let assigning = assign(&cluster, &coordinator, round, on_unknown);
                         tokio::select! {
                             response = assigning => response,
-                            never = coordinator.group().stay_alive(round) => match never {},
+                            never = coordinator.group().stay_alive(round) => never,
                         }
                     }
                     classic::MemberRequest::Sync { round, assignments } => {

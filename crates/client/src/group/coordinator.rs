@@ -255,7 +255,7 @@ impl Coordinator {
 
     /// Sends heartbeats while the leader decides what the members get. Errors appear in the next
     /// request as well.
-    pub(crate) async fn stay_alive(&self, round: &Round) -> std::convert::Infallible {
+    pub(crate) async fn stay_alive(&self, round: &Round) -> ! {
         let identity = Identity {
             generation: round.generation,
             member_id: round.member_id.clone(),

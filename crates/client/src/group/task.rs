@@ -368,7 +368,7 @@ async fn assign(
     tokio::select! {
         // Without a response, the program is gone, and the member leaves.
         response = responded => response.unwrap_or_default(),
-        never = coordinator.stay_alive(round) => match never {},
+        never = coordinator.stay_alive(round) => never,
     }
 }
 

@@ -23,7 +23,7 @@ use crate::{
     },
 };
 use serde_json::json;
-use std::{collections::VecDeque, convert::Infallible, fs, sync::Arc, time::Duration};
+use std::{collections::VecDeque, fs, sync::Arc, time::Duration};
 use tokio::{
     sync::{Mutex, oneshot, watch},
     task::JoinHandle,
@@ -60,7 +60,7 @@ pub(crate) struct Installer {
 #[derive(Debug)]
 enum Phase {
     Idle,
-    Running(oneshot::Sender<Infallible>, JoinHandle<()>),
+    Running(oneshot::Sender<!>, JoinHandle<()>),
     /// The worker has stopped.
     Closed,
 }

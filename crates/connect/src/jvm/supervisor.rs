@@ -16,7 +16,7 @@ use crate::{
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::json;
-use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 use tokio::{
     select,
     sync::{Mutex, oneshot},
@@ -56,7 +56,7 @@ impl Supervisor {
     }
 
     /// Runs until the sender of `stop` is dropped, and then waits for Java's end.
-    pub(super) async fn run(self: Arc<Self>, stop: oneshot::Receiver<Infallible>) {
+    pub(super) async fn run(self: Arc<Self>, stop: oneshot::Receiver<!>) {
         let mut child = None;
         select! {
             _ = stop => {}
@@ -69,7 +69,7 @@ impl Supervisor {
 
     async fn keep_running(&self, child: &mut Option<Process>) {
         let mut backoff = FIRST_BACKOFF;
-        for attempt in 0.. {
+        for attempt in 0..=usize::MAX {
             let begun = Instant::now();
             let link = match self.run_once(child, attempt).await {
                 Ok(()) => {

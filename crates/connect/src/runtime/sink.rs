@@ -37,7 +37,6 @@ use client::{
 use connect_api::{memory, resets::OffsetResets};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    convert::Infallible,
     future::pending,
     sync::Arc,
     time::{Duration, Instant},
@@ -383,7 +382,7 @@ impl Sink {
         let outcome = select! {
             biased;
             outcome = Context::within(stall, "`put`", task.put(batch)) => outcome,
-            never = read_ahead((context, consumer), read, wanted, deferred) => match never {},
+            never = read_ahead((context, consumer), read, wanted, deferred) => never,
         };
         context.note_call(Call::Records, task.progress(), outcome.as_ref().err());
 
@@ -777,7 +776,7 @@ async fn read_ahead(
     read: &mut VecDeque<ConsumedEntry>,
     (looks_at, count): (Parts, usize),
     deferred: &mut Option<Result<Event, client::Error>>,
-) -> Infallible {
+) -> ! {
     let mut used = 0;
     for place in 0..count {
         if place % DECODED_AT_ONCE == 0 {
@@ -785,16 +784,16 @@ async fn read_ahead(
         }
         while place >= read.len() {
             if context.budget.is_full() {
-                return pending().await;
+                pending::<!>().await;
             }
             *deferred = match consumer.next_event().await {
                 Ok(Some(Event::Records(batch))) => add(context, read, batch).err().map(Err),
                 Ok(Some(change)) => Some(Ok(change)),
-                Ok(None) => return pending().await,
+                Ok(None) => pending::<!>().await,
                 Err(error) => Some(Err(error)),
             };
             if deferred.is_some() {
-                return pending().await;
+                pending::<!>().await;
             }
         }
 

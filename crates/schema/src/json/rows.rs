@@ -11,6 +11,7 @@ use super::{
 };
 use crate::data::Value;
 use base::ColdSort;
+use core::fmt::NumBuffer;
 use std::{cmp::Ordering, fmt};
 
 /// The most columns that a [`RowReader`] can have.
@@ -185,7 +186,10 @@ impl ValueReader {
             (Shape::Array(element), true) => {
                 let mut elements = Vec::new();
                 while reader.element(&mut first).ok()? {
-                    elements.extend(Some(element.read(text, reader, wanted)?).filter(|_| wanted));
+                    let value = element.read(text, reader, wanted)?;
+                    if wanted {
+                        elements.push(value);
+                    }
                 }
                 Some(Value::Array(elements.into()))
             }
@@ -531,7 +535,7 @@ impl RowWriter {
             out.extend_from_slice(prefix.as_bytes());
             match value {
                 Value::Int64(number) => {
-                    out.extend_from_slice(itoa::Buffer::new().format(*number).as_bytes());
+                    out.extend_from_slice(number.format_into(&mut NumBuffer::new()).as_bytes());
                 }
                 value if is_for_caller(value) => return false,
                 scalar => Writer::new(out, self.dialect).scalar(scalar),

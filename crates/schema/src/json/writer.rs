@@ -3,6 +3,7 @@
 use super::{Dialect, unescaped_length};
 use crate::data::Value;
 use base64::{Engine, engine::general_purpose::STANDARD};
+use core::fmt::NumBuffer;
 use std::{fmt, io};
 
 /// What a [`Writer`] appends to: a `String` or a `Vec<u8>`.
@@ -166,7 +167,7 @@ impl<'a, O: Output> Writer<'a, O> {
     }
 
     fn integer(&mut self, number: i64) {
-        self.raw(itoa::Buffer::new().format(number));
+        self.raw(number.format_into(&mut NumBuffer::new()));
     }
 
     fn float(&mut self, text: &str, is_finite: bool) {

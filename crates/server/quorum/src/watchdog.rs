@@ -32,9 +32,7 @@ use openraft::{
     metrics::RaftServerMetrics,
     raft::{TransferLeaderRequest, VoteRequest},
 };
-use std::{
-    collections::BTreeSet, convert::Infallible, future::pending, io, sync::Arc, time::Duration,
-};
+use std::{collections::BTreeSet, future::pending, io, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -186,17 +184,13 @@ impl Watchdog {
             tokio::select! {
                 biased;
                 changed = changed => if changed.is_none() { return },
-                never = self.watch(leadership.as_ref(), former.as_ref()) => match never {},
+                never = self.watch(leadership.as_ref(), former.as_ref()) => never,
             }
             former = leadership;
         }
     }
 
-    async fn watch(
-        &self,
-        leadership: Option<&Leadership>,
-        former: Option<&Leadership>,
-    ) -> Infallible {
+    async fn watch(&self, leadership: Option<&Leadership>, former: Option<&Leadership>) -> ! {
         match leadership {
             None => {
                 if let Some(former) = former {
@@ -232,10 +226,10 @@ impl Watchdog {
         }
     }
 
-    async fn lead(&self, leadership: &Leadership) -> Infallible {
+    async fn lead(&self, leadership: &Leadership) -> ! {
         let membership = leadership.membership.membership();
         if membership.nodes().all(|(node, _)| *node == self.key) {
-            return pending().await;
+            pending::<!>().await;
         }
 
         let mut silence = Silence::default();
@@ -287,7 +281,7 @@ impl Watchdog {
         let _ = voting.await;
     }
 
-    async fn count_silence(&self, leadership: &Leadership) -> Infallible {
+    async fn count_silence(&self, leadership: &Leadership) -> ! {
         let mut silence = Silence::default();
         loop {
             sleep(self.timers.heartbeat_interval).await;
@@ -299,7 +293,7 @@ impl Watchdog {
         }
     }
 
-    async fn watch_suspects(&self, leadership: &Leadership) -> Infallible {
+    async fn watch_suspects(&self, leadership: &Leadership) -> ! {
         let leader = leadership.leader().id;
         let mut suspects = self.contact.suspects.subscribe();
         let is_suspect = |suspects: &BTreeSet<NodeId>| {
@@ -331,13 +325,13 @@ impl Watchdog {
         }
     }
 
-    async fn watch_connection(&self, leadership: &Leadership) -> Infallible {
+    async fn watch_connection(&self, leadership: &Leadership) -> ! {
         let Some(leader) = leadership
             .membership
             .membership()
             .get_node(&leadership.leader())
         else {
-            return pending().await;
+            pending::<!>().await;
         };
 
         let mut trust_errors_from = Instant::now() + STALE_ERRORS;

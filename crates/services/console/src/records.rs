@@ -56,7 +56,7 @@ use inspect::dead_letters::History;
 use scanner::Scanner;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::mpsc;
 use view::View;
 use web::Operation;
@@ -177,7 +177,7 @@ pub(crate) async fn read(
     let body = stream::poll_fn(move |context| {
         receiver
             .poll_recv(context)
-            .map(|lines| lines.map(Ok::<_, Infallible>))
+            .map(|lines| lines.map(Ok::<_, !>))
     });
     Ok((
         [(header::CONTENT_TYPE, "application/x-ndjson")],

@@ -49,7 +49,7 @@ use guard::Guard;
 use host::network::Acceptor;
 use hyper_util::service::TowerToHyperService;
 use log::{Event, Log};
-use std::{convert::Infallible, io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 use tokio::{select, sync::watch, task::JoinSet, time};
 
 /// Pause after `accept` has failed. The usual cause is that the process has no file descriptor
@@ -195,8 +195,8 @@ async fn run(listener: Acceptor, address: SocketAddr, port: Arc<Port>, stop: Box
     select! {
         biased;
         () = stop => {}
-        never = accept(listener, address, &port, &mut connections, stopping) => match never {},
-        never = flush_audit_log(), if port.has_login() => match never {},
+        never = accept(listener, address, &port, &mut connections, stopping) => never,
+        never = flush_audit_log(), if port.has_login() => never,
     }
     drop(stop_connections);
 
@@ -217,7 +217,7 @@ async fn run(listener: Acceptor, address: SocketAddr, port: Arc<Port>, stop: Box
 }
 
 /// Reports the events that got no entry, also if no more of them come.
-async fn flush_audit_log() -> Infallible {
+async fn flush_audit_log() -> ! {
     loop {
         time::sleep(AUDIT_FLUSH_INTERVAL).await;
         telemetry::audit::flush();
@@ -230,7 +230,7 @@ async fn accept(
     port: &Arc<Port>,
     connections: &mut JoinSet<()>,
     stopping: watch::Receiver<()>,
-) -> Infallible {
+) -> ! {
     loop {
         let accepted = select! {
             accepted = listener.accept() => accepted,

@@ -10,7 +10,7 @@ use backup::{RestoreOptions, RestoreProgress};
 use clap::Args;
 use config::ServerConfig;
 use host::Host;
-use std::{convert::Infallible, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 use terminal::{byte_size, counted};
 
 /// Format the empty log directories of a node from a restore point.
@@ -71,7 +71,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     ));
     let report = tokio::select! {
         report = restore => report?,
-        never = show_progress(&options.progress) => match never {},
+        never = show_progress(&options.progress) => never,
     };
 
     if report.resumed_bytes > 0 {
@@ -99,7 +99,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn show_progress(progress: &RestoreProgress) -> Infallible {
+async fn show_progress(progress: &RestoreProgress) -> ! {
     loop {
         tokio::time::sleep(Duration::from_secs(5)).await;
         let written = byte_size(progress.written_bytes.load(Relaxed));

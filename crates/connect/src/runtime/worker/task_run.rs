@@ -38,7 +38,6 @@ use connect_api::{
     plugin::Task, secrets::Secrets, table_sink::MANIFEST, transactions::ExactlyOnceSupport,
 };
 use std::{
-    convert::Infallible,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -246,7 +245,7 @@ impl TaskRun {
 
         let denial = select! {
             outcome = &mut run => return outcome,
-            never = self.probe(&cluster) => match never {},
+            never = self.probe(&cluster) => never,
             denial = guard.revoked() => denial,
             denial = Box::pin(protection.until_exposed()) => denial,
         };
@@ -262,7 +261,7 @@ impl TaskRun {
     }
 
     /// Notes whether Kafka responds. Producers and consumers wait for it without a word.
-    async fn probe(&self, cluster: &Cluster) -> Infallible {
+    async fn probe(&self, cluster: &Cluster) -> ! {
         let admin = Admin::new(cluster);
         let metrics = self.shared.metrics.of(&self.id);
         loop {

@@ -16,7 +16,6 @@ use copies::ledger::{Entry, PROGRESS_INTERVAL_MS, Progress};
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
-    convert::Infallible,
     sync::Arc,
     time::Duration,
 };
@@ -55,7 +54,7 @@ struct Supervisor<'a> {
 impl OffsetMirror {
     /// Copies until it is dropped, which is safe at any time. With `accepts_loss`, partitions go on
     /// after the loss that has stopped them.
-    pub async fn run(&self, accepts_loss: bool) -> Result<Infallible> {
+    pub async fn run(&self, accepts_loss: bool) -> Result<!> {
         let target = clusters::admin(&self.comparison.config, Side::Target).await?;
         let supervisor = Supervisor {
             mirror: self,
@@ -72,14 +71,14 @@ impl OffsetMirror {
 
         // The cluster's defaults come first, so that the copies need no settings in their place.
         supervisor.note("settings", Box::pin(self.copy_cluster_setup()).await);
-        Ok(tokio::select! {
+        tokio::select! {
             never = supervisor.repeat("topics", INTERVAL, Supervisor::discover) => never,
             never = supervisor.repeat("groups", INTERVAL, Supervisor::copy_groups) => never,
             never = supervisor.repeat("deletions", INTERVAL, Supervisor::follow_deletions) => never,
             never = supervisor.repeat("orphans", INTERVAL, Supervisor::mark_orphans) => never,
             never = supervisor.repeat("settings", SETUP_INTERVAL, Supervisor::copy_setup) => never,
             never = supervisor.repeat("reports", INTERVAL / 2, Supervisor::report) => never,
-        })
+        }
     }
 }
 
@@ -89,7 +88,7 @@ impl Supervisor<'_> {
         duty: &'static str,
         pause: Duration,
         work: impl AsyncFn(&Self) -> Result<()>,
-    ) -> Infallible {
+    ) -> ! {
         loop {
             self.note(duty, Box::pin(work(self)).await);
             sleep(pause).await;

@@ -9,7 +9,7 @@ use super::{
 use crate::{Error, OWNER_CHECK_INTERVAL, Point, RestoreOptions, restore};
 use config::ServerConfig;
 use host::Host;
-use std::{cell::RefCell, convert::Infallible};
+use std::cell::RefCell;
 use tokio::time::{Instant, sleep};
 
 /// A node that is no part of a running cluster yet.
@@ -57,7 +57,7 @@ impl<'a> SiteNode<'a> {
     pub async fn wait_until_active(&self) -> Result<Ownership, Error> {
         let ownership = tokio::select! {
             ownership = Box::pin(self.keep_looking()) => ownership?,
-            never = self.keep_reporting() => match never {},
+            never = self.keep_reporting() => never,
         };
         self.send_report().await;
         Ok(ownership)
@@ -264,7 +264,7 @@ impl<'a> SiteNode<'a> {
         access(self.report.borrow_mut().get_or_insert_default())
     }
 
-    async fn keep_reporting(&self) -> Infallible {
+    async fn keep_reporting(&self) -> ! {
         let mut sent = None;
         let mut sent_at = Instant::now();
         loop {

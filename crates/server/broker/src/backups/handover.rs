@@ -14,7 +14,6 @@ use backup::{
 use base::CollectOrdered;
 use parking_lot::Mutex;
 use std::{
-    convert::Infallible,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -156,7 +155,7 @@ impl Handover {
         tracing::warn!("this broker refuses writes, because another site is about to take over");
         let decision = tokio::select! {
             decision = self.wait_for_decision(id) => decision,
-            never = self.prepare_last_point(id) => match never {},
+            never = self.prepare_last_point(id) => never,
         };
 
         match decision {
@@ -195,7 +194,7 @@ impl Handover {
     }
 
     /// Does the coordinator's work whenever this broker is that.
-    async fn prepare_last_point(&self, id: u64) -> Infallible {
+    async fn prepare_last_point(&self, id: u64) -> ! {
         let others = OtherBrokers::new(self.node.clone());
         let mut demand = on_demand::Request::Start;
         let mut written = None;
@@ -259,7 +258,7 @@ impl Handover {
 
     /// Names the new site in the bucket, in case the command has ended right after its decision.
     /// This node stops when it finds that.
-    async fn complete_takeover(&self, site: String) -> Infallible {
+    async fn complete_takeover(&self, site: String) -> ! {
         let successor = Sites {
             own: site,
             ..self.sites.clone()

@@ -3,7 +3,7 @@
 use crate::login::Session;
 use futures_util::{Stream, stream};
 use serde_json::json;
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 use web::{Method, STREAM_ID_HEADER, StreamingResponse, Url};
 
 /// The token is sent also if it is the same, because a load balancer may have chosen another
@@ -55,7 +55,7 @@ impl TokenRenewal {
 pub(super) fn lines(
     response: StreamingResponse,
     console_stopped: impl Future<Output = ()>,
-) -> impl Stream<Item = Result<String, Infallible>> {
+) -> impl Stream<Item = Result<String, !>> {
     let open = Some((response, Box::pin(console_stopped)));
     stream::unfold(open, |open| async move {
         let (mut response, mut console_stopped) = open?;

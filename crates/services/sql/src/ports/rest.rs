@@ -48,7 +48,6 @@ use sql_runtime::{
     rights::credentials::PeerCredentials,
 };
 use sql_statements::statements::directory::{Detail, Directory};
-use std::convert::Infallible;
 use tokio::{net::TcpListener, sync::mpsc};
 use web::{BodyLines, Need, Operation, Routes};
 
@@ -475,7 +474,7 @@ fn ack_response(acks: mpsc::Receiver<String>, headers: &HeaderMap) -> Response {
                 (None, true, 0) => ("[]".to_owned(), None),
                 (None, true, _) => ("]".to_owned(), None),
             };
-            Some((Ok::<_, Infallible>(Bytes::from(piece)), (acks, number + 1)))
+            Some((Ok::<_, !>(Bytes::from(piece)), (acks, number + 1)))
         });
 
     let kind = if is_array { JSON } else { DELIMITED };
@@ -670,9 +669,9 @@ async fn metadata_id(server: Server) -> Json<Value> {
 
 /// A handler gets the server as a handle that acts for the caller of its request.
 impl FromRequestParts<Server> for Server {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(parts: &mut Parts, server: &Server) -> Result<Self, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, server: &Server) -> Result<Self, !> {
         Ok(server.acting_for(web::Caller::from_request_parts(parts, server).await?))
     }
 }

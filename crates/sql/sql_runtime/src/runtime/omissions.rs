@@ -10,7 +10,6 @@ use sql_topology::{
 };
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
@@ -128,7 +127,7 @@ impl Omissions {
         self.counts.lock().remove(&Omission::Unreadable);
     }
 
-    pub async fn report_forever(&self, warnings: &Warnings) -> Infallible {
+    pub async fn report_forever(&self, warnings: &Warnings) -> ! {
         let mut interval = FIRST_INTERVAL;
         loop {
             tokio::time::sleep(interval).await;

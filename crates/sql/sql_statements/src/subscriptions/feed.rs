@@ -11,7 +11,6 @@ use super::{
 use query::{Result, Value};
 use sql_relations::relations::sources::decoder::BadRecords;
 use std::{
-    convert::Infallible,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -54,7 +53,7 @@ impl<'a> Feed<'a> {
         readers: &Arc<RelationReaders>,
         mut position: Option<Moment>,
         mut snapshot: Arc<Snapshot>,
-    ) -> Result<Infallible> {
+    ) -> Result<!> {
         let follower = &self.subscriber.follower;
         loop {
             // The old rows of an inbox are the client's only if that has missed no key.

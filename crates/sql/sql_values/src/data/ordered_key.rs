@@ -4,6 +4,7 @@
 //! key is a prefix of another. So keys can be concatenated, and inverting their bits reverses their
 //! order. This is a stored format, and it decides the partition of a row.
 use super::{Json, Value, numeric};
+use core::fmt::NumBuffer;
 use schema::data::Decimal;
 
 /// Ends a list or a string. It sorts before any further element.
@@ -115,10 +116,10 @@ fn write_decimal(number: &Decimal, out: &mut Vec<u8>) {
         return write_integer(0, out);
     }
 
-    let mut small = itoa::Buffer::new();
+    let mut small = NumBuffer::new();
     let large;
     let digits = if let Some(digits) = number.unscaled_i128() {
-        small.format(digits.unsigned_abs())
+        digits.unsigned_abs().format_into(&mut small)
     } else {
         large = number.unscaled().magnitude().to_string();
         &large

@@ -23,7 +23,7 @@ use client::{
     producer::Config,
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, convert::Infallible, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 use tokio::{sync::watch, task::JoinSet, time::sleep};
 
 const REQUEST_KEY: &[u8] = b"request";
@@ -100,7 +100,7 @@ pub struct LookupServer {
     requests: watch::Receiver<LookupRequests>,
     responses: watch::Sender<Response>,
     /// Ends the work when it is dropped.
-    _task: JoinSet<Infallible>,
+    _task: JoinSet<!>,
 }
 
 impl LookupServer {
@@ -150,7 +150,7 @@ struct Relay {
 }
 
 impl Relay {
-    async fn keep_running(mut self) -> Infallible {
+    async fn keep_running(mut self) -> ! {
         let name = lookup_topic(&self.journal.topic.name);
         let mut backoff = FIRST_BACKOFF;
         loop {
@@ -166,7 +166,7 @@ impl Relay {
         }
     }
 
-    async fn run(&mut self, name: &str) -> Result<Infallible> {
+    async fn run(&mut self, name: &str) -> Result<!> {
         // The topic must not come back after its source was dropped.
         self.journal.check_identity().await?;
         let cluster = &self.journal.cluster;
@@ -180,10 +180,7 @@ impl Relay {
     }
 }
 
-async fn receive_requests(
-    mut tail: Tail,
-    incoming: &watch::Sender<LookupRequests>,
-) -> Result<Infallible> {
+async fn receive_requests(mut tail: Tail, incoming: &watch::Sender<LookupRequests>) -> Result<!> {
     loop {
         // The first turn is for those who have asked while the source was away.
         if tail.position > 0 {
@@ -196,7 +193,7 @@ async fn receive_requests(
     }
 }
 
-async fn send_responses(log: Log, outgoing: &mut watch::Receiver<Response>) -> Result<Infallible> {
+async fn send_responses(log: Log, outgoing: &mut watch::Receiver<Response>) -> Result<!> {
     let producer = producer(&log.cluster);
     while outgoing.changed().await.is_ok() {
         let json = to_json(&*outgoing.borrow_and_update());

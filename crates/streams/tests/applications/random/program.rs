@@ -10,7 +10,7 @@ use mainstem_streams::{
     prelude::*,
     serde::{I64, Str},
 };
-use std::{collections::BTreeMap, convert::Infallible, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 /// All results go here. A key begins with the name of its operator.
 pub(super) const OUTPUT: &str = "out";
@@ -274,7 +274,7 @@ impl Graph {
                     .dsl
                     .map_values_async(Concurrency::of(50), |_, value| async move {
                         tokio::time::sleep(duration(value % 7)).await;
-                        Ok::<_, Infallible>(value / 2)
+                        Ok::<_, !>(value / 2)
                     });
                 ("map_values_async", dsl, each(&|it| with(it, it.value / 2)))
             }

@@ -12,7 +12,6 @@ use base::CollectOrdered;
 use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
-    convert::Infallible,
     fmt,
     net::IpAddr,
     sync::{Arc, OnceLock},
@@ -504,9 +503,9 @@ impl fmt::Debug for Caller {
 
 /// A port with a login gives every request its caller.
 impl<S: Sync> FromRequestParts<S> for Caller {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, !> {
         Ok(parts
             .extensions
             .get()

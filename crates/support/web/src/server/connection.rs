@@ -25,7 +25,6 @@ use hyper::{
 use hyper_util::{rt::TokioIo, server::conn::auto};
 use parking_lot::Mutex;
 use std::{
-    convert::Infallible,
     fmt,
     future::pending,
     net::SocketAddr,
@@ -132,7 +131,7 @@ async fn speak_http(
             let revoked = caller
                 .filter(|_| is_stream)
                 .map(|caller| connection.revoked(caller));
-            Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, active, revoked)))
+            Ok::<_, !>(response.map(|body| ResponseBody::new(body, active, revoked)))
         }
     });
 

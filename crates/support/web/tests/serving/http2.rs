@@ -12,7 +12,7 @@ use hyper::{
     client::conn::http2::{Builder, SendRequest},
 };
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 use tokio::{net::TcpStream, task::JoinHandle, time::sleep};
 
 /// Returns a client, and a task that ends with its connection.
@@ -80,8 +80,8 @@ async fn hosts_and_bodies_are_checked() {
         421
     );
 
-    let stalled = Body::from_stream(stream::pending::<Result<Bytes, Infallible>>());
-    let without_length = Body::from_stream(stream::iter(["abc", "def"].map(Ok::<_, Infallible>)));
+    let stalled = Body::from_stream(stream::pending::<Result<Bytes, !>>());
+    let without_length = Body::from_stream(stream::iter(["abc", "def"].map(Ok::<_, !>)));
     for (body, status) in [
         (stalled, 408),
         ("abcdef".into(), 413),

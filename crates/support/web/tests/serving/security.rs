@@ -14,7 +14,7 @@ use mainstem_web::{
     Routes, Security, ServerTls, StatusCode, Url,
 };
 use parking_lot::Mutex;
-use std::{convert::Infallible, fs, future, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{fs, future, io, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
@@ -91,9 +91,8 @@ async fn serve_within(
             .await
             .map_err(|_| StatusCode::BAD_REQUEST)
     };
-    let endless = async || {
-        Body::from_stream(stream::iter([Ok::<_, Infallible>("first\n")]).chain(stream::pending()))
-    };
+    let endless =
+        async || Body::from_stream(stream::iter([Ok::<_, !>("first\n")]).chain(stream::pending()));
     let socket = async |upgrade: WebSocketUpgrade| {
         upgrade.on_upgrade(async |mut socket| while let Some(Ok(_)) = socket.recv().await {})
     };
@@ -107,7 +106,7 @@ async fn serve_within(
             future::pending::<()>().await;
         })
         .post("/keep", Need::Login, async |body: axum::body::Bytes| {
-            Body::from_stream(stream::pending().chain(stream::iter([Ok::<_, Infallible>(body)])))
+            Body::from_stream(stream::pending().chain(stream::iter([Ok::<_, !>(body)])))
         })
         .get("/push/{name}", READ, endless)
         .get("/socket/{name}", READ, socket)

@@ -9,7 +9,7 @@ use axum::{
 };
 use futures_util::{StreamExt, stream};
 use mainstem_web::{BodyLines, Capacity, Client, Method, ServerOptions, StatusCode, Url};
-use std::{convert::Infallible, io, net::SocketAddr, time::Duration};
+use std::{io, net::SocketAddr, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
@@ -155,7 +155,7 @@ fn router(events: &broadcast::Sender<&'static str>) -> Router {
     let push = async |events: Events| {
         Body::from_stream(stream::unfold(events.subscribe(), async |mut events| {
             let line = events.recv().await.ok().filter(|line| !line.is_empty())?;
-            Some((Ok::<_, Infallible>(format!("{line}\n")), events))
+            Some((Ok::<_, !>(format!("{line}\n")), events))
         }))
     };
     let hold = async |events: Events, body: Bytes| {
@@ -167,7 +167,7 @@ fn router(events: &broadcast::Sender<&'static str>) -> Router {
         Body::from_stream(
             stream::repeat(Bytes::from(vec![b'x'; 64 << 10])).map(move |chunk| {
                 let _alive = &handler;
-                Ok::<_, Infallible>(chunk)
+                Ok::<_, !>(chunk)
             }),
         )
     };
@@ -216,7 +216,7 @@ async fn lines(lines: BodyLines) -> Body {
             Ok(line) => format!("[{} bytes]", line?.len()),
             Err(error) => format!("[error {}]", error.status().as_u16()),
         };
-        Some((Ok::<_, Infallible>(text), lines))
+        Some((Ok::<_, !>(text), lines))
     }))
 }
 

@@ -9,7 +9,7 @@ use backup::{
     Point,
     standby::{HandoverDecision, HandoverRequest, HandoverResponse, MAX_PAUSE, Ownership, Sites},
 };
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 const MEND_ACTIVE: &str = "mend the active site; or stop it, and take over without --planned";
@@ -72,7 +72,7 @@ pub(super) async fn run(
     let mut awaited = Obstacle::new("the active site does not respond", MEND_ACTIVE);
     let prepared = tokio::select! {
         prepared = timeout(MAX_PAUSE, prepare(standby, &nodes, request.id, &mut awaited)) => prepared,
-        never = keep_renewing(sites, request.clone()) => match never {},
+        never = keep_renewing(sites, request.clone()) => never,
     };
     if let Err(obstacle) = prepared.unwrap_or(Err(awaited)) {
         // If this fails, the active site cancels by itself.
@@ -157,7 +157,7 @@ async fn wait_for_standby(
 }
 
 /// Shows the active site that this command still runs.
-async fn keep_renewing(sites: &Sites, mut request: HandoverRequest) -> Infallible {
+async fn keep_renewing(sites: &Sites, mut request: HandoverRequest) -> ! {
     loop {
         sleep(POLL_INTERVAL).await;
         request.renewals += 1;

@@ -15,7 +15,7 @@ use backup::{
 use clap::Args;
 use config::ServerConfig;
 use host::{Host, clock::now_ms};
-use std::{collections::BTreeSet, convert::Infallible};
+use std::collections::BTreeSet;
 use tokio::time::sleep;
 
 const STEPS_AFTER_HANDOVER: &str = "what remains to do:
@@ -95,7 +95,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
 
     let started = tokio::select! {
         first = wait_for_point(&sites, POINT_TIMEOUT, |it| it.owner == ownership.owner()) => first,
-        never = show_failures(&sites, &nodes, &config) => match never {},
+        never = show_failures(&sites, &nodes, &config) => never,
     };
     warn_of_nodes(&sites.reports(own, &nodes).await?, &ownership);
     let steps = match is_whole {
@@ -113,7 +113,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
 }
 
 /// Prints each failure of a node at once, because the platform is down until somebody mends it.
-async fn show_failures(sites: &Sites, nodes: &[i32], config: &ServerConfig) -> Infallible {
+async fn show_failures(sites: &Sites, nodes: &[i32], config: &ServerConfig) -> ! {
     let url = config.backup().mainstem_backup_url.unwrap_or_default();
     let advice = if url.starts_with("file:") {
         "; if you are not the nodes' user, give them the bucket's new files with `chown -R`"

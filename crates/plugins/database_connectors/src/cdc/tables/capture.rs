@@ -45,7 +45,6 @@ use connect_api::{
 use futures_util::FutureExt;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
-    convert::Infallible,
     time::Duration,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -141,7 +140,7 @@ impl<'a> Capture<'a> {
         context: &'a mut Context,
         mut writer: SourceWriter,
         refresh: Option<PendingRequest>,
-    ) -> Result<Infallible> {
+    ) -> Result<!> {
         let now = Instant::now();
         let exceptions = writer
             .origins()
@@ -184,7 +183,7 @@ impl<'a> Capture<'a> {
         Err(error)
     }
 
-    async fn work(&mut self, refresh: Option<PendingRequest>) -> Result<Infallible> {
+    async fn work(&mut self, refresh: Option<PendingRequest>) -> Result<!> {
         let mut offset = serde_json::from_value::<Document>(self.writer.position().clone()).ok();
         if refresh.is_some() {
             offset = None;

@@ -8,7 +8,7 @@ use crate::cdc::{
     settings::Settings,
 };
 use connect_api::{Result, progress::SILENCE_TIMEOUT};
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::Mutex,
     time::{Instant, sleep, timeout},
@@ -35,7 +35,7 @@ impl Guard {
         }
     }
 
-    pub(super) async fn run(self, settings: Arc<Settings>) -> Infallible {
+    pub(super) async fn run(self, settings: Arc<Settings>) -> ! {
         let mut connection = None;
         loop {
             let began = Instant::now();

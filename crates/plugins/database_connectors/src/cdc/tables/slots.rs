@@ -12,7 +12,6 @@ use crate::cdc::{
 };
 use connect_api::{Result, progress::Progress};
 use std::{
-    convert::Infallible,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -52,7 +51,7 @@ struct Slots {
 }
 
 impl SlotWatch {
-    pub(super) async fn run(self, settings: Arc<Settings>) -> Infallible {
+    pub(super) async fn run(self, settings: Arc<Settings>) -> ! {
         loop {
             sleep(INTERVAL).await;
             self.refresh(&settings).await;

@@ -20,7 +20,6 @@ use connect_api::{
 };
 use serde_json::json;
 use std::{
-    convert::Infallible,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -42,12 +41,12 @@ pub(super) const LOSS: &str = "loss";
 
 pub(in crate::cdc) struct Task {
     context: Context,
-    work: Option<Step<'static, Infallible>>,
+    work: Option<Step<'static, !>>,
     /// Ends the guard when the task is dropped.
-    guarding: JoinSet<Infallible>,
+    guarding: JoinSet<!>,
     slots: Option<SlotWatch>,
     /// Ends the watch when the task is dropped.
-    watching: JoinSet<Infallible>,
+    watching: JoinSet<!>,
     /// Tells the readers of a pause.
     pausing: JoinSet<()>,
     is_preview: bool,
@@ -175,7 +174,7 @@ impl SourceTask for Task {
 
 impl Context {
     /// Any error can end when somebody mends the database, so the task never gives up.
-    async fn keep_running(mut self) -> Infallible {
+    async fn keep_running(mut self) -> ! {
         let mut backoff = FIRST_BACKOFF;
         let mut last_failure = None;
         loop {
@@ -206,7 +205,7 @@ impl Context {
         }
     }
 
-    async fn attempt(&mut self, last_failure: Option<Setback>) -> Result<Infallible> {
+    async fn attempt(&mut self, last_failure: Option<Setback>) -> Result<!> {
         let mut writer = open_writer(&self.settings).await?;
         let name = Source::of(&self.settings).name.clone();
         if let Some(Setback::Loss(loss)) = &last_failure {

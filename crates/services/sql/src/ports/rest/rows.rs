@@ -9,7 +9,6 @@ use sql_topology::{
     format::json::{Dates, write, write_text},
     topology::ResultRow,
 };
-use std::convert::Infallible;
 use tokio::sync::mpsc::error::TryRecvError;
 
 /// How an endpoint writes rows.
@@ -69,7 +68,7 @@ pub(super) fn body(reply: Reply<Rows>, form: Form, wants_warnings: bool) -> Body
         let mut writer = writer?;
         let (text, has_ended) = writer.piece().await;
         Some((
-            Ok::<_, Infallible>(Bytes::from(text)),
+            Ok::<_, !>(Bytes::from(text)),
             (!has_ended).then_some(writer),
         ))
     }))

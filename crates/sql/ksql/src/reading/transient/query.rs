@@ -266,7 +266,7 @@ impl TransientQueries {
             let _permit = permit;
             let end = tokio::select! {
                 end = run.until_end(records, scope) => end,
-                never = omissions.report_forever(&warnings), if scope == Scope::Changes => match never {},
+                never = omissions.report_forever(&warnings), if scope == Scope::Changes => never,
             };
             if is_inline {
                 omissions.forget_unreadable();
