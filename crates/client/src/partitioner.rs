@@ -203,15 +203,14 @@ pub fn murmur2(data: &[u8]) -> u32 {
 
     // Keys are shorter than 4 GiB, so the lower half of the length is enough.
     let mut hash = SEED ^ data.len() as u32;
-    let mut words = data.chunks_exact(4);
-    for word in &mut words {
-        let mut k = u32::from_le_bytes(word.try_into().expect("a chunk has four bytes"));
+    let (words, rest) = data.as_chunks();
+    for word in words {
+        let mut k = u32::from_le_bytes(*word);
         k = k.wrapping_mul(M);
         k ^= k >> R;
         k = k.wrapping_mul(M);
         hash = hash.wrapping_mul(M) ^ k;
     }
-    let rest = words.remainder();
     if !rest.is_empty() {
         for (i, byte) in rest.iter().enumerate() {
             hash ^= u32::from(*byte) << (8 * i);

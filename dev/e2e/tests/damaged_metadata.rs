@@ -172,8 +172,14 @@ fn a_damaged_meta_properties_gives_no_new_identity() {
                     text.contains("meta.properties") || text.contains("another voter"),
                     "{what:?}: {text}"
                 );
-                assert_eq!(contents(&data), before, "{what:?}: {text}");
+                assert_eq!(
+                    contents(&folder.path().join("data")),
+                    before,
+                    "{what:?}: {text}"
+                );
             }
         }
+        // The folder must outlive a broker that refuses to start.
+        drop(folder);
     }
 }

@@ -401,8 +401,7 @@ fn the_metadata_log_is_kept_as_told() {
         let folder = Arc::new(tempfile::tempdir().unwrap());
         let elsewhere = folder.path().join("metadata");
         let dir = [("metadata.log.dir", elsewhere.to_str().unwrap())];
-        let broker =
-            TestBroker::in_folder(folder.clone(), &[&dir[..], &settings].concat()).unwrap();
+        let broker = TestBroker::in_folder(folder, &[&dir[..], &settings].concat()).unwrap();
         let log = elsewhere.join("__cluster_metadata-0");
         let mut wire = broker.connect();
         for number in 0.. {

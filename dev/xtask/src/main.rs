@@ -13,6 +13,8 @@ mod unify;
 mod verify;
 mod workspace;
 
+// With this dependency, `cargo xtask` reuses the crates that the tests have compiled.
+use ::unify as _;
 use anyhow::{Result, bail};
 use harness::{bench, chaos, dist, interop, steps};
 use std::process::ExitCode;

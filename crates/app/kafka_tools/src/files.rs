@@ -104,7 +104,8 @@ fn int<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 /// an entry is the end.
 pub fn offset_index(path: &Path, bytes: &[u8]) -> Vec<OffsetEntry> {
     let base = base_offset(path);
-    let entries = bytes.chunks_exact(8).enumerate().map(|(index, entry)| {
+    let (entries, _) = bytes.as_chunks::<8>();
+    let entries = entries.iter().enumerate().map(|(index, entry)| {
         let relative = u32::from_be_bytes(int(entry, 0));
         let position = u32::from_be_bytes(int(entry, 4));
         (index, relative, position)
@@ -121,7 +122,8 @@ pub fn offset_index(path: &Path, bytes: &[u8]) -> Vec<OffsetEntry> {
 /// Reads a time index; like an offset index it ends where zeros begin.
 pub fn time_index(path: &Path, bytes: &[u8]) -> Vec<TimeEntry> {
     let base = base_offset(path);
-    let entries = bytes.chunks_exact(12).enumerate().map(|(index, entry)| {
+    let (entries, _) = bytes.as_chunks::<12>();
+    let entries = entries.iter().enumerate().map(|(index, entry)| {
         (
             index,
             i64::from_be_bytes(int(entry, 0)),
@@ -140,14 +142,14 @@ pub fn time_index(path: &Path, bytes: &[u8]) -> Vec<TimeEntry> {
 /// Reads the aborted transactions of a segment.
 pub fn transaction_index(bytes: &[u8]) -> Vec<AbortedEntry> {
     let field = |entry: &[u8], index: usize| i64::from_be_bytes(int(entry, 2 + 8 * index));
-    let entry = |entry: &[u8]| AbortedEntry {
+    let entry = |entry: &[u8; 34]| AbortedEntry {
         version: i16::from_be_bytes(int(entry, 0)),
         producer_id: field(entry, 0),
         first_offset: field(entry, 1),
         last_offset: field(entry, 2),
         last_stable_offset: field(entry, 3),
     };
-    bytes.chunks_exact(34).map(entry).collect()
+    bytes.as_chunks().0.iter().map(entry).collect()
 }
 
 /// Reads the state of producers; the error is worded as Kafka words it.
@@ -190,7 +192,7 @@ pub fn producer_snapshot(bytes: &[u8]) -> Result<Vec<Producer>, String> {
         ));
     }
 
-    let producer = |entry: &[u8]| Producer {
+    let producer = |entry: &[u8; ENTRY_LEN]| Producer {
         producer_id: i64::from_be_bytes(int(entry, 0)),
         producer_epoch: i16::from_be_bytes(int(entry, 8)),
         last_sequence: i32::from_be_bytes(int(entry, 10)),
@@ -201,7 +203,7 @@ pub fn producer_snapshot(bytes: &[u8]) -> Result<Vec<Producer>, String> {
         transaction_start_offset: Some(i64::from_be_bytes(int(entry, 38)))
             .filter(|offset| *offset >= 0),
     };
-    Ok(entries.chunks_exact(ENTRY_LEN).map(producer).collect())
+    Ok(entries.as_chunks().0.iter().map(producer).collect())
 }
 
 /// The lines of a checkpoint below its version and its count, as words.

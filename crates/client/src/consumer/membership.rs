@@ -340,7 +340,7 @@ mod tests {
         let expected = Change::Lose(partitions(lost));
         assert_eq!(
             ownership.change().map(|(_, change)| change),
-            Some(&expected).filter(|_| !lost.is_empty())
+            (!lost.is_empty()).then_some(&expected)
         );
 
         let number = ownership.change().map(|(number, _)| number);

@@ -159,8 +159,7 @@ impl Accumulator {
     }
 
     pub(super) fn use_topic_codecs(&mut self, codecs: TopicCodecs) {
-        self.codecs =
-            Some(codecs).filter(|_| self.config.compression == Codec::new(Compression::None));
+        self.codecs = (self.config.compression == Codec::new(Compression::None)).then_some(codecs);
     }
 
     pub(super) fn allow_batches_up_to(&mut self, bytes: usize) {

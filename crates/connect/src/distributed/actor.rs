@@ -278,7 +278,7 @@ impl Actor {
         let key = self.key_age().map_or(RETRY_BACKOFF, |age| {
             self.config.key_lifetime.saturating_sub(age)
         });
-        let key = Some(key).filter(|_| leads);
+        let key = leads.then_some(key);
         let pauses = [
             due.filter(|_| !self.is_rejoining),
             self.assigned.next_tick(now),

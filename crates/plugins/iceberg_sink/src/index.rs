@@ -413,16 +413,17 @@ impl Index {
             .entries
             .get([&self.prefix[..], key].concat())
             .map_err(failed)?;
-        let decode = |mut bytes: &[u8]| RowAddress {
-            file: bytes.get_u64() as usize,
-            position: bytes.get_i64(),
+        let decode = |entry: &[u8; 16]| {
+            let mut bytes = &entry[..];
+            RowAddress {
+                file: bytes.get_u64() as usize,
+                position: bytes.get_i64(),
+            }
         };
-        let rows = value
-            .as_deref()
-            .unwrap_or_default()
-            .chunks_exact(16)
-            .map(decode);
-        Ok(rows
+        let (entries, _) = value.as_deref().unwrap_or_default().as_chunks();
+        Ok(entries
+            .iter()
+            .map(decode)
             .filter(|row| self.files.contains_key(&row.file))
             .collect())
     }

@@ -202,7 +202,10 @@ impl<'a> Reader<'a> {
         let mut items = Vec::new();
         let mut left = 0;
         while self.input.has_item(&mut left)? {
-            items.extend(Some(item(self)?).filter(|_| self.builds));
+            let value = item(self)?;
+            if self.builds {
+                items.push(value);
+            }
         }
         Ok(items.into())
     }

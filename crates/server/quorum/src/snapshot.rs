@@ -74,7 +74,7 @@ pub(crate) fn encode(snapshot: &Snapshot) -> io::Result<Bytes> {
 
     fields.extend(elections_field(&snapshot.image));
     let header = header_value(now_ms, &fields)?;
-    let voters = Some(membership).filter(|_| !is_static);
+    let voters = (!is_static).then_some(membership);
     encode_file(
         snapshot.image.epoch(),
         now_ms,

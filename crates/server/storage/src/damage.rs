@@ -60,7 +60,8 @@ pub(crate) fn can_be_torn_by_kill(size: u32) -> bool {
 pub(crate) fn has_unwritten_sector(position: u32, bytes: &[u8]) -> bool {
     let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
     let (first, rest) = bytes.split_at(bytes.len().min(SECTOR - position as usize % SECTOR));
-    first.len() >= OFFSET_BYTES && is_zero(first) || rest.chunks_exact(SECTOR).any(is_zero)
+    let (sectors, _) = rest.as_chunks::<SECTOR>();
+    first.len() >= OFFSET_BYTES && is_zero(first) || sectors.contains(&[0; SECTOR])
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -64,7 +64,7 @@ impl IndexDigest {
     }
 
     pub(crate) fn extend(&mut self, entries: &[u8]) {
-        for entry in entries.chunks_exact(ENTRY) {
+        for entry in entries.as_chunks::<ENTRY>().0 {
             let blocks = Arc::make_mut(&mut self.blocks);
             let block = self.length as usize / BLOCK;
             blocks.resize(block + 1, 0);
@@ -119,8 +119,8 @@ pub(crate) fn encode(aborted: &AbortedTransaction) -> [u8; ENTRY] {
         aborted.last_offset.0,
         aborted.last_stable_offset.0,
     ];
-    for (field, out) in fields.into_iter().zip(bytes[2..].chunks_exact_mut(8)) {
-        out.copy_from_slice(&field.to_be_bytes());
+    for (field, out) in fields.into_iter().zip(bytes[2..].as_chunks_mut().0) {
+        *out = field.to_be_bytes();
     }
     bytes
 }
@@ -128,7 +128,7 @@ pub(crate) fn encode(aborted: &AbortedTransaction) -> [u8; ENTRY] {
 /// The front part that can be an index of a segment that starts at `base`.
 pub(crate) fn decode(bytes: &[u8], base: Offset) -> Vec<AbortedTransaction> {
     let mut entries: Vec<AbortedTransaction> = Vec::new();
-    for chunk in bytes.chunks_exact(ENTRY) {
+    for chunk in bytes.as_chunks::<ENTRY>().0 {
         let field = |at: usize| {
             i64::from_be_bytes(
                 *chunk[2 + 8 * at..]

@@ -398,7 +398,9 @@ fn a_broken_index_is_not_believed() {
     for (path, mut content) in fs.files() {
         if path.extension().is_some_and(|kind| kind == "index") && content.len() >= 16 {
             // Positions inside of batches.
-            content.chunks_exact_mut(8).for_each(|entry| entry[7] ^= 3);
+            for entry in content.as_chunks_mut::<8>().0 {
+                entry[7] ^= 3;
+            }
             fs.plant(path, content);
         }
     }

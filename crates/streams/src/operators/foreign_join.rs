@@ -305,7 +305,7 @@ impl<K: Datum, F: Datum, V: Datum> Register<K, F, V> {
         self.store.put(
             context.engine,
             &key,
-            Some(subscription).filter(|_| kept),
+            kept.then_some(subscription),
             record.timestamp,
         )?;
         context.forward(record)

@@ -171,7 +171,7 @@ impl Backend for SmallDisk {
     fn write(&self, batch: WriteBatch) -> Result<(), BoxError> {
         let took = self
             .room
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |room| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |room| {
                 room.checked_sub(1)
             });
         took.map_err(|_| io::Error::from(io::ErrorKind::StorageFull))?;

@@ -214,7 +214,7 @@ impl<'a> Parser<'a> {
             token = self.token();
         }
         let found = trim(token) == expected;
-        self.next = Some(token).filter(|_| !found);
+        self.next = (!found).then_some(token);
         found
     }
 

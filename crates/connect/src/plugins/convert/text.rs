@@ -132,10 +132,7 @@ fn write(text: &str, encoding: Encoding) -> Vec<u8> {
 
 fn read(bytes: &[u8], encoding: Encoding) -> String {
     let units = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes
-            .chunks_exact(2)
-            .map(|pair| unit([pair[0], pair[1]]))
-            .collect();
+        let units: Vec<u16> = bytes.as_chunks().0.iter().map(|pair| unit(*pair)).collect();
         String::from_utf16_lossy(&units)
     };
 

@@ -145,8 +145,10 @@ impl Index {
         }
 
         let items: Vec<_> = lines
-            .chunks_exact(2)
-            .map(|pair| self.write(&pair[0], &pair[1]))
+            .as_chunks()
+            .0
+            .iter()
+            .map(|[action, document]| self.write(action, document))
             .collect();
         let body = if items.is_empty() {
             json!({"orders": {"mappings": {"_meta": self.meta}, "settings": {"index": self.settings}}})

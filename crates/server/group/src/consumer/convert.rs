@@ -242,7 +242,7 @@ impl ConsumerGroup {
         let members =
             others().map(|(member_id, member)| (member_id, &member.profile, &member.progress));
         let members = members.chain([(update.member_id, update.profile, &former.progress)]);
-        self.downgrade(turn, members, Some(former_id).filter(|_| !is_settled))
+        self.downgrade(turn, members, (!is_settled).then_some(former_id))
     }
 
     fn may_downgrade(&self, turn: &Turn<'_>, members: usize) -> bool {

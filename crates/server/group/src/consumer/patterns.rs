@@ -199,7 +199,7 @@ impl ConsumerGroup {
         }
 
         // The log may refuse a change. So only a search that finds none confirms what is stored.
-        let confirmed_at = Some(result.names_version).filter(|_| !has_changed);
+        let confirmed_at = (!has_changed).then_some(result.names_version);
         self.searches = Searches {
             running_since: None,
             finished_at: Some(turn.now.instant),

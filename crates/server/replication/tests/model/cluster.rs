@@ -227,7 +227,7 @@ impl Cluster {
         while replicas.len() > wanted {
             replicas.swap_remove(self.random.index(replicas.len()));
         }
-        let target = Some(replicas).filter(|_| self.random.percent(70));
+        let target = self.random.percent(70).then_some(replicas);
         let is_cancelled = target.is_none();
         self.note(|| format!("the partition moves to {target:?}"));
         if self.controller.reassign(target) && is_cancelled {

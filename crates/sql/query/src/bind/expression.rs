@@ -192,13 +192,13 @@ impl<'a> Binder<'a> {
     /// Binds the branches of a `CASE`: pairs of a condition and a result, and then the default.
     fn case(&mut self, subject: Option<&Expr>, nodes: &'a [Node]) -> Result<Expr> {
         let mut operands = Vec::new();
-        for branch in nodes.chunks_exact(2) {
-            let mut condition = self.expression(&branch[0])?;
+        for [when, then] in nodes.as_chunks().0 {
+            let mut condition = self.expression(when)?;
             if let Some(subject) = subject {
                 condition = self.compare_subject(subject, "=", condition)?;
             }
             self.require(&mut condition, Type::Bool, "CASE/WHEN")?;
-            operands.extend([condition, self.expression(&branch[1])?]);
+            operands.extend([condition, self.expression(then)?]);
         }
 
         let mut default = self.expression(&nodes[nodes.len() - 1])?;

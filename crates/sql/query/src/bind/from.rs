@@ -166,8 +166,7 @@ impl<'a> Binder<'a> {
             }
         };
         for (attribute, number) in columns.iter_mut().zip(1..) {
-            attribute.column.origin =
-                Some((table.oid, number)).filter(|_| !attribute.column.is_hidden);
+            attribute.column.origin = (!attribute.column.is_hidden).then_some((table.oid, number));
         }
 
         variable.schema = Some(schema.unwrap_or(&table.schema).to_owned());

@@ -110,7 +110,7 @@ impl RowMemory {
     fn acquire(&self, bytes: usize, whole_limit: usize) -> bool {
         let limit = (whole_limit as u128 * self.percent as u128 / 100) as usize;
         let grown = |used: usize| used.checked_add(bytes).filter(|total| *total <= limit);
-        if self.used.fetch_update(Relaxed, Relaxed, grown).is_err() {
+        if self.used.try_update(Relaxed, Relaxed, grown).is_err() {
             return false;
         }
 

@@ -57,9 +57,10 @@ impl RowCodec {
         }
 
         let mut json = Vec::with_capacity(2 * packed.len());
-        for column in 0..self.versions.current().columns.len() {
+        let labels = &self.labels[..self.versions.current().columns.len()];
+        for (column, label) in labels.iter().enumerate() {
             json.push(if column == 0 { b'{' } else { b',' });
-            json.extend_from_slice(&self.labels[column]);
+            json.extend_from_slice(label);
             let (text, quote) = cells.get(1 + column)?;
             for part in [quote, text, quote] {
                 json.extend_from_slice(part.as_bytes());

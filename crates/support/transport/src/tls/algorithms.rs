@@ -8,9 +8,9 @@ use std::{env, sync::Arc};
 
 /// Returns the cryptography of every TLS connection.
 #[doc(hidden)]
-#[allow(
+#[expect(
     deprecated,
-    reason = "from 0.23.48 on, rustls warns that `ring` has no post-quantum algorithms"
+    reason = "rustls warns that `ring` has no post-quantum algorithms"
 )]
 pub fn crypto_provider() -> CryptoProvider {
     ring::default_provider()

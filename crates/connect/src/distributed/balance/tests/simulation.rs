@@ -104,8 +104,9 @@ impl Group {
 
     fn read(&mut self, number: usize, end: usize) {
         let configs = &mut self.workers.get_mut(&number).unwrap().configs;
-        for offset in configs.offset().max(0) as usize..end {
-            let TopicRecord { key, value } = &self.topic[offset];
+        let start = configs.offset().max(0) as usize;
+        for (offset, record) in self.topic[..end].iter().enumerate().skip(start) {
+            let TopicRecord { key, value } = record;
             configs.read(offset as i64, key, value.as_deref()).unwrap();
         }
     }

@@ -291,13 +291,7 @@ impl MemoryReservation {
         let more = (size as u64).saturating_sub(before);
         let limit = self.memory.for_requests();
         let grown = |used| Some(used + more).filter(|used| *used <= limit);
-        if more > 0
-            && self
-                .memory
-                .used
-                .fetch_update(AcqRel, Acquire, grown)
-                .is_err()
-        {
+        if more > 0 && self.memory.used.try_update(AcqRel, Acquire, grown).is_err() {
             return false;
         }
         self.holder.size.fetch_add(more, AcqRel);

@@ -30,7 +30,7 @@ impl RequestMemory {
     pub(crate) fn lease(self: &Arc<Self>, size: usize) -> Option<Lease> {
         let size = size as u64;
         let taken = |used| (used < self.limit).then_some(used + size);
-        self.used.fetch_update(AcqRel, Acquire, taken).ok()?;
+        self.used.try_update(AcqRel, Acquire, taken).ok()?;
         Some(Lease {
             memory: self.clone(),
             size,

@@ -89,7 +89,7 @@ impl Client {
     }
 
     fn heartbeat(&self, epoch: i32) -> Heartbeat {
-        let instance_id = Some(self.index.to_string().as_str().into()).filter(|_| self.index >= 2);
+        let instance_id = (self.index >= 2).then_some(self.index.to_string().as_str().into());
         Heartbeat {
             instance_id,
             ..beat(&self.name(), epoch)

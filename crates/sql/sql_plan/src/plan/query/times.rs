@@ -220,7 +220,11 @@ fn of_operator(
     if let OperatorKind::StreamJoin(join) = &operator.kind {
         return Some(of_join(step, join.join_type, join.reach_ms));
     }
-    let input = Some(step.operands()[0]).filter(|_| !operator.is_table)?;
+    if operator.is_table {
+        return None;
+    }
+
+    let input = step.operands()[0];
     let mut times = time_columns(input);
     if let (OperatorKind::Windows(windows), [start, end, last]) =
         (&operator.kind, &operator.outputs[..])
@@ -235,7 +239,7 @@ fn of_operator(
         times.push(TimeColumn::new(
             start,
             from(1 - windows.size),
-            Some(step).filter(|_| !windows.is_cumulative),
+            (!windows.is_cumulative).then_some(step),
         ));
         times.extend([
             TimeColumn::new(end, from(1), Some(step)),

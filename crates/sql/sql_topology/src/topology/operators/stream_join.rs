@@ -24,7 +24,7 @@ use schema::data::Value;
 use std::{ops::RangeInclusive, sync::Arc};
 use streams::{EventTimeOperator, Record};
 
-const SIDES: [u8; 2] = [b'l', b'r'];
+const SIDES: [u8; 2] = *b"lr";
 const MAX_CACHED_BLOCKS: usize = 8;
 /// A block of this size takes no more rows.
 const BLOCK_BYTES: usize = 1 << 10;
@@ -287,7 +287,7 @@ impl Join {
             definition: Arc::clone(definition),
             unmatched: Queue::new(b'u'),
             expiry: Queue::new(b'e'),
-            horizons: [b'x', b'y'].map(Horizon::new),
+            horizons: b"xy".map(Horizon::new),
             latest: [-1; 2],
             keys: Groups::new(),
             buffer: Vec::new(),

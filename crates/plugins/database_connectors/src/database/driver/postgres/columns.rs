@@ -175,9 +175,8 @@ pub(super) fn decode(id: u32, message: &Arc<Bytes>, range: Range<usize>) -> Opti
 
 /// A decimal comes as digits to the base of 10,000.
 fn numeric(raw: &[u8]) -> Option<Cell> {
-    let mut numbers = raw
-        .chunks_exact(2)
-        .map(|pair| i16::from_be_bytes([pair[0], pair[1]]));
+    let (pairs, _) = raw.as_chunks();
+    let mut numbers = pairs.iter().map(|pair| i16::from_be_bytes(*pair));
     let (_, weight, sign, scale) = (
         numbers.next()?,
         numbers.next()?,
