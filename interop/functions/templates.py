@@ -47,7 +47,7 @@ def template_for_assemblyscript(platform: Platform) -> None:
 
 
 def template_for_go(platform: Platform) -> None:
-    go = ["env", "GOOS=wasip1", "GOARCH=wasm", os.environ["GO"]]
+    go = ["env", "GOOS=wasip1", "GOARCH=wasm", "go"]
     check(
         platform,
         "go",

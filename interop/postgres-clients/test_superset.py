@@ -42,9 +42,10 @@ class Superset(Case):
         (home / "settings.py").write_text(
             f"SECRET_KEY = '{os.urandom(32).hex()}'\nWTF_CSRF_ENABLED = False\n"
         )
-        packages = PACKAGES.with_name("superset")
+        superset = PACKAGES.with_name("superset") / "python/bin/superset"
         env = os.environ | {
-            "PYTHONPATH": packages,
+            # It has its own Python, which must not see the libraries of the tests.
+            "PYTHONPATH": "",
             "SUPERSET_HOME": home,
             "SUPERSET_CONFIG_PATH": home / "settings.py",
             "FLASK_APP": "superset",
@@ -53,9 +54,9 @@ class Superset(Case):
             f"--{it}=admin" for it in ["username", "password", "firstname", "lastname", "email"]
         ]
         for step in [["db", "upgrade"], ["fab", "create-admin", *user], ["init"]]:
-            run(packages / "bin/superset", *step, env=env)
+            run(superset, *step, env=env)
         start(
-            packages / "bin/superset",
+            superset,
             "run",
             "-h",
             "127.0.0.1",

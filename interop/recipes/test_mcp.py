@@ -37,7 +37,7 @@ def platform() -> Iterator[Server]:
 def call(tool: str, recipe: Recipe = RECIPE, **arguments: str) -> dict[str, Any]:
     """Starts the server as the recipe's configuration says, and returns the result of one tool."""
     [entry] = json.loads(recipe.block("json"))["mcpServers"].values()
-    path = f"{PACKAGES}/node/bin:{PACKAGES}/dbhub/node_modules/.bin:{os.environ['PATH']}"
+    path = f"{PACKAGES}/dbhub/node_modules/.bin:{os.environ['PATH']}"
     server = StdioServerParameters(**entry, cwd=recipe.home, env={"PATH": path})
 
     async def exchange() -> str:

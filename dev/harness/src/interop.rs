@@ -76,7 +76,7 @@ mod undo;
 pub(crate) mod views;
 mod zones;
 
-pub use provision::{npm_install, pip_install};
+pub use provision::{Toolchain, npm_install, pip_install};
 pub use released::run_old_suites;
 pub use runner::run_suite;
 

@@ -1,7 +1,10 @@
 //! Runs Ruff's formatter and linter on the Python in `interop/`, Prettier and ESLint on all
 //! JavaScript, and TypeScript's checker on the pages.
 
-use crate::{interop, steps, workspace};
+use crate::{
+    interop::{self, Toolchain},
+    steps, workspace,
+};
 use anyhow::{Context, Result};
 use std::{path::PathBuf, process::Command};
 
@@ -19,6 +22,8 @@ pub(crate) fn run() -> Result<()> {
 }
 
 fn python() -> Result<()> {
+    Toolchain::Python.require()?;
+
     let folder = workspace::target().join(format!("tools/ruff-{RUFF}"));
     let ruff = folder.join("bin/ruff");
     if !ruff.exists() {
@@ -38,6 +43,8 @@ fn python() -> Result<()> {
 }
 
 fn javascript() -> Result<()> {
+    Toolchain::Node.require()?;
+
     let prettier = node_modules(&[PRETTIER], "prettier")?.join(".bin/prettier");
     steps::run(
         Command::new(&prettier)

@@ -34,9 +34,7 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
     let compilers = tools.root.join("wasm-compilers");
     provision::piece(&compilers, &COMPILERS.join(" "), || {
         provision::npm_install(&compilers, &COMPILERS)
-    })?;
-
-    provision::go(tools).map(drop)
+    })
 }
 
 fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
@@ -68,13 +66,5 @@ fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
         process::python_path([files::libraries(tools)]),
     );
 
-    if let Some(go) = provision::go(tools)? {
-        python.env("GO", go);
-    } else {
-        session.skip(
-            "the template for Go",
-            "there is no `go`, and no micromamba to install it",
-        );
-    }
     files::run_checks(session, &mut python)
 }

@@ -32,6 +32,8 @@ const SUPERSET: [&str; 5] = [
     "rich==15.0.0",
     "cachetools==8.0.5",
 ];
+/// Superset needs pandas 2.1, which has no builds for a later Python.
+const SUPERSET_PYTHON: [&str; 2] = ["python=3.12", "pip"];
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 fn scripts() -> PathBuf {
@@ -44,30 +46,15 @@ pub(crate) fn packages(tools: &Tools) -> PathBuf {
 
 pub(super) fn install(tools: &Tools) -> Result<()> {
     let folder = packages(tools);
-    let go = provision::go(tools)?;
     let pom = provision::pom_of(&[JDBC]);
     let source = fs::read_to_string(scripts().join("pgx.go"))?;
-    provision::piece(
-        &folder,
-        &format!("{NODE} {PGX} {go:?} {pom} {source}"),
-        || {
-            provision::fetch_libraries(&folder, &pom)?;
-            provision::npm_install(&folder, &[NODE])?;
+    provision::piece(&folder, &format!("{NODE} {PGX} {pom} {source}"), || {
+        provision::fetch_libraries(&folder, &pom)?;
+        provision::npm_install(&folder, &[NODE])?;
 
-            let Some(go) = &go else { return Ok(()) };
-            fs::write(folder.join("pgx.go"), &source)?;
-            fs::write(
-                folder.join("go.mod"),
-                format!("module pgx\n\ngo 1.26.0\n\nrequire {PGX}\n"),
-            )?;
-            steps::quiet(
-                Command::new(go)
-                    .args(["build", "-mod=mod", "pgx.go"])
-                    .current_dir(&folder),
-            )
-            .map(drop)
-        },
-    )?;
+        fs::write(folder.join("pgx.go"), &source)?;
+        provision::go_module(&folder, PGX, &["build", "-mod=mod", "pgx.go"])
+    })?;
     provision::python_packages(&folder.join("python"), &PYTHON)
 }
 
@@ -85,13 +72,28 @@ pub(crate) fn python(tools: &Tools) -> Command {
 }
 
 pub(super) fn install_superset(tools: &Tools) -> Result<()> {
-    provision::python_packages(&tools.root.join("superset"), &SUPERSET)
+    if !provision::has_micromamba() {
+        return Ok(());
+    }
+    provision::conda(tools, "superset/python", &SUPERSET_PYTHON)?;
+
+    let folder = tools.root.join("superset");
+    provision::piece(
+        &folder,
+        &format!("{SUPERSET_PYTHON:?} {SUPERSET:?}"),
+        || {
+            let mut pip = Command::new(folder.join("python/bin/python"));
+            pip.args(["-m", "pip", "install", "--quiet", "--no-compile"]);
+            steps::quiet(pip.args(SUPERSET)).map(drop)
+        },
+    )
 }
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     for tests in [
         "test_protocol.py",
         "test_clients.py::Clients",
+        "test_clients.py::Go",
         "test_streams.py",
         "test_load.py",
         "test_results.py",
@@ -106,11 +108,6 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         check(session, tests);
     }
 
-    if packages(session.tools).join("pgx").exists() {
-        check(session, "test_clients.py::Go");
-    } else {
-        session.skip("pgx", "there is no Go");
-    }
     Ok(())
 }
 
@@ -125,7 +122,11 @@ pub(super) fn run_localhost(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn run_superset(session: &mut Session<'_>) -> Result<()> {
-    check(session, "test_superset.py");
+    if provision::has_micromamba() {
+        check(session, "test_superset.py");
+    } else {
+        session.skip("Superset", "there is no micromamba to install its Python");
+    }
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! Runs the code on the pages of `docs/programs`, as a reader would save it.
 
 use super::{
-    broker, process, provision, pytest,
+    broker, process, pytest,
     session::{CLIENT_TIMEOUT, Session, contains, same},
 };
 use crate::workspace;
@@ -45,15 +45,13 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         "js",
         process::command("node").arg("first.mjs"),
     )?;
-    match provision::go(tools)? {
-        Some(go) => check_program(
-            session,
-            "go",
-            "go",
-            process::command(go).args(["run", "first.go"]),
-        )?,
-        None => session.skip("go", "nothing can install Go"),
-    }
+    check_program(
+        session,
+        "go",
+        "go",
+        process::command("go").args(["run", "first.go"]),
+    )?;
+
     session.check("the fixture for pytest", || {
         let pytest = pytest::packages(tools);
         save_code("testing", "python", &folder.join("test_orders.py"))?;

@@ -1,40 +1,32 @@
 //! What the suites need from outside, fetched by ordinary package clients into `target/interop`.
 //!
 //! A suite or a benchmark names what it needs, and only that is fetched. Every piece has a stamp
-//! that names what it was made from; a piece whose stamp fits is left alone. Debian's packages come
-//! first, and then all pieces at the same time.
+//! that names what it was made from; a piece whose stamp fits is left alone. The languages' own tools
+//! are checked first. Then come Debian's packages, and then all pieces at the same time.
 
 mod clients;
 mod debian;
 mod java;
 mod librdkafka;
 mod need;
+mod toolchain;
 mod tools;
 
 pub(crate) use debian::{debian_packages, unpack_debian};
 pub(super) use java::{fetch_libraries, lock_maven, maven, pom_of};
 pub(crate) use need::Need;
+pub use toolchain::Toolchain;
 pub(crate) use tools::Tools;
 
 use crate::steps;
 use anyhow::{Context, Result};
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-    sync::Mutex,
-    thread,
-    time::Instant,
-};
+use std::{collections::BTreeSet, fs, path::Path, process::Command, thread, time::Instant};
 
 /// The version of Apache Kafka that is the reference.
 pub(crate) const KAFKA: &str = "4.4.0";
 /// The version of Kafka's Connect workers. `connect-file` 4.4.0 could not be fetched, and older
 /// ones do not run in a worker of [`KAFKA`].
 pub(crate) const CONNECT: &str = "4.3.1";
-/// For machines without Go. Debian's is too old for franz-go.
-const GO: &str = "go-nocgo=1.26";
 
 /// Installs what is needed, unless it is there.
 pub(crate) fn provision(needs: &[Need]) -> Result<Tools> {
@@ -42,7 +34,9 @@ pub(crate) fn provision(needs: &[Need]) -> Result<Tools> {
     fs::create_dir_all(&tools.root)?;
     let started = Instant::now();
     let needs: BTreeSet<Need> = needs.iter().copied().collect();
+    require_toolchains(&needs)?;
     packages(&needs)?;
+
     thread::scope(|scope| {
         let tools = &tools;
         let pieces: Vec<_> = needs
@@ -83,6 +77,17 @@ pub(crate) fn piece(
     Ok(())
 }
 
+fn require_toolchains(needs: &BTreeSet<Need>) -> Result<()> {
+    // Most suites have a script, also those that need no library for it.
+    let mut toolchains = BTreeSet::from([Toolchain::Python]);
+    toolchains.extend(needs.iter().flat_map(|need| need.toolchains()));
+
+    for toolchain in toolchains {
+        toolchain.require()?;
+    }
+    Ok(())
+}
+
 fn packages(needs: &BTreeSet<Need>) -> Result<()> {
     if needs.contains(&Need::UpdatedPostgres) {
         debian::update_postgres()?;
@@ -100,26 +105,18 @@ pub(super) fn conda(tools: &Tools, name: &str, packages: &[&str]) -> Result<()> 
     }
     let folder = tools.root.join(name);
     piece(&folder, &packages.join(" "), || {
-        conda_create(&folder, packages)
+        let mut create = Command::new("micromamba");
+        create.args(["create", "--yes", "--quiet", "--channel", "conda-forge"]);
+        steps::quiet(create.arg("--prefix").arg(&folder).args(packages)).map(drop)
     })
 }
 
-fn conda_create(folder: &Path, packages: &[&str]) -> Result<()> {
-    let mut create = Command::new("micromamba");
-    create.args([
-        "create",
-        "--yes",
-        "--quiet",
-        "--channel",
-        "conda-forge",
-        "--prefix",
-    ]);
-    steps::quiet(create.arg(folder).args(packages))?;
-    Ok(())
-}
-
+/// Makes a folder for `PYTHONPATH` that has these packages and no others.
 pub(crate) fn python_packages(folder: &Path, packages: &[&str]) -> Result<()> {
-    piece(folder, &packages.join(" "), || {
+    // Compiled modules load only into the version of Python for which they were installed.
+    let python = Toolchain::Python.require()?;
+    piece(folder, &format!("{python} {packages:?}"), || {
+        fs::remove_dir_all(folder)?;
         pip_install(folder, packages)
     })
 }
@@ -127,15 +124,8 @@ pub(crate) fn python_packages(folder: &Path, packages: &[&str]) -> Result<()> {
 /// Installs the packages into the folder, and their programs into its `bin`.
 pub fn pip_install(folder: &Path, packages: &[&str]) -> Result<()> {
     let mut pip = Command::new("python3");
-    pip.args([
-        "-m",
-        "pip",
-        "install",
-        "--quiet",
-        "--no-compile",
-        "--upgrade",
-        "--target",
-    ]);
+    pip.args(["-m", "pip", "install", "--quiet", "--no-compile"])
+        .args(["--upgrade", "--target"]);
     steps::quiet(pip.arg(folder).args(packages))?;
     Ok(())
 }
@@ -148,27 +138,22 @@ pub fn npm_install(folder: &Path, packages: &[&str]) -> Result<()> {
     Ok(())
 }
 
+/// Makes a module with one requirement, such as `example.com/library v1.2.3`, and runs `go` in it.
+pub(super) fn go_module(folder: &Path, requirement: &str, arguments: &[&str]) -> Result<()> {
+    let version = Toolchain::Go.minimum();
+    let module = format!("module checks\n\ngo {version}.0\n\nrequire {requirement}\n");
+    fs::write(folder.join("go.mod"), module)?;
+
+    steps::quiet(Command::new("go").args(arguments).current_dir(folder))?;
+    Ok(())
+}
+
 /// Whether the client of conda-forge is there.
 pub(super) fn has_micromamba() -> bool {
-    on_path("/usr/bin/micromamba")
+    on_path("micromamba")
 }
 
-/// A JDK or Maven may be installed elsewhere than where Debian puts it.
-fn on_path(file: &str) -> bool {
-    let Some(name) = file.strip_prefix("/usr/bin/") else {
-        return false;
-    };
+fn on_path(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join(name).exists())
-}
-
-/// Returns the program `go`, or `None` where nothing can install it.
-pub(super) fn go(tools: &Tools) -> Result<Option<PathBuf>> {
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _turn = ONE_AT_A_TIME.lock().expect("nobody panics with it");
-    if on_path("/usr/bin/go") {
-        return Ok(Some(PathBuf::from("go")));
-    }
-    conda(tools, "go", &[GO])?;
-    Ok(has_micromamba().then(|| tools.root.join("go/bin/go")))
+    std::env::split_paths(&path).any(|folder| folder.join(program).exists())
 }

@@ -21,8 +21,6 @@ const PYTHON: [&str; 6] = [
     "quixstreams==3.28.1",
 ];
 const DBHUB: &str = "@bytebase/dbhub@2.1.0";
-/// Debian's is too old for [`DBHUB`].
-const NODE: &str = "nodejs=22";
 
 fn packages(tools: &Tools) -> PathBuf {
     tools.root.join("recipes")
@@ -31,22 +29,21 @@ fn packages(tools: &Tools) -> PathBuf {
 pub(super) fn install(tools: &Tools) -> Result<()> {
     let folder = packages(tools);
     provision::python_packages(&folder.join("python"), &PYTHON)?;
-    provision::conda(tools, "recipes/node", &[NODE])?;
 
     let dbhub = folder.join("dbhub");
     provision::piece(&dbhub, DBHUB, || provision::npm_install(&dbhub, &[DBHUB]))
 }
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    for tests in ["test_clickhouse.py", "test_quix.py", "test_compose.py"] {
+    for tests in [
+        "test_clickhouse.py",
+        "test_quix.py",
+        "test_compose.py",
+        "test_mcp.py",
+    ] {
         check(session, tests);
     }
 
-    if packages(session.tools).join("node/bin/node").exists() {
-        check(session, "test_mcp.py");
-    } else {
-        session.skip("the MCP server", "no micromamba to install Node.js");
-    }
     Ok(())
 }
 

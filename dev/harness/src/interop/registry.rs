@@ -7,13 +7,12 @@ use super::{
     provision::{self, Tools},
     session::{CLIENT_TIMEOUT, Session},
 };
-use crate::{steps, workspace};
+use crate::workspace;
 use anyhow::{Context, Result};
 use serde_json::Value;
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::Command,
 };
 
 const PYTHON_CLIENT: &str = "confluent-kafka[avro,json,protobuf,schemaregistry]==2.16.2";
@@ -29,24 +28,12 @@ fn source(file: &str) -> PathBuf {
 
 pub(super) fn install(tools: &Tools) -> Result<()> {
     provision::python_packages(&tools.registry_clients().join("python"), &[PYTHON_CLIENT])?;
-    let Some(go) = provision::go(tools)? else {
-        return Ok(());
-    };
 
     let folder = tools.registry_clients().join("go");
     let source = fs::read_to_string(source("client.go"))?;
     provision::piece(&folder, &format!("{GO_CLIENT}\n{source}"), || {
         fs::write(folder.join("client.go"), &source)?;
-        fs::write(
-            folder.join("go.mod"),
-            format!("module client\n\ngo 1.26.0\n\nrequire {GO_CLIENT}\n"),
-        )?;
-        steps::quiet(
-            Command::new(go)
-                .args(["build", "-mod=mod", "client.go"])
-                .current_dir(&folder),
-        )
-        .map(drop)
+        provision::go_module(&folder, GO_CLIENT, &["build", "-mod=mod", "client.go"])
     })
 }
 
@@ -74,17 +61,12 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         )
     });
 
-    match tools.registry_clients().join("go/client") {
-        go if go.exists() => session.check("franz-go: the client", || {
-            process::capture(process::command(go).arg(url), b"", CLIENT_TIMEOUT)?
-                .ok()
-                .map(drop)
-        }),
-        _ => session.skip(
-            "franz-go: the client",
-            "there is no `go`, and no micromamba to install it",
-        ),
-    }
+    session.check("franz-go: the client", || {
+        let mut go = process::command(tools.registry_clients().join("go/client"));
+        process::capture(go.arg(url), b"", CLIENT_TIMEOUT)?
+            .ok()
+            .map(drop)
+    });
 
     for kind in [Kind::Mainstem, Kind::Kafka] {
         let name = format!(

@@ -123,17 +123,8 @@ pub(super) fn run_others(session: &mut Session<'_>) -> Result<()> {
 
     let clients = session.tools.security_clients();
     // Go does not look for a host name in the CN.
-    match clients.join("login") {
-        go if go.exists() => {
-            secured.check(session, "franz-go", process::command(go), |login| {
-                login.listener != "OLD"
-            });
-        }
-        _ => session.skip(
-            "franz-go",
-            "there is no `go`, and no micromamba to install it",
-        ),
-    }
+    let go = process::command(clients.join("login"));
+    secured.check(session, "franz-go", go, |login| login.listener != "OLD");
 
     let python = |library: &str| {
         let mut python = process::command("python3");

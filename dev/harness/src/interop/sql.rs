@@ -45,22 +45,22 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         "three servers share a query, and two go on when one is killed",
         || three_servers(&fixture),
     );
-    let Some(clients) = session.tools.sql_clients() else {
-        session.skip("ksqlDB's clients", "there is no micromamba to install them");
-        return Ok(());
-    };
+
+    let clients = session.tools.sql_clients();
     let server = Server::start(&fixture, "clients_", &[])?;
     for (name, program, script) in [
-        ("jetblack-ksql-dbapi", "bin/python", "jetblack.py"),
-        ("ksql-python-ng", "bin/python", "ksql_python.py"),
-        ("ksqldb-client", "bin/node", "client.js"),
+        ("jetblack-ksql-dbapi", "python3", "jetblack.py"),
+        ("ksql-python-ng", "python3", "ksql_python.py"),
+        ("ksqldb-client", "node", "client.js"),
     ] {
         session.check(name, || {
-            let mut client = process::command(clients.join(program));
+            let mut client = process::command(program);
             client
                 .arg(workspace::root().join("interop/sql").join(script))
                 .arg(&server.url);
-            client.env("NODE_PATH", clients.join("node_modules"));
+            client
+                .env("PYTHONPATH", clients.join("python"))
+                .env("NODE_PATH", clients.join("node_modules"));
             process::capture(&mut client, b"", CLIENT_TIMEOUT)?
                 .ok()
                 .map(drop)

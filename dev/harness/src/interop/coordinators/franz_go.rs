@@ -23,12 +23,7 @@ const TESTS: &[&str] = &[
 const RECORDS: &str = "20000";
 
 pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
-    let Some(program) = session.tools.franz_go_tests() else {
-        TESTS.iter().for_each(|test| {
-            session.skip(test, "there is no `go`, and no micromamba to install it");
-        });
-        return Ok(());
-    };
+    let program = session.tools.franz_go_tests();
 
     let broker = session.broker(SETTINGS)?;
     let logs = session.logs()?;

@@ -11,9 +11,7 @@ pub(super) const POSTGRES: (&str, &str) = (POSTGRES_PROGRAM, POSTGRES_PACKAGE);
 
 /// Installs each package whose file is missing.
 pub(crate) fn debian_packages(needed: &[(&str, &str)]) -> Result<()> {
-    let missing = needed
-        .iter()
-        .filter(|(file, _)| !Path::new(file).exists() && !on_path(file));
+    let missing = needed.iter().filter(|(file, _)| !is_installed(file));
     let missing = Vec::from_iter(
         missing
             .map(|(_, package)| *package)
@@ -23,6 +21,11 @@ pub(crate) fn debian_packages(needed: &[(&str, &str)]) -> Result<()> {
         return Ok(());
     }
     install_or_upgrade(&missing)
+}
+
+/// A program may be installed elsewhere than where Debian puts it.
+fn is_installed(file: &str) -> bool {
+    Path::new(file).exists() || file.strip_prefix("/usr/bin/").is_some_and(on_path)
 }
 
 fn install_or_upgrade(packages: &[&str]) -> Result<()> {

@@ -1,8 +1,8 @@
 //! Everything that a suite can ask for, and where each comes from.
 
 use super::{
-    CONNECT, KAFKA, Tools, clients, conda, debian, java, librdkafka, piece, python_packages,
-    unpack_debian,
+    CONNECT, KAFKA, Toolchain, Tools, clients, conda, debian, java, librdkafka, piece,
+    python_packages, unpack_debian,
 };
 use crate::interop;
 use anyhow::Result;
@@ -127,8 +127,10 @@ pub(crate) enum Need {
 }
 
 impl Need {
-    /// Returns its Debian packages: a file that shows that one is installed, and its name.
-    pub(super) fn packages(self) -> &'static [(&'static str, &'static str)] {
+    /// Returns the languages' tools that install or run it, apart from Python.
+    pub(super) fn toolchains(self) -> &'static [Toolchain] {
+        use Toolchain::{Go, Java, Maven, Node};
+
         match self {
             Self::Kafka
             | Self::KafkaConnect
@@ -144,67 +146,39 @@ impl Need {
             | Self::MongodbOriginals
             | Self::KafkaTests
             | Self::KafkaStreamsTests
-            | Self::TieredStorage => &[
-                ("/usr/bin/javac", "default-jdk-headless"),
-                ("/usr/bin/mvn", "maven"),
-            ],
-            Self::OpenSearch => &[("/usr/bin/curl", "curl")],
+            | Self::TieredStorage
+            | Self::Iceberg
+            | Self::SqlPeers
+            | Self::JavaPlugins
+            | Self::Tpch => &[Java, Maven],
+            Self::CloudEmulators
+            | Self::Recipes
+            | Self::SqlClients
+            | Self::PublicFiles
+            | Self::Browser => &[Node],
+            Self::FranzGo | Self::RegistryClients => &[Go],
+            Self::SecurityClients | Self::WasmCompilers => &[Node, Go],
+            Self::PostgresClients => &[Java, Maven, Node, Go],
+            _ => &[],
+        }
+    }
+
+    /// Returns its Debian packages: a file that shows that one is installed, and its name.
+    pub(super) fn packages(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            Self::OpenSearch | Self::Recipes => &[("/usr/bin/curl", "curl")],
             Self::Prometheus => &[("/usr/bin/prometheus", "prometheus")],
             Self::Kcat => &[("/usr/bin/kcat", "kcat")],
             Self::Librdkafka => &[
                 ("/usr/bin/g++", "g++"),
                 ("/usr/bin/make", "make"),
-                ("/usr/bin/python3", "python3"),
                 ("/usr/include/zstd.h", "libzstd-dev"),
                 ("/usr/include/openssl/ssl.h", "libssl-dev"),
                 ("/usr/include/zlib.h", "zlib1g-dev"),
                 ("/usr/include/rapidjson/rapidjson.h", "rapidjson-dev"),
             ],
-            Self::PythonClient
-            | Self::FirebaseClients
-            | Self::RegistryClients
-            | Self::FileJudges
-            | Self::DuckDb
-            | Self::Pytest
-            | Self::SampleDatabase
-            | Self::Mongodb
-            | Self::Dbt
-            | Self::WebhookLibraries
-            | Self::Protoc
-            | Self::Superset => &[("/usr/bin/pip3", "python3-pip")],
-            Self::SecurityClients | Self::CloudEmulators => {
-                &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")]
-            }
-            Self::Recipes => &[
-                ("/usr/bin/curl", "curl"),
-                ("/usr/bin/pip3", "python3-pip"),
-                ("/usr/bin/npm", "npm"),
-            ],
-            Self::PostgresClients | Self::Iceberg => &[
-                debian::POSTGRES,
-                ("/usr/bin/javac", "default-jdk-headless"),
-                ("/usr/bin/mvn", "maven"),
-                ("/usr/bin/pip3", "python3-pip"),
-                ("/usr/bin/npm", "npm"),
-            ],
-
-            Self::SqlPeers | Self::JavaPlugins | Self::Tpch => &[
-                ("/usr/bin/javac", "default-jdk-headless"),
-                ("/usr/bin/mvn", "maven"),
-                ("/usr/bin/pip3", "python3-pip"),
-            ],
-            Self::SqlClients
-            | Self::ConfluentRust
-            | Self::FranzGo
-            | Self::Mysql
-            | Self::NewPostgres
-            | Self::TestPrograms
-            | Self::UpdatedPostgres
-            | Self::LastRelease
-            | Self::ReleaseBeforeEvents
-            | Self::ReleaseBeforeChunks => &[],
+            Self::PostgresClients | Self::Iceberg => &[debian::POSTGRES],
             Self::Loopback => &[("/usr/sbin/ip", "iproute2")],
-            Self::WasmCompilers | Self::PublicFiles => &[("/usr/bin/npm", "npm")],
             Self::LoginServers => interop::security::logins::PACKAGES,
             Self::Openssl => &[("/usr/bin/openssl", "openssl")],
             Self::Strace => &[("/usr/bin/strace", "strace")],
@@ -213,7 +187,7 @@ impl Need {
                 ("/usr/sbin/mariadbd", "mariadb-server"),
                 ("/usr/sbin/pgbouncer", "pgbouncer"),
             ],
-            Self::Browser => &[("/usr/bin/chromium", "chromium"), ("/usr/bin/npm", "npm")],
+            Self::Browser => &[("/usr/bin/chromium", "chromium")],
             Self::Shells => &[("/usr/bin/zsh", "zsh"), ("/usr/bin/fish", "fish")],
             Self::WebServer => &[("/usr/sbin/nginx", "nginx-light"), ("/usr/bin/wrk", "wrk")],
             Self::Hosts => &[
@@ -227,17 +201,14 @@ impl Need {
                     "libfaketime",
                 ),
             ],
-            Self::Deployment => &[
-                ("/usr/bin/skopeo", "skopeo"),
-                ("/usr/bin/umoci", "umoci"),
-                ("/usr/bin/pip3", "python3-pip"),
-            ],
+            Self::Deployment => &[("/usr/bin/skopeo", "skopeo"), ("/usr/bin/umoci", "umoci")],
             Self::Packaging => &[
                 ("/usr/bin/dpkg-shlibdeps", "dpkg-dev"),
                 ("/usr/bin/zip", "zip"),
                 ("/usr/bin/systemd-analyze", "systemd"),
                 ("/usr/sbin/ip", "iproute2"),
             ],
+            _ => &[],
         }
     }
 

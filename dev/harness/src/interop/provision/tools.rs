@@ -99,11 +99,9 @@ impl Tools {
         self.root.join("browser")
     }
 
-    /// A folder with clients of ksqlDB and the Python and Node.js that they run on, or `None` where
-    /// nothing could install them.
-    pub(crate) fn sql_clients(&self) -> Option<PathBuf> {
-        let folder = self.root.join("sql-clients");
-        folder.exists().then_some(folder)
+    /// A folder with clients of ksqlDB, in `python` and `node_modules`.
+    pub(crate) fn sql_clients(&self) -> PathBuf {
+        self.root.join("sql-clients")
     }
 
     /// A folder for `PYTHONPATH` that has `confluent-kafka`.
@@ -111,7 +109,7 @@ impl Tools {
         self.root.join("python-client")
     }
 
-    /// A folder with packages for Python, `node_modules`, and the program `login` if there is Go.
+    /// A folder with packages for Python, `node_modules`, and the program `login`.
     pub(crate) fn security_clients(&self) -> PathBuf {
         self.root.join("security-clients")
     }
@@ -140,10 +138,9 @@ impl Tools {
         format!("{}/flink/libs/*", self.root.display())
     }
 
-    /// The program with the tests of franz-go, or `None` where nothing could install Go.
-    pub(crate) fn franz_go_tests(&self) -> Option<PathBuf> {
-        let program = self.root.join("franz-go/tests");
-        program.exists().then_some(program)
+    /// The program with the tests of franz-go.
+    pub(crate) fn franz_go_tests(&self) -> PathBuf {
+        self.root.join("franz-go/tests")
     }
 
     pub(crate) fn data(&self) -> PathBuf {
