@@ -24,7 +24,9 @@ def compile_release(release: str, cache: Path) -> Path:
     with tempfile.TemporaryDirectory() as scratch:
         sources = unpack_release(release, Path(scratch))
         build = ["cargo", "build", "--locked", "--target-dir=target"]
-        subprocess.run(build, cwd=sources, check=True)
+        # A release denies lints that later compilers raise in more places.
+        environment = os.environ | {"RUSTFLAGS": "--cap-lints=allow"}
+        subprocess.run(build, cwd=sources, env=environment, check=True)
         shutil.move(sources / "target/debug/mainstem", binary)
     return binary
 
