@@ -8,10 +8,10 @@ use crate::{
 use anyhow::{Context, Result};
 use std::{path::PathBuf, process::Command};
 
-const RUFF: &str = "0.17.8";
-const ESLINT: [&str; 3] = ["eslint@9.39.5", "@eslint/js@9.39.5", "globals@17.15.1"];
+const RUFF: &str = "0.17.9";
+const ESLINT: [&str; 3] = ["eslint@10.17.0", "@eslint/js@10.0.1", "globals@17.16.0"];
 const PRETTIER: &str = "prettier@3.10.3";
-const TYPESCRIPT: &str = "typescript@5.9.3";
+const TYPESCRIPT: &str = "typescript@7.1.2";
 const JAVASCRIPT: &str = "{crates,interop}/**/*.{js,cjs,mjs,ts}";
 /// Each has a `tsconfig.json`.
 const PAGES: [&str; 2] = ["crates/services/console/page", "crates/services/sql/page"];

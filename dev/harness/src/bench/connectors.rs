@@ -62,7 +62,7 @@ pub(super) fn mirror(arguments: &[String]) -> Result<()> {
         provision::provision(&[Need::MirrorMaker, Need::PostgresClients, Need::PythonClient])?;
     broker::build()?;
 
-    let peer = format!("MirrorMaker {}", provision::CONNECT);
+    let peer = format!("MirrorMaker {}", provision::KAFKA);
     let mut results = Results::new(Part {
         name: "mirror",
         peer: &peer,

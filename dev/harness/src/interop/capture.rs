@@ -6,6 +6,7 @@ use anyhow::Result;
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 const TIMEOUT: Duration = Duration::from_secs(1200);
+/// The release whose settings and events our connectors follow.
 pub(super) const DEBEZIUM: &str = "3.7.1.Final";
 
 /// Maven's group, artifact and version of each of Debezium's connectors.

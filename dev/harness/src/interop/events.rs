@@ -15,13 +15,13 @@ use std::{path::PathBuf, process::Command};
 
 /// These judge the signatures of webhooks.
 const WEBHOOK_LIBRARIES: [&str; 3] = [
-    "slack-sdk==3.53.0",
+    "slack-sdk==3.53.1",
     "standardwebhooks==1.4.2",
     "stripe==17.2.0",
 ];
 
 /// It has `protoc`, which describes an application's messages.
-const PROTOC: &str = "grpcio-tools==1.85.1";
+const PROTOC: &str = "grpcio-tools==1.86.1";
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     pytest::check(session, &mut python(session.tools), ".");

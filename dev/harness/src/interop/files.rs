@@ -11,25 +11,24 @@ use anyhow::{Context, Result, anyhow};
 use serde_json::Value;
 use std::{fs, path::PathBuf, time::Duration};
 
-/// Other people's readers and writers. fastavro needs the last two for its codecs.
-const LIBRARIES: [&str; 6] = [
+/// Other people's readers and writers. fastavro needs the last for its codecs.
+const LIBRARIES: [&str; 5] = [
     "pyarrow==27.0.0",
     "duckdb==2.0.1",
-    "boto3==1.45.8",
-    "fastavro==1.14.0",
-    "cramjam==2.15.1",
-    "backports.zstd==1.9.0",
+    "boto3==1.45.15",
+    "fastavro==1.16.0",
+    "cramjam==2.16.0",
 ];
 const EMULATORS: [&str; 4] = [
-    "moto[s3]==5.2.5",
+    "moto[s3]==5.2.7",
     "flask==3.1.3",
-    "flask-cors==6.0.5",
+    "flask-cors==6.1.0",
     "azure-storage-blob==12.31.1",
 ];
-const AZURITE: &str = "azurite@3.37.0";
+const AZURITE: &str = "azurite@3.38.0";
 const SEAWEEDFS: &str = "seaweedfs=4.18";
 pub(super) const HADOOP: &str = "3.5.0";
-const SPARK: &str = "4.0.1";
+pub(super) const SPARK: &str = "4.3.0";
 
 pub(super) fn libraries(tools: &Tools) -> PathBuf {
     tools.root.join("file-libraries")
@@ -45,8 +44,8 @@ pub(super) fn fetch_hadoop(tools: &Tools) -> Result<()> {
         ("org.apache.hadoop", "hadoop-client-minicluster", HADOOP),
         ("org.apache.hadoop", "hadoop-client-api", HADOOP),
         ("org.apache.hadoop", "hadoop-client-runtime", HADOOP),
-        ("org.junit.jupiter", "junit-jupiter-api", "5.13.4"),
-        ("org.mockito", "mockito-core", "4.11.0"),
+        ("org.junit.jupiter", "junit-jupiter-api", "6.1.3"),
+        ("org.mockito", "mockito-core", "5.25.0"),
     ]);
     let spark = provision::pom_of(&[("org.apache.spark", "spark-sql_2.13", SPARK)]);
     for (name, pom) in [("hadoop", hadoop), ("spark", spark)] {

@@ -11,7 +11,7 @@ use crate::workspace;
 use anyhow::Result;
 use std::env;
 
-const COMPILERS: [&str; 2] = ["wabt@1.0.39", "assemblyscript@0.28.20"];
+const COMPILERS: [&str; 2] = ["wabt@1.0.39", "assemblyscript@0.28.21"];
 const RUST: [&str; 2] = ["rust=1.96.0", "rust-std-wasm32-unknown-unknown=1.96.0"];
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {

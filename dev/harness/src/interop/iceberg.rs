@@ -14,11 +14,11 @@ use std::{fs, path::PathBuf, process::Command};
 const LIBRARIES: [&str; 8] = [
     "pyiceberg==0.12.0",
     "pyiceberg-core==0.11.0",
-    "duckdb==1.5.5",
-    "duckdb-extension-iceberg==1.5.5",
-    "duckdb-extension-avro==1.5.5",
-    "duckdb-extension-httpfs==1.5.5",
-    "psycopg[binary]==3.3.9",
+    "duckdb==2.0.0",
+    "duckdb-extension-iceberg==2.0.0",
+    "duckdb-extension-avro==2.0.0",
+    "duckdb-extension-httpfs==2.0.0",
+    "psycopg[binary]==3.3.11",
     "pytz==2026.6",
 ];
 pub(crate) const ICEBERG: &str = "1.12.0";

@@ -4,7 +4,7 @@
 use super::{
     broker::{self, Kind},
     files, process,
-    provision::{self, CONNECT, Tools},
+    provision::{self, Tools},
     session::Session,
 };
 use crate::{bench::postgres::Postgres, workspace};
@@ -13,9 +13,10 @@ use std::path::PathBuf;
 
 /// What the Java worker finds in its `plugin.path`, and the judge of `Filter`.
 const ARTIFACTS: [(&str, &str, &str); 3] = [
-    ("org.apache.kafka", "connect-test-plugins", CONNECT),
-    ("io.debezium", "debezium-connector-postgres", "3.7.1.Final"),
-    ("com.jayway.jsonpath", "json-path", "2.10.0"),
+    // Kafka 4.4 has not published this artifact.
+    ("org.apache.kafka", "connect-test-plugins", "4.3.1"),
+    ("io.debezium", "debezium-connector-postgres", "3.8.0.Final"),
+    ("com.jayway.jsonpath", "json-path", "3.0.0"),
 ];
 
 const USERS: &str = r#"org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="hush" user_shop="hush" user_guest="hush";"#;
@@ -29,7 +30,7 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
     let [jars, datasette] = folders(tools);
     let pom = provision::pom_of(&ARTIFACTS);
     provision::piece(&jars, &pom, || provision::fetch_libraries(&jars, &pom))?;
-    provision::python_packages(&datasette, &["datasette==0.65.5"])
+    provision::python_packages(&datasette, &["datasette==0.65.8"])
 }
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {

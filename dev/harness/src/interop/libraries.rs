@@ -9,7 +9,7 @@ use crate::workspace;
 use anyhow::Result;
 use std::{path::Path, process::Command};
 
-const PYTHON_PACKAGES: &[&str] = &["aws-msk-iam-sasl-signer-python==1.0.2", "boto3==1.45.9"];
+const PYTHON_PACKAGES: &[&str] = &["aws-msk-iam-sasl-signer-python==1.0.2", "boto3==1.45.15"];
 const PARALLEL_CONSUMER: (&str, &str, &str) = (
     "io.confluent.parallelconsumer",
     "parallel-consumer-core",

@@ -11,7 +11,8 @@ use anyhow::{Context, Result};
 use std::{ffi::OsString, process::Command, time::Duration};
 
 const SERVER: &str = "mongodb=8.3.7";
-const PYMONGO: &str = "pymongo==4.20.0";
+const PYMONGO: &str = "pymongo==4.21.0";
+/// The releases whose settings, records and offsets our connectors follow.
 pub(crate) const ORIGINALS: [(&str, &str, &str); 2] = [
     ("org.mongodb.kafka", "mongo-kafka-connect", "2.0.1"),
     ("io.debezium", "debezium-connector-mongodb", "3.6.1.Final"),

@@ -2,6 +2,7 @@
 //! `interop/moving`.
 
 use super::{
+    files::SPARK,
     postgres_clients, process,
     provision::{self, Tools},
     pytest,
@@ -10,8 +11,6 @@ use super::{
 use crate::workspace;
 use anyhow::Result;
 use std::process::Command;
-
-const SPARK: &str = "4.1.1";
 
 pub(super) fn install_spark(tools: &Tools) -> Result<()> {
     let artifacts = ["spark-sql_2.13", "spark-sql-kafka-0-10_2.13"];

@@ -13,7 +13,7 @@ use std::fs;
 
 /// Plug-ins in the form in which their makers publish them.
 const DOWNLOADS: [&str; 2] = [
-    "io.debezium:debezium-connector-postgres:3.7.1.Final:tar.gz:plugin",
+    "io.debezium:debezium-connector-postgres:3.8.0.Final:tar.gz:plugin",
     "org.mongodb.kafka:mongo-kafka-connect:2.0.1:jar:all",
 ];
 

@@ -15,15 +15,15 @@ const PYTHON: [&str; 8] = [
     "psycopg[binary]==3.3.11",
     "psycopg2-binary==2.9.13",
     "asyncpg==0.32.0",
-    "sqlalchemy==2.1.10",
+    "sqlalchemy==2.1.11",
     "pandas==3.1.2",
-    "django==5.2.20",
+    "django==6.1.4",
     "duckdb==2.0.1",
     "openpyxl==3.1.5",
 ];
 const NODE: &str = "pg@8.23.1";
 const JDBC: (&str, &str, &str) = ("org.postgresql", "postgresql", "42.7.15");
-const PGX: &str = "github.com/jackc/pgx/v5 v5.13.0";
+const PGX: &str = "github.com/jackc/pgx/v5 v5.14.1";
 /// Superset fails with a later Flask-Caching, and imports the last two without declaring them.
 const SUPERSET: [&str; 5] = [
     "apache-superset==6.1.0",

@@ -24,9 +24,6 @@ use std::{collections::BTreeSet, fs, path::Path, process::Command, thread, time:
 
 /// The version of Apache Kafka that is the reference.
 pub(crate) const KAFKA: &str = "4.4.0";
-/// The version of Kafka's Connect workers. `connect-file` 4.4.0 could not be fetched, and older
-/// ones do not run in a worker of [`KAFKA`].
-pub(crate) const CONNECT: &str = "4.3.1";
 
 /// Installs what is needed, unless it is there.
 pub(crate) fn provision(needs: &[Need]) -> Result<Tools> {

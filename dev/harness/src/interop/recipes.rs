@@ -18,7 +18,7 @@ const PYTHON: [&str; 6] = [
     "mcp==2.4.1",
     "psycopg[binary]==3.3.11",
     "pyyaml==6.0.5",
-    "quixstreams==3.28.1",
+    "quixstreams==3.28.2",
 ];
 const DBHUB: &str = "@bytebase/dbhub@2.1.0";
 

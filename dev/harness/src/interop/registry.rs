@@ -15,7 +15,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const PYTHON_CLIENT: &str = "confluent-kafka[avro,json,protobuf,schemaregistry]==2.16.2";
+const PYTHON_CLIENT: &str = "confluent-kafka[avro,json,protobuf,schemaregistry]==2.17.0";
 const GO_CLIENT: &str = "github.com/twmb/franz-go/pkg/sr v1.9.0";
 const BROKER: &[(&str, &str)] = &[
     ("group.initial.rebalance.delay.ms", "0"),

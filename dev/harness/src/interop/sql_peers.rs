@@ -3,8 +3,9 @@ use super::provision::{self, Tools};
 use anyhow::Result;
 use std::path::PathBuf;
 
+/// The latest release for which there is a connector for Kafka.
 pub(crate) const FLINK: &str = "2.2.1";
-const FLINK_CONNECTOR: &str = "5.0.0-2.2";
+pub(super) const FLINK_CONNECTOR: &str = "5.0.0-2.2";
 pub(crate) const DUCKDB: &str = "2.0.1";
 
 /// The class path of Flink with its planner for SQL.

@@ -12,10 +12,10 @@ use super::{
 use anyhow::Result;
 
 /// Later releases of dbt download from GitHub while they are installed.
-const DBT: [&str; 2] = ["dbt-core==1.10.23", "dbt-postgres==1.11.0"];
-const PUBLIC_FILES: &str = "vega-datasets@3.2.1";
+const DBT: [&str; 2] = ["dbt-core==1.11.17", "dbt-postgres==1.11.0"];
+const PUBLIC_FILES: &str = "vega-datasets@3.3.1";
 const TPCH_DATA: &str = "tpchgen-cli==4.0.0";
-const TPCH_QUERIES: (&str, &str, &str) = ("io.trino.tpch", "tpch", "1.2");
+const TPCH_QUERIES: (&str, &str, &str) = ("io.trino.tpch", "tpch", "1.4");
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_views.py");

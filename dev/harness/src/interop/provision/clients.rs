@@ -5,24 +5,23 @@ use crate::workspace;
 use anyhow::Result;
 use std::fs;
 
-const FRANZ_GO: &str = "github.com/twmb/franz-go v1.22.4";
+const FRANZ_GO: &str = "github.com/twmb/franz-go v1.22.6";
 /// What drives a browser, what checks a page's accessibility, and an identity provider for single
 /// sign-on.
 const BROWSER_TOOLS: [&str; 3] = [
     "playwright-core@1.66.1",
-    "axe-core@4.14.1",
-    "oidc-provider@8.8.1",
+    "axe-core@4.14.2",
+    "oidc-provider@9.17.0",
 ];
 const KAFKA_PYTHON: &str = "kafka-python==3.0.13";
 const KAFKAJS: &str = "kafkajs@2.2.4";
-pub(super) const PYTHON_CLIENT: [&str; 2] = ["confluent-kafka==2.16.2", "crc32c==2.9.post0"];
+pub(super) const PYTHON_CLIENT: [&str; 2] = ["confluent-kafka==2.17.0", "crc32c==2.9.post0"];
 pub(super) const FIREBASE_CLIENTS: [&str; 2] =
     ["firebase-admin==7.8.0", "google-cloud-firestore==2.34.3"];
-/// ksql-python-ng does not start with a later httpx.
 const SQL_PYTHON_CLIENTS: &[&str] = &[
-    "jetblack-ksql-dbapi==0.1.0",
+    "jetblack-ksql-dbapi==0.2.1",
     "ksql-python-ng==0.29.0.1",
-    "httpx[http2]==0.27.2",
+    "httpx[http2]==0.29.0",
 ];
 const SQL_NODE_CLIENT: &str = "ksqldb-client@1.0.5";
 

@@ -1,7 +1,10 @@
 //! Fetches Apache Kafka and other libraries for Java, with Maven.
 
 use super::{KAFKA, Tools, piece};
-use crate::steps;
+use crate::{
+    interop::sql_peers::{FLINK, FLINK_CONNECTOR},
+    steps,
+};
 use anyhow::Result;
 use std::{
     fs,
@@ -10,10 +13,9 @@ use std::{
     sync::{Mutex, MutexGuard},
 };
 
-const LOG4J: &str = "2.25.1";
+const LOG4J: &str = "2.26.1";
+/// The version of Kafka's other modules of Jackson.
 const JACKSON: &str = "2.21.4";
-const FLINK: &str = "2.0.0";
-const FLINK_CONNECTOR: &str = "4.0.1-2.0";
 
 const POM: &str = r#"<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
@@ -23,16 +25,15 @@ DEPENDENCIES  </dependencies>
 </project>
 "#;
 
-/// A list of libraries for Maven: these artifacts of Kafka in these versions, and what writes their
-/// logs.
-fn pom(artifacts: [(&str, &str); 2]) -> String {
-    let kafka = artifacts.map(|(artifact, version)| ("org.apache.kafka", artifact, version));
+/// A list of libraries for Maven: these artifacts of Kafka, and what writes their logs.
+fn pom(artifacts: [&str; 2]) -> String {
+    let kafka = artifacts.map(|artifact| ("org.apache.kafka", artifact, KAFKA));
     let logging =
         ["log4j-slf4j-impl", "log4j-core"].map(|name| ("org.apache.logging.log4j", name, LOG4J));
     let mut all = [kafka, logging].concat();
 
     // Log4j needs this to read `log4j2.yaml`. Kafka's broker brings it along, but Connect does not.
-    if artifacts.iter().any(|(name, _)| *name == "connect-runtime") {
+    if artifacts.contains(&"connect-runtime") {
         all.push((
             "com.fasterxml.jackson.dataformat",
             "jackson-dataformat-yaml",
@@ -53,7 +54,7 @@ pub(crate) fn pom_of(artifacts: &[(&str, &str, &str)]) -> String {
     POM.replace("DEPENDENCIES", &dependencies.collect::<String>())
 }
 
-pub(super) fn libraries(tools: &Tools, name: &str, artifacts: [(&str, &str); 2]) -> Result<()> {
+pub(super) fn libraries(tools: &Tools, name: &str, artifacts: [&str; 2]) -> Result<()> {
     let folder = tools.root.join(name);
     let pom = pom(artifacts);
     piece(&folder, &format!("{pom}{LOGGING}"), || {
@@ -131,7 +132,7 @@ Configuration:
 
 pub(super) fn kafka(tools: &Tools) -> Result<()> {
     let home = tools.kafka_home();
-    let pom = pom([("kafka_2.13", KAFKA), ("kafka-tools", KAFKA)]);
+    let pom = pom(["kafka_2.13", "kafka-tools"]);
     let scripts: String = SCRIPTS
         .iter()
         .map(|(name, class)| format!("{name} {class}\n"))

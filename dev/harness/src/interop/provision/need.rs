@@ -1,8 +1,8 @@
 //! Everything that a suite can ask for, and where each comes from.
 
 use super::{
-    CONNECT, KAFKA, Toolchain, Tools, clients, conda, debian, java, librdkafka, piece,
-    python_packages, unpack_debian,
+    Toolchain, Tools, clients, conda, debian, java, librdkafka, piece, python_packages,
+    unpack_debian,
 };
 use crate::interop;
 use anyhow::Result;
@@ -216,22 +216,16 @@ impl Need {
     pub(super) fn fetch(self, tools: &Tools) -> Result<()> {
         match self {
             Self::Kafka => java::kafka(tools),
-            Self::KafkaConnect => java::libraries(
-                tools,
-                "connect",
-                [("connect-runtime", CONNECT), ("connect-file", CONNECT)],
-            ),
-            Self::MirrorMaker => java::libraries(
-                tools,
-                "mirror",
-                [("connect-runtime", CONNECT), ("connect-mirror", CONNECT)],
-            ),
+            Self::KafkaConnect => {
+                java::libraries(tools, "connect", ["connect-runtime", "connect-file"])
+            }
+            Self::MirrorMaker => {
+                java::libraries(tools, "mirror", ["connect-runtime", "connect-mirror"])
+            }
             Self::OpenSearch => conda(tools, "opensearch", &["opensearch=3.5.0"]),
-            Self::KafkaStreams => java::libraries(
-                tools,
-                "streams",
-                [("kafka-streams", KAFKA), ("kafka-clients", KAFKA)],
-            ),
+            Self::KafkaStreams => {
+                java::libraries(tools, "streams", ["kafka-streams", "kafka-clients"])
+            }
             Self::SmokeTest => {
                 java::test_fixtures(tools, "smoke-test", &["kafka-streams", "kafka-clients"])
             }
