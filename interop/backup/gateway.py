@@ -19,7 +19,7 @@ class Gateway(ThreadingHTTPServer):
         port: int,
         rule: Rule,
         address: str = "127.0.0.1",
-        handler: type["Handler"] | None = None,
+        handler: type[Handler] | None = None,
     ) -> None:
         super().__init__((address, 0), handler or Handler)
         self.port, self.rule = port, rule

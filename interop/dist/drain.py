@@ -64,7 +64,7 @@ class Machines:
 def responds(pod: Pod, path: str) -> bool:
     try:
         Http().call(f"http://{pod.host.address}:9644{path}")
-    except (AssertionError, OSError):
+    except AssertionError, OSError:
         return False
     return True
 

@@ -131,7 +131,7 @@ class Container:
     user: str | None = None
     is_read_only: bool = False
 
-    def start(self) -> "Container":
+    def start(self) -> Container:
         """Starts on a new copy of the image, so only volumes keep their files."""
         config = self.engine.config
         name = f"{self.host.name}.{len(list(Path().glob(f'{self.host.name}.*.log')))}"

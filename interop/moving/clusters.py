@@ -75,7 +75,7 @@ class Node(Service):
     start_timeout_s = 400
     stop_signal = signal.SIGTERM
 
-    def __init__(self, cluster: "Cluster", number: int) -> None:
+    def __init__(self, cluster: Cluster, number: int) -> None:
         super().__init__([], log_path(f"{cluster.name}-{number}"))
         self.cluster = cluster
         self.id = number

@@ -24,7 +24,7 @@ class Request:
 
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    server: "StandIn"
+    server: StandIn
 
     def serve(self) -> None:
         url = urlsplit(self.path)

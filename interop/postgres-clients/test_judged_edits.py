@@ -45,7 +45,7 @@ class Formula:
     aggregates: tuple[tuple[str, str], ...]
 
     @classmethod
-    def random(cls, dice: random.Random) -> "Formula":
+    def random(cls, dice: random.Random) -> Formula:
         form = dice.choice(FORMS)
         return cls(form, tuple(dice.sample(AGGREGATES, form.count("{}"))))
 
@@ -87,7 +87,7 @@ class Query:
         formulas = [*self.columns.values(), *(self.choice or ())[1:]]
         return {it for formula in formulas for it in formula.aggregates}
 
-    def edited(self, dice: random.Random) -> "Query":
+    def edited(self, dice: random.Random) -> Query:
         columns = dict(self.columns)
         name = dice.choice(list(columns))
         new_name = f"c{next(NUMBERS)}"

@@ -39,7 +39,7 @@ class Member:
             except RefusedError as error:
                 if error.args[0] in MUST_JOIN:
                     self.identity = None
-            except (OSError, EOFError):
+            except OSError, EOFError:
                 pass
             await asyncio.sleep(1)
 

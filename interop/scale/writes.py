@@ -44,7 +44,7 @@ async def produce(port: int, partitions: list[Partition]) -> dict[Partition, int
     try:
         with await connect(port) as leader:
             await leader.ask(PRODUCE, no_transaction, acks_all, TIMEOUT_MS, len(data), *data)
-    except (OSError, EOFError):
+    except OSError, EOFError:
         return {}
 
     offsets = {}

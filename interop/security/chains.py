@@ -130,7 +130,7 @@ def accepts_client(name: str, version: ssl.TLSVersion) -> bool:
             with client.wrap_socket(plain, server_hostname="localhost") as stream:
                 stream.sendall(API_VERSIONS)
                 return bool(stream.recv(1))
-        except (ssl.SSLError, ConnectionError):
+        except ssl.SSLError, ConnectionError:
             return False
 
 
@@ -143,7 +143,7 @@ def accepts_server(name: str, version: ssl.TLSVersion) -> bool:
             try:
                 with server.wrap_socket(listener.accept()[0], server_side=True) as stream:
                     return bool(stream.recv(1))
-            except (ssl.SSLError, ConnectionError):
+            except ssl.SSLError, ConnectionError:
                 return False
             finally:
                 client.kill()

@@ -60,7 +60,7 @@ class Crossing(socketserver.BaseRequestHandler):
         arrival.join()
 
 
-def deliver(under_way: "queue.Queue[tuple[float, bytes]]", receiver: socket.socket) -> None:
+def deliver(under_way: queue.Queue[tuple[float, bytes]], receiver: socket.socket) -> None:
     with suppress(OSError):
         for due, data in iter(under_way.get, (0, b"")):
             time.sleep(max(0, due - time.monotonic()))

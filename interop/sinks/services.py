@@ -8,7 +8,7 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 
 class Handler(BaseHTTPRequestHandler):
-    server: "Service"
+    server: Service
 
     def respond(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()

@@ -543,7 +543,7 @@ def passes(options: argparse.Namespace, run: Callable[[Service], None]) -> bool:
     service, began = Service(options, run.__name__), time.monotonic()
     try:
         run(service)
-    except (AssertionError, OSError, subprocess.SubprocessError):
+    except AssertionError, OSError, subprocess.SubprocessError:
         print(f"{run.__name__} FAILS: {traceback.format_exc()}", file=sys.stderr)
         return False
     finally:

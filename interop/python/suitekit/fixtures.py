@@ -6,17 +6,15 @@ The tests of one module share their servers, which stop when the module has run.
 import random
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
 from .seeds import SEED
 from .servers import Dev, Server, SqlServer, start_postgres
 
-S = TypeVar("S", bound=Server)
 
-
-def starter(start: Callable[..., S]) -> Iterator[Callable[..., S]]:
+def starter[S: Server](start: Callable[..., S]) -> Iterator[Callable[..., S]]:
     """Yields a function that starts servers, and afterwards stops them in reverse order."""
     with ExitStack() as started:
 

@@ -2,10 +2,9 @@
 
 import time
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 TIMEOUT_S = 180
-T = TypeVar("T")
 
 
 def attempts(timeout_s: float = TIMEOUT_S, max_pause_s: float = 0.2) -> Iterator[None]:
@@ -17,7 +16,7 @@ def attempts(timeout_s: float = TIMEOUT_S, max_pause_s: float = 0.2) -> Iterator
         yield
 
 
-def until(
+def until[T](
     what: str,
     look: Callable[[], T],
     timeout_s: float = TIMEOUT_S,
@@ -51,7 +50,7 @@ def until_matches(look: Callable[[], object], expected: object) -> None:
     raise AssertionError(f"{found!s:.1500} instead of {expected!s:.1500}")
 
 
-def eventually(attempt: Callable[..., T], *arguments: Any) -> T:
+def eventually[T](attempt: Callable[..., T], *arguments: Any) -> T:
     """Repeats a call until neither an assertion nor a system call fails in it."""
     for _ in attempts():
         try:

@@ -21,7 +21,7 @@ class Relation:
     owner: str
     # A plain view has inputs instead.
     topic: str | None = None
-    inputs: list["Relation"] = field(default_factory=list)
+    inputs: list[Relation] = field(default_factory=list)
     grantees: set[str] = field(default_factory=set)
 
     def topics(self) -> set[str]:
