@@ -40,6 +40,9 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: cargo test --locked ${{ matrix.crates }}
       - run: cargo build --locked
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: python interop/dist/readme.py target/debug
 
   compile:
@@ -65,6 +68,9 @@ jobs:
       - if: runner.os == 'Linux'
         run: sudo apt-get update && sudo apt-get install --yes musl-tools
       - run: cargo build --locked --profile dist --target ${{ matrix.target }}
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: python interop/dist/readme.py target/${{ matrix.target }}/dist
       - uses: actions/upload-artifact@v4
         with:
@@ -115,7 +121,9 @@ jobs:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: cargo xtask dist --target host
-      - run: python3 interop/dist/readme.py target/dist
+      # The builds of `setup-python` do not run on Debian 12.
+      - uses: astral-sh/setup-uv@v7
+      - run: uv run --no-project interop/dist/readme.py target/dist
       - name: Give the archive another name than the static one
         run: for archive in target/dist/*-linux.tar.gz; do mv "$archive" "${archive%.tar.gz}-glibc.tar.gz"; done
       - uses: actions/upload-artifact@v4

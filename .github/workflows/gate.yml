@@ -28,19 +28,35 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
-      - uses: actions/setup-node@v4
+      # It installs the Python of `.python-version`. The builds of `setup-python` do not run on Debian 12.
+      - uses: astral-sh/setup-uv@v7
+      - run: uv python install --default
+        env:
+          UV_PYTHON_BIN_DIR: /usr/local/bin
+      - uses: actions/setup-java@v5
         with:
-          node-version: 20
-      - uses: actions/setup-go@v5
+          distribution: temurin
+          java-version: 25
+      - name: Install Maven
+        run: |
+          curl --fail --location "https://archive.apache.org/dist/maven/maven-3/$MAVEN/binaries/apache-maven-$MAVEN-bin.tar.gz" |
+            tar --extract --gzip --directory=/opt
+          echo "/opt/apache-maven-$MAVEN/bin" >>"$GITHUB_PATH"
+        env:
+          MAVEN: 3.10.3
+      - uses: actions/setup-node@v6
         with:
-          go-version: stable
+          node-version: 26
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
           cache: false
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: apt-get update && apt-get install --yes maven openjdk-17-jdk-headless python3-venv
+      - run: apt-get update
       - run: rustup component add clippy rustfmt
       - if: github.event_name == 'schedule'
         run: echo "MAINSTEM_TEST_SEED=$(shuf -i 1-2000000000 -n 1)" >>"$GITHUB_ENV"
