@@ -1,17 +1,18 @@
 #!/bin/bash
 # add-java.sh JARS ROOT
 #
-# Writes into the folder ROOT what the image with Java adds: the JDK of this Debian machine, and Kafka's jars from the folder JARS.
+# Writes into the folder ROOT what the image with Java adds: the JDK on the PATH, the libraries of this Debian machine that it needs,
+# and Kafka's jars from the folder JARS.
 set -euo pipefail
 jars=$(realpath "$1")
-jdk=$(dirname "$(dirname "$(realpath /usr/bin/javac)")")
+jdk=$(dirname "$(dirname "$(realpath "$(command -v javac)")")")
 umask 022
 mkdir -p "$2"/var/lib/dpkg/status.d
 cd "$2"
 
 install -D --mode=644 --target-directory=opt/kafka/libs "$jars"/*.jar
 
-# Debian's JDK has links into /etc, so their targets are copied.
+# A JDK from a package has links into /etc, so their targets are copied.
 mkdir -p opt/java
 find -L "$jdk" -type f -not -path '*/jmods/*' -not -path '*/docs/*' -not -name src.zip -printf '%P\0' |
     tar --create --dereference --directory="$jdk" --null --files-from=- | tar --extract --directory=opt/java
