@@ -13,7 +13,7 @@ use crate::{
 use anyhow::{Context, Result};
 use std::{env, fs, path::PathBuf, process::Command};
 
-const RUST_VERSION: &str = "1.96.0";
+const RUST_VERSION: &str = "1.100";
 const RUST: [&str; 5] = [
     "rust",
     "rust-src",
