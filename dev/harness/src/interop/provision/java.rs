@@ -15,7 +15,7 @@ use std::{
 
 const LOG4J: &str = "2.26.1";
 /// The version of Kafka's other modules of Jackson.
-const JACKSON: &str = "2.21.4";
+const JACKSON: &str = "2.21.7";
 
 const POM: &str = r#"<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
