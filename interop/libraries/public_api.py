@@ -13,7 +13,7 @@ from suitekit import processes
 from suitekit.checks import run_check
 from suitekit.releases import LAST_RELEASE, unpack_release
 
-CHECKER = "cargo-semver-checks@0.51.0"
+CHECKER = "cargo-semver-checks@0.52.0"
 LIBRARIES = ("client", "streams", "connect_api", "schema", "test_broker")
 
 
