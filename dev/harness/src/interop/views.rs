@@ -11,8 +11,12 @@ use super::{
 };
 use anyhow::Result;
 
-/// Later releases of dbt download from GitHub while they are installed.
-const DBT: [&str; 2] = ["dbt-core==1.11.17", "dbt-postgres==1.11.0"];
+/// Later releases of dbt need a later parser, which downloads from GitHub while it is installed.
+const DBT: [&str; 3] = [
+    "dbt-core==1.12.0",
+    "dbt-core-experimental-parser==2.0.0a4",
+    "dbt-postgres==1.11.0",
+];
 const PUBLIC_FILES: &str = "vega-datasets@3.3.1";
 const TPCH_DATA: &str = "tpchgen-cli==4.0.0";
 const TPCH_QUERIES: (&str, &str, &str) = ("io.trino.tpch", "tpch", "1.4");

@@ -21,7 +21,9 @@ pub(super) const FIREBASE_CLIENTS: [&str; 2] =
 const SQL_PYTHON_CLIENTS: &[&str] = &[
     "jetblack-ksql-dbapi==0.2.1",
     "ksql-python-ng==0.29.0.1",
-    "httpx[http2]==0.29.0",
+    // ksql-python-ng does not start with a later httpx, nor without the `telnetlib` of Python 3.12.
+    "httpx[http2]==0.27.2",
+    "standard-telnetlib==3.13.0",
 ];
 const SQL_NODE_CLIENT: &str = "ksqldb-client@1.0.5";
 
