@@ -50,6 +50,7 @@ const LAUNCHER: [(&str, &str); 9] = [
     ),
 ];
 /// Runs the compiler, with options for a short run. Old versions of Java refuse these arguments.
+/// The launcher keeps to Java 17, because it must load wherever Kafka 4 does.
 const COMPILER: [&str; 10] = [
     "-XX:TieredStopAtLevel=1",
     "-m",
