@@ -405,9 +405,11 @@ pub(super) fn archive_classes(tools: &Tools) -> Result<()> {
     let archive = class_archive(&libraries);
 
     // Java itself refuses what is not of its own version and of the same libraries.
+    let java = provision::Toolchain::Java.require()?;
+    let pom = fs::read_to_string(libraries.with_file_name("pom.xml"))?;
     provision::piece(
         archive.parent().context("a file lies in a folder")?,
-        provision::KAFKA,
+        &format!("{java} {pom}"),
         || {
             let broker = Broker::start(tools, Kind::Mainstem, &tools.run_folder("classes"), &[])?;
             if archive.exists() {
