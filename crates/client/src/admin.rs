@@ -77,10 +77,6 @@ pub use transactions::{
 };
 pub use words::UnknownWord;
 
-// Earlier names, which programs still use.
-#[doc(hidden)]
-pub use self::BrokerResults as Gathered;
-
 /// The admin client. Clones share the cluster.
 #[derive(Clone, Debug)]
 pub struct Admin {

@@ -144,15 +144,6 @@ impl Connection {
             self.transport.send_without_response(request, version)?,
         ))
     }
-
-    /// Another name for [`Connection::send_without_response`].
-    pub fn send_without_answer<R: Request>(
-        &self,
-        request: &R,
-        version: i16,
-    ) -> Result<PendingWrite<R>, Error> {
-        self.send_without_response(request, version)
-    }
 }
 
 impl fmt::Debug for Connection {

@@ -71,10 +71,6 @@ use std::{
 };
 pub use stream::{ConsumedHeader, ConsumedRecord};
 
-// Earlier names, which programs still use.
-#[doc(hidden)]
-pub use self::ListenerFuture as Heard;
-
 /// Reads records from topics.
 ///
 /// Heartbeats to the group come from a separate thread. So your program can compute for up to

@@ -99,11 +99,3 @@ pub use wire;
 // For the command line and the console, which find out the hash of a topic's keys.
 #[doc(hidden)]
 pub use partitioner::{crc32, fnv1a};
-
-// Earlier names, which programs still use.
-#[doc(hidden)]
-pub use self::PartitionerInput as Unplaced;
-#[doc(hidden)]
-pub use self::PendingResponse as Pending;
-#[doc(hidden)]
-pub use self::PendingWrite as Unanswered;

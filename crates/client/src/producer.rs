@@ -52,10 +52,6 @@ use std::{
 };
 pub use transactional::{OwnedTransaction, Transaction, TransactionalProducer};
 
-// Earlier names, which programs still use.
-#[doc(hidden)]
-pub use self::RecordMetadata as Delivered;
-
 /// A record to send. `send` copies it, so you can use your buffers again when it returns.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Record<'a> {

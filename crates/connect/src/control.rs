@@ -9,6 +9,9 @@ mod connect;
 mod java_supervisor;
 mod positions;
 
-pub use crate::runtime::messages::Problem;
+pub use crate::{
+    herder::{Connector, Refusal, Request, State, Status, Target, Task, TaskId},
+    runtime::messages::Problem,
+};
 pub use connect::Connect;
 pub use positions::Position;

@@ -6,7 +6,7 @@
 //! its workers and ours can share a group.
 
 pub(crate) mod actor;
-pub mod balance;
+pub(crate) mod balance;
 pub(crate) mod config;
 pub(crate) mod connector_offsets;
 mod encryption;
@@ -14,6 +14,6 @@ pub(crate) mod forward;
 pub(crate) mod link;
 mod part;
 pub(crate) mod release_level;
-pub mod state;
+pub(crate) mod state;
 pub(crate) mod topics;
 mod transactional;

@@ -5,7 +5,7 @@
 //! Every start has a number of its own, the run. So a late report about an earlier start changes
 //! nothing.
 //!
-//! A connector first divides its work, which gives tasks their settings ([`TaskConfigs`]). Then
+//! A connector first divides its work, which gives tasks their settings ([`Report::TaskConfigs`]). Then
 //! only tasks start that are new or changed. A failed task starts again after
 //! `errors.restart.delay.ms`.
 //!
@@ -23,11 +23,6 @@ use std::{
     fmt,
     time::{Duration, Instant},
 };
-
-// A variant cannot be renamed without breaking programs that match it. These names work in
-// expressions and in patterns.
-pub use Report::Divided as TaskConfigs;
-pub use Request::{Aim as SetTargetState, ForgetTopics as ResetTopics};
 
 /// Identifies a task of a connector.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -221,9 +216,8 @@ pub enum Request {
     Put(String, NewConnector),
     /// Deletes a connector.
     Delete(String),
-    /// Sets the target state of a connector: pauses, resumes or stops it. Its other name is
-    /// [`SetTargetState`].
-    Aim(String, Target),
+    /// Sets the target state of a connector: pauses, resumes or stops it.
+    SetTargetState(String, Target),
     /// Restarts a connector, its tasks, or both.
     Restart {
         /// The name of the connector.
@@ -235,8 +229,8 @@ pub enum Request {
     },
     /// Restarts one task.
     RestartTask(TaskId),
-    /// Resets the topics that a connector has used. Its other name is [`ResetTopics`].
-    ForgetTopics(String),
+    /// Resets the topics that a connector has used.
+    ResetTopics(String),
 }
 
 impl Request {
@@ -246,9 +240,9 @@ impl Request {
             Self::Create(name, ..)
             | Self::Put(name, _)
             | Self::Delete(name)
-            | Self::Aim(name, _)
+            | Self::SetTargetState(name, _)
             | Self::Restart { name, .. }
-            | Self::ForgetTopics(name) => name,
+            | Self::ResetTopics(name) => name,
             Self::RestartTask(id) => &id.connector,
         }
     }
@@ -276,9 +270,9 @@ pub enum Refusal {
 
 /// What happened to a connector or task.
 #[derive(Debug)]
-pub enum Report {
-    /// The connector has generated the settings of its tasks. Its other name is [`TaskConfigs`].
-    Divided {
+pub(crate) enum Report {
+    /// The connector has generated the settings of its tasks.
+    TaskConfigs {
         /// The name of the connector.
         name: String,
         /// The start that the report is about.
@@ -295,15 +289,6 @@ pub enum Report {
         /// Whether it has paused.
         is_paused: bool,
     },
-    /// The task has ended for a reason of its own.
-    Failed {
-        /// The task.
-        id: TaskId,
-        /// The start that the report is about.
-        run: u64,
-        /// The error with its causes.
-        trace: String,
-    },
     /// A task has used a topic.
     Topic {
         /// The name of the task's connector.
@@ -315,7 +300,7 @@ pub enum Report {
 
 /// What the caller must do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
+pub(crate) enum Action {
     /// Starts the connector, in place of the one that runs. It reports how it divides its work.
     StartConnector {
         /// The name of the connector.
@@ -349,7 +334,7 @@ pub enum Action {
 
 /// The connectors of a worker.
 #[derive(Debug, Default)]
-pub struct Herder {
+pub(crate) struct Herder {
     connectors: BTreeMap<String, Connector>,
     /// The number of the last start.
     run: u64,
@@ -382,14 +367,14 @@ pub(crate) fn within_limit(
 
 impl Herder {
     /// Returns all connectors, sorted by name.
-    pub fn connectors(&self) -> impl Iterator<Item = (&str, &Connector)> {
+    pub(crate) fn connectors(&self) -> impl Iterator<Item = (&str, &Connector)> {
         self.connectors
             .iter()
             .map(|(name, connector)| (name.as_str(), connector))
     }
 
     /// Returns the connector with this name.
-    pub fn connector(&self, name: &str) -> Option<&Connector> {
+    pub(crate) fn connector(&self, name: &str) -> Option<&Connector> {
         self.connectors.get(name)
     }
 
@@ -400,7 +385,11 @@ impl Herder {
     }
 
     /// Carries out a request, or refuses it without changing anything.
-    pub fn request(&mut self, now: Instant, request: Request) -> Result<Vec<Action>, Refusal> {
+    pub(crate) fn request(
+        &mut self,
+        now: Instant,
+        request: Request,
+    ) -> Result<Vec<Action>, Refusal> {
         match request {
             Request::Create(name, _, _) if self.connectors.contains_key(&name) => {
                 Err(Refusal::Exists(name))
@@ -420,7 +409,7 @@ impl Herder {
                 actions.rotate_left(1);
                 Ok(actions)
             }
-            SetTargetState(name, target) => self.set_target(&name, target),
+            Request::SetTargetState(name, target) => self.set_target(&name, target),
             Request::Restart {
                 name,
                 includes_tasks,
@@ -433,7 +422,7 @@ impl Herder {
                 }
                 Ok(vec![self.start_task(now, &id, State::Restarting)])
             }
-            ResetTopics(name) => {
+            Request::ResetTopics(name) => {
                 self.known(&name)?.topics.clear();
                 Ok(Vec::new())
             }
@@ -588,9 +577,9 @@ impl Herder {
     }
 
     /// Notes what happened.
-    pub fn report(&mut self, now: Instant, report: Report) -> Vec<Action> {
+    pub(crate) fn report(&mut self, now: Instant, report: Report) -> Vec<Action> {
         match report {
-            TaskConfigs { name, run, tasks } => self.divided(now, &name, run, tasks),
+            Report::TaskConfigs { name, run, tasks } => self.divided(now, &name, run, tasks),
             Report::Started { id, run, is_paused } => {
                 if let Some(task) = self.task(&id, run) {
                     task.status = if is_paused {
@@ -600,19 +589,6 @@ impl Herder {
                     }
                     .into();
                 }
-                Vec::new()
-            }
-            Report::Failed { id, run, trace } => {
-                self.task_failed(
-                    now,
-                    &id,
-                    run,
-                    Cause {
-                        trace,
-                        allows_restart: true,
-                        restarts: None,
-                    },
-                );
                 Vec::new()
             }
             Report::Topic { connector, topic } => {
@@ -716,7 +692,7 @@ impl Herder {
     }
 
     /// Starts the failed tasks again whose pause is over.
-    pub fn tick(&mut self, now: Instant) -> Vec<Action> {
+    pub(crate) fn tick(&mut self, now: Instant) -> Vec<Action> {
         let is_due = |task: &Task| task.timer.due().is_some_and(|at| at <= now);
         let due: Vec<_> = self
             .connectors
@@ -740,7 +716,7 @@ impl Herder {
 
     /// Returns how long the caller can wait until it must call [`Herder::tick`]. `None` if nothing
     /// is planned.
-    pub fn next_tick(&self, now: Instant) -> Option<Duration> {
+    pub(crate) fn next_tick(&self, now: Instant) -> Option<Duration> {
         let tasks = self
             .connectors
             .values()

@@ -13,7 +13,7 @@
 //! | `settings` | the settings of workers and connectors, their validation, and the hiding of passwords |
 //! | `runtime` | what a worker does in both modes: clients, the loops of source and sink tasks, metrics, [`preview`] |
 //! | `standalone` | standalone mode, with its file of connectors |
-//! | `distributed` | distributed mode: the shared topics ([`state`]), the assignment of work ([`balance`]), exactly-once sources |
+//! | `distributed` | distributed mode: the shared topics (`state`), the assignment of work (`balance`), exactly-once sources |
 //! | `jvm` | installs plug-ins in Java, and runs Apache Kafka's worker for them as a child process |
 //! | `control` | [`Connect`], through which programs and the REST API reach a worker of either mode |
 //! | `rest` | Kafka Connect's REST API |
@@ -42,7 +42,7 @@
 
 pub mod control;
 mod distributed;
-pub mod herder;
+mod herder;
 mod jvm;
 mod plugins;
 pub mod rest;
@@ -55,7 +55,6 @@ pub use connect_api::{
     resources, transactions,
 };
 pub use control::Connect;
-pub use distributed::{balance, state};
 pub use plugins::{catalogue, convert, predicate, providers::resolve_references, transform};
 pub use runtime::preview;
 pub use settings::worker::review_settings;

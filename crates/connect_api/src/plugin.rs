@@ -174,14 +174,6 @@ impl ConnectorPlugin {
         }
     }
 
-    /// The earlier name of [`ConnectorPlugin::with_connector`].
-    pub fn divided_by<C: Connector + 'static>(
-        self,
-        connector: impl Fn(&Config) -> Result<C> + Send + Sync + 'static,
-    ) -> Self {
-        self.with_connector(connector)
-    }
-
     /// Replaces the [`Connector`], which generates the settings of the tasks.
     pub fn with_connector<C: Connector + 'static>(
         mut self,

@@ -48,5 +48,3 @@ pub use self::{
     view::{Data, View},
 };
 pub(crate) use text::RecordBuffer;
-
-pub use java::{double_to_string as java_f64, float_to_string as java_f32};

@@ -40,8 +40,6 @@ pub mod infer;
 pub mod json;
 pub mod json_schema;
 mod mapping;
-#[cfg(test)]
-mod old_paths;
 mod parsed;
 pub mod protobuf;
 mod raw_field;
@@ -63,8 +61,3 @@ pub use parsed::{
 };
 pub use raw_field::RawField;
 pub use schema_id::{Guid, KEY_SCHEMA_ID_HEADER, SchemaId, VALUE_SCHEMA_ID_HEADER};
-
-/// Another name for [`SchemaSource`].
-pub use codec::SchemaSource as Writing;
-/// Another name for [`SubjectNameStrategy`].
-pub use codec::SubjectNameStrategy as Names;

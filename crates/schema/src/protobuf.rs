@@ -79,9 +79,6 @@ pub enum MessageSelector<'a> {
     At(&'a [usize]),
 }
 
-/// Another name for [`MessageSelector`].
-pub use self::MessageSelector as Which;
-
 /// A message type that values can be read and written with.
 #[derive(Clone, Debug)]
 pub struct Protobuf {

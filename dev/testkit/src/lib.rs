@@ -48,6 +48,3 @@ pub fn chosen_seed() -> Option<u64> {
     let text = std::env::var("MAINSTEM_TEST_SEED").ok()?;
     Some(text.parse().expect("MAINSTEM_TEST_SEED is a number"))
 }
-
-/// The former name of [`TIMEOUT`].
-pub use self::TIMEOUT as PATIENCE;

@@ -60,7 +60,6 @@ mod zookeeper_shell;
 
 use options::Options;
 pub use page::page;
-pub use requested as asked;
 use std::{
     ffi::OsString,
     fmt, fs, io,
@@ -416,11 +415,6 @@ mod tests {
                 expected.map(|(name, rest)| (name, rest.into_iter().map(str::to_owned).collect()));
             assert_eq!(found, expected, "{line}");
         }
-    }
-
-    #[test]
-    fn the_earlier_name_still_works() {
-        assert!(crate::asked([OsString::from("kafka-topics")]).is_some());
     }
 
     #[cfg(unix)]

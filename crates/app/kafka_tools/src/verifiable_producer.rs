@@ -7,7 +7,7 @@ use super::{
 };
 use ::client::{
     Error, ErrorCode, Producer,
-    producer::{Delivered, Record},
+    producer::{Record, RecordMetadata},
 };
 use client::Pairs;
 use inspect::load::Throttler;
@@ -238,7 +238,7 @@ struct Event {
 }
 
 impl Event {
-    fn print_event(&self, outcome: &Result<Delivered, Error>) -> std::io::Result<()> {
+    fn print_event(&self, outcome: &Result<RecordMetadata, Error>) -> std::io::Result<()> {
         let Self { topic, key, value } = self;
         match outcome {
             Ok(delivered) => print_event(

@@ -9,11 +9,7 @@ use crate::{
 };
 use config::{Properties, policy::Notice};
 use connect::{Connect, catalogue::Catalogue};
-use std::{
-    fmt,
-    net::{Ipv4Addr, SocketAddr},
-    path::Path,
-};
+use std::{fmt, net::SocketAddr};
 
 /// The name of the role in messages.
 pub const NAME: &str = "Kafka Connect";
@@ -48,71 +44,6 @@ impl Settings {
             address,
             notices,
         })
-    }
-
-    /// Returns the settings of a standalone worker for a broker in the same process. They are
-    /// constant, so a test reviews them instead of each start.
-    ///
-    /// The connectors are kept beside the offsets, in a file of the same name with the extension
-    /// `connectors.json`. Installed plug-ins are in a folder with the extension `plugins`.
-    pub fn embedded(kafka: SocketAddr, offsets_file: &Path) -> Self {
-        let properties = Properties::from([
-            ("bootstrap.servers".to_owned(), kafka.to_string()),
-            (
-                "offset.storage.file.filename".to_owned(),
-                offsets_file.display().to_string(),
-            ),
-            (
-                "connector.storage.file.filename".to_owned(),
-                offsets_file
-                    .with_extension("connectors.json")
-                    .display()
-                    .to_string(),
-            ),
-            (
-                "mainstem.java.dir".to_owned(),
-                offsets_file.with_extension("plugins").display().to_string(),
-            ),
-            // After a kill, connectors repeat what they did since the last commit.
-            ("offset.flush.interval.ms".to_owned(), "1000".to_owned()),
-        ]);
-        Self {
-            properties,
-            address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(),
-            notices: Vec::new(),
-        }
-    }
-
-    /// Lets converters that name no schema registry use this one.
-    #[must_use]
-    pub fn with_registry(mut self, registry: SocketAddr) -> Self {
-        self.properties.insert(
-            "schema.registry.url".to_owned(),
-            format!("http://{registry}"),
-        );
-        self
-    }
-
-    /// Lets SQL's sources and sinks read variables such as `SHOP_URL`, unless other machines can
-    /// reach this address of the worker.
-    #[must_use]
-    pub fn with_url_variables(mut self, address: SocketAddr) -> Self {
-        if address.ip().is_loopback() {
-            self.properties.insert(
-                "mainstem.sql.secret.variables".to_owned(),
-                ".*_URL".to_owned(),
-            );
-        }
-        self
-    }
-
-    /// Adds settings to those of an embedded worker, and checks them.
-    pub fn with_overrides(mut self, overrides: Properties) -> Result<Self, Error> {
-        if overrides.is_empty() {
-            return Ok(self);
-        }
-        self.properties.extend(overrides);
-        Self::review(self.properties)
     }
 
     /// Returns the settings without effect, which the caller must show.
@@ -211,18 +142,5 @@ impl Role for Handle {
             self.worker.stop().await;
             self.service.stop().await
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn all_embedded_settings_are_obeyed() {
-        let address = (Ipv4Addr::LOCALHOST, 1).into();
-        let embedded =
-            Settings::embedded(address, Path::new("connect.offsets")).with_registry(address);
-        assert_eq!(Settings::review(embedded.properties).unwrap().notices(), []);
     }
 }

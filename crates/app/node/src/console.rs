@@ -7,11 +7,7 @@ use config::{
     Properties,
     policy::{Notice, Refusals},
 };
-use std::{
-    io,
-    net::{Ipv4Addr, SocketAddr},
-    path::PathBuf,
-};
+use std::{io, net::SocketAddr, path::PathBuf};
 
 /// The name of the role in messages.
 pub const NAME: &str = "the console";
@@ -27,19 +23,6 @@ pub struct Settings {
     address: SocketAddr,
 }
 
-/// The addresses of the other roles in a process.
-#[derive(Clone, Copy, Debug)]
-pub struct Neighbours {
-    /// The broker's listener.
-    pub kafka: SocketAddr,
-    /// The schema registry.
-    pub registry: SocketAddr,
-    /// The Connect worker.
-    pub connect: SocketAddr,
-    /// The SQL server.
-    pub sql: SocketAddr,
-}
-
 impl Settings {
     /// Checks the settings of a console on this address, and the certificates that they name.
     pub fn review(properties: &Properties, address: SocketAddr) -> Result<Self, Error> {
@@ -51,47 +34,11 @@ impl Settings {
         Ok(Self { server, address })
     }
 
-    /// Returns the settings for a development cluster in the same process. Its console offers a
-    /// demo.
-    pub fn embedded(
-        Neighbours {
-            kafka,
-            registry,
-            connect,
-            sql,
-        }: Neighbours,
-    ) -> Result<Self, Error> {
-        let properties = [
-            ("bootstrap.servers", kafka.to_string()),
-            ("schema.registry.url", format!("http://{registry}")),
-            (
-                "mainstem.console.connect.url.default",
-                format!("http://{connect}"),
-            ),
-            ("mainstem.console.sql.url", format!("http://{sql}")),
-        ];
-
-        let server = console::Settings::review(
-            &properties
-                .map(|(key, value)| (key.to_owned(), value))
-                .into(),
-        )?;
-        Ok(Self {
-            server: server.with_demo(),
-            address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(),
-        })
-    }
-
-    /// Offers the demo, which needs all other parts, and lets it write this SQLite file.
+    /// Offers the demo, which needs all other parts, and lets it write this SQLite file if the
+    /// build has the connectors for databases.
     #[must_use]
     pub fn with_demo(mut self, file: PathBuf) -> Self {
         self.server = self.server.with_demo();
-        self.with_demo_database(file)
-    }
-
-    /// Lets the demo write this SQLite file, if the build has the connectors for databases.
-    #[must_use]
-    pub fn with_demo_database(mut self, file: PathBuf) -> Self {
         if cfg!(feature = "databases") {
             self.server = self.server.with_demo_database(file);
         }

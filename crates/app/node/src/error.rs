@@ -45,7 +45,7 @@ pub enum Error {
     BrokerStart(#[from] broker::StartError),
     /// The broker cannot go on, and its logs cannot be closed. The next start recovers them.
     #[error(transparent)]
-    BrokerFailed(broker::Failed),
+    BrokerFailed(broker::FatalError),
     /// The broker has stopped, but not all logs were closed.
     #[error("could not close the logs")]
     BrokerStop(#[source] storage::Error),

@@ -4,8 +4,8 @@
 //! Every role has a module of the same form:
 //!
 //! 1. `Settings::review` checks the settings. It opens no port, so a refusal comes first. The
-//!    caller shows the notices. All but the broker and the mirror also have `Settings::embedded`,
-//!    for a broker in the same process.
+//!    caller shows the notices. The registry also has `Settings::embedded`, for a broker in the
+//!    same process.
 //! 2. `start` takes the settings and a [`Listener`], and returns a handle. The broker has several
 //!    listeners, and binds them itself.
 //! 3. The handle is a [`Role`], with `address`, `ready`, `failed` and `stop`.

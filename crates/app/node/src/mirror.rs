@@ -2,7 +2,11 @@
 //! API.
 use crate::{Error, Role, RoleFuture, service::Threads};
 use config::{Properties, policy::Notice};
-use connect::{Connect, catalogue::Catalogue, control::Problem, herder::State};
+use connect::{
+    Connect,
+    catalogue::Catalogue,
+    control::{Problem, State},
+};
 pub use connect_api::Error as FlowError;
 use connect_api::status::{Trace, loss_trace};
 use connectors::mirror::{self, Flow};

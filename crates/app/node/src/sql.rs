@@ -8,15 +8,8 @@ use config::{
     Properties,
     policy::{Notice, Refusal, Refusals},
 };
-use sql::{
-    server::{Applications, KafkaCluster, Parts, Server},
-    topology::Host,
-};
-use std::{
-    fmt, io,
-    net::{Ipv4Addr, SocketAddr},
-    sync::Arc,
-};
+use sql::server::{Applications, Host, KafkaCluster, Parts, Server};
+use std::{fmt, io, net::SocketAddr, sync::Arc};
 use tokio::sync::watch;
 
 /// The name of the role in messages.
@@ -75,45 +68,6 @@ impl Settings {
         })
     }
 
-    /// Returns the settings for a broker and a Connect worker in the same process. They are
-    /// constant, so a test reviews them instead of each start.
-    pub fn embedded(kafka: SocketAddr, connect: SocketAddr) -> Result<Self, Error> {
-        let properties = Properties::from([
-            ("bootstrap.servers".to_owned(), kafka.to_string()),
-            ("ksql.connect.url".to_owned(), format!("http://{connect}")),
-        ]);
-        let client = sql::server::client_config(&properties)?;
-        Ok(Self {
-            properties,
-            client,
-            address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(),
-            notices: Vec::new(),
-            scheme: "http",
-            postgres_address: None,
-            postgres_listener: None,
-        })
-    }
-
-    /// Keeps the state of queries in this directory.
-    #[must_use]
-    pub fn with_state_dir(mut self, directory: &std::path::Path) -> Self {
-        self.properties.insert(
-            "ksql.streams.state.dir".to_owned(),
-            directory.display().to_string(),
-        );
-        self
-    }
-
-    /// Keeps the schemas of Avro, JSON Schema and Protobuf in this registry.
-    #[must_use]
-    pub fn with_registry(mut self, registry: SocketAddr) -> Self {
-        self.properties.insert(
-            "ksql.schema.registry.url".to_owned(),
-            format!("http://{registry}"),
-        );
-        self
-    }
-
     /// Serves PostgreSQL's protocol on this port.
     #[must_use]
     pub fn with_postgres(self, listener: Listener) -> Self {
@@ -121,18 +75,6 @@ impl Settings {
             postgres_listener: Some(listener),
             ..self
         }
-    }
-
-    /// Adds settings to those of an embedded server, and checks them.
-    pub fn with_overrides(mut self, overrides: Properties) -> Result<Self, Error> {
-        if overrides.is_empty() {
-            return Ok(self);
-        }
-        self.properties.extend(overrides);
-        Ok(Self {
-            postgres_listener: self.postgres_listener,
-            ..Self::review(self.properties)?
-        })
     }
 
     /// Returns the settings without effect, which the caller must show.
@@ -357,19 +299,5 @@ impl Role for Handle {
     /// Ends all push queries.
     fn stop(self: Box<Self>) -> RoleFuture<'static, Result<(), Error>> {
         Box::pin(self.service.stop())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn all_embedded_settings_are_obeyed() {
-        let address = (Ipv4Addr::LOCALHOST, 1).into();
-        let embedded = Settings::embedded(address, address)
-            .unwrap()
-            .with_registry(address);
-        assert_eq!(Settings::review(embedded.properties).unwrap().notices(), []);
     }
 }

@@ -88,9 +88,20 @@ async fn start_all(node: &mut Node, log_dir: &tempfile::TempDir) -> [SocketAddr;
             .unwrap(),
     );
     let listener = |role| Listener::bind(role, any_port()).unwrap();
-    let settings = connect::Settings::embedded(kafka, &log_dir.path().join("connect.offsets"));
+    let with_broker = |key: &str, value: String| {
+        config::Properties::from([
+            ("bootstrap.servers".to_owned(), kafka.to_string()),
+            (key.to_owned(), value),
+        ])
+    };
+
+    let offsets_file = log_dir.path().join("connect.offsets").display().to_string();
+    let properties = with_broker("offset.storage.file.filename", offsets_file);
+    let settings = connect::Settings::review(properties).unwrap();
     let connect = node.add(connect::start(&settings, listener(connect::NAME)).unwrap());
-    let settings = sql::Settings::embedded(kafka, connect).unwrap();
+
+    let properties = with_broker("ksql.connect.url", format!("http://{connect}"));
+    let settings = sql::Settings::review(properties).unwrap();
     let sql = node.add(sql::start(settings, listener(sql::NAME), sql::Mode::OnDemand).unwrap());
     node.ready().await.unwrap();
     [kafka, connect, sql]

@@ -11,7 +11,6 @@ mod first_example;
 mod groups;
 mod log;
 mod nameable;
-mod old_names;
 mod parallel;
 mod producers;
 mod rebalances;

@@ -1,8 +1,8 @@
 //! What a program is given it must be able to write down, without naming a crate that ours stands
 //! on.
 use client::{
-    ByteCount, Bytes, Cluster, Config, Connection, ErrorCode, LeaderEpoch, NodeId, Offset, Pending,
-    PendingWrite, ProducerEpoch, ProducerId, TopicId, protocol, sasl, wire,
+    ByteCount, Bytes, Cluster, Config, Connection, ErrorCode, LeaderEpoch, NodeId, Offset,
+    PendingResponse, PendingWrite, ProducerEpoch, ProducerId, TopicId, protocol, sasl, wire,
 };
 use testkit::TestBroker;
 
@@ -16,7 +16,7 @@ struct Kept {
     place: (Offset, LeaderEpoch),
     producer: (ProducerId, ProducerEpoch),
     hmac: Bytes,
-    pending: Option<Pending<protocol::MetadataRequest>>,
+    pending: Option<PendingResponse<protocol::MetadataRequest>>,
     unanswered: Option<PendingWrite<protocol::ProduceRequest>>,
     login: Option<(sasl::Mechanism, sasl::Hash, sasl::ExchangeError)>,
 }

@@ -244,7 +244,7 @@ impl Connect {
     }
 
     /// Looks at the connectors.
-    pub async fn look<T: Send + 'static>(
+    pub(crate) async fn look<T: Send + 'static>(
         &self,
         look: impl FnOnce(&Herder) -> T + Send + 'static,
     ) -> Result<T, Problem> {

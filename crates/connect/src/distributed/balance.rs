@@ -12,15 +12,14 @@
 //! [`messages`] has what they say as bytes. A worker keeps a [`Membership`], and a [`Leader`] for
 //! the time when it leads. All follow Kafka Connect 4.4.0, so workers of both kinds can share a
 //! group, and either can lead it.
-pub mod assignor;
-pub mod eager;
-pub mod leader;
-pub mod membership;
-pub mod messages;
+pub(crate) mod assignor;
+pub(crate) mod eager;
+pub(crate) mod leader;
+pub(crate) mod membership;
+pub(crate) mod messages;
 #[cfg(test)]
 mod tests;
 
-pub use super::part::Part;
-pub use assignor::Assignor;
-pub use leader::Leader;
-pub use membership::Membership;
+pub(crate) use assignor::Assignor;
+pub(crate) use leader::Leader;
+pub(crate) use membership::Membership;

@@ -5,7 +5,7 @@ use std::fmt;
 
 /// A piece of work: a connector itself, which divides its work, or one of its tasks.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Part {
+pub(crate) enum Part {
     /// The connector with this name.
     Connector(String),
     /// A task of a connector.
@@ -14,7 +14,7 @@ pub enum Part {
 
 impl Part {
     /// Returns the name of the connector that the part belongs to.
-    pub fn connector(&self) -> &str {
+    pub(crate) fn connector(&self) -> &str {
         match self {
             Self::Connector(name) => name,
             Self::Task(id) => &id.connector,

@@ -8,9 +8,9 @@
 //! Each part takes the records of its topic in their order. A record that cannot be understood
 //! changes nothing: it is a [`BrokenRecord`] that the caller can log, and all other records count
 //! as before.
-pub mod configs;
-pub mod offsets;
-pub mod statuses;
+pub(crate) mod configs;
+pub(crate) mod offsets;
+pub(crate) mod statuses;
 #[cfg(test)]
 mod tests;
 
@@ -19,11 +19,11 @@ use serde_json::Value;
 
 /// A record to be written to one of the topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TopicRecord {
+pub(crate) struct TopicRecord {
     /// The key, which says what the record is about.
-    pub key: Vec<u8>,
+    pub(crate) key: Vec<u8>,
     /// `None` deletes what was written under this key.
-    pub value: Option<Vec<u8>>,
+    pub(crate) value: Option<Vec<u8>>,
 }
 
 impl TopicRecord {
@@ -38,11 +38,11 @@ impl TopicRecord {
 /// A record that was ignored. The text does not repeat values, since these may be passwords.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("ignored the record `{key}`: {reason}")]
-pub struct BrokenRecord {
+pub(crate) struct BrokenRecord {
     /// The key of the record, as text.
-    pub key: String,
+    pub(crate) key: String,
     /// What is wrong with the record.
-    pub reason: String,
+    pub(crate) reason: String,
 }
 
 /// Returns the JSON of a record, or `None` for one that deletes.

@@ -74,7 +74,7 @@ impl Play {
 
     fn divide(&mut self, run: u64, tasks: &[&str]) -> Vec<Action> {
         let tasks = Ok(tasks.iter().map(|value| settings(value)).collect());
-        self.report(TaskConfigs {
+        self.report(Report::TaskConfigs {
             name: "a".to_owned(),
             run,
             tasks,
@@ -90,11 +90,13 @@ impl Play {
     }
 
     fn fail(&mut self, task: usize, run: u64) {
-        self.report(Report::Failed {
-            id: id(task),
-            run,
+        let cause = Cause {
             trace: "away".to_owned(),
-        });
+            allows_restart: true,
+            restarts: None,
+        };
+        self.herder
+            .task_failed(self.start + self.now, &id(task), run, cause);
     }
 
     fn connector(&self) -> &Connector {
@@ -156,10 +158,10 @@ fn a_new_configuration_restarts_all_tasks() {
 fn tasks_that_were_edited_in_a_pause_resume_only_with_their_new_settings() {
     let mut play = Play::with_two_tasks();
     let name = || "a".to_owned();
-    play.ask(SetTargetState(name(), Target::Paused));
+    play.ask(Request::SetTargetState(name(), Target::Paused));
     play.ask(Request::Put(name(), new("2")));
 
-    let actions = play.ask(SetTargetState(name(), Target::Running));
+    let actions = play.ask(Request::SetTargetState(name(), Target::Running));
     assert!(
         matches!(actions[..], [StartConnector { .. }]),
         "{actions:?}"
@@ -170,7 +172,7 @@ fn tasks_that_were_edited_in_a_pause_resume_only_with_their_new_settings() {
 #[test]
 fn connectors_pause_and_stop() {
     let mut play = Play::with_two_tasks();
-    let aim = |target| SetTargetState("a".to_owned(), target);
+    let aim = |target| Request::SetTargetState("a".to_owned(), target);
     assert_eq!(
         play.ask(aim(Target::Paused)),
         [PauseTask(id(0)), PauseTask(id(1))]

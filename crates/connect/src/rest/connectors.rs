@@ -10,9 +10,7 @@ use super::{
 use crate::{
     config_def::Settings,
     control::Position,
-    herder::{
-        Connector, Refusal, Request, ResetTopics, SetTargetState, State, Status, Target, TaskId,
-    },
+    herder::{Connector, Refusal, Request, State, Status, Target, TaskId},
     runtime::{guard::owner_of, messages::Problem},
 };
 use axum::{
@@ -426,7 +424,7 @@ async fn set_target_state(
 ) -> ApiResult<StatusCode> {
     match api
         .connect
-        .request(SetTargetState(name.clone(), target))
+        .request(Request::SetTargetState(name.clone(), target))
         .await
     {
         Ok(_) => Ok(done),
@@ -515,7 +513,11 @@ async fn reset_topics(Call { api, name, .. }: Call) -> ApiResult<StatusCode> {
         "topic.tracking.allow.reset",
         "Topic tracking reset is disabled.",
     )?;
-    match api.connect.request(ResetTopics(name.clone())).await {
+    match api
+        .connect
+        .request(Request::ResetTopics(name.clone()))
+        .await
+    {
         Err(problem) if problem != Refusal::UnknownConnector(name).into() => Err(problem.into()),
         _ => Ok(StatusCode::ACCEPTED),
     }

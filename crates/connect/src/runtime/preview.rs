@@ -38,8 +38,6 @@ const MAX_ERRORS: usize = 10;
 /// A preview ends early when its records take so much memory.
 const MAX_PREVIEW_MEMORY: usize = 32 << 20;
 
-pub use PreviewResult as Previewed;
-
 /// The first records that a connector would move.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct PreviewResult {

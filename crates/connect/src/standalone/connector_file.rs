@@ -6,7 +6,7 @@
 use crate::{
     Error, Result,
     config_def::Settings,
-    herder::{Refusal, Request, SetTargetState, Target},
+    herder::{Refusal, Request, Target},
     runtime::{context::WorkerContext, guard::Guard, offsets::replace},
 };
 use serde::{Deserialize, Serialize};
@@ -102,7 +102,7 @@ impl ConnectorFile {
                     config: new.config.clone(),
                 })
             }
-            (SetTargetState(_, state), Some(known)) => Some(StoredConnector {
+            (Request::SetTargetState(_, state), Some(known)) => Some(StoredConnector {
                 state: *state,
                 ..known.clone()
             }),

@@ -17,7 +17,7 @@ use mainstem_connect::{
     record::{Header, Record},
     transform,
 };
-use schema::data::{Data, Kind, Schema, Value, java_f32, java_f64};
+use schema::data::{Data, Kind, Schema, Value};
 use serde_json::Value as Json;
 use std::{collections::BTreeMap, fmt::Write, fs, path::PathBuf};
 
@@ -427,8 +427,8 @@ pub(crate) fn show_value(value: &Value) -> String {
         Value::Int16(value) => format!("int16 {value}"),
         Value::Int32(value) => format!("int32 {value}"),
         Value::Int64(value) => format!("int64 {value}"),
-        Value::Float32(value) => format!("float32 {}", java_f32(*value)),
-        Value::Float64(value) => format!("float64 {}", java_f64(*value)),
+        Value::Float32(value) => format!("float32 {}", java::float_to_string(*value)),
+        Value::Float64(value) => format!("float64 {}", java::double_to_string(*value)),
         Value::String(text) => format!("\"{text}\""),
         Value::Bytes(bytes) => format!("bytes {}", hexadecimal(bytes)),
         Value::Decimal(value) => format!("decimal {value}"),

@@ -10,7 +10,11 @@ mod plugins;
 mod requests;
 mod tolerance;
 
-use connect::{Connect, config_def::Settings, control::Problem, herder::State};
+use connect::{
+    Connect,
+    config_def::Settings,
+    control::{Problem, State},
+};
 use plugins::World;
 use std::{sync::Arc, time::Duration};
 use testkit::{TestBroker, eventually_async};

@@ -5,7 +5,7 @@ use super::{
     database::{Database, Which},
     runner::until,
 };
-use connect::{Connect, catalogue::Catalogue, config_def::Settings, herder::Target};
+use connect::{Connect, catalogue::Catalogue, config_def::Settings, control::Target};
 use std::time::{Duration, Instant};
 use testkit::TestBroker;
 

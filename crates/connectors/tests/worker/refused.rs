@@ -2,7 +2,10 @@
 //! first record comes.
 
 use connect::{
-    Connect, catalogue::Catalogue, config_def::Settings, control::Problem, herder::Target,
+    Connect,
+    catalogue::Catalogue,
+    config_def::Settings,
+    control::{Problem, Target},
 };
 
 const SINK: &[(&str, &str)] = &[

@@ -37,8 +37,6 @@ use crate::{
 };
 use bytes::Bytes;
 
-pub use self::{ValidatedBatch as Accepted, ValidationError as Rejected};
-
 /// What a topic asks of the batches that are produced to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {

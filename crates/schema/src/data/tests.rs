@@ -1,7 +1,4 @@
-use super::{
-    Blob, Data, Decimal, Error, FieldPath, Logical, PathSyntax, Schema, Text, Value, java_f32,
-    java_f64,
-};
+use super::{Blob, Data, Decimal, Error, FieldPath, Logical, PathSyntax, Schema, Text, Value};
 use bytes::Bytes;
 use proptest::prelude::*;
 use std::{cmp::Ordering, sync::Arc};
@@ -310,11 +307,11 @@ fn floats_are_written_as_in_java() {
         (f64::NEG_INFINITY, "-Infinity"),
         (f64::NAN, "NaN"),
     ] {
-        assert_eq!(java_f64(value), text);
+        assert_eq!(java::double_to_string(value), text);
     }
 
-    assert_eq!(java_f32(0.1), "0.1");
-    assert_eq!(java_f32(1e10), "1.0E10");
+    assert_eq!(java::float_to_string(0.1), "0.1");
+    assert_eq!(java::float_to_string(1e10), "1.0E10");
 }
 
 #[test]

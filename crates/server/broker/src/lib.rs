@@ -54,6 +54,3 @@ pub use server::{
     rebuild::{Origin, give_up_origin},
     trial_start::try_listeners,
 };
-
-/// The former name of [`FatalError`].
-pub use self::FatalError as Failed;

@@ -255,6 +255,3 @@ pub trait Coordinator {
     /// no records.
     fn refused(&mut self, now: Now, refusal: Refusal) -> TransitionOf<Self>;
 }
-
-/// The former name of [`ReplayResult`].
-pub use self::ReplayResult as Replayed;

@@ -249,9 +249,3 @@ fn wakes_for_its_own_deadlines_and_the_cores_timers() {
     );
     assert_eq!(driver.wake_at(), None);
 }
-
-/// Programs that use the former names must still compile.
-#[test]
-fn former_names_work() {
-    assert_eq!(crate::Replayed::Applied, crate::ReplayResult::Applied);
-}

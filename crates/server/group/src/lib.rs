@@ -100,10 +100,3 @@ pub use requests::{
 pub use rewind::{RewindOffsets, UncheckedOffset};
 pub use shard::Shard;
 pub use turn::Notice;
-
-// Former names.
-pub use self::GroupListing as Listed;
-pub use self::JoinReply as Joined;
-pub use self::LeaveResult as Left;
-pub use self::LeavingMember as Leaving;
-pub use self::SyncReply as Synced;

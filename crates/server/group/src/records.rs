@@ -368,6 +368,3 @@ fn group_value(message: GroupMetadataValue) -> GroupMetadata {
         members: members.collect(),
     }
 }
-
-/// The former name of [`ParsedRecord`].
-pub use self::ParsedRecord as Parsed;

@@ -100,6 +100,3 @@ pub use scrubbing::LogDamage;
 pub use start::{LogOwner, owner, read_image};
 pub use takeover::ControllerSettings;
 pub use timeouts::{QuorumTimeouts, transfer_time};
-
-/// The former name of [`CommittedDecision`].
-pub use self::CommittedDecision as Committed;

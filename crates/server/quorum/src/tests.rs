@@ -175,12 +175,3 @@ fn voters(ids: &[i32]) -> BTreeMap<VoterKey, VoterEndpoint> {
     };
     ids.iter().map(|id| (key(id), endpoint())).collect()
 }
-
-/// Programs that use the former names must still compile.
-#[test]
-fn former_names_work() {
-    let _: crate::CommittedDecision<()> = crate::Committed {
-        offset: base::Offset::ZERO,
-        reply: (),
-    };
-}

@@ -105,6 +105,3 @@ pub use manager::{
 };
 pub use names::{DirectoryId, InvalidPartitionName, TopicPartition};
 pub use verifications::{Admission, Guard};
-
-/// The former name of [`RecordLocation`].
-pub use self::RecordLocation as Found;

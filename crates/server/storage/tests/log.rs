@@ -837,9 +837,3 @@ fn room_ahead_is_given_back() {
     manager.shutdown(base::BrokerEpoch(1)).unwrap();
     assert_eq!(fs.reserved_bytes(), 0, "after a clean stop");
 }
-
-/// Programs that use the former names must still compile.
-#[test]
-fn former_names_work() {
-    let _: Option<mainstem_storage::RecordLocation> = None::<mainstem_storage::Found>;
-}

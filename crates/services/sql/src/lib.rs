@@ -1,12 +1,8 @@
 //! The SQL server: tables, sources, materialized views and sinks in PostgreSQL's dialect, and
 //! streams and persistent queries in ksqlDB's.
 //!
-//! [`engine`] holds the catalog that the commands so far have built, [`server`] puts a cluster
-//! around it, and [`rest`] speaks HTTP.
-//!
-//! In ksqlDB's dialect, [`text`] reads a statement, [`plan`] plans it with the [`catalogue`],
-//! [`eval`] and [`functions`], and [`topology`] turns the plan into one that `streams` runs.
-//! [`mod@format`] reads and writes records, and [`tester`] runs statements without a cluster.
+//! [`server`] puts a cluster around the catalog that the commands so far have built, and [`rest`]
+//! speaks HTTP.
 //!
 //! This crate builds the parts and has the ports. The parts are in five internal crates:
 //! `sql_catalog`, `sql_runtime`, `sql_relations`, `sql_statements` and `ksql`. Each concern is a type
@@ -17,7 +13,6 @@
 //!
 //! | layer | what it has |
 //! |---|---|
-//! | `engine` (each one module) | The catalog with ksqlDB's planner, for other programs. |
 //! | `server`, `ports` | Builds the parts, and hands them the requests of REST and of PostgreSQL's protocol. |
 //!
 //! Invariants:
@@ -32,40 +27,10 @@
 
 #![warn(missing_docs)]
 
-pub mod engine;
 mod ports;
 pub mod server;
 
 pub use ports::{http, rest};
-pub use sql_plan::{catalogue, eval, functions, plan, text};
-
-/// Reads and writes the keys and values of records.
-pub mod format {
-    pub use sql_topology::format::{Codec, Topic, json};
-}
-
-/// Connects statements to the schemas in the schema registry.
-pub mod registry {
-    pub use sql_runtime::registry::{register, with_columns};
-}
-
-/// Runs statements and records without a cluster, and compares what comes out.
-///
-/// A `Case` compares records as ksqlDB's test runner does, and a `ScriptTest` has statements with
-/// ASSERT between them.
-pub mod tester {
-    pub use ksql::tester::{
-        Bench, Case, ScriptTest, cases, definition, equal, has_message, parse_exactly, record,
-        register_schemas, script_tests,
-    };
-}
-
-/// Turns a plan into a topology of `streams`.
-pub mod topology {
-    pub use sql_topology::topology::{
-        Host, ResultRow, ResultRow as HandedRow, topology, transient,
-    };
-}
 
 /// The release of ksqlDB whose language and interface these are.
 pub const KSQL_VERSION: &str = "0.29.0";

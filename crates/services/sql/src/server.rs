@@ -1,4 +1,4 @@
-//! A server for SQL: the [`Engine`](crate::engine::Engine) with a cluster around it.
+//! A server for SQL: the [`Engine`](sql_catalog::engine::Engine) with a cluster around it.
 //!
 //! [`Server`] only passes calls on to the layers below it, which the [crate's page](crate) lists.
 //!
@@ -43,9 +43,7 @@ pub use sql_runtime::{
     },
 };
 pub use sql_statements::statements::routing::{Endpoint, endpoint_of, is_write};
-
-// Earlier names.
-pub use self::{BoxFuture as Later, ClusterError as Problem, TopicRecord as Received};
+pub use sql_topology::topology::Host;
 
 use components::Components;
 use config::policy::Notice;
@@ -58,7 +56,6 @@ use sql_runtime::{
     request::dialect::Dialect,
     rights::access::Access,
 };
-use sql_topology::topology::Host;
 use startup::{start_headless, start_interactive};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 

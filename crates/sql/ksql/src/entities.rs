@@ -1,70 +1,15 @@
 //! Renders typed responses and failures as ksqlDB's JSON entities.
-use crate::planner::KsqlPlanner;
 use serde_json::{Map, Value, json};
 use sql_catalog::engine::{
-    CommandId, ConnectorPlugin, ConnectorSummary, ExternalRequest, Insertion, Outcome,
-    PartitionOffsets, PropertyValue, QueryDescription, QueryOffsets, QueryState, QuerySummary,
-    Response, Session, SourceDescription, Statistic, Status, TopicInfo, Topics, Write,
+    ConnectorPlugin, ConnectorSummary, PartitionOffsets, PropertyValue, QueryDescription,
+    QueryOffsets, QueryState, QuerySummary, Response, SourceDescription, Statistic, TopicInfo,
 };
 use sql_plan::{
     catalogue::{Schema, Source, WindowInfo},
     functions::{Form, Function, Parameter},
-    text::{ColumnRole, Error, Field, ParsedStatement, SourceKind, SqlType},
+    text::{ColumnRole, Field, SourceKind, SqlType},
 };
 use sql_runtime::request::reply::StatementResponse;
-
-/// An [`Outcome`] whose response is rendered as JSON. `Engine::ask` returns it.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Reply {
-    /// As ksqlDB's REST API has it.
-    Entity(Value),
-    /// The statement changed the session, and has no response.
-    Nothing,
-    /// The statement must be written to the command topic.
-    Write(Box<Write>),
-    /// The statement produces this record.
-    Insert(Insertion),
-    /// The statement is about connectors or schemas, which other servers have.
-    Elsewhere(ExternalRequest),
-}
-
-impl KsqlPlanner<'_> {
-    /// Like [`KsqlPlanner::prepare`], but returns a response as ksqlDB's JSON.
-    pub fn ask(
-        &self,
-        parsed: &ParsedStatement,
-        session: &mut Session,
-        topics: &Topics,
-        now_ms: i64,
-    ) -> Result<Reply, Error> {
-        Ok(match self.prepare(parsed, session, topics, now_ms)? {
-            Outcome::Response(response) => Reply::Entity(entity(&parsed.text, &response)),
-            Outcome::SessionChanged => Reply::Nothing,
-            Outcome::Write(write) => Reply::Write(write),
-            Outcome::Insert(record) => Reply::Insert(record),
-            Outcome::InsertAll(_) => {
-                return Err(Error::new(
-                    "a `Reply` holds one record; use `Engine::prepare` for more",
-                ));
-            }
-            Outcome::External(request) => Reply::Elsewhere(request),
-        })
-    }
-}
-
-impl Reply {
-    /// Returns the JSON response to a command that was written.
-    pub fn status(text: &str, id: &CommandId, status: &Status, offset: i64) -> Value {
-        entity(
-            text,
-            &Response::Command {
-                id: id.clone(),
-                status: status.clone(),
-                offset,
-            },
-        )
-    }
-}
 
 pub fn render(response: &StatementResponse) -> Value {
     let mut entity = entity(&response.statement, &response.response);
@@ -76,7 +21,7 @@ pub fn render(response: &StatementResponse) -> Value {
     entity
 }
 
-fn entity(statement: &str, response: &Response) -> Value {
+pub(crate) fn entity(statement: &str, response: &Response) -> Value {
     let (kind, content) = match response {
         Response::Warning(message) => ("warning_entity", json!({ "message": message })),
         Response::Command { id, status, offset } => (

@@ -20,8 +20,6 @@ pub use self::properties::{SourceProperties, WindowInfo, WindowKind};
 pub use self::schema::{PSEUDO_COLUMNS, Schema, WINDOW_BOUNDS, is_system_column};
 
 pub use self::timing::DeclaredTiming;
-// Earlier names.
-pub use self::QueryUsage as Uses;
 
 use crate::{
     plan::DdlCommand,

@@ -30,9 +30,6 @@ pub use reference::{describe, reference};
 pub use signature::{Argument, Generics, Parameter, ParameterType, Signature};
 pub(crate) use standard::CATEGORY as STANDARD;
 
-// Earlier names.
-pub use self::{Overload as FoundForm, OverloadMatch as Found};
-
 use crate::{
     eval::{RowError, Scratch, TEXT_COPIES, VALUE_BYTES, widened},
     text::{Definition, Error, FILTERED, SqlType, nearest, split_pinned},

@@ -46,9 +46,6 @@ pub use sql_type::{Field, SqlType};
 pub(crate) use standard::{FILTERED, Interval};
 pub use tree::*;
 
-// Earlier names.
-pub use self::{ParsedStatement as Parsed, SourceNames as Nameable};
-
 type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// Reads all statements of a text. Each must end with a semicolon.

@@ -80,11 +80,6 @@ impl Client {
             }),
         }
     }
-
-    /// Another name for [`Client::respond`].
-    pub fn answer(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-        self.respond(message)
-    }
 }
 
 #[cfg(test)]
@@ -95,10 +90,10 @@ mod tests {
     fn plain_ends_with_the_first_answer() {
         let (message, mut client) = Client::plain("a", "b").unwrap();
         assert_eq!(message, b"\0a\0b");
-        assert_eq!(client.answer(b""), Ok(None));
+        assert_eq!(client.respond(b""), Ok(None));
         let (_, mut client) = Client::plain("a", "b").unwrap();
         assert!(matches!(
-            client.answer(b"more"),
+            client.respond(b"more"),
             Err(Error::Malformed {
                 mechanism: "PLAIN",
                 ..
@@ -111,10 +106,10 @@ mod tests {
         let (_, mut client) = Client::oauthbearer("t", &Extensions::new()).unwrap();
         let refusal = oauthbearer::refusal("invalid_token", None);
         assert_eq!(
-            client.answer(&refusal),
+            client.respond(&refusal),
             Ok(Some(oauthbearer::ACKNOWLEDGED.to_vec()))
         );
-        let refused = client.answer(b"").unwrap_err();
+        let refused = client.respond(b"").unwrap_err();
         assert_eq!(
             refused,
             Error::Refused(r#"{"status":"invalid_token"}"#.to_owned())

@@ -99,11 +99,6 @@ impl<R: Read> Input<R> {
         self.filled
     }
 
-    /// Another name of [`Input::buffered_len`].
-    pub fn held(&self) -> usize {
-        self.buffered_len()
-    }
-
     fn consume(&mut self, count: usize) {
         self.buffer.copy_within(count..self.filled, 0);
         self.filled -= count;

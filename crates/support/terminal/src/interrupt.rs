@@ -47,16 +47,6 @@ impl Interrupt {
             Err(_) => std::future::pending().await,
         }
     }
-
-    /// Another name of [`Interrupt::is_requested`].
-    pub fn is_asked(&self) -> bool {
-        self.is_requested()
-    }
-
-    /// Another name of [`Interrupt::wait`].
-    pub async fn asked(&mut self) -> Exit {
-        self.wait().await
-    }
 }
 
 fn listen_forever(

@@ -22,21 +22,3 @@ pub use notes::{write_note, write_result};
 pub use quantities::{byte_size, counted};
 pub use shown::{ForPeople, completed, is_secret, json, visible, visible_lines, word};
 pub use signals::{EndSignals, REPEAT_WINDOW};
-
-/// Another name of [`REPEAT_WINDOW`].
-pub const SAME_WISH: std::time::Duration = REPEAT_WINDOW;
-pub use run_blocking as apart;
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn earlier_names_still_work() {
-        assert_eq!(crate::SAME_WISH, crate::REPEAT_WINDOW);
-        let _ = (
-            crate::Interrupt::asked,
-            crate::Interrupt::is_asked,
-            crate::Input::<&[u8]>::held,
-        );
-        drop(crate::apart(|| Ok(())));
-    }
-}

@@ -461,15 +461,6 @@ impl Connection {
         })
     }
 
-    /// Another name for [`Connection::send_without_response`].
-    pub fn send_without_answer<R: Request>(
-        &self,
-        request: &R,
-        version: i16,
-    ) -> Result<PendingWrite<R>, Error> {
-        self.send_without_response(request, version)
-    }
-
     fn enqueue(
         &self,
         api: ApiKey,

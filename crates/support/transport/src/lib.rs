@@ -60,12 +60,6 @@ pub use sasl::Sasl;
 pub use tls::Tls;
 pub use versions::OfferedApi;
 
-// Earlier names, which programs still use.
-#[doc(hidden)]
-pub use self::PendingResponse as Pending;
-#[doc(hidden)]
-pub use self::PendingWrite as Unanswered;
-
 /// The longest time that is added to an `Instant`. Programs pass `Duration::MAX` for "no limit",
 /// which would overflow.
 pub const FOREVER: std::time::Duration = std::time::Duration::from_secs(30 * 365 * 86_400);

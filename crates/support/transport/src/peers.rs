@@ -114,16 +114,6 @@ impl Peers {
         self.connection(to, purpose).await?.request(request).await
     }
 
-    /// Another name for [`Peers::request`].
-    pub async fn ask<R: Request>(
-        &self,
-        to: NodeId,
-        purpose: Purpose,
-        request: &R,
-    ) -> Result<R::Response, Error> {
-        self.request(to, purpose, request).await
-    }
-
     /// Returns the connection, and opens it if needed. With it, a caller can choose versions, or
     /// send several requests before the first is answered.
     pub async fn connection(&self, to: NodeId, purpose: Purpose) -> Result<Connection, Error> {

@@ -39,10 +39,6 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 use trust::{ServerVerifier, TrustAnchors};
 pub(crate) use watched_files::WatchedFiles;
 
-// Earlier names, which programs still use.
-#[doc(hidden)]
-pub use self::StoreOptions as Opening;
-
 /// How connections are encrypted. By default, the client trusts the certificates that the operating
 /// system trusts, and has no certificate of its own.
 #[derive(Clone, Debug)]
@@ -125,7 +121,7 @@ pub enum Form {
 /// Does not show the passwords.
 impl fmt::Debug for StoreOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Opening")
+        f.debug_struct("StoreOptions")
             .field("form", &self.form)
             .finish_non_exhaustive()
     }

@@ -142,7 +142,7 @@ fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
 
 /// The end of an argument also ends a statement. A file without the semicolon may be cut off.
 fn with_semicolon(statements: String) -> String {
-    if sql::text::split(&statements).unfinished.is_some() {
+    if sql_plan::text::split(&statements).unfinished.is_some() {
         statements + "\n;"
     } else {
         statements
@@ -170,7 +170,11 @@ fn before_exit(statements: &str) -> usize {
     for line in statements.split_inclusive('\n') {
         let word = line.trim().trim_end_matches(';').to_ascii_lowercase();
         let leaves = matches!(word.as_str(), "exit" | "quit");
-        if leaves && sql::text::split(&statements[..start]).unfinished.is_none() {
+        if leaves
+            && sql_plan::text::split(&statements[..start])
+                .unfinished
+                .is_none()
+        {
             return start;
         }
         start += line.len();

@@ -10,8 +10,8 @@ use crate::{
         statuses::{StatusRecord, WorkerStatus},
     },
     herder::{
-        Connector, Herder, NewConnector, Refusal, Request, ResetTopics, SetTargetState, State,
-        Status, Target, TaskId, restarts::Restarts,
+        Connector, Herder, NewConnector, Refusal, Request, State, Status, Target, TaskId,
+        restarts::Restarts,
     },
     runtime::messages::Problem,
 };
@@ -69,9 +69,9 @@ impl Actor {
         let name = request.connector().to_owned();
         let is_for_any_worker = matches!(
             request,
-            SetTargetState(_, Target::Running | Target::Paused)
+            Request::SetTargetState(_, Target::Running | Target::Paused)
                 | Request::RestartTask(_)
-                | ResetTopics(_)
+                | Request::ResetTopics(_)
         );
         if self.is_leader && !is_for_any_worker {
             self.claim_leadership().await?;
@@ -122,7 +122,7 @@ impl Actor {
                     ],
                 )
             }
-            SetTargetState(_, target) => {
+            Request::SetTargetState(_, target) => {
                 let mut records = vec![ConfigRecord::Target {
                     connector: connector(),
                     target: Some(target),
@@ -162,7 +162,7 @@ impl Actor {
                 self.carry_out(vec![action]).await;
                 return Ok(self.shown(&name));
             }
-            ResetTopics(_) => {
+            Request::ResetTopics(_) => {
                 let topics: Vec<_> = self
                     .known
                     .topics(&name)

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 /// Takes a record of the topic. Returns the connector or task that it has a status of.
 pub(super) fn note(statuses: &mut Statuses, record: &ConsumedRecord) -> Option<Part> {
-    let read = statuses.read_part(
+    let read = statuses.read(
         record.key.as_deref().unwrap_or_default(),
         record.value.as_deref(),
     );

@@ -13,17 +13,17 @@ use crate::{
             statuses::{StatusRecord, TopicUse},
         },
     },
-    herder::{Report, TaskConfigs, TaskId},
+    herder::{Report, TaskId},
     plugins::lookup,
     runtime::context::spawn,
 };
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::time::sleep;
 
 impl Actor {
     pub(super) async fn report(&mut self, report: Report) {
         match report {
-            TaskConfigs { name, run, tasks } => {
+            Report::TaskConfigs { name, run, tasks } => {
                 if self
                     .assigned
                     .divided(&name, run, tasks.as_ref().err().cloned())
@@ -34,10 +34,6 @@ impl Actor {
                 }
             }
             Report::Started { id, run, is_paused } => self.assigned.started(&id, run, is_paused),
-            Report::Failed { id, run, trace } => {
-                self.assigned
-                    .failed(Instant::now(), &id, run, Error::new(trace).into());
-            }
             Report::Topic { connector, topic } => {
                 let is_known = self
                     .known

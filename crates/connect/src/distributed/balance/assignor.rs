@@ -21,7 +21,7 @@ use std::{
 
 /// The leader's memory of earlier rounds. A new leader begins with an empty one.
 #[derive(Clone, Debug)]
-pub struct Assignor {
+pub(crate) struct Assignor {
     /// How long lost work waits (`scheduled.rebalance.max.delay.ms`).
     max_delay: Duration,
     /// All work that had a worker after the last round, or waited for its own.
@@ -44,36 +44,36 @@ pub struct Assignor {
 
 /// What the leader knows at the beginning of a round.
 #[derive(Clone, Debug)]
-pub struct Round {
+pub(crate) struct Round {
     /// The generation of the group in this round.
-    pub generation: i32,
+    pub(crate) generation: i32,
     /// The last round whose result this member has received. If it is not the last that this
     /// assignor decided, the others may not know that decision either.
-    pub last_completed: Option<i32>,
+    pub(crate) last_completed: Option<i32>,
     /// All connectors and tasks that should run.
-    pub configured: BTreeSet<Part>,
+    pub(crate) configured: BTreeSet<Part>,
     /// What each member runs.
-    pub members: BTreeMap<String, Vec<Part>>,
+    pub(crate) members: BTreeMap<String, Vec<Part>>,
 }
 
 /// What a round means for one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Share {
+pub(crate) struct Share {
     /// What the member must start.
-    pub starts: Vec<Part>,
+    pub(crate) starts: Vec<Part>,
     /// What the member must stop.
-    pub stops: Vec<Part>,
+    pub(crate) stops: Vec<Part>,
     /// What it runs after the round.
-    pub runs: Vec<Part>,
+    pub(crate) runs: Vec<Part>,
 }
 
 /// The result of a round.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Decision {
+pub(crate) struct Decision {
     /// The assignment of each member, by member id.
-    pub members: BTreeMap<String, Share>,
+    pub(crate) members: BTreeMap<String, Share>,
     /// When the members join again although nothing has happened. Zero if there is no need.
-    pub delay: Duration,
+    pub(crate) delay: Duration,
 }
 
 /// The work of a member while a round is decided.
@@ -140,7 +140,7 @@ type Revocations = BTreeMap<String, BTreeSet<Part>>;
 
 impl Assignor {
     /// Creates an assignor. `max_delay` is `scheduled.rebalance.max.delay.ms`.
-    pub fn new(max_delay: Duration) -> Self {
+    pub(crate) fn new(max_delay: Duration) -> Self {
         Self {
             max_delay,
             previous: BTreeSet::new(),
@@ -155,11 +155,6 @@ impl Assignor {
         }
     }
 
-    /// Decides a round.
-    pub fn assign(&mut self, now: Instant, round: &Round) -> Decision {
-        self.assign_with_owners(now, round, &BTreeMap::new())
-    }
-
     /// Lets the next round give lost work to other workers, although its delay is not over.
     pub(super) fn end_delay(&mut self, now: Instant) {
         self.due = self.due.map(|due| due.min(now));
@@ -170,7 +165,7 @@ impl Assignor {
     }
 
     /// Decides a round. `owners` has for each part the member at the address where it last ran.
-    pub(super) fn assign_with_owners(
+    pub(super) fn assign(
         &mut self,
         now: Instant,
         round: &Round,

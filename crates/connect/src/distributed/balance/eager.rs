@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns what each member runs from now on. First all connectors are given out and then all
 /// tasks, since a task costs more than the connector it belongs to.
-pub fn assign(
+pub(crate) fn assign(
     configured: &BTreeSet<Part>,
     members: &BTreeSet<String>,
 ) -> BTreeMap<String, Vec<Part>> {

@@ -19,7 +19,7 @@ use std::{
 /// A worker in its role as the leader of the group. Every worker keeps one, and uses it when it
 /// leads.
 #[derive(Clone, Debug)]
-pub struct Leader {
+pub(crate) struct Leader {
     assignor: Assignor,
     /// The address of the worker that runs each part.
     owners: BTreeMap<Part, String>,
@@ -30,26 +30,24 @@ pub struct Leader {
     pub(crate) workers: Vec<String>,
 }
 
-pub use JoinResult as Joined;
-
 /// What the leader learns at the beginning of a round.
 #[derive(Clone, Debug)]
-pub struct JoinResult {
+pub(crate) struct JoinResult {
     /// The generation of the group in this round.
-    pub generation: i32,
+    pub(crate) generation: i32,
     /// The last round whose result this member has received.
-    pub last_completed: Option<i32>,
+    pub(crate) last_completed: Option<i32>,
     /// The protocol that the group has chosen.
-    pub protocol: Protocol,
+    pub(crate) protocol: Protocol,
     /// The member id of the leader.
-    pub leader: String,
+    pub(crate) leader: String,
     /// What each member has said, by member id.
-    pub members: BTreeMap<String, Metadata>,
+    pub(crate) members: BTreeMap<String, Metadata>,
 }
 
 impl Leader {
     /// `max_delay` is the setting `scheduled.rebalance.max.delay.ms`.
-    pub fn new(max_delay: Duration) -> Self {
+    pub(crate) fn new(max_delay: Duration) -> Self {
         Self {
             assignor: Assignor::new(max_delay),
             owners: BTreeMap::new(),
@@ -60,7 +58,7 @@ impl Leader {
 
     /// Returns the address of the worker that runs each part, for requests that only this worker
     /// can carry out. Other workers than the leader do not know it.
-    pub fn owners(&self) -> &BTreeMap<Part, String> {
+    pub(crate) fn owners(&self) -> &BTreeMap<Part, String> {
         &self.owners
     }
 
@@ -82,7 +80,7 @@ impl Leader {
     }
 
     /// Decides a round. Returns what each member is told, by member id.
-    pub fn decide(
+    pub(crate) fn decide(
         &mut self,
         now: Instant,
         joined: JoinResult,
@@ -166,7 +164,7 @@ impl Leader {
             members: runs,
         };
         let owners = self.last_owners_among(&members);
-        let decision = self.assignor.assign_with_owners(now, &round, &owners);
+        let decision = self.assignor.assign(now, &round, &owners);
         let mut told = BTreeMap::new();
 
         for (member, share) in decision.members {
@@ -202,7 +200,7 @@ impl Leader {
 }
 
 /// Returns everything that must run according to the topic of configurations.
-pub fn configured(configs: &Configs) -> BTreeSet<Part> {
+pub(crate) fn configured(configs: &Configs) -> BTreeSet<Part> {
     let mut parts = BTreeSet::new();
     for (name, connector) in configs.connectors() {
         parts.insert(Part::Connector(name.to_owned()));

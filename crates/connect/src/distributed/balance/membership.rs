@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, time::Instant};
 
 /// The part that a worker has in its group.
 #[derive(Clone, Debug, Default)]
-pub struct Membership {
+pub(crate) struct Membership {
     /// The leader's last decision, with everything in `assigned` that this worker has.
     last: Option<Assignment>,
     protocol: Option<Protocol>,
@@ -20,7 +20,7 @@ pub struct Membership {
 
 /// What a worker does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
+pub(crate) enum Step {
     /// Read the topic of configurations up to this offset, and ask again. Start nothing before
     /// that.
     CatchUp(i64),
@@ -36,7 +36,12 @@ pub enum Step {
 impl Membership {
     /// Returns the names of the protocols that this worker can speak, best first, with what it says
     /// in each.
-    pub fn offers(&self, best: Protocol, url: &str, config_offset: i64) -> Vec<(String, Bytes)> {
+    pub(crate) fn offers(
+        &self,
+        best: Protocol,
+        url: &str,
+        config_offset: i64,
+    ) -> Vec<(String, Bytes)> {
         let metadata = Metadata {
             url: url.to_owned(),
             config_offset,
@@ -48,22 +53,22 @@ impl Membership {
     }
 
     /// Returns what this worker has.
-    pub fn parts(&self) -> &[Part] {
+    pub(crate) fn parts(&self) -> &[Part] {
         self.last.as_ref().map_or(&[], |last| &last.assigned)
     }
 
     /// Returns the leader's last decision. `assigned` has everything that this worker has.
-    pub fn last(&self) -> Option<&Assignment> {
+    pub(crate) fn last(&self) -> Option<&Assignment> {
         self.last.as_ref()
     }
 
     /// Returns when to ask for the next step although nothing has happened.
-    pub fn due(&self) -> Option<Instant> {
+    pub(crate) fn due(&self) -> Option<Instant> {
         self.due
     }
 
     /// Notes that a round begins. Returns what must stop before the worker joins it.
-    pub fn prepare(&mut self) -> Vec<Part> {
+    pub(crate) fn prepare(&mut self) -> Vec<Part> {
         if self.protocol == Some(Protocol::Eager) {
             self.leave()
         } else {
@@ -73,7 +78,7 @@ impl Membership {
 
     /// Notes that this worker is no member any longer. Returns what must stop: others may have it
     /// already.
-    pub fn leave(&mut self) -> Vec<Part> {
+    pub(crate) fn leave(&mut self) -> Vec<Part> {
         std::mem::take(self)
             .last
             .map(|last| last.assigned)
@@ -81,7 +86,7 @@ impl Membership {
     }
 
     /// Notes the result of a round. Returns what must stop.
-    pub fn receive(
+    pub(crate) fn receive(
         &mut self,
         now: Instant,
         protocol: Protocol,
@@ -119,7 +124,7 @@ impl Membership {
     }
 
     /// Decides what to do, given how far this worker has read the topic of configurations.
-    pub fn step(&mut self, now: Instant, config_offset: i64) -> Step {
+    pub(crate) fn step(&mut self, now: Instant, config_offset: i64) -> Step {
         let Some(last) = &mut self.last else {
             return Step::Rejoin;
         };

@@ -13,7 +13,7 @@ const CONNECTOR: i32 = -1;
 
 /// A protocol that a group can agree on. The order is that of their age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     /// Everybody stops everything before each round.
     Eager,
     /// Everybody goes on with what stays where it is.
@@ -25,7 +25,7 @@ pub enum Protocol {
 impl Protocol {
     /// Returns the name in the group. That of the setting `connect.protocol` differs for the
     /// oldest.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Eager => "default",
             Self::Compatible => "compatible",
@@ -34,14 +34,14 @@ impl Protocol {
     }
 
     /// Returns the protocol with a name, as the group has it.
-    pub fn named(name: &str) -> Option<Self> {
+    pub(crate) fn named(name: &str) -> Option<Self> {
         [Self::Eager, Self::Compatible, Self::Sessioned]
             .into_iter()
             .find(|protocol| protocol.name() == name)
     }
 
     /// Returns all protocols that a worker offers to the group, best first.
-    pub fn and_older(self) -> impl Iterator<Item = Self> {
+    pub(crate) fn and_older(self) -> impl Iterator<Item = Self> {
         [Self::Sessioned, Self::Compatible, Self::Eager]
             .into_iter()
             .filter(move |protocol| *protocol <= self)
@@ -54,49 +54,47 @@ impl Protocol {
 
 /// What a worker says when it joins.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Metadata {
+pub(crate) struct Metadata {
     /// Address of its REST API.
-    pub url: String,
+    pub(crate) url: String,
     /// How far it has read the topic of configurations:
-    /// [`Configs::offset`](crate::state::configs::Configs::offset).
-    pub config_offset: i64,
+    /// [`Configs::offset`](crate::distributed::state::configs::Configs::offset).
+    pub(crate) config_offset: i64,
     /// What it runs, with the leader's last decision. `None` if it runs nothing, and always with
     /// [`Protocol::Eager`].
-    pub runs: Option<Assignment>,
+    pub(crate) runs: Option<Assignment>,
 }
 
 /// What the leader tells a worker.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Assignment {
+pub(crate) struct Assignment {
     /// The leader does not know yet what some member knows. All keep what they have, and join
     /// again.
-    pub is_mismatch: bool,
+    pub(crate) is_mismatch: bool,
     /// The member id of the leader.
-    pub leader: String,
+    pub(crate) leader: String,
     /// Address of the leader's REST API.
-    pub leader_url: String,
+    pub(crate) leader_url: String,
     /// The configurations that the decision is based on. A worker that has read less must read on
     /// first.
-    pub config_offset: i64,
+    pub(crate) config_offset: i64,
     /// With [`Protocol::Eager`] everything that the worker runs, otherwise what it starts in
     /// addition.
-    pub assigned: Vec<Part>,
+    pub(crate) assigned: Vec<Part>,
     /// What it stops. It joins again then, so that others get it.
-    pub revoked: Vec<Part>,
+    pub(crate) revoked: Vec<Part>,
     /// When to join again, since work waits for a lost worker. Zero if there is no need.
-    pub delay: Duration,
+    pub(crate) delay: Duration,
 }
-
-pub use MalformedMessage as Malformed;
 
 /// Bytes that are no message of a version that can be understood.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a member of the group has sent bytes that no worker of Kafka Connect sends")]
-pub struct MalformedMessage;
+pub(crate) struct MalformedMessage;
 
 impl Metadata {
     /// Returns the bytes for a JoinGroup request.
-    pub fn encode(&self, protocol: Protocol) -> Bytes {
+    pub(crate) fn encode(&self, protocol: Protocol) -> Bytes {
         let mut bytes = Vec::new();
         bytes.put_i16(protocol.version());
         put_text(&mut bytes, &self.url);
@@ -115,7 +113,7 @@ impl Metadata {
     }
 
     /// Parses the metadata of a member, in any version of the protocol.
-    pub fn decode(mut bytes: Bytes) -> Result<Self, MalformedMessage> {
+    pub(crate) fn decode(mut bytes: Bytes) -> Result<Self, MalformedMessage> {
         let version = version(&mut bytes)?;
         let url = text(&mut bytes)?;
         let config_offset = bytes.try_get_i64().map_err(|_| MalformedMessage)?;
@@ -139,7 +137,7 @@ impl Metadata {
 
 impl Assignment {
     /// Returns the bytes for a SyncGroup request.
-    pub fn encode(&self, protocol: Protocol) -> Bytes {
+    pub(crate) fn encode(&self, protocol: Protocol) -> Bytes {
         let mut bytes = Vec::new();
         bytes.put_i16(protocol.version());
         bytes.put_i16(self.is_mismatch.into());
@@ -155,7 +153,7 @@ impl Assignment {
     }
 
     /// Parses an assignment, in any version of the protocol.
-    pub fn decode(mut bytes: Bytes) -> Result<Self, MalformedMessage> {
+    pub(crate) fn decode(mut bytes: Bytes) -> Result<Self, MalformedMessage> {
         let version = version(&mut bytes)?;
         let is_mismatch = bytes.try_get_i16().map_err(|_| MalformedMessage)? != 0;
         let leader = text(&mut bytes)?;

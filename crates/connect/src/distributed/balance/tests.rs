@@ -7,7 +7,7 @@ use super::{
     messages::{Assignment, MalformedMessage, Metadata, Protocol},
     *,
 };
-use crate::herder::TaskId;
+use crate::{distributed::part::Part, herder::TaskId};
 use bytes::Bytes;
 use serde_json::Value;
 use std::{
@@ -186,7 +186,7 @@ fn rounds_end_as_in_kafka_connect() {
         };
 
         let now = start + Duration::from_millis(number(&line, "now") as u64);
-        let mut ours = assignor.assign(now, &round);
+        let mut ours = assignor.assign(now, &round, &BTreeMap::new());
         for share in ours.members.values_mut() {
             share.runs.sort();
             share.starts.sort();

@@ -32,7 +32,7 @@ const LOGGER: &str = "logger-cluster-";
 
 /// A record of the topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ConfigRecord {
+pub(crate) enum ConfigRecord {
     /// The configuration of a connector. `None` deletes the connector.
     Connector {
         /// The name of the connector.
@@ -103,24 +103,24 @@ impl SecretHolder {
 
 /// A request to restart a connector, its tasks, or both (KIP-745).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Restart {
+pub(crate) struct Restart {
     /// The name of the connector.
-    pub connector: String,
+    pub(crate) connector: String,
     /// Whether its tasks restart, too.
-    pub includes_tasks: bool,
+    pub(crate) includes_tasks: bool,
     /// Whether only what has failed restarts.
-    pub only_failed: bool,
+    pub(crate) only_failed: bool,
 }
 
 /// The key with which workers sign the requests that they send to each other.
 #[derive(Clone, PartialEq, Eq)]
-pub struct SessionKey {
+pub(crate) struct SessionKey {
     /// The secret bytes.
-    pub key: Vec<u8>,
+    pub(crate) key: Vec<u8>,
     /// Java's name of the algorithm that the key is for, such as `HmacSHA256`.
-    pub algorithm: String,
+    pub(crate) algorithm: String,
     /// Milliseconds since 1970.
-    pub created: i64,
+    pub(crate) created: i64,
 }
 
 impl fmt::Debug for SessionKey {
@@ -133,7 +133,7 @@ impl fmt::Debug for SessionKey {
 
 impl ConfigRecord {
     /// Returns the record as Kafka Connect writes it.
-    pub fn encode(&self) -> TopicRecord {
+    pub(crate) fn encode(&self) -> TopicRecord {
         let properties = |config: &Settings| json!({ "properties": config });
         match self {
             Self::Connector { name, config } => TopicRecord::new(
@@ -293,7 +293,7 @@ fn target(value: &Value) -> Result<Target, String> {
 
 /// What a record has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub(crate) enum Change {
     /// A connector is new, or has another configuration.
     Connector(String),
     /// A connector was deleted.
@@ -317,20 +317,20 @@ pub enum Change {
 
 /// A connector as the topic describes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ConnectorConfig {
+pub(crate) struct ConnectorConfig {
     /// The settings of the connector.
-    pub config: Settings,
+    pub(crate) config: Settings,
     /// The settings of its tasks, by number.
-    pub tasks: Vec<Settings>,
+    pub(crate) tasks: Vec<Settings>,
     /// The configuration that was valid when the connector divided its work, if it has done so.
-    pub divided: Option<Settings>,
+    pub(crate) divided: Option<Settings>,
     /// Whether settings of tasks are missing. The connector must divide its work again.
-    pub is_incomplete: bool,
+    pub(crate) is_incomplete: bool,
 }
 
 /// The content of the topic.
 #[derive(Clone, Debug)]
-pub struct Configs {
+pub(crate) struct Configs {
     offset: i64,
     connectors: BTreeMap<String, ConnectorConfig>,
     /// A connector can be created with a target, which is then written first.
@@ -348,11 +348,11 @@ pub struct Configs {
 /// What is known about the producers of a connector's earlier tasks. It outlives the connector, as
 /// they may, too.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Fencing {
+pub(crate) struct Fencing {
     /// The number of tasks at the time of the last fencing.
-    pub tasks: Option<usize>,
+    pub(crate) tasks: Option<usize>,
     /// Whether tasks were committed since then.
-    pub is_needed: bool,
+    pub(crate) is_needed: bool,
 }
 
 impl Fencing {
@@ -383,24 +383,24 @@ impl Default for Configs {
 impl Configs {
     /// Returns the offset behind the last record, or -1 if there was none. Workers compare it to
     /// find out who knows more.
-    pub fn offset(&self) -> i64 {
+    pub(crate) fn offset(&self) -> i64 {
         self.offset
     }
 
     /// Returns all connectors with their names.
-    pub fn connectors(&self) -> impl Iterator<Item = (&str, &ConnectorConfig)> {
+    pub(crate) fn connectors(&self) -> impl Iterator<Item = (&str, &ConnectorConfig)> {
         self.connectors
             .iter()
             .map(|(name, connector)| (name.as_str(), connector))
     }
 
     /// Returns the connector with this name.
-    pub fn connector(&self, name: &str) -> Option<&ConnectorConfig> {
+    pub(crate) fn connector(&self, name: &str) -> Option<&ConnectorConfig> {
         self.connectors.get(name)
     }
 
     /// Returns what a connector is to do. Without a record about it, it runs.
-    pub fn target(&self, connector: &str) -> Target {
+    pub(crate) fn target(&self, connector: &str) -> Target {
         self.targets.get(connector).copied().unwrap_or_default()
     }
 
@@ -411,7 +411,7 @@ impl Configs {
     }
 
     /// Returns what is known about the fencing of a connector's producers.
-    pub fn fencing(&self, connector: &str) -> Fencing {
+    pub(crate) fn fencing(&self, connector: &str) -> Fencing {
         self.fencing.get(connector).copied().unwrap_or_default()
     }
 
@@ -421,12 +421,12 @@ impl Configs {
     }
 
     /// Returns the newest key for signing requests between workers.
-    pub fn session_key(&self) -> Option<&SessionKey> {
+    pub(crate) fn session_key(&self) -> Option<&SessionKey> {
         self.session_key.as_ref()
     }
 
     /// Takes the next record of the topic.
-    pub fn read(
+    pub(crate) fn read(
         &mut self,
         offset: i64,
         key: &[u8],

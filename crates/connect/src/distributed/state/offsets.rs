@@ -8,7 +8,7 @@
 
 use super::{BrokenRecord, TopicRecord, json};
 use crate::{
-    record::{Document, SourceOffset, SourceOffsets, SourcePartition},
+    record::{Document, SourceOffset, SourcePartition},
     runtime::offsets::StoredOffsets,
 };
 use serde_json::{Map, Value};
@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, HashMap};
 /// The content of the topic. It is kept as JSON, because a source can have a position for each of
 /// very many files.
 #[derive(Clone, Debug, Default)]
-pub struct Offsets {
+pub(crate) struct Offsets {
     /// By the connector, and by the JSON of the source partition.
     connectors: BTreeMap<String, HashMap<Box<str>, Position>>,
 }
@@ -31,7 +31,8 @@ struct Position {
 
 impl Offsets {
     /// Returns the positions of a connector.
-    pub fn of(&self, connector: &str) -> SourceOffsets {
+    #[cfg(test)]
+    pub(crate) fn of(&self, connector: &str) -> crate::record::SourceOffsets {
         self.stored(connector)
             .parse()
             .expect("only objects are kept")
@@ -57,7 +58,7 @@ impl Offsets {
     }
 
     /// Returns the record that stores a position, or forgets it.
-    pub fn write(
+    pub(crate) fn write(
         &self,
         connector: &str,
         partition: &SourcePartition,
@@ -75,7 +76,7 @@ impl Offsets {
     }
 
     /// Takes the next record of the topic.
-    pub fn read(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), BrokenRecord> {
+    pub(crate) fn read(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), BrokenRecord> {
         let broken = |reason: String| BrokenRecord {
             key: String::from_utf8_lossy(key).into_owned(),
             reason,

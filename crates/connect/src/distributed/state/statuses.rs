@@ -25,17 +25,17 @@ const OF_CONNECTOR: &str = ":connector-";
 
 /// The status of a connector or task as its worker knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WorkerStatus {
+pub(crate) struct WorkerStatus {
     /// The state of the connector or task.
-    pub state: State,
+    pub(crate) state: State,
     /// Why it has failed.
-    pub trace: Option<String>,
+    pub(crate) trace: Option<String>,
     /// Host and port of the worker's REST API.
-    pub worker_id: String,
+    pub(crate) worker_id: String,
     /// The generation of the group in which this was written.
-    pub generation: i32,
+    pub(crate) generation: i32,
     /// The version of the connector. Workers before Kafka 4.1 do not write it.
-    pub version: Option<String>,
+    pub(crate) version: Option<String>,
 }
 
 impl WorkerStatus {
@@ -85,18 +85,18 @@ impl WorkerStatus {
 
 /// A topic that a connector has read or written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TopicUse {
+pub(crate) struct TopicUse {
     /// The name of the topic.
-    pub topic: String,
+    pub(crate) topic: String,
     /// The task that used it first.
-    pub task: TaskId,
+    pub(crate) task: TaskId,
     /// When that was, in milliseconds since 1970.
-    pub discovered: i64,
+    pub(crate) discovered: i64,
 }
 
 /// A record of the topic. `None` deletes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StatusRecord {
+pub(crate) enum StatusRecord {
     /// Without a status, the connector and all of its tasks are gone.
     Connector {
         /// The name of the connector.
@@ -124,7 +124,7 @@ pub enum StatusRecord {
 
 impl StatusRecord {
     /// Returns the record as Kafka Connect writes it.
-    pub fn encode(&self) -> TopicRecord {
+    pub(crate) fn encode(&self) -> TopicRecord {
         match self {
             Self::Connector { name, status } => TopicRecord::new(
                 format!("{CONNECTOR}{name}"),
@@ -203,7 +203,7 @@ impl StatusRecord {
 
 /// The content of the topic.
 #[derive(Clone, Debug, Default)]
-pub struct Statuses {
+pub(crate) struct Statuses {
     connectors: BTreeMap<String, WorkerStatus>,
     tasks: BTreeMap<TaskId, WorkerStatus>,
     /// By connector and name.
@@ -214,29 +214,30 @@ pub struct Statuses {
 
 impl Statuses {
     /// Returns the status of a connector.
-    pub fn connector(&self, name: &str) -> Option<&WorkerStatus> {
+    pub(crate) fn connector(&self, name: &str) -> Option<&WorkerStatus> {
         self.connectors.get(name)
     }
 
     /// Returns the statuses of all connectors, with their names.
-    pub fn connectors(&self) -> impl Iterator<Item = (&str, &WorkerStatus)> {
+    pub(crate) fn connectors(&self) -> impl Iterator<Item = (&str, &WorkerStatus)> {
         self.connectors
             .iter()
             .map(|(name, status)| (name.as_str(), status))
     }
 
     /// Returns the tasks of all connectors.
-    pub fn all_tasks(&self) -> impl Iterator<Item = (&TaskId, &WorkerStatus)> {
+    pub(crate) fn all_tasks(&self) -> impl Iterator<Item = (&TaskId, &WorkerStatus)> {
         self.tasks.iter()
     }
 
     /// Returns the status of a task.
-    pub fn task(&self, id: &TaskId) -> Option<&WorkerStatus> {
+    pub(crate) fn task(&self, id: &TaskId) -> Option<&WorkerStatus> {
         self.tasks.get(id)
     }
 
     /// Returns all tasks of a connector that have a status, by number.
-    pub fn tasks<'a>(
+    #[cfg(test)]
+    pub(crate) fn tasks<'a>(
         &'a self,
         connector: &'a str,
     ) -> impl Iterator<Item = (&'a TaskId, &'a WorkerStatus)> {
@@ -252,7 +253,10 @@ impl Statuses {
     /// Returns the workers that have started tasks of a connector and have not said that these
     /// ended. A worker that died says nothing more. Tasks count here even if nothing else is known
     /// about them any longer.
-    pub fn workers_with_tasks<'a>(&'a self, connector: &'a str) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn workers_with_tasks<'a>(
+        &'a self,
+        connector: &'a str,
+    ) -> impl Iterator<Item = &'a str> {
         let first = TaskId {
             connector: connector.to_owned(),
             task: 0,
@@ -265,7 +269,7 @@ impl Statuses {
     }
 
     /// Returns the topics that a connector uses.
-    pub fn topics(&self, connector: &str) -> impl Iterator<Item = &TopicUse> {
+    pub(crate) fn topics(&self, connector: &str) -> impl Iterator<Item = &TopicUse> {
         self.topics
             .get(connector)
             .into_iter()
@@ -273,22 +277,18 @@ impl Statuses {
     }
 
     /// Whether a worker may write this failure or end of a connector.
-    pub fn may_replace_connector(&self, name: &str, status: &WorkerStatus) -> bool {
+    pub(crate) fn may_replace_connector(&self, name: &str, status: &WorkerStatus) -> bool {
         status.may_replace(self.connectors.get(name))
     }
 
     /// Whether a worker may write this failure or end of a task.
-    pub fn may_replace_task(&self, id: &TaskId, status: &WorkerStatus) -> bool {
+    pub(crate) fn may_replace_task(&self, id: &TaskId, status: &WorkerStatus) -> bool {
         status.may_replace(self.tasks.get(id))
     }
 
     /// Takes the next record of the topic.
-    pub fn read(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), BrokenRecord> {
-        self.read_part(key, value).map(drop)
-    }
-
-    /// Does the same, and returns the connector or task that the record has a status of.
-    pub(crate) fn read_part(
+    /// Returns the connector or task that the record has a status of.
+    pub(crate) fn read(
         &mut self,
         key: &[u8],
         value: Option<&[u8]>,

@@ -3,7 +3,7 @@
 use crate::{
     Result,
     config_def::Settings,
-    herder::{TaskConfigs, restarts::RestartTimer, within_limit},
+    herder::{Report, restarts::RestartTimer, within_limit},
     runtime::{
         admission::admit,
         context::{WorkerContext, isolated},
@@ -129,7 +129,7 @@ impl ConnectorRun {
                 "the connector has failed"
             );
         }
-        let _ = self.reports.send(Event::Report(TaskConfigs {
+        let _ = self.reports.send(Event::Report(Report::TaskConfigs {
             name: self.name.clone(),
             run: self.run,
             tasks,

@@ -71,12 +71,12 @@ async fn a_task_that_panics_or_hangs_fails_alone_and_starts_again() {
         place.world.taken.lock().unwrap().clear();
         place
             .connect
-            .request(connect::herder::Request::Delete("collect".to_owned()))
+            .request(connect::control::Request::Delete("collect".to_owned()))
             .await
             .unwrap();
         place
             .connect
-            .request(connect::herder::Request::Delete("numbers".to_owned()))
+            .request(connect::control::Request::Delete("numbers".to_owned()))
             .await
             .unwrap();
         reset(&place).await;
@@ -85,7 +85,7 @@ async fn a_task_that_panics_or_hangs_fails_alone_and_starts_again() {
 
 /// Lets the next connectors of these names begin anew.
 async fn reset(place: &Fixture) {
-    use connect::herder::Target;
+    use connect::control::Target;
     for (name, class, more) in [
         ("collect", "Collect", ("topics", "t")),
         ("numbers", "Numbers", ("topic", "t")),
@@ -101,7 +101,7 @@ async fn reset(place: &Fixture) {
         eventually_async("the offsets can be changed", forgotten).await;
         place
             .connect
-            .request(connect::herder::Request::Delete(name.to_owned()))
+            .request(connect::control::Request::Delete(name.to_owned()))
             .await
             .unwrap();
     }

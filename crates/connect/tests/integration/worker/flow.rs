@@ -4,7 +4,7 @@ use super::*;
 use client::{Admin, Cluster, Consumer, consumer};
 use connect::{
     control::Position,
-    herder::{Request, Target},
+    control::{Request, Target},
 };
 use std::sync::atomic::Ordering::SeqCst;
 
@@ -98,7 +98,7 @@ async fn a_paused_connector_moves_nothing() {
     let aim = |target| {
         place
             .connect
-            .request(Request::Aim("collect".to_owned(), target))
+            .request(Request::SetTargetState("collect".to_owned(), target))
     };
     place.state("collect", State::Running).await;
     aim(Target::Paused).await.unwrap();
@@ -144,7 +144,7 @@ async fn offsets_can_be_set_while_a_connector_is_stopped() {
     for name in ["collect", "numbers"] {
         place
             .connect
-            .request(Request::Aim(name.to_owned(), Target::Stopped))
+            .request(Request::SetTargetState(name.to_owned(), Target::Stopped))
             .await
             .unwrap();
     }
@@ -167,7 +167,7 @@ async fn offsets_can_be_set_while_a_connector_is_stopped() {
     for name in ["numbers", "collect"] {
         place
             .connect
-            .request(Request::Aim(name.to_owned(), Target::Running))
+            .request(Request::SetTargetState(name.to_owned(), Target::Running))
             .await
             .unwrap();
     }
@@ -245,7 +245,7 @@ async fn a_resumed_task_starts_only_after_the_stopped_one_has_ended() {
     for target in [Target::Stopped, Target::Running] {
         place
             .connect
-            .request(Request::Aim("numbers".to_owned(), target))
+            .request(Request::SetTargetState("numbers".to_owned(), target))
             .await
             .unwrap();
     }

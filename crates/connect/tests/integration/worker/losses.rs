@@ -355,7 +355,7 @@ async fn a_sink_warns_of_missing_offsets_unless_they_were_reset() {
             let config = settings(&[("connector.class", "Collect"), ("topics", "t")]);
             place
                 .connect
-                .create("collect", config, connect::herder::Target::Stopped)
+                .create("collect", config, connect::control::Target::Stopped)
                 .await
                 .unwrap();
             place.connect.alter_offsets("collect", None).await.unwrap();

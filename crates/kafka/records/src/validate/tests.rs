@@ -620,9 +620,3 @@ fn a_bomb_is_refused() {
         Ok(()),
     );
 }
-
-#[test]
-fn earlier_names_stay() {
-    let rejected: Result<super::Accepted, _> = Err(super::Rejected::NoBatch);
-    assert!(matches!(rejected, Err(ValidationError::NoBatch)));
-}

@@ -15,7 +15,7 @@ use host::threads::Threads;
 use protocol::{ErrorCode, produce::response::BatchIndexAndErrorMessage};
 use records::{
     Codec, Compression, Error, RecordBatch, RecordReader,
-    validate::{self, Depth, Kind, Rejected, Rules},
+    validate::{self, Depth, Kind, Rules, ValidationError},
 };
 use std::{
     sync::Arc,
@@ -108,11 +108,11 @@ impl From<ErrorCode> for BatchError {
     }
 }
 
-impl From<Rejected> for BatchError {
-    fn from(rejected: Rejected) -> Self {
+impl From<ValidationError> for BatchError {
+    fn from(rejected: ValidationError) -> Self {
         let code = match (&rejected, rejected.kind()) {
             // What Kafka answers if there is no such codec, or it cannot read the data.
-            (Rejected::Unreadable(Error::Inflate { .. } | Error::Compression(_)), _) => {
+            (ValidationError::Unreadable(Error::Inflate { .. } | Error::Compression(_)), _) => {
                 ErrorCode::UNKNOWN_SERVER_ERROR
             }
             (_, Kind::Corrupt) => ErrorCode::CORRUPT_MESSAGE,
@@ -137,7 +137,7 @@ impl From<Rejected> for BatchError {
 }
 
 /// Returns the message with its causes, which say what is wrong with the bytes.
-fn message_with_causes(rejected: &Rejected) -> String {
+fn message_with_causes(rejected: &ValidationError) -> String {
     let mut message = rejected.to_string();
     let mut cause = std::error::Error::source(rejected);
     while let Some(error) = cause {
@@ -188,7 +188,7 @@ impl ProducedBatch {
         }
 
         match self.check_records(&batch, MAX_INLINE_BYTES) {
-            Err(Rejected::Unreadable(Error::TooLarge {
+            Err(ValidationError::Unreadable(Error::TooLarge {
                 limit: MAX_INLINE_BYTES,
             })) => None,
             validated => Some(self.batch_to_store(&batch, validated, MAX_INLINE_BYTES)),
@@ -232,7 +232,7 @@ impl ProducedBatch {
         &self,
         batch: &RecordBatch,
         inflated_limit: usize,
-    ) -> Result<validate::Accepted, Rejected> {
+    ) -> Result<validate::ValidatedBatch, ValidationError> {
         let rules = Rules {
             inflated_limit,
             ..rules(&self.topic)
@@ -252,8 +252,8 @@ impl ProducedBatch {
             return Ok(());
         }
         let records = RecordReader::new(batch.header(), batch.body_slice(), inflated_limit);
-        for (index, record) in records.map_err(Rejected::from)?.enumerate() {
-            let size = record.map_err(Rejected::from)?.size;
+        for (index, record) in records.map_err(ValidationError::from)?.enumerate() {
+            let size = record.map_err(ValidationError::from)?.size;
             let limit = self.max_record_size;
             if size > limit {
                 let message = format!(
@@ -270,14 +270,14 @@ impl ProducedBatch {
     fn batch_to_store(
         &self,
         batch: &RecordBatch,
-        validated: Result<validate::Accepted, Rejected>,
+        validated: Result<validate::ValidatedBatch, ValidationError>,
         inflated_limit: usize,
     ) -> Result<RecordBatch, BatchError> {
         let max_size = self.topic.max_message_bytes.as_usize();
         let accepted = validated.map_err(|rejected| match rejected {
             // The batch would be too large as it is stored. Or its records are, and Java's producer
             // then sends them in smaller batches.
-            Rejected::Unreadable(Error::TooLarge { limit })
+            ValidationError::Unreadable(Error::TooLarge { limit })
                 if limit == max_size || batch.record_count > 1 =>
             {
                 let message = format!(
@@ -304,7 +304,7 @@ impl ProducedBatch {
         let mut bytes = BytesMut::with_capacity(accepted.header.size_in_bytes());
         bytes.extend_from_slice(&accepted.header.to_bytes());
         bytes.extend_from_slice(&accepted.body);
-        Ok(RecordBatch::parse(bytes.freeze()).map_err(Rejected::Unreadable)?)
+        Ok(RecordBatch::parse(bytes.freeze()).map_err(ValidationError::Unreadable)?)
     }
 }
 

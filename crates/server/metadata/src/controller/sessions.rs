@@ -298,11 +298,6 @@ impl Sessions {
         self.sessions.clear();
     }
 
-    /// The former name of [`Sessions::renew`].
-    pub fn heard(&mut self, broker: NodeId, epoch: BrokerEpoch, now: Instant) {
-        self.renew(broker, epoch, now);
-    }
-
     /// Ends the session of a broker.
     pub fn forget(&mut self, broker: NodeId) {
         self.sessions.remove(&broker);

@@ -1038,9 +1038,3 @@ fn feature_levels_move_within_what_all_support() {
     assert!(apply(&update("metadata.version", -1, UpgradeType::Upgrade), false).is_err());
     assert!(apply(&update("other", 1, UpgradeType::Upgrade), false).is_err());
 }
-
-/// Programs that use the former names must still compile.
-#[test]
-fn former_names_work() {
-    let _ = [super::Sessions::heard, super::Sessions::renew];
-}

@@ -191,7 +191,12 @@ impl Run {
         loop {
             let position = i64::try_from(contents.len()).unwrap_or(i64::MAX);
             let request = self.position.fetch_snapshot(id, position);
-            let part = match self.controllers.peers.ask(from, PURPOSE, &request).await {
+            let part = match self
+                .controllers
+                .peers
+                .request(from, PURPOSE, &request)
+                .await
+            {
                 Ok(response) => self.position.snapshot_fetched(address, response)?,
                 Err(error) => {
                     self.position.forget_leader_at(address);

@@ -3,9 +3,6 @@
 use std::io;
 use web::{Client, Method, StreamingResponse, Url};
 
-// Earlier names.
-pub use self::{Response as Answer, send as ask};
-
 /// A response whose body is read as the server sends it.
 #[derive(Debug)]
 pub struct Response {

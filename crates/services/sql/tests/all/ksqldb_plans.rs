@@ -1,13 +1,11 @@
 //! Reads the plans that ksqlDB's releases have recorded, and compares the names of internal topics with theirs.
 //!
 //! `KSQLDB_PLANS` names the folder `historical_plans` of ksqlDB's source. Its licence keeps it out of this project.
-use mainstem_sql::{
-    engine::{Action, Engine},
-    functions::Functions,
-    topology::{Host, topology},
-};
 use schema::registry::Memory;
 use serde_json::{Value, json};
+use sql_catalog::engine::{Action, Engine};
+use sql_plan::functions::Functions;
+use sql_topology::topology::{Host, topology};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,

@@ -5,13 +5,11 @@ use client::{
     consumer::{self, End, Start},
     producer,
 };
-use mainstem_sql::{
-    engine::{Engine, NewTopic, Session},
-    server::{Applications, Cluster, KafkaCluster, Parts, Rows, Server},
-    topology::Host,
-};
+use mainstem_sql::server::{Applications, Cluster, KafkaCluster, Parts, Rows, Server};
 use schema::registry::Registry;
 use serde_json::Value;
+use sql_catalog::engine::{Engine, NewTopic, Session};
+use sql_topology::topology::Host;
 use std::{
     collections::BTreeMap,
     sync::{

@@ -5,7 +5,6 @@ mod conformance;
 mod ksqldb_plans;
 mod live;
 mod manual;
-mod old_paths;
 mod panics;
 mod random;
 mod registered_state;

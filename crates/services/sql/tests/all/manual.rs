@@ -2,15 +2,15 @@
 //!
 //! `MAINSTEM_WRITE_DOCS=1 cargo test -p mainstem-sql --test all manual` writes the list of functions again.
 
-use mainstem_sql::{
-    engine::Session,
-    functions::{Functions, reference},
-    server::{MemoryCluster, Parts, Server},
-    tester::script_tests,
-    text::{self, Statement},
-    topology::Host,
-};
+use ksql::tester::script_tests;
+use mainstem_sql::server::{MemoryCluster, Parts, Server};
 use schema::registry::Memory;
+use sql_catalog::engine::Session;
+use sql_plan::{
+    functions::{Functions, reference},
+    text::{self, Statement},
+};
+use sql_topology::topology::Host;
 use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 
 #[test]

@@ -1,12 +1,13 @@
 //! A panic is an error at every port, also after the response has begun.
 use crate::live::{Client, LiveServer, broker};
 use client::Partitioner;
-use mainstem_sql::{engine::Session, http, rest};
+use mainstem_sql::{http, rest};
 use schema::{
     Error,
     registry::{Definition, Memory, Registry, Version},
 };
 use serde_json::json;
+use sql_catalog::engine::Session;
 use std::{
     future::pending,
     io::{Read, Write},

@@ -13,12 +13,10 @@ mod queries;
 
 use crate::live::{Client, LiveServer, Queries, SERVICE, broker};
 use data::{Data, Random};
-use mainstem_sql::{
-    engine::Session,
-    server::{Item, Rows},
-};
+use mainstem_sql::server::{Item, Rows};
 use queries::Query;
 use schema::data::Value;
+use sql_catalog::engine::Session;
 use std::{
     collections::BTreeMap,
     path::Path,

@@ -1,9 +1,10 @@
 //! A query continues from a changelog whose keys and rows have ksqlDB's schemas in a registry.
 use crate::live::{Client, LiveServer, SERVICE, broker};
 use client::Partitioner;
-use mainstem_sql::{engine::Session, server::Item};
+use mainstem_sql::server::Item;
 use schema::registry::{Definition, Format, Memory, Registry};
 use serde_json::{Value, json};
+use sql_catalog::engine::Session;
 use std::{collections::BTreeMap, sync::Arc};
 use streams::InputRecord;
 

@@ -1,7 +1,7 @@
 mod changes;
 
 use super::{KsqlPlanner, row_from_json, with_clause_notices};
-use crate::entities::Reply;
+use crate::entities::entity;
 use serde_json::Value;
 use sql_catalog::engine::*;
 use sql_plan::text::{Statement, parse};
@@ -38,15 +38,18 @@ impl Server {
         let mut answer = Value::Null;
         for parsed in parse(text).map_err(|error| error.to_string())? {
             let reply =
-                KsqlPlanner::new(&self.engine).ask(&parsed, &mut self.session, &topics(), 5);
+                KsqlPlanner::new(&self.engine).prepare(&parsed, &mut self.session, &topics(), 5);
             answer = match reply.map_err(|error| error.to_string())? {
-                Reply::Entity(entity) => entity,
-                Reply::Write(write) => {
+                Outcome::Response(response) => entity(&parsed.text, &response),
+                Outcome::Write(write) => {
                     let value = serde_json::to_vec(&write.command).unwrap();
                     self.receive(write.id.as_key(), value);
                     serde_json::to_value(self.engine.status(&write.id).unwrap()).unwrap()
                 }
-                Reply::Nothing | Reply::Insert(_) | Reply::Elsewhere(_) => Value::Null,
+                Outcome::SessionChanged
+                | Outcome::Insert(_)
+                | Outcome::InsertAll(_)
+                | Outcome::External(_) => Value::Null,
             };
         }
         Ok(answer)
@@ -218,9 +221,9 @@ fn topics_are_made_where_they_are_missing() {
     let statement =
         parse("CREATE TABLE n AS SELECT city, COUNT(*) AS n FROM orders GROUP BY city;").unwrap();
     let reply = KsqlPlanner::new(&server.engine)
-        .ask(&statement[0], &mut Session::default(), &topics(), 0)
+        .prepare(&statement[0], &mut Session::default(), &topics(), 0)
         .unwrap();
-    let Reply::Write(write) = reply else {
+    let Outcome::Write(write) = reply else {
         panic!("{reply:?}")
     };
 
@@ -297,10 +300,14 @@ fn nobody_sees_the_servers_passwords() {
 fn inserts(values: &str, expected: std::result::Result<(&[u8], &str), &str>) {
     let server = server();
     let statement = parse(&format!("INSERT INTO orders {values};")).unwrap();
-    let reply =
-        KsqlPlanner::new(&server.engine).ask(&statement[0], &mut Session::default(), &topics(), 5);
+    let reply = KsqlPlanner::new(&server.engine).prepare(
+        &statement[0],
+        &mut Session::default(),
+        &topics(),
+        5,
+    );
     match (reply, expected) {
-        (Ok(Reply::Insert(found)), Ok((key, value))) => {
+        (Ok(Outcome::Insert(found)), Ok((key, value))) => {
             assert_eq!(found.key.unwrap_or_default(), key, "{values}");
             assert_eq!(
                 String::from_utf8(found.value.unwrap()).unwrap(),
@@ -342,13 +349,13 @@ fn inserted_values_become_records() {
 #[test]
 fn inserts_at_the_same_time_get_different_uuids() {
     let statement = parse("INSERT INTO orders (city) VALUES (UUID());").unwrap();
-    let insert = |engine: &Engine| match KsqlPlanner::new(engine).ask(
+    let insert = |engine: &Engine| match KsqlPlanner::new(engine).prepare(
         &statement[0],
         &mut Session::default(),
         &topics(),
         5,
     ) {
-        Ok(Reply::Insert(record)) => record.value,
+        Ok(Outcome::Insert(record)) => record.value,
         other => panic!("{other:?}"),
     };
     let [one, other] = [100, 200].map(|seed| server().engine.with_seed(seed));

@@ -5,7 +5,7 @@ use crate::{
     text::{Field, SqlType},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
-use schema::data::{Value, java_f64};
+use schema::data::Value;
 
 pub(super) fn read(text: &str, columns: &[Field], delimiter: char) -> Result<Vec<Value>, RowError> {
     let parts = split(text, delimiter)?;
@@ -106,7 +106,7 @@ pub(super) fn write(values: &[Value], delimiter: char) -> Result<String, RowErro
             Value::Null => continue,
             Value::String(text) => (**text).to_owned(),
             Value::Bytes(bytes) => STANDARD.encode(bytes),
-            Value::Float64(number) => java_f64(*number),
+            Value::Float64(number) => java::double_to_string(*number),
             Value::Date(number) | Value::Time(number) => number.to_string(),
             Value::Timestamp(number) => number.to_string(),
             other => printed(other, &SqlType::String)?,

@@ -14,10 +14,10 @@ use crate::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use schema::{
-    Codec, Error, FieldReader, Mapping, Options, SchemaId, Writing,
-    data::{Data, Kind, Schema, Value, java_f64},
+    Codec, Error, FieldReader, Mapping, Options, SchemaId, SchemaSource,
+    data::{Data, Kind, Schema, Value},
     json_schema::Decimals,
-    protobuf::{self, Nulls, Protobuf, Which},
+    protobuf::{self, MessageSelector, Nulls, Protobuf},
     registry::{self, Registry},
 };
 use std::sync::Arc;
@@ -89,7 +89,7 @@ fn options(info: &FormatInfo) -> Options {
     Options {
         writing: property("schemaId")
             .and_then(|id| id.parse().ok())
-            .map_or(Writing::Register, Writing::Id),
+            .map_or(SchemaSource::Register, SchemaSource::Id),
         decimals: Decimals::Numeric,
         nulls: match property("nullableRepresentation") {
             Some("optional") => Nulls::Optional,
@@ -166,7 +166,12 @@ impl RegistryCodec {
                     protobuf::from_connect
                 }(&schema, nulls)?;
                 (
-                    Records::Columns(Protobuf::parse(&file, [], Which::At(&[0]), nulls)?),
+                    Records::Columns(Protobuf::parse(
+                        &file,
+                        [],
+                        MessageSelector::At(&[0]),
+                        nulls,
+                    )?),
                     schema,
                 )
             }
@@ -390,7 +395,7 @@ pub(super) fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<V
         (SqlType::Bigint, Value::Date(number) | Value::Time(number)) => {
             Value::Int64((*number).into())
         }
-        (SqlType::String, Value::Float64(number)) => java_f64(*number).into(),
+        (SqlType::String, Value::Float64(number)) => java::double_to_string(*number).into(),
         (SqlType::Integer, _) => {
             let number = value.as_i64().and_then(|number| i32::try_from(number).ok());
             Value::Int32(number.ok_or_else(wrong)?)

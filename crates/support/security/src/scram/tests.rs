@@ -236,9 +236,9 @@ fn play(hash: Hash, username: &str, password: &str, credential: &Credential) -> 
     let first = ClientFirst::read(hash, &first)?;
     assert_eq!(first.username, username);
     let (challenge, server) = first.challenge(credential, "xyz");
-    let proof = client.answer(&challenge).unwrap().unwrap();
+    let proof = client.respond(&challenge).unwrap().unwrap();
     let signature = server.verify(&proof)?;
-    assert_eq!(client.answer(&signature), Ok(None));
+    assert_eq!(client.respond(&signature), Ok(None));
     Ok(())
 }
 

@@ -57,7 +57,7 @@ fn peers(addresses: &[(NodeId, &Address)]) -> Peers {
 /// Returns the number of the connection on which the node answers.
 async fn connection(peers: &Peers, purpose: Purpose) -> Result<i32, Error> {
     let response = peers
-        .ask(NODE, purpose, &ListGroupsRequest::default())
+        .request(NODE, purpose, &ListGroupsRequest::default())
         .await?;
     Ok(response.throttle_time_ms)
 }

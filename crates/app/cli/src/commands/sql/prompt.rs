@@ -23,10 +23,8 @@ use rustyline::{
     validate::{ValidationContext, ValidationResult, Validator},
 };
 use serde_json::{Value, json, value::RawValue};
-use sql::{
-    server::{Endpoint, endpoint_of},
-    text::{self, Nameable, Parsed, Statement},
-};
+use sql::server::{Endpoint, endpoint_of};
+use sql_plan::text::{self, ParsedStatement, SourceNames, Statement};
 use std::{
     collections::BTreeMap,
     fs,
@@ -156,7 +154,7 @@ impl Session {
             Ok(parsed) => parsed,
         };
 
-        let Some(Parsed {
+        let Some(ParsedStatement {
             statement: parsed, ..
         }) = parsed.into_iter().next()
         else {
@@ -330,7 +328,7 @@ impl Session {
     }
 
     /// Names for completion. Without a server there are none.
-    async fn names(&self) -> Vec<Nameable> {
+    async fn names(&self) -> Vec<SourceNames> {
         let body = json!({ "ksql": "LIST STREAMS EXTENDED; LIST TABLES EXTENDED;" });
         let Ok(response) = self.api.post("/ksql", &body).await else {
             return Vec::new();
@@ -342,7 +340,7 @@ impl Session {
         let lists = response.as_array().into_iter().flatten();
         let sources =
             lists.flat_map(|list| list["sourceDescriptions"].as_array().into_iter().flatten());
-        let names = |source: &Value| Nameable {
+        let names = |source: &Value| SourceNames {
             name: cell(&source["name"]),
             columns: source["fields"]
                 .as_array()
@@ -521,7 +519,7 @@ fn history_file() -> Option<PathBuf> {
 
 /// Completes words, and lets a statement go on until its semicolon.
 struct EditorHelper {
-    names: Vec<Nameable>,
+    names: Vec<SourceNames>,
 }
 
 impl Helper for EditorHelper {}
@@ -541,7 +539,7 @@ impl Completer for EditorHelper {
         pos: usize,
         _: &rustyline::Context<'_>,
     ) -> rustyline::Result<(usize, Vec<String>)> {
-        let functions = sql::functions::Functions::built_in();
+        let functions = sql_plan::functions::Functions::built_in();
         let functions: Vec<String> = functions
             .iter()
             .map(|function| function.name.to_uppercase())

@@ -6,8 +6,8 @@ use crate::{
     output,
 };
 use clap::Args;
+use ksql::tester::{Case, cases, parse_exactly, script_tests};
 use serde_json::Value;
-use sql::tester::{Case, cases, parse_exactly, script_tests};
 use std::path::{Path, PathBuf};
 
 /// Test SQL statements without a cluster.

@@ -65,7 +65,7 @@ pub(crate) async fn handle(
     }
 }
 
-fn member_response(left: group::Left) -> MemberResponse {
+fn member_response(left: group::LeaveResult) -> MemberResponse {
     MemberResponse {
         member_id: left.member_id.map(|id| id.0).unwrap_or_default(),
         group_instance_id: left.instance_id.map(|id| id.0),

@@ -231,7 +231,7 @@ impl RemoteController {
             controller.id,
             controller.address.clone(),
         )]));
-        self.peers.ask(controller.id, purpose, request).await
+        self.peers.request(controller.id, purpose, request).await
     }
 }
 

@@ -141,9 +141,3 @@ async fn a_simulated_machine_is_enough() {
     }
     moving.abort();
 }
-
-/// Programs that use the former names must still compile.
-#[test]
-fn former_names_work() {
-    let _: crate::FatalError = crate::Failed::Metadata(quorum::Error::Stopped);
-}

@@ -9,12 +9,10 @@ use client::{
     admin::{IsolationLevel, OffsetSpec},
 };
 use java::regex::AnchoredPattern;
-use mainstem_sql::{
-    engine::Session,
-    tester::{self, Bench},
-    text::{self, Statement},
-};
+use ksql::tester::{self, Bench};
 use serde_json::Value;
+use sql_catalog::engine::Session;
+use sql_plan::text::{self, Statement};
 use std::{
     collections::BTreeMap,
     sync::atomic::{AtomicUsize, Ordering},

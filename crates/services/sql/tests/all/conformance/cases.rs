@@ -1,5 +1,5 @@
 //! Reads the files of cases.
-use mainstem_sql::tester;
+use ksql::tester;
 use serde_json::Value;
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,13 +1,13 @@
 //! Runs the cases for servers over HTTP, against a server with its cluster in memory.
 use super::cases::{Case, Outcome, cases, judge};
+use ksql::tester::{Bench, equal, record};
 use mainstem_sql::{
     rest,
     server::{MemoryCluster, Parts, Server},
-    tester::{Bench, equal, record},
-    text::{self, Expression, ParsedStatement, Statement},
-    topology::Host,
 };
 use serde_json::{Value, json};
+use sql_plan::text::{self, Expression, ParsedStatement, Statement};
+use sql_topology::topology::Host;
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
@@ -296,7 +296,7 @@ fn judge_error(expected: Option<&Value>, status: u16, answer: &Value) -> Result<
     let has_status = expected["status"]
         .as_u64()
         .is_none_or(|wanted| wanted == u64::from(status));
-    if has_status && mainstem_sql::tester::has_message(message, wanted) && answer["@type"] == kind {
+    if has_status && ksql::tester::has_message(message, wanted) && answer["@type"] == kind {
         return Ok(());
     }
     Err(format!("status {status}: {answer}\nand not {expected}").into())

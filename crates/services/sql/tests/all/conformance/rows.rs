@@ -1,8 +1,8 @@
 //! Runs the cases as `mainstem sql test` does: messages, rows, schemas and topics.
 use super::cases::{Case, Outcome, cases, judge};
-use mainstem_sql::{
+use ksql::tester;
+use sql_plan::{
     catalogue::Schema,
-    tester,
     text::{self, SqlType},
 };
 

@@ -6,8 +6,8 @@ use crate::{
     },
     failure::{Exit, Failure},
 };
+use ksql::tester::ScriptTest;
 use node::{Listener, Node, broker, registry};
-use sql::tester::ScriptTest;
 use std::{
     net::{Ipv4Addr, SocketAddr},
     path::Path,

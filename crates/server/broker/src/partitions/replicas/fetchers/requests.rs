@@ -124,7 +124,12 @@ impl Fetcher {
             ..Default::default()
         };
         let purpose = self.purpose();
-        let Ok(response) = self.common.peers.ask(self.leader, purpose, &request).await else {
+        let Ok(response) = self
+            .common
+            .peers
+            .request(self.leader, purpose, &request)
+            .await
+        else {
             return BTreeMap::new();
         };
 
