@@ -1,7 +1,6 @@
 //! The connectors that come with the program. They depend on `connect_api`, not on the worker.
 //!
 //! Each kind of system has a crate of its own in `crates/plugins`, and this one exports them all.
-//! Their log lines have targets below `mainstem_connectors`, so that one logger controls them.
 //! Each database driver is a Cargo feature.
 
 #![warn(missing_docs)]

@@ -1,7 +1,6 @@
 //! One source and one sink for files, over a folder, HDFS and object stores, in lines, CSV, JSON,
 //! Avro and Parquet. The source also reads ORC. The stores and formats are in the crate `file_io`.
-//! [`all`] also returns the sink for Iceberg tables, from `iceberg_sink`. Both crates log with
-//! targets below `mainstem_files`.
+//! [`all`] also returns the sink for Iceberg tables, from `iceberg_sink`.
 //!
 //! Each connector class only translates its settings into the plan of the source or of the sink.
 //! Stores and formats block, so a task does its work on a thread for blocking calls.

@@ -1,14 +1,14 @@
 //! Log levels, which can change while the process runs.
 //!
-//! A logger is a target of `tracing`: a crate or one of its modules. Without a level of its own, it
-//! has that of the longest name with which its name begins, and finally that of `root`. Levels have
-//! Kafka's names. At `FATAL`, nothing is written, because there are no log lines of that level.
+//! A logger is a target of `tracing`: the path of a crate or of one of its modules. Without a level
+//! of its own, it has that of the longest name with which its name begins, and finally that of
+//! `root`. Levels have Kafka's names. At `FATAL`, nothing is written, because there are no log lines
+//! of that level.
 //!
 //! The audit log is no logger: its lines pass at every level.
 //!
 //! A restart resets the levels to the filter. Sources: KIP-412 (log levels through the admin
 //! client).
-pub(crate) mod moved;
 
 use crate::audit;
 use parking_lot::Mutex;
@@ -25,28 +25,67 @@ use tracing_subscriber::{
 /// Kafka's name for the logger above all others.
 pub const ROOT_LOGGER: &str = "root";
 
-/// The parts of a server that write log lines. `interop/tools/answers/configs.txt` lists them, too.
-pub(crate) const LOGGERS: [&str; 19] = [
+/// The crates of a server that write log lines. `interop/tools/answers/configs.txt` lists them, too.
+const LOGGERS: [&str; 34] = [
     "mainstem_broker",
     "mainstem_bucket",
     "mainstem_client",
     "mainstem_connect",
     "mainstem_connect_sql",
+    "mainstem_connector_support",
     "mainstem_connectors",
     "mainstem_console",
+    "mainstem_database_connectors",
+    "mainstem_file_io",
     "mainstem_files",
+    "mainstem_host",
+    "mainstem_http_connectors",
+    "mainstem_iceberg_sink",
+    "mainstem_ksql",
+    "mainstem_mirror_connectors",
+    "mainstem_mongodb_connectors",
     "mainstem_quorum",
     "mainstem_registry",
     "mainstem_schema",
     "mainstem_sql",
+    "mainstem_sql_catalog",
+    "mainstem_sql_relations",
+    "mainstem_sql_runtime",
+    "mainstem_sql_statements",
+    "mainstem_sql_topology",
     "mainstem_storage",
     "mainstem_streams",
+    "mainstem_table",
     "mainstem_tier",
     "mainstem_transport",
     "mainstem_wasm",
     "mainstem_web",
     "openraft",
 ];
+
+/// The logger of the lines that Connect's plug-ins in Java write.
+const JAVA_LOGGER: &str = "java";
+
+/// The logger of warnings about the filter itself, which that filter must not hide.
+pub(crate) const FILTER_LOGGER: &str = "mainstem_telemetry::filter";
+
+/// Returns the names in a filter that select none of our loggers.
+pub(crate) fn unmatched_names(filter: &Targets) -> Vec<String> {
+    let names = filter.iter().map(|(name, _)| name);
+    names
+        .filter(|name| !selects_a_logger(name))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// A name selects all crates whose names begin with it, or modules of one crate.
+fn selects_a_logger(name: &str) -> bool {
+    let mut loggers = LOGGERS.into_iter().chain([JAVA_LOGGER, audit::TARGET]);
+    match name.split_once("::") {
+        Some((crate_name, _)) => loggers.any(|logger| logger == crate_name),
+        None => loggers.any(|logger| logger.starts_with(name)),
+    }
+}
 
 /// How much a logger writes, with Kafka's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -169,41 +208,20 @@ impl Levels {
             .iter()
             .map(|(name, level)| (name.clone(), level.filter()));
 
-        // `tracing` knows a line only by the path of its module.
-        let named_paths = self.own.keys().flat_map(|name| moved::paths_of(name));
-        let of_moved = moved::modules().chain(named_paths).map(|path| {
-            let level = self.level_of_module(&path);
-            (path, level.filter())
-        });
-
         Targets::new()
             .with_default(self.root.filter())
-            .with_targets(of_moved)
             .with_targets(own)
+            .with_target(FILTER_LOGGER, LevelFilter::WARN)
             .with_target(audit::TARGET, LevelFilter::INFO)
     }
 
-    /// Returns the longest name with a level of its own with which `name` begins.
-    fn closest(&self, name: &str) -> Option<(&String, &LogLevel)> {
+    /// Returns the level of the longest name with which `logger` begins.
+    fn level_of(&self, logger: &str) -> LogLevel {
         self.own
             .iter()
-            .filter(|(other, _)| name.starts_with(other.as_str()))
-            .max_by_key(|(other, _)| other.len())
-    }
-
-    fn level_of(&self, logger: &str) -> LogLevel {
-        self.closest(logger).map_or(self.root, |(_, level)| *level)
-    }
-
-    /// A moved module has the level of its logger, unless the filter names one of its paths.
-    fn level_of_module(&self, path: &str) -> LogLevel {
-        let earlier = moved::earlier_names(path);
-        let logger = earlier.last().map_or(path, String::as_str);
-        let paths = [path].into_iter().chain(earlier.iter().map(String::as_str));
-        paths
-            .filter_map(|path| self.closest(path))
-            .find(|(name, _)| !logger.starts_with(*name))
-            .map_or_else(|| self.level_of(logger), |(_, level)| *level)
+            .filter(|(name, _)| logger.starts_with(name.as_str()))
+            .max_by_key(|(name, _)| name.len())
+            .map_or(self.root, |(_, level)| *level)
     }
 
     /// Returns the level that counts for each logger.
@@ -360,42 +378,26 @@ mod tests {
     }
 
     #[test]
-    fn filters_select_a_moved_module_by_its_logger_or_its_path() {
-        let jdbc = "mainstem_database_connectors::jdbc::sink";
-        let log = "mainstem_sql_runtime::commands::log";
-        let termination = "mainstem_sql_runtime::commands::log::termination";
-        let budget = "mainstem_sql_relations::views::budget";
-        let cache = "mainstem_ksql::tables::cache::follower";
-        let insert = "mainstem_ksql::planner::insert";
-
-        for (filter, module, passes) in [
-            ("info", jdbc, false),
-            ("debug", jdbc, true),
-            ("mainstem_connectors=debug", jdbc, true),
-            ("mainstem_connectors::jdbc=debug", jdbc, true),
-            ("mainstem_connectors::cdc=debug", jdbc, false),
-            ("debug,mainstem_connectors::jdbc::sink=off", jdbc, false),
-            ("mainstem_database_connectors=debug", jdbc, true),
-            ("mainstem_sql=off,mainstem_sql::server=debug", log, true),
-            ("mainstem_sql::server::statements=debug", log, true),
-            ("mainstem_sql::server::statements=debug", termination, false),
-            ("mainstem_sql::commands=debug", termination, true),
-            ("mainstem_sql::materialized::budget=debug", budget, true),
-            ("mainstem_sql::materialized::copy=debug", budget, false),
-            ("mainstem_sql::server::views=debug", cache, true),
-            ("mainstem_sql::tables=debug", cache, true),
-            ("mainstem_sql::ksql=debug", cache, true),
-            ("mainstem_sql::ksql=debug", insert, false),
-            ("mainstem_sql::engine=debug", insert, true),
-            ("mainstem_sql=debug", cache, true),
-            ("mainstem_sql=debug,mainstem_sql::views=off", budget, false),
-            ("mainstem_sql_relations=debug", budget, true),
-            ("mainstem_ksql=debug", cache, true),
+    fn names_that_match_no_crate_are_found() {
+        for (filter, unmatched) in [
+            ("info", None),
+            ("mainstem=debug,java=off,mainstem_audit=info", None),
+            ("mainstem_sql_runtime::commands=debug,openraft=warn", None),
+            ("info,storage=debug", Some("storage")),
+            ("mainstem_store::log=debug", Some("mainstem_store::log")),
+            ("mainstem::sql=debug", Some("mainstem::sql")),
+            ("debgu", Some("debgu")),
         ] {
-            let targets = Levels::new(&filter.parse().expect("a filter")).filter();
-            let is_enabled = targets.would_enable(module, &tracing::Level::DEBUG);
-            assert_eq!(is_enabled, passes, "{filter} {module}");
+            let found = unmatched_names(&filter.parse().expect("a filter"));
+            assert_eq!(found, Vec::from_iter(unmatched), "{filter}");
         }
+    }
+
+    #[test]
+    fn no_filter_hides_the_warnings_about_it() {
+        let levels = Levels::new(&"storage=debug".parse().expect("a filter"));
+        let filter = levels.filter();
+        assert!(filter.would_enable(FILTER_LOGGER, &tracing::Level::WARN));
     }
 
     #[test]
@@ -457,11 +459,8 @@ mod tests {
             // No server has simulations in it.
             let is_apart = ["telemetry", "simulation"].contains(&name.as_str());
             if manifest.contains("\ntracing.workspace") && !is_apart {
-                // Some crates write their lines under the name of the crate that exports them.
-                let path = format!("mainstem_{name}");
-                let logger = moved::logger_of(&path).unwrap_or(path);
-                let top = logger.split("::").next().expect("a name");
-                assert!(LOGGERS.contains(&top), "{logger}");
+                let logger = format!("mainstem_{name}");
+                assert!(LOGGERS.contains(&logger.as_str()), "{logger}");
             }
         }
     }

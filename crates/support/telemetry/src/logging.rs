@@ -1,6 +1,6 @@
 mod output;
 
-use crate::loggers::{Levels, RUNNING, Running};
+use crate::loggers::{FILTER_LOGGER, Levels, RUNNING, Running, unmatched_names};
 use output::Output;
 use parking_lot::Mutex;
 use std::{
@@ -68,31 +68,42 @@ pub fn start_logging(options: &LogOptions) -> Result<(), LoggingError> {
         .clone()
         .or_else(filter_of_environment)
         .unwrap_or_else(|| DEFAULT_FILTER.to_owned());
-    let would_hide_audit_lines = lowers_audit_level(&filter);
-    let levels = levels(&filter).map_err(|source| LoggingError::Filter { filter, source })?;
+    let targets: Targets = filter
+        .parse()
+        .map_err(|source| LoggingError::Filter { filter, source })?;
+
     let audit_file = std::env::var_os("MAINSTEM_AUDIT_FILE").filter(|path| !path.is_empty());
     start(
-        levels,
+        levels(targets.clone()),
         Output {
             file: open(options.file.clone())?,
             audit_file: open(audit_file.map(PathBuf::from))?,
         },
     )?;
 
-    if would_hide_audit_lines {
+    warn_of_ineffective_parts(&targets);
+    Ok(())
+}
+
+fn warn_of_ineffective_parts(filter: &Targets) {
+    let lowers_audit_level = filter
+        .iter()
+        .any(|(target, level)| target == crate::audit::TARGET && level < LevelFilter::INFO);
+    if lowers_audit_level {
         tracing::warn!(
+            target: FILTER_LOGGER,
             "the log filter has no effect on the audit log; MAINSTEM_AUDIT_FILE sends its lines \
              to another file"
         );
     }
-    Ok(())
-}
 
-fn lowers_audit_level(filter: &str) -> bool {
-    let targets: Targets = filter.parse().unwrap_or_default();
-    targets
-        .iter()
-        .any(|(target, level)| target == crate::audit::TARGET && level < LevelFilter::INFO)
+    for name in unmatched_names(filter) {
+        tracing::warn!(
+            target: FILTER_LOGGER,
+            "`{name}` in the log filter matches no crate of Mainstem; write a name as log lines \
+             show it, such as `mainstem_storage=debug`"
+        );
+    }
 }
 
 fn open(path: Option<PathBuf>) -> Result<Option<Mutex<File>>, LoggingError> {
@@ -105,15 +116,14 @@ fn open(path: Option<PathBuf>) -> Result<Option<Mutex<File>>, LoggingError> {
 
 /// Without a level of its own, the Raft library is limited to errors: a lost controller is one line
 /// of `quorum`, and many of this library.
-fn levels(filter: &str) -> Result<Levels, ParseError> {
-    let mut targets: Targets = filter.parse()?;
+fn levels(mut targets: Targets) -> Levels {
     let has_own_level = targets
         .iter()
         .any(|(target, _)| target.starts_with(RAFT_LIBRARY));
     if !has_own_level && targets.would_enable(RAFT_LIBRARY, &Level::WARN) {
         targets = targets.with_target(RAFT_LIBRARY, LevelFilter::ERROR);
     }
-    Ok(Levels::new(&targets))
+    Levels::new(&targets)
 }
 
 fn start(levels: Levels, output: Output) -> Result<(), LoggingError> {
@@ -160,7 +170,7 @@ mod tests {
             ("info,openraft=debug", "info,openraft=debug"),
         ] {
             assert_eq!(
-                levels(filter).unwrap(),
+                levels(filter.parse().unwrap()),
                 Levels::new(&expected.parse().unwrap()),
                 "{filter}"
             );

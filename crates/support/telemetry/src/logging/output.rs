@@ -1,6 +1,6 @@
 //! Writes each event as exactly one line, so that no user's text in it can pass for a line of the
 //! audit log.
-use crate::{audit, loggers::moved};
+use crate::audit;
 use parking_lot::Mutex;
 use std::{
     fs::File,
@@ -20,8 +20,6 @@ pub(super) struct Output {
 pub(super) struct EventWriter<'a> {
     output: &'a Output,
     is_audit: bool,
-    /// The path of a moved module, and the logger that its lines name instead.
-    renaming: Option<(String, String)>,
 }
 
 impl<'a> MakeWriter<'a> for Output {
@@ -31,16 +29,13 @@ impl<'a> MakeWriter<'a> for Output {
         EventWriter {
             output: self,
             is_audit: false,
-            renaming: None,
         }
     }
 
     fn make_writer_for(&'a self, metadata: &Metadata<'_>) -> EventWriter<'a> {
-        let target = metadata.target();
         EventWriter {
             output: self,
-            is_audit: target == audit::TARGET,
-            renaming: moved::logger_of(target).map(|logger| (target.to_owned(), logger)),
+            is_audit: metadata.target() == audit::TARGET,
         }
     }
 }
@@ -48,10 +43,6 @@ impl<'a> MakeWriter<'a> for Output {
 impl Write for EventWriter<'_> {
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
         let mut line = one_line(&String::from_utf8_lossy(text));
-        if let Some((module, logger)) = &self.renaming {
-            line = line.replacen(module, logger, 1);
-        }
-
         if !self.is_audit {
             line = line.replace(audit::TARGET, r"mainstem\u{5f}audit");
         } else if let Some(file) = &self.output.audit_file
@@ -86,22 +77,6 @@ fn one_line(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_line_of_a_moved_module_names_its_logger() {
-        let log = tempfile::NamedTempFile::new().unwrap();
-        let output = Output {
-            file: Some(Mutex::new(log.reopen().unwrap())),
-            audit_file: None,
-        };
-        let subscriber = tracing_subscriber::fmt().without_time().with_writer(output);
-        tracing::subscriber::with_default(subscriber.finish(), || {
-            tracing::warn!(target: "mainstem_iceberg_sink::writers", "slow");
-        });
-
-        let line = std::fs::read_to_string(log).unwrap();
-        assert_eq!(line.trim(), "WARN mainstem_files::iceberg::writers: slow");
-    }
 
     #[test]
     fn no_text_passes_for_a_line_of_the_audit_log() {
