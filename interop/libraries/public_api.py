@@ -1,6 +1,10 @@
-"""Compares the libraries' public API with that of the last release: `public_api.py CACHE`."""
+"""Lists the breaks of the libraries since the last release: `public_api.py CACHE`.
+
+A break is allowed if the changelog's new lines name its item in backticks.
+"""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -9,12 +13,18 @@ from pathlib import Path
 
 from packages import ROOT
 
-from suitekit import processes
 from suitekit.checks import run_check
 from suitekit.releases import LAST_RELEASE, unpack_release
 
 CHECKER = "cargo-semver-checks@0.52.0"
 LIBRARIES = ("client", "streams", "connect_api", "schema", "test_broker")
+# Any other code but 0 means that the checker itself has failed.
+FOUND_BREAKS = 100
+# The words with which the checker introduces an item.
+KINDS = re.compile(
+    r"^((associated|constant|const|derive|enum|feature|field|function|helper|attribute|macro|method"
+    r"|mod|proc|static|struct|trait|type|union|variant) )*"
+)
 
 
 def describe(checkout: Path, target: Path, destination: Path) -> None:
@@ -39,6 +49,52 @@ def describe(checkout: Path, target: Path, destination: Path) -> None:
     shutil.move(target / "doc", destination)
 
 
+def parse_breaks(report: str) -> list[str]:
+    """Returns the checker's line for each item that fails a lint."""
+    breaks = []
+    for section in re.split(r"^--- ", report, flags=re.MULTILINE):
+        if section.startswith("failure"):
+            _, _, items = section.partition("Failed in:")
+            breaks += [line.strip() for line in items.splitlines() if line.startswith("  ")]
+    return breaks
+
+
+def item_name(line: str) -> str:
+    """Returns `b` for a line such as `struct a::b, previously in file lib.rs:1`."""
+    path = KINDS.sub("", line).split()[0]
+    return re.findall(r"[\w-]+", path)[-1]
+
+
+def announced_names(release: Path) -> set[str]:
+    """Returns the words in backticks of the lines that the changelog has gained since a release."""
+    old_lines = set((release / "CHANGELOG.md").read_text().splitlines())
+    lines = (ROOT / "CHANGELOG.md").read_text().splitlines()
+    spans = [span for line in lines if line not in old_lines for span in line.split("`")[1::2]]
+    return set(re.findall(r"[\w-]+", " ".join(spans)))
+
+
+def check_breaks(name: str, folder: Path, cache: Path, announced: set[str]) -> None:
+    command = [
+        cache / "bin/cargo-semver-checks",
+        "semver-checks",
+        "--color=never",
+        # Otherwise a new version number would excuse a break.
+        "--release-type=minor",
+        f"--baseline-rustdoc={folder}/before/mainstem_{name}.json",
+        f"--current-rustdoc={folder}/after/mainstem_{name}.json",
+    ]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    breaks = parse_breaks(result.stdout)
+    expected_code = FOUND_BREAKS if breaks else 0
+    assert result.returncode == expected_code, result.stdout + result.stderr
+
+    for line in breaks:
+        print(f"break in {name}: {line}", file=sys.stderr)
+
+    missing = [line for line in breaks if item_name(line) not in announced]
+    assert not missing, "CHANGELOG.md needs an upgrade step for:\n" + "\n".join(missing)
+
+
 def main(folder: Path, cache: Path) -> None:
     subprocess.run(
         [
@@ -55,20 +111,14 @@ def main(folder: Path, cache: Path) -> None:
         ],
         check=True,
     )
-    describe(unpack_release(LAST_RELEASE, folder), cache / "target", folder / "before")
+    release = unpack_release(LAST_RELEASE, folder)
+    describe(release, cache / "target", folder / "before")
     describe(ROOT, cache / "target", folder / "after")
 
+    announced = announced_names(release)
     for name in LIBRARIES:
-        run_check(
-            f"programs for {name} of {LAST_RELEASE} still compile",
-            processes.run,
-            cache / "bin/cargo-semver-checks",
-            "semver-checks",
-            # Otherwise a new version number would excuse a break.
-            "--release-type=minor",
-            f"--baseline-rustdoc={folder}/before/mainstem_{name}.json",
-            f"--current-rustdoc={folder}/after/mainstem_{name}.json",
-        )
+        title = f"the changelog names each break of {name} since {LAST_RELEASE}"
+        run_check(title, check_breaks, name, folder, cache, announced)
 
 
 if __name__ == "__main__":

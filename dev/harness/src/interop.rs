@@ -77,7 +77,6 @@ pub(crate) mod views;
 mod zones;
 
 pub use provision::{Toolchain, npm_install, pip_install};
-pub use released::run_old_suites;
 pub use runner::run_suite;
 
 use crate::workspace;

@@ -52,7 +52,6 @@ cargo xtask COMMAND
           --only TEXT               only the checks whose name contains TEXT
           --list                    the suites, and the set of each
           --provision               only download and build what the suites need
-  old-suites [NAME...]   the last release's quick suites, unchanged, against today's binary
   bench all              all rows of dev/harness/benchmarks, in about an hour; continues an earlier run of the same binary
           --docs                    write them there, and the main ones into docs/performance.md
           --only GROUP,...          measure these groups again
@@ -134,7 +133,6 @@ fn run(arguments: &[String]) -> Result<()> {
         "manual" => manual::run(),
         "interop" => interop::run(rest),
         "interop-suite" => interop::run_suite(rest),
-        "old-suites" => interop::run_old_suites(rest),
         "bench" => bench::run(rest),
         "chaos" => chaos::run(rest),
         "chaos-round" => chaos::run_round(rest),

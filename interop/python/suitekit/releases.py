@@ -1,4 +1,4 @@
-"""The last release, with which this version must stay compatible."""
+"""The last release, which the suites upgrade from and compare with."""
 
 import shutil
 from pathlib import Path

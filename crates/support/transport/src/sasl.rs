@@ -137,8 +137,7 @@ pub trait TokenProvider: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Returns the credentials if this stands for Kerberos. [`Sasl`] has no variant for it, because
-    /// programs match on all of its variants.
+    /// Returns the credentials if this stands for Kerberos. [`Sasl`] has no variant for it.
     #[doc(hidden)]
     fn kerberos(&self) -> Option<&Kerberos> {
         None

@@ -176,18 +176,6 @@ fn release_binary(tools: &Tools, commit: Option<&str>) -> Result<PathBuf> {
     Ok(printed.trim().into())
 }
 
-/// Runs `cargo xtask old-suites`: the last release's own suites, against today's binary.
-pub fn run_old_suites(arguments: &[String]) -> Result<()> {
-    broker::build_with("dev")?;
-    steps::run(
-        process::python("upgrade/old_suites.py")
-            .arg(last_release_cache(&Tools::new()))
-            .args(arguments)
-            .env("MAINSTEM_BINARY", broker::binary())
-            .env("MAINSTEM_SHARED", workspace::shared()),
-    )
-}
-
 fn last_release_cache(tools: &Tools) -> PathBuf {
     tools.root.join("last-release")
 }

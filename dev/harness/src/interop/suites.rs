@@ -185,7 +185,7 @@ const SUITES: &[Suite] = &[
     },
     Suite {
         name: "public-api",
-        about: "cargo-semver-checks on the libraries, against the last release",
+        about: "the changelog names each break of the libraries since the last release",
         areas: &[areas::LIBRARIES],
         set: Set::Packages,
         needs: &[],

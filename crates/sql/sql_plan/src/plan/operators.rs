@@ -1,6 +1,6 @@
 //! The steps that ksqlDB lacks.
 //!
-//! [`Step`] cannot get a new variant. So an operator is stored as a flat map whose first function
+//! [`Step`] has only the variants of ksqlDB. So an operator is stored as a flat map whose first function
 //! no server has, and whose argument is the [`Operator`] as JSON. Its expressions follow as further
 //! functions, and its two inputs are a union.
 use super::{FlatMapStep, JoinType, Plan, Step, StepProperties};

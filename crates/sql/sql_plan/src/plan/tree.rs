@@ -1,6 +1,6 @@
 //! Walks the steps of a plan, and says how UNION ALL is stored.
 //!
-//! Programs match on [`Step`], so it cannot get a new variant. A union is stored as a step that no
+//! [`Step`] has only the variants of ksqlDB. So a union is stored as a step that no
 //! join can be: a full outer join of a stream with a table, without a key column.
 use super::{JoinType, SourceStep, Step, StepProperties, TableJoinStep};
 

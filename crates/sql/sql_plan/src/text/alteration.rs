@@ -1,6 +1,6 @@
 //! `ALTER QUERY` with `REBUILD`, `CANCEL REBUILD` and `ACCEPT LOSS`.
 //!
-//! [`Statement`] cannot get a new variant, so it holds the text of such a statement, as of a view.
+//! [`Statement`] has no variant for such a statement, so it holds its text, as of a view.
 use super::{
     Expression, Property, Query, Result, Statement, format, parser::Parser, quoted_if_needed,
 };

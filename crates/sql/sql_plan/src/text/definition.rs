@@ -5,7 +5,7 @@ use super::{
 };
 use std::fmt;
 
-/// [`Statement`] cannot get a variant, so it holds the text under this name.
+/// [`Statement`] has no variant for a function, so it holds the text under this name.
 const FUNCTION: &str = "\0FUNCTION";
 /// In a plan, this stands between the name of a user's function and its definitions.
 const PIN: &str = ": ";

@@ -1,7 +1,7 @@
 //! The syntax that ksqlDB lacks: subqueries, ORDER BY, several rows in one INSERT, DELETE, and
 //! ALTER QUERY.
 //!
-//! Programs build and match the types of the tree, so these cannot get new fields or variants. The
+//! The types of the tree have only the fields and variants of ksqlDB's grammar. The
 //! new syntax is kept in the nodes that exist, under names that begin with [`MARK`], which the
 //! parser refuses in statements. Only this module knows that. Code that does not ask for the new
 //! syntax meets an unknown source or function, and fails.
