@@ -58,7 +58,7 @@ pub use plan::{
     BranchColumns, EditTerms, GroupDeletion, JoinDelay, Misfit, MissingValue, NOT_APPEND_ONLY,
     NarrowValue, OpenWindows, OutputTime, PlanOptions, Plans, Refill, RefillOrigin, SharedPart,
     Shortfall, ShortfallKind, SinkRequest, Stage, Undeletable, ViewPlan, compile,
-    compile_outer_join_sink, compile_sink,
+    compile_outer_join_sink, compile_replacement, compile_sink,
 };
 pub use query::algebra::{Source, encode_key, encode_row};
 pub use row_names::{ROW_ID_PREFIX, row_id};

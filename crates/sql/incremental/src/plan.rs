@@ -20,6 +20,7 @@
 mod comparison;
 mod continuation;
 mod discarded;
+mod earlier_rules;
 mod event_time;
 mod explain;
 mod finality;
@@ -41,6 +42,7 @@ mod succession;
 mod widths;
 
 pub use continuation::Misfit;
+pub use earlier_rules::{Plans, compile_replacement};
 pub use graft::{Refill, RefillOrigin};
 pub(crate) use group_deletion::GroupMatcher;
 pub use group_deletion::{GroupDeletion, Undeletable};
@@ -75,16 +77,12 @@ const VERSION: u32 = 1;
 /// Only grafts and plans with event time have it. An earlier release would ignore their new fields.
 const EVENT_TIME_VERSION: u32 = 2;
 
-/// Only the plans of sinks have it, continuations, and those that [`Rules::SmallState`] has changed.
+/// The plans of [`Rules::SmallState`] have it, and continuations.
 const SINK_VERSION: u32 = 3;
 
 /// Only plans with sessions have it, with a left join that only appends, or that admit the rows of
 /// open windows. So do continuations that convert a table, or compute a discarded total which can fail.
 const SESSION_VERSION: u32 = 4;
-
-/// The errors with which earlier rules refuse queries that today's can plan.
-const EARLIER_REFUSALS: [SqlState; 2] =
-    [SqlState::WINDOWING_ERROR, SqlState::FEATURE_NOT_SUPPORTED];
 
 /// What a plan depends on, besides its query.
 pub struct PlanOptions<'a> {
@@ -92,17 +90,6 @@ pub struct PlanOptions<'a> {
     pub partitions: u32,
     /// Tells whether the rows of a table are never updated or deleted.
     pub is_append_only: &'a dyn Fn(&Table) -> bool,
-}
-
-/// The plans of one query.
-#[derive(Clone, Debug)]
-pub struct Plans {
-    /// The one for a new view.
-    pub best: ViewPlan,
-    /// Those that releases 0.3.0 and 0.2.0 have made, in this order. A view that has one need not be
-    /// rebuilt, which would lose the records that its sources no longer have.
-    /// It is empty if they have refused the query.
-    pub earlier: Vec<ViewPlan>,
 }
 
 /// Plans a query as a materialized view, or says why it cannot be one.
@@ -113,39 +100,42 @@ pub fn compile(
     catalog: &dyn Catalog,
     options: &Options,
     plan: &PlanOptions<'_>,
-) -> query::Result<Plans> {
-    let with_rules = |rules| {
-        let graph = algebra::translate(sql, catalog, options, plan.is_append_only, rules)?;
-        plan_of(graph, options, plan)
-    };
-    let original = match with_rules(Rules::Original) {
-        Err(error) if EARLIER_REFUSALS.contains(&error.code()) => {
-            let mut best = with_rules(Rules::SmallState)?;
-            best.raise_version(SINK_VERSION);
-            return Ok(Plans {
-                best,
-                earlier: Vec::new(),
-            });
-        }
-        planned => planned?,
-    };
+) -> query::Result<ViewPlan> {
+    let with_rules = |rules| compile_with(rules, sql, catalog, options, plan);
+    let optimized = with_rules(Rules::SmallState);
 
-    // Consumers of the topic rely on its key, so no optimization may change that. Nor may one make a
-    // plan too large.
-    let improved = |known: &ViewPlan, rules| match with_rules(rules) {
-        Ok(better) if better.0.key == known.0.key => Ok(better),
-        Err(error) if error.code() == SqlState::QUERY_CANCELED => Err(error),
-        _ => Ok(known.clone()),
+    // No optimization may make a plan too large, or cost the result its key, as a cast can.
+    let is_final = match &optimized {
+        Ok(planned) => planned.0.key != ResultKey::Hash,
+        Err(error) => error.code() == SqlState::QUERY_CANCELED,
     };
-    let reduced = improved(&original, Rules::EarlyReduction)?;
-    let mut best = improved(&reduced, Rules::SmallState)?;
-    if !best.runs_like(&reduced) {
-        best.raise_version(SINK_VERSION);
+    if is_final {
+        return optimized;
     }
-    Ok(Plans {
-        best,
-        earlier: vec![reduced, original],
-    })
+
+    for rules in earlier_rules::EARLIER_RULES {
+        match with_rules(rules) {
+            Ok(plain) if optimized.is_err() || plain.0.key != ResultKey::Hash => return Ok(plain),
+            Err(error) if error.code() == SqlState::QUERY_CANCELED => return Err(error),
+            _ => {}
+        }
+    }
+    optimized
+}
+
+pub(crate) fn compile_with(
+    rules: Rules,
+    sql: &str,
+    catalog: &dyn Catalog,
+    options: &Options,
+    plan: &PlanOptions<'_>,
+) -> query::Result<ViewPlan> {
+    let graph = algebra::translate(sql, catalog, options, plan.is_append_only, rules)?;
+    let mut planned = plan_of(graph, options, plan)?;
+    if rules >= Rules::SmallState {
+        planned.raise_version(SINK_VERSION);
+    }
+    Ok(planned)
 }
 
 fn plan_of(graph: Graph, options: &Options, plan: &PlanOptions<'_>) -> query::Result<ViewPlan> {
@@ -344,12 +334,14 @@ impl ViewPlan {
         serde_json::to_string(&content).expect("a plan has only operations that can be stored")
     }
 
-    /// Whether both compute the same in the same way. Their warnings may differ between releases.
+    /// Whether both compute the same in the same way. Their versions and warnings may differ
+    /// between releases.
     pub fn runs_like(&self, other: &Self) -> bool {
         let own = self.declared();
         let other = other.declared();
         let comparable = |plan: &Self| {
             let content = Content {
+                version: VERSION,
                 warnings: Vec::new(),
                 zone: Zone::utc(),
                 ..Content::clone(&plan.0)

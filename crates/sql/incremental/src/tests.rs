@@ -2,6 +2,7 @@ mod batches;
 mod clock;
 pub(crate) mod cluster;
 pub(crate) mod database;
+mod earlier_rules;
 mod event_time;
 mod grafts;
 mod join_order;
@@ -363,7 +364,6 @@ fn a_plan_keeps_its_time_zone_and_a_newer_one_is_refused() {
         };
         let stored = compile("SELECT 1", &database, &options, &settings)
             .unwrap()
-            .best
             .to_stored();
 
         let midnight = |zone: &Zone| Value::Timestamp(0).to_text(Type::TimestampTz, zone);
@@ -372,7 +372,7 @@ fn a_plan_keeps_its_time_zone_and_a_newer_one_is_refused() {
             midnight(&options.zone)
         );
 
-        let newer = stored.replace("\"version\":1", "\"version\":5");
+        let newer = stored.replace("\"version\":3", "\"version\":5");
         assert!(matches!(
             ViewPlan::from_stored(&newer),
             Err(Error::UnreadablePlan(_))

@@ -102,8 +102,8 @@ pub struct Source {
     pub event_time: Option<usize>,
 }
 
-/// The optimizations of a translation. Earlier ones stay, because a stored view is recognized by its
-/// plan when its statement is repeated.
+/// The optimizations of a translation. Earlier ones stay, because the state of a stored view fits
+/// only a plan that is made by the same rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rules {
     /// Those of release 0.2.0.

@@ -1,10 +1,11 @@
 //! Tables in memory, which the executor of ad-hoc queries reads as the judge.
 use crate::{
     PlanOptions, Plans, SinkRequest, ViewPlan, change::Row, compile, compile_outer_join_sink,
-    compile_sink,
+    compile_replacement, compile_sink, plan::compile_with,
 };
 use query::{
     Catalog, Column, Environment, Options, Result, Scan, ScanRequest, Table, Type, Value, Zone,
+    algebra::Rules,
 };
 use std::{collections::BTreeMap, sync::Arc};
 use xxhash_rust::xxh3::xxh3_64;
@@ -41,6 +42,13 @@ pub(super) struct Database {
     pub zone: Option<Zone>,
 }
 
+fn plan_options(partitions: u32) -> PlanOptions<'static> {
+    PlanOptions {
+        partitions,
+        is_append_only: &|table: &Table| table.key.is_empty(),
+    }
+}
+
 impl Database {
     pub(super) fn options(&self) -> Options {
         Options {
@@ -53,20 +61,15 @@ impl Database {
     }
 
     pub(super) fn plan(&self, sql: &str, partitions: u32) -> Result<ViewPlan> {
-        Ok(self.plans(sql, partitions)?.best)
+        compile(sql, self, &self.options(), &plan_options(partitions))
     }
 
-    pub(super) fn plans(&self, sql: &str, partitions: u32) -> Result<Plans> {
-        let is_append_only = &|table: &Table| table.key.is_empty();
-        compile(
-            sql,
-            self,
-            &self.options(),
-            &PlanOptions {
-                partitions,
-                is_append_only,
-            },
-        )
+    pub(super) fn plan_with(&self, rules: Rules, sql: &str) -> ViewPlan {
+        compile_with(rules, sql, self, &self.options(), &plan_options(1)).unwrap()
+    }
+
+    pub(super) fn plans_after(&self, stored: &[ViewPlan], sql: &str) -> Plans {
+        compile_replacement(sql, self, &self.options(), &plan_options(1), stored).unwrap()
     }
 
     /// Plans a sink into Kafka, whose option `key` has these columns.

@@ -1,4 +1,5 @@
-use super::{Cluster, Database, check_views, entry_count, update};
+use super::{Cluster, Database, check_views, entry_count, plan, update};
+use query::algebra::Rules;
 
 const STAR: &str = "SELECT e.id, u.word FROM events e JOIN users u ON u.id = e.n \
     JOIN visits v ON v.id = e.n WHERE v.n < 1";
@@ -12,9 +13,9 @@ fn a_join_with_a_filter_comes_before_one_without() {
     let updates = Vec::from_iter(events.chain(others));
 
     for sql in [STAR, CHAIN] {
-        let plans = Database::default().plans(sql, 1).unwrap();
-        let [original, best] = [&plans.earlier[1], &plans.best].map(|plan| {
-            let mut cluster = Cluster::new(plan, None);
+        let unordered = Database::default().plan_with(Rules::Original, sql);
+        let [original, best] = [unordered, plan(sql, 1)].map(|plan| {
+            let mut cluster = Cluster::new(&plan, None);
             cluster.run_epoch(&updates, 0).unwrap();
             entry_count(&cluster)
         });
@@ -29,6 +30,6 @@ fn a_join_with_a_filter_comes_before_one_without() {
 #[test]
 fn joins_whose_conditions_can_fail_keep_their_order() {
     let sql = CHAIN.replace("v.id = u.n", "v.id = 6 / u.n");
-    let plans = Database::default().plans(&sql, 1).unwrap();
-    assert!(plans.best.runs_like(&plans.earlier[1]));
+    let unordered = Database::default().plan_with(Rules::Original, &sql);
+    assert!(plan(&sql, 1).runs_like(&unordered));
 }

@@ -1,6 +1,7 @@
 //! The rewrites that keep events out of the state.
 use super::{Cluster, Database, Random, check_views, entry_count, plan, update};
 use crate::ViewPlan;
+use query::algebra::Rules;
 
 const JOINS: [&str; 9] = [
     "events e JOIN users u ON u.id = e.n",
@@ -62,10 +63,10 @@ fn with_arrays(sql: &str, table: &str) -> String {
 }
 
 fn is_rewritten(sql: &str) -> bool {
-    let plans = Database::default().plans(sql, 1).unwrap();
-    let stored = ViewPlan::from_stored(&plans.best.to_stored()).unwrap();
-    assert!(stored.can_succeed(&plans.best), "{sql}");
-    !plans.best.runs_like(&plans.earlier[0])
+    let best = plan(sql, 1);
+    let stored = ViewPlan::from_stored(&best.to_stored()).unwrap();
+    assert!(stored.can_succeed(&best), "{sql}");
+    !best.runs_like(&Database::default().plan_with(Rules::EarlyReduction, sql))
 }
 
 #[test]

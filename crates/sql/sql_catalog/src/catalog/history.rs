@@ -105,6 +105,14 @@ impl Definition {
         self.plan.with_ages_from(&Vec::from_iter(edits))
     }
 
+    /// Returns the plans whose state a new statement can take over: its own, and that of a
+    /// generation which is kept for it.
+    pub fn plans_with_state(&self) -> Vec<ViewPlan> {
+        let kept = self.history.kept().map(|it| &it.definition);
+        let generations = [self].into_iter().chain(kept);
+        generations.map(Self::plan_with_ages).collect()
+    }
+
     /// Says how its result differs from its query over all records, as far as nobody has accepted that.
     fn shortfalls(&self) -> Vec<String> {
         let mut columns = BTreeMap::<i64, Vec<String>>::new();

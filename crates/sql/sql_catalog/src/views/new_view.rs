@@ -59,8 +59,8 @@ impl HistorySettings {
 /// What a statement asks for.
 pub struct NewView {
     pub plan: ViewPlan,
-    /// The plans that earlier releases have made of the same query.
-    pub earlier_plans: Vec<ViewPlan>,
+    /// See [`Plans::for_stored_state`](incremental::Plans::for_stored_state).
+    pub plan_for_stored_state: Option<ViewPlan>,
     /// One for each source of the plan.
     pub sources: Vec<ViewSource>,
     pub options: ViewOptions,
@@ -109,8 +109,7 @@ impl NewView {
 
     pub fn meaning(&self) -> Meaning<'_> {
         Meaning {
-            plan: &self.plan,
-            earlier_plans: &self.earlier_plans,
+            plan: self.plan_for_stored_state.as_ref().unwrap_or(&self.plan),
             sources: &self.sources,
             options: &self.options,
             is_frozen: self.is_frozen,

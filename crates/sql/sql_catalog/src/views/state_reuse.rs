@@ -14,7 +14,6 @@ use sql_plan::{
 /// What decides the rows of a new view.
 pub struct Meaning<'a> {
     pub plan: &'a ViewPlan,
-    pub earlier_plans: &'a [ViewPlan],
     pub sources: &'a [ViewSource],
     pub options: &'a ViewOptions,
     pub is_frozen: bool,
@@ -43,15 +42,7 @@ pub enum Difference {
 }
 
 pub fn difference(previous: &Definition, new: &Meaning<'_>) -> Difference {
-    // A view of an earlier release has that release's plan for the same query.
-    let from_best = difference_with(previous, new, new.plan);
-    new.earlier_plans
-        .iter()
-        .map(|plan| difference_with(previous, new, plan))
-        .fold(from_best, Difference::min)
-}
-
-fn difference_with(previous: &Definition, new: &Meaning<'_>, plan: &ViewPlan) -> Difference {
+    let plan = new.plan;
     let is_alike = !(previous.is_frozen() || new.is_frozen)
         && previous.plan.computes_like(plan)
         && previous.formats == new.options.formats()

@@ -21,7 +21,7 @@ use sql_catalog::{
     views::{
         new_view::{HistorySettings, NewView, Relatives},
         omissions,
-        options::{LOOKUP_TIMEOUT, is_history_choice, parse_retention_ms},
+        options::{ViewOptions, is_history_choice, parse_retention_ms},
     },
 };
 use sql_relations::{
@@ -215,12 +215,7 @@ pub(crate) fn define(
     mut view: Relation,
     make: impl FnOnce(NewView) -> Result<(Definition, Vec<String>)>,
 ) -> Result<Relation> {
-    let (mut compiled, options) = scope.compile(&view)?;
-    require_records_release(scope.client, &view, &compiled)?;
-    suit_all_servers(scope.client, &mut compiled)?;
-    if options.sink.is_none() {
-        require_time_features(scope.client, &view, &compiled)?;
-    }
+    let options = ViewOptions::of(&view)?;
     let replaced = committed.relations.get(&view.id);
     let topic = match (replaced.and_then(|it| it.read_topic()), &options.topic) {
         (Some(old), Some(new)) if old != new => {
@@ -240,6 +235,14 @@ pub(crate) fn define(
             }
         }
     };
+
+    // In a plan, the objects of the scope can be a mere forecast.
+    let stored = replaced
+        .or(committed.by_topic(&topic))
+        .or(committed.dropped.get(&topic).map(|(view, _)| view));
+    let running = stored.and_then(|it| it.definition());
+    let compiled = scope.compile_after(&view, &options, running)?;
+    require_records_release(scope.client, &view, &compiled)?;
 
     if let Some(old) = replaced.and_then(|it| it.definition()) {
         if view.has_retention() || matches!(old.kind, DefinitionKind::Retained { .. }) {
@@ -261,11 +264,6 @@ pub(crate) fn define(
     let mut settings = HistorySettings::of(scope.engine(), &scope.client.session);
     settings.keeps &= view.is_materialized_view();
 
-    // In a plan, `previous` can be a mere forecast.
-    let stored = replaced
-        .or(committed.by_topic(&topic))
-        .or(committed.dropped.get(&topic).map(|(view, _)| view));
-    let running = stored.and_then(|it| it.definition());
     let accepts_lookups = options.accepts_history || options.accepts_loss;
     let new = NewView {
         inherits_parts: view.is_kafka_sink()
@@ -281,7 +279,7 @@ pub(crate) fn define(
         is_automatic: scope.client.access.is_automatic,
         was_paused: running.is_some_and(|it| scope.objects().changed_input(it).is_some()),
         plan: compiled.plan,
-        earlier_plans: compiled.earlier_plans,
+        plan_for_stored_state: compiled.plan_for_stored_state,
         sources: compiled.sources,
         relatives: Relatives::of(&view, scope.objects()),
         options,
@@ -365,37 +363,6 @@ fn is_awaited(scope: &Scope<'_>, committed: &Objects, running: &Definition) -> b
     })
 }
 
-/// Takes the plan of release 0.3.0 while a server may run that, which cannot read a later one.
-fn suit_all_servers(client: &Client, view: &mut CompiledView) -> Result<()> {
-    if view.plan.needs_events_release()
-        && let Some(earlier) = view.earlier_plans.first_mut()
-        && let Some(reason) = reason_for_earlier_plan(client)?
-    {
-        client.warn(format!(
-            "a new view gets the plan of release 0.3.0: {reason}"
-        ));
-        std::mem::swap(&mut view.plan, earlier);
-    }
-    Ok(())
-}
-
-/// Refuses a query or an option that release 0.3.0 lacks, while a server runs that.
-fn require_time_features(client: &Client, view: &Relation, compiled: &CompiledView) -> Result<()> {
-    let feature = if compiled.earlier_plans.is_empty() {
-        "the time as a value, or a watermark in another time zone"
-    } else if view.query.option(LOOKUP_TIMEOUT).is_some() {
-        LOOKUP_TIMEOUT
-    } else {
-        return Ok(());
-    };
-
-    // The servers of a headless service have shown that they can read its file.
-    if client.has_file() {
-        return Ok(());
-    }
-    client.require_release(Level::EVENTS, feature)
-}
-
 /// Refuses a plan or an option that release 0.4.0 lacks, while a server runs that.
 fn require_records_release(
     client: &Client,
@@ -415,21 +382,6 @@ fn require_records_release(
         return Ok(());
     }
     client.require_release(Level::RECORDS, feature)
-}
-
-fn reason_for_earlier_plan(client: &Client) -> Result<Option<String>> {
-    let asked = client
-        .relations
-        .views
-        .readiness(&client.access, Level::EVENTS);
-    Ok(match client.control.wait(Box::pin(asked))?? {
-        Readiness::Ready => None,
-        Readiness::Behind { peer } => Some(format!("the server {peer} runs an earlier release")),
-        Readiness::Unknown => Some(format!(
-            "another server may still run that. Views get cheaper plans once any view has run \
-             for {JOIN_SECONDS} seconds, and all servers are upgraded"
-        )),
-    })
 }
 
 /// A server of 0.3.0 cannot apply an edit from now on, and would delete a kept generation.

@@ -8,7 +8,7 @@ use client::Cluster;
 use postgres_wire::{Context, Database, SessionState, codes};
 use query::{Error, Result, SqlState, definition::Name};
 use sql_catalog::{
-    catalog::{objects::Objects, relation::Relation},
+    catalog::{definition::Definition, objects::Objects, relation::Relation},
     engine::{Engine, Session, Topics, object_changes::Edit},
     views::options::ViewOptions,
 };
@@ -249,10 +249,18 @@ impl<'a> Scope<'a> {
     /// Compiles a materialized view of this scope that has no definition yet.
     pub(crate) fn compile(&self, view: &Relation) -> Result<(CompiledView, ViewOptions)> {
         let options = ViewOptions::of(view)?;
-        Ok((
-            self.execution.compile(&self.context, view, &options)?,
-            options,
-        ))
+        Ok((self.compile_after(view, &options, None)?, options))
+    }
+
+    /// The same for a view that may go on with the state of a stored generation.
+    pub(crate) fn compile_after(
+        &self,
+        view: &Relation,
+        options: &ViewOptions,
+        stored: Option<&Definition>,
+    ) -> Result<CompiledView> {
+        let plans = stored.map(Definition::plans_with_state).unwrap_or_default();
+        self.execution.compile(&self.context, view, options, &plans)
     }
 }
 

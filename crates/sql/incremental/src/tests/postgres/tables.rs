@@ -69,7 +69,7 @@ impl Tables {
             partitions,
             is_append_only: &|table: &Table| table.key.is_empty(),
         };
-        Ok(compile(&case.sql, self, &options(case), &plan_options)?.best)
+        compile(&case.sql, self, &options(case), &plan_options)
     }
 }
 

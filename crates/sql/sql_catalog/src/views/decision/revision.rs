@@ -219,10 +219,10 @@ fn can_change_in_place(previous: &Definition, new: &Meaning<'_>) -> bool {
 /// Returns a plan that computes the past of the new query from what the view stores.
 fn recomputed(previous: &Definition, new: &Meaning<'_>, terms: EditTerms) -> Option<ViewPlan> {
     let earlier = previous.plan_with_ages();
-    let mut plans = [new.plan].into_iter().chain(new.earlier_plans);
-    let plan = match plans.clone().find(|it| it.can_succeed(&earlier)) {
-        Some(plan) => plan.clone(),
-        None => plans.find_map(|it| it.grafted_on(&earlier))?,
+    let plan = if new.plan.can_succeed(&earlier) {
+        new.plan.clone()
+    } else {
+        new.plan.grafted_on(&earlier)?
     };
 
     let plan = plan.inheriting(&earlier, terms).ok()?;
@@ -277,7 +277,6 @@ fn recomputed_over_known_tables(
 
     let meaning = Meaning {
         plan: &plan,
-        earlier_plans: &[],
         sources: &sources,
         ..*new
     };
@@ -303,14 +302,7 @@ pub(super) fn continued(
         return Err(Hindrance::Kind);
     }
 
-    // A view of an earlier release has the operators of that release's plans.
-    let earlier = previous.plan_with_ages();
-    let plan = new.plan.continuing(&earlier, terms).or_else(|misfit| {
-        let mut others = new.earlier_plans.iter();
-        others
-            .find_map(|it| it.continuing(&earlier, terms).ok())
-            .ok_or(misfit)
-    })?;
+    let plan = new.plan.continuing(&previous.plan_with_ages(), terms)?;
 
     let running = Meaning {
         plan: &plan,

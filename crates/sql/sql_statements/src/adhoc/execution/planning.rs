@@ -29,8 +29,8 @@ use web::Operation;
 /// A materialized view that is ready to be defined.
 pub(crate) struct CompiledView {
     pub plan: ViewPlan,
-    /// See [`Plans::earlier`].
-    pub earlier_plans: Vec<ViewPlan>,
+    /// See [`Plans::for_stored_state`].
+    pub plan_for_stored_state: Option<ViewPlan>,
     pub sources: Vec<ViewSource>,
     /// The lists of labels by which it orders.
     pub enum_orders: Vec<Vec<String>>,
@@ -183,12 +183,13 @@ impl Execution {
     }
 
     /// Compiles a view of this execution's engine that has no definition yet, so that its name
-    /// stands for its query.
+    /// stands for its query. `stored` has the plans of the view that it replaces.
     pub(crate) fn compile(
         &self,
         context: &Context,
         view: &Relation,
         view_options: &ViewOptions,
+        stored: &[ViewPlan],
     ) -> Result<CompiledView> {
         let is_append_only = |table: &Table| {
             if let Some(source) = self.view_of(table).and_then(|it| it.source()) {
@@ -251,7 +252,9 @@ impl Execution {
             is_append_only: &is_append_only,
         };
         let plans = match &view_options.sink {
-            None => incremental::compile(&sql, &catalog, &options, &plan_options),
+            None => {
+                incremental::compile_replacement(&sql, &catalog, &options, &plan_options, stored)
+            }
             Some(sink) => {
                 let layout = sink.layout(&columns)?;
                 let request = sink.request(&layout);
@@ -269,15 +272,12 @@ impl Execution {
                         )
                         .ok_or(refusal)
                     })
-                    .map(|plan| Plans {
-                        best: plan,
-                        earlier: Vec::new(),
-                    })
+                    .map(Plans::from)
             }
         };
         let Plans {
-            best: mut plan,
-            earlier: mut earlier_plans,
+            fresh: mut plan,
+            mut for_stored_state,
         } = plans
             .map_err(|error| about_relation(error, view))
             .map_err(|error| {
@@ -286,7 +286,7 @@ impl Execution {
 
         if view_options.admits_rows_of_open_windows {
             plan = plan.admitting_rows_of_open_windows()?;
-            earlier_plans.clear();
+            for_stored_state = None;
         }
         if let Some(sink) = &view_options.sink {
             sink.check_use(&plan)?;
@@ -308,7 +308,7 @@ impl Execution {
         self.warn_of_origins(&[view.target()])?;
         Ok(CompiledView {
             plan,
-            earlier_plans,
+            plan_for_stored_state: for_stored_state,
             sources,
             enum_orders: self.bind_collations(view, context)?.enum_orders,
         })

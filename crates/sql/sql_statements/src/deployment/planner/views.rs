@@ -11,7 +11,7 @@ use query::{
 use sql_catalog::{
     catalog::relation::{Relation, ViewQuery},
     options::statements::stored_options,
-    views::options::{discards_history, is_history_choice},
+    views::options::{ViewOptions, discards_history, is_history_choice},
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -176,11 +176,11 @@ impl Planner<'_> {
         };
         let mut objects = self.engine.objects().clone();
         objects.put(fresh.clone());
-        let (compiled, _) = self.scope()?.with(&objects)?.compile(&fresh)?;
-        Ok([compiled.plan]
-            .iter()
-            .chain(&compiled.earlier_plans)
-            .any(|it| running.plan.computes_like(it)))
+        let view_options = ViewOptions::of(&fresh)?;
+        let scope = self.scope()?.with(&objects)?;
+        let compiled = scope.compile_after(&fresh, &view_options, Some(running))?;
+        let plan = compiled.plan_for_stored_state.unwrap_or(compiled.plan);
+        Ok(running.plan.computes_like(&plan))
     }
 
     pub(super) fn finish_swap(&mut self, view: &Relation, label: &str) {

@@ -301,12 +301,12 @@ pub(super) fn sql(query: &str) -> NewView {
         partitions: 1,
         is_append_only: &|table| table.name != KEYED,
     };
-    let plans = incremental::compile(query, &Shop, &options, &plan_options).unwrap();
+    let plan = incremental::compile(query, &Shop, &options, &plan_options).unwrap();
 
     NewView {
-        sources: Vec::from_iter(plans.best.sources().iter().map(|it| source(&it.table.name))),
-        plan: plans.best,
-        earlier_plans: plans.earlier,
+        sources: Vec::from_iter(plan.sources().iter().map(|it| source(&it.table.name))),
+        plan,
+        plan_for_stored_state: None,
         options: ViewOptions::default(),
         relatives: Relatives::default(),
         topic: "view".to_owned(),

@@ -1,0 +1,51 @@
+//! Statements that replace a view of an earlier release.
+use super::{Database, plan};
+use crate::ViewPlan;
+use query::algebra::Rules;
+use std::slice;
+
+/// Today's rules sum the events before the join.
+const TOTALS: &str =
+    "SELECT u.n, sum(e.id) AS total FROM events e JOIN users u ON u.id = e.n GROUP BY 1";
+
+fn stored_by(rules: Rules, sql: &str) -> ViewPlan {
+    let plan = Database::default().plan_with(rules, sql);
+    ViewPlan::from_stored(&plan.to_stored()).unwrap()
+}
+
+#[test]
+fn a_repeated_statement_fits_the_state_of_each_release() {
+    for rules in [Rules::Original, Rules::EarlyReduction, Rules::SmallState] {
+        let stored = stored_by(rules, TOTALS);
+        let plans = Database::default().plans_after(slice::from_ref(&stored), TOTALS);
+
+        let fitting = plans.for_stored_state.as_ref().unwrap_or(&plans.fresh);
+        assert!(fitting.runs_like(&stored), "{rules:?}");
+        assert!(plans.fresh.runs_like(&plan(TOTALS, 1)), "{rules:?}");
+    }
+}
+
+#[test]
+fn a_plan_that_no_rule_has_changed_is_the_same_in_each_version() {
+    let sql = "SELECT n, count(*) FROM events GROUP BY n";
+    assert!(plan(sql, 1).runs_like(&stored_by(Rules::Original, sql)));
+}
+
+#[test]
+fn an_edit_keeps_the_state_of_an_earlier_release() {
+    let stored = stored_by(Rules::EarlyReduction, TOTALS);
+    let edited = TOTALS.replace("sum(e.id)", "sum(e.id) + 1");
+    let plans = Database::default().plans_after(slice::from_ref(&stored), &edited);
+
+    assert!(plans.for_stored_state.unwrap().can_succeed(&stored));
+    assert!(!plans.fresh.can_succeed(&stored));
+}
+
+#[test]
+fn the_statement_of_a_kept_generation_fits_its_state() {
+    let kept = stored_by(Rules::Original, TOTALS);
+    let stored = [plan("SELECT count(*) FROM events", 1), kept.clone()];
+    let plans = Database::default().plans_after(&stored, TOTALS);
+
+    assert!(plans.for_stored_state.unwrap().runs_like(&kept));
+}
