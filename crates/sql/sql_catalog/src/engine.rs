@@ -16,6 +16,7 @@ mod functions;
 mod key_filter;
 pub mod object_changes;
 mod object_names;
+pub mod old_defaults;
 mod ownership;
 mod query_ids;
 pub mod rebuild;
@@ -475,11 +476,10 @@ impl Engine {
         original_properties.retain(|name, _| settings::is_public(name));
         let marks = [
             stored_settings::REVIEWED,
-            stored_settings::HAS_COLLECT_LIMITS,
-            stored_settings::CLOSES_SESSIONS,
             stored_settings::AWAITS_ALL_SOURCES,
             stored_settings::KEEPS_HISTORIES,
         ];
+        let marks = marks.into_iter().chain(old_defaults::marks());
         original_properties.extend(marks.map(|mark| (mark.to_owned(), "true".into())));
         Command {
             statement: statement.to_owned(),

@@ -819,7 +819,7 @@ fn the_sessions_of_a_stored_query_reopen_until_a_setting_says_otherwise() {
     let visits = "CREATE OR REPLACE TABLE v AS SELECT id, COUNT(*) FROM orders WINDOW SESSION (1 HOUR) GROUP BY id;";
     let mut server = replayed_with(
         &format!("{ORDERS} {visits}"),
-        stored_settings::CLOSES_SESSIONS,
+        old_defaults::CLOSES_SESSIONS,
         "other",
     );
     let reopens = |server: &Server| {

@@ -2,7 +2,7 @@
 //!
 //! A statement edits a copy of the objects, and becomes an [`Edit`]. A transaction is a list of
 //! these. It takes no locks: it fails if somebody else has changed an object that it changes too.
-use super::{Command, CommandId, Engine, Session, Write};
+use super::{Command, CommandId, Engine, Session, Write, old_defaults};
 use crate::catalog::{
     cascades::CascadedObject,
     connectors::{ConnectorChange, ManagedConnector},
@@ -312,7 +312,7 @@ impl Engine {
     ) -> Option<Result<(), text::Error>> {
         let entries = [CHANGES, CHANGES_WITH_TABLES, UNREADABLE_CHANGES];
         let stored = entries.into_iter().find_map(|it| command.stored(it))?;
-        let changes = match serde_json::from_str::<Changes>(&stored) {
+        let mut changes = match serde_json::from_str::<Changes>(&stored) {
             Ok(changes) => changes,
             Err(error) => {
                 return Some(Err(text::Error::new(format!(
@@ -320,6 +320,10 @@ impl Engine {
                 ))));
             }
         };
+
+        for relation in changes.views.values_mut().flatten() {
+            old_defaults::add_to_options(command, relation);
+        }
 
         let earlier = (self.objects.clone(), self.catalogue.clone());
         if let Err(error) = self.change_objects(&changes) {

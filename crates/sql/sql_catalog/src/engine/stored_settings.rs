@@ -4,11 +4,8 @@
 //! `auto.offset.reset=latest` that was ignored must not make one skip records now. So a command says whether its
 //! settings were reviewed.
 use super::{
-    Command,
-    settings::{
-        COLLECT_LIMITS, Origin, REOPENS_SESSIONS, SETTINGS, canonical, find, is_query_setting,
-        review_overrides,
-    },
+    Command, old_defaults,
+    settings::{Origin, SETTINGS, canonical, find, is_query_setting, review_overrides},
     to_text,
 };
 use config::policy::Notice;
@@ -17,12 +14,6 @@ use std::collections::BTreeMap;
 
 /// An entry among the server's settings in a command whose settings were reviewed.
 pub(super) const REVIEWED: &str = "mainstem.settings.reviewed";
-
-/// An entry among them in a command of a version that obeys [`COLLECT_LIMITS`]. Earlier ones kept 1,000 values.
-pub(super) const HAS_COLLECT_LIMITS: &str = "mainstem.collect.limits";
-
-/// An entry among them in a command of a version that obeys [`REOPENS_SESSIONS`]. Earlier ones always reopened them.
-pub const CLOSES_SESSIONS: &str = "mainstem.closes.sessions";
 
 /// An entry among them, and among the query's settings, if its windows wait for the slowest source topic by default.
 pub const AWAITS_ALL_SOURCES: &str = "mainstem.awaits.all.sources";
@@ -96,16 +87,7 @@ pub(super) fn query_overrides(
         }
     }
 
-    if !command.original_properties.contains_key(HAS_COLLECT_LIMITS) && !command.is_from_ksqldb() {
-        overrides.extend(COLLECT_LIMITS.map(|name| (name.to_owned(), "1000".to_owned())));
-    }
-    if !command.original_properties.contains_key(CLOSES_SESSIONS) {
-        overrides.insert(REOPENS_SESSIONS.to_owned(), "true".to_owned());
-    } else if let Some(reopens) = replaced.and_then(|settings| settings.get(REOPENS_SESSIONS)) {
-        overrides
-            .entry(REOPENS_SESSIONS.to_owned())
-            .or_insert_with(|| reopens.clone());
-    }
+    old_defaults::add_to_settings(command, &mut overrides, replaced);
 
     for name in [
         AWAITS_ALL_SOURCES,
