@@ -1,7 +1,7 @@
 //! Applies the file of statements of a headless server, which has no command topic.
 
+mod earlier_windows;
 mod known_queries;
-mod windows;
 
 pub use known_queries::transition_topic;
 
@@ -27,7 +27,6 @@ use sql_runtime::{
 };
 use std::sync::Arc;
 use tokio::time::Instant;
-use windows::ignore_window_signs;
 
 /// Builds the catalog from a script at each start.
 pub struct HeadlessScript {
@@ -100,8 +99,7 @@ impl HeadlessScript {
         let cluster = &*self.environment.cluster;
         let failed = |error: &Error| Failure::statement(piece, error);
 
-        let mut parsed = parse_statement(&self.engine.current(), piece, session)?;
-        ignore_window_signs(&mut parsed.statement);
+        let parsed = parse_statement(&self.engine.current(), piece, session)?;
         if !is_allowed(&parsed.statement) {
             return Err(failed(&Error::new(
                 "A server with a file of statements runs only CREATE, INSERT INTO ... SELECT, \
@@ -138,8 +136,8 @@ impl HeadlessScript {
         }
 
         let window_marker = self
-            .keep_headless_windows(access, &mut write, parsed, session, &topics)
-            .await?;
+            .keep_earlier_windows(&mut write, &parsed.statement, session, &topics)
+            .map_err(|error| failed(&error))?;
 
         // The cluster tells the retention of a new topic only if it has brokers for all replicas.
         if let Some(topic) = &write.creates {

@@ -3,9 +3,8 @@
 //! A compacted topic has the last plan of each query, under a name that does not depend on its place
 //! in the file. A query keeps its id by that name, and is rebuilt if its new plan cannot read its
 //! state. A query of an earlier release is found by its internal topics or its position.
-mod markers;
+mod earlier_choices;
 mod rebuilds;
-mod rights;
 
 pub use rebuilds::transition_topic;
 
@@ -85,18 +84,15 @@ impl KnownQueries {
     ) -> Result<Self, ClusterError> {
         let service = environment.service_id();
         let topic = format!("_confluent-ksql-{service}_headless_queries");
-        let mut values = BTreeMap::new();
-        if let Some(info) = environment.cluster.topics().await?.get(&topic)
-            && !rights::is_unused(&*environment.cluster, &topic, info.partitions).await
-        {
-            let mut replay = environment.cluster.replay(&topic).await?;
-            replay
-                .catch_up(&mut |read| drop(values.insert(read.record.key, read.record.value)))
-                .await?;
-        }
+        let values = if environment.cluster.topics().await?.contains_key(&topic) {
+            let values = latest_values(environment, &topic).await;
+            values.map_err(|error| with_needed_rights(&error, &topic))?
+        } else {
+            BTreeMap::new()
+        };
 
         let mut stored = BTreeMap::new();
-        for (key, value) in values.into_iter().filter_map(|(key, value)| key.zip(value)) {
+        for (key, value) in values {
             let name = String::from_utf8_lossy(&key).into_owned();
             let value = environment.decrypt(&key, &value)?;
             let known = serde_json::from_slice(&value).map_err(|error| {
@@ -300,18 +296,8 @@ impl KnownQueries {
         environment: &Environment,
         deadline: Instant,
     ) -> Result<(), ClusterError> {
-        let topic = &self.topic;
-        match self.write_changes(environment, deadline).await {
-            // A service of 0.1.0 may have no right to create, write or read this topic.
-            Err(error) if self.stored.is_empty() => {
-                tracing::warn!(
-                    "edits of the file cannot be checked without the topic {topic}: {error}"
-                );
-                self.mark_choices(environment).await;
-                Ok(())
-            }
-            written => written,
-        }
+        let written = self.write_changes(environment, deadline).await;
+        written.map_err(|error| with_needed_rights(&error, &self.topic))
     }
 
     async fn write_changes(
@@ -336,11 +322,6 @@ impl KnownQueries {
         await_brokers(cluster, &topic, deadline).await;
         if self.stored.is_empty() {
             cluster.create_topic(&topic).await?;
-            if rights::is_read_denied(cluster, &topic.name, deadline).await? {
-                return Err(ClusterError(
-                    "this server may not read it; grant it the operation Read".to_owned(),
-                ));
-            }
         }
 
         for (name, query) in changed {
@@ -353,8 +334,37 @@ impl KnownQueries {
             };
             cluster.write(record).await?;
         }
+
+        // Otherwise a missing right to read would show only at the next start.
+        if self.stored.is_empty() {
+            latest_values(environment, &self.topic).await?;
+        }
         Ok(())
     }
+}
+
+/// Returns the last value of each key of a compacted topic.
+async fn latest_values(
+    environment: &Environment,
+    topic: &str,
+) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, ClusterError> {
+    let mut values = BTreeMap::new();
+    let mut replay = environment.cluster.replay(topic).await?;
+    replay
+        .catch_up(&mut |read| drop(values.insert(read.record.key, read.record.value)))
+        .await?;
+
+    let present = values
+        .into_iter()
+        .filter_map(|(key, value)| Some((key?.to_vec(), value?.to_vec())));
+    Ok(present.collect())
+}
+
+fn with_needed_rights(error: &ClusterError, topic: &str) -> ClusterError {
+    ClusterError(format!(
+        "the plans of the queries cannot be kept in the topic {topic}: {error}; if ACLs refuse \
+         that, allow the server Create, Describe, Read and Write on that topic"
+    ))
 }
 
 fn internal_replicas(environment: &Environment) -> Option<i16> {

@@ -26,6 +26,19 @@ fn broker_with_acls() -> TestBroker {
     ])
 }
 
+/// Creates internal topics, as an earlier run of their queries has left them.
+async fn create_query_topics(cluster: &MemoryCluster, names: &[&str]) {
+    for name in names {
+        let topic = NewTopic {
+            name: format!("_confluent-ksql-default_query_{name}"),
+            partitions: 1,
+            replicas: None,
+            configs: [].into(),
+        };
+        parts(cluster).cluster.create_topic(&topic).await.unwrap();
+    }
+}
+
 fn forbid_reading_plans(broker: &TestBroker) {
     // The first ACL of a topic takes all other rights away.
     let only_write = AclBinding {
@@ -53,31 +66,54 @@ fn forbid_reading_plans(broker: &TestBroker) {
 }
 
 #[test]
-fn a_server_that_may_not_read_its_plans_stores_none_and_starts_again_with_the_same_rules() {
+#[should_panic(expected = "allow the server Create, Describe, Read and Write")]
+fn the_first_start_names_the_missing_rights() {
     let broker = broker_with_acls();
     broker.connect().create(PLANS, 1);
     forbid_reading_plans(&broker);
 
-    for _ in 0..2 {
-        let node = Node::with(broker.address(), &[], Some(STATEMENTS));
-        let engine = node.server.components.engine.current();
-        let queries_with = |choice| {
-            engine
-                .queries()
-                .filter(|(id, _)| engine.settings_of(id).contains_key(choice))
-                .count()
-        };
-        assert_eq!(
-            [KEEPS_HISTORIES, RESULT_RETENTION].map(queries_with),
-            [2, 1]
-        );
-        assert_eq!(broker.connect().list_offset(PLANS, 0, -1).offset, 0);
+    Node::with(broker.address(), &[], Some(STATEMENTS));
+}
 
-        let changelog =
-            "_confluent-ksql-default_query_CTAS_B_2-Aggregate-Aggregate-Materialize-changelog";
-        testkit::eventually("the table has state", || {
-            (broker.connect().list_offset(changelog, 0, -1).offset == 0).then_some(())
-        });
+#[tokio::test]
+async fn a_query_that_has_run_without_a_stored_plan_keeps_its_choices() {
+    let cluster = MemoryCluster::new(host());
+    let marks = [
+        "CTAS_B_2-store-changelog",
+        "CTAS_B_2-mainstem-keeps-histories-true",
+        "CSAS_A_1-mainstem-result-retention-ms-5000",
+    ];
+    create_query_topics(&cluster, &marks).await;
+
+    let server = Server::headless(parts(&cluster), STATEMENTS).await.unwrap();
+    let engine = server.components.engine.current();
+    assert_eq!(engine.settings_of("CTAS_B_2")[KEEPS_HISTORIES], "true");
+    assert_eq!(engine.settings_of("CSAS_A_1")[RESULT_RETENTION], "5000");
+}
+
+#[tokio::test]
+async fn a_window_whose_meaning_has_changed_stops_the_start_with_what_to_write() {
+    let cases = [
+        (
+            "TUMBLING (SIZE 1 HOUR) GROUP BY k EMIT FINAL",
+            "Add GRACE PERIOD 1 DAY",
+        ),
+        (
+            "SESSION (1 HOUR, GRACE PERIOD -30 SECONDS) GROUP BY k",
+            "must not be negative",
+        ),
+    ];
+    for (window, expected) in cases {
+        let cluster = MemoryCluster::new(host());
+        create_query_topics(&cluster, &["CTAS_A_1-store-changelog"]).await;
+
+        let statements = format!(
+            "CREATE STREAM s (k INT KEY, n INT) WITH (kafka_topic='s', partitions=1, format='JSON');
+             CREATE TABLE a AS SELECT k, COUNT(*) AS n FROM s WINDOW {window};"
+        );
+        let started = Server::headless(parts(&cluster), &statements).await;
+        let error = format!("{:?}", started.expect_err(window));
+        assert!(error.contains(expected), "{error}");
     }
 }
 
@@ -85,39 +121,33 @@ fn a_server_that_may_not_read_its_plans_stores_none_and_starts_again_with_the_sa
 fn a_sink_that_is_created_again_gets_the_present_retention_of_the_brokers() {
     const MONTH_MS: &str = "2592000000";
 
-    for stores_plans in [true, false] {
-        let broker = broker_with_acls();
-        if !stores_plans {
-            broker.connect().create(PLANS, 1);
-            forbid_reading_plans(&broker);
-        }
-        drop(Node::with(broker.address(), &[], Some(STATEMENTS)));
+    let broker = broker_with_acls();
+    drop(Node::with(broker.address(), &[], Some(STATEMENTS)));
 
-        tokio::runtime::Runtime::new().unwrap().block_on(async {
-            let cluster = client::Cluster::connect(broker.address().to_string())
-                .await
-                .unwrap();
-            let admin = client::Admin::new(&cluster);
-            let longer = ConfigChange::Set("log.retention.ms".to_owned(), MONTH_MS.to_owned());
-            let changes = [(Resource::Broker(String::new()), vec![longer])];
-            admin.alter_configs(&changes, false).await.only().unwrap();
-            admin.delete_topic("A").await.unwrap();
-        });
-        testkit::eventually("the sink is gone", || {
-            (broker.connect().list_offset("A", 0, -1).offset < 0).then_some(())
-        });
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let cluster = client::Cluster::connect(broker.address().to_string())
+            .await
+            .unwrap();
+        let admin = client::Admin::new(&cluster);
+        let longer = ConfigChange::Set("log.retention.ms".to_owned(), MONTH_MS.to_owned());
+        let changes = [(Resource::Broker(String::new()), vec![longer])];
+        admin.alter_configs(&changes, false).await.only().unwrap();
+        admin.delete_topic("A").await.unwrap();
+    });
+    testkit::eventually("the sink is gone", || {
+        (broker.connect().list_offset("A", 0, -1).offset < 0).then_some(())
+    });
 
-        // The first start creates the sink, and the second must remember its retention.
-        for _ in 0..2 {
-            let node = Node::with(broker.address(), &[], Some(STATEMENTS));
-            let settings = node
-                .server
-                .components
-                .engine
-                .current()
-                .settings_of("CSAS_A_1");
-            assert_eq!(settings[RESULT_RETENTION], MONTH_MS, "{stores_plans}");
-        }
+    // The first start creates the sink, and the second must remember its retention.
+    for _ in 0..2 {
+        let node = Node::with(broker.address(), &[], Some(STATEMENTS));
+        let settings = node
+            .server
+            .components
+            .engine
+            .current()
+            .settings_of("CSAS_A_1");
+        assert_eq!(settings[RESULT_RETENTION], MONTH_MS);
     }
 }
 
@@ -132,7 +162,7 @@ fn a_server_does_not_start_if_it_may_not_read_the_plans_that_it_has_stored() {
 }
 
 #[test]
-fn only_a_query_with_earlier_state_reopens_sessions_and_waits_for_a_day() {
+fn only_a_query_with_earlier_state_reopens_sessions() {
     let broker = quick_broker();
     for id in ["A_1", "C_3"] {
         broker.connect().create(
@@ -145,13 +175,15 @@ fn only_a_query_with_earlier_state_reopens_sessions_and_waits_for_a_day() {
 
     let count = "AS SELECT k, COUNT(*) AS n FROM s WINDOW";
     let sessions = format!(
-        "{count} SESSION (10 SECONDS, RETENTION 7 DAYS, GRACE PERIOD -30 SECONDS) GROUP BY k"
+        "{count} SESSION (10 SECONDS, RETENTION 7 DAYS, GRACE PERIOD 30 SECONDS) GROUP BY k"
     );
-    let finals =
-        format!("{count} TUMBLING (SIZE 10 SECONDS, RETENTION 7 DAYS) GROUP BY k EMIT FINAL");
+    let finals = |grace: &str| {
+        format!("{count} TUMBLING (SIZE 10 SECONDS, RETENTION 7 DAYS{grace}) GROUP BY k EMIT FINAL")
+    };
+    let [with_grace, without_grace] = [", GRACE PERIOD 1 DAY", ""].map(finals);
     let statements = format!(
         "CREATE STREAM s (k STRING KEY, n INT) WITH (kafka_topic='s', partitions=1, value_format='JSON');
-         CREATE TABLE a {sessions}; CREATE TABLE b {sessions}; CREATE TABLE c {finals}; CREATE TABLE d {finals};"
+         CREATE TABLE a {sessions}; CREATE TABLE b {sessions}; CREATE TABLE c {with_grace}; CREATE TABLE d {without_grace};"
     );
     let node = Node::with(broker.address(), &[], Some(&statements));
     let records = [("a", 0), ("b", 45), ("a", 16), ("a", 8), ("b", 200_000)];
