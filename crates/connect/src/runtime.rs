@@ -13,6 +13,7 @@ pub(crate) mod dead_letters;
 pub(crate) mod delivery;
 mod dropped_keys;
 pub(crate) mod failures;
+mod generation;
 pub(crate) mod guard;
 pub(crate) mod health;
 pub(crate) mod java_worker;

@@ -3,11 +3,11 @@
 
 pub(crate) mod clients;
 pub(crate) mod connector;
-pub(crate) mod defaults;
 pub(crate) mod exactly_once;
 pub(crate) mod group;
 pub(crate) mod java;
 pub(crate) mod jvm;
+pub(crate) mod old_defaults;
 pub(crate) mod overrides;
 pub(crate) mod review;
 pub(crate) mod security;

@@ -94,7 +94,6 @@ def main(is_long: bool, folder: Path) -> None:
                     on_s3.result()
             check(secrecy.marked_secrets_show_nowhere, folder)
             check(worker_limits.records_that_grow_stay_within_the_memory, folder)
-            check(worker_limits.only_a_connector_of_unknown_age_is_warned_of_new_defaults, folder)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,6 @@
-"""What a worker keeps from its connectors: its memory, and the defaults of a new release."""
+"""What a worker keeps from its connectors: its memory."""
 
 import functools
-import json
 import threading
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -10,7 +9,6 @@ from servers import Worker
 from topics import await_records, create, produce
 
 from suitekit.waiting import until
-from suitekit.web import http
 
 PLAIN_JSON = {"value.converter": "JsonConverter", "value.converter.schemas.enable": "false"}
 # Each record grows to 5 MB.
@@ -78,30 +76,3 @@ def a_dense_response_stays_within_the_memory(folder: Path) -> None:
         worker.create("dense", source | PLAIN_JSON)
         await_records("dense", 1)
         assert worker.peak_memory_mib() < MAX_MEMORY_MIB, worker.peak_memory_mib()
-
-
-def only_a_connector_of_unknown_age_is_warned_of_new_defaults(folder: Path) -> None:
-    create("aged")
-    produce("aged", [None])
-    stored = {"offset.storage.file.filename": "offsets"}
-
-    def warnings(worker: Worker) -> str:
-        sink = {
-            "connector.class": "FileStreamSink",
-            "topics": "aged",
-            "file": str(folder / "aged"),
-            "value.converter": "io.confluent.connect.protobuf.ProtobufConverter",
-            "value.converter.schema.registry.url": worker.url,
-        }
-        worker.create("aged", sink)
-        until("task", lambda: [it["state"] for it in worker.tasks("aged")] == ["RUNNING"])
-        url = f"{worker.url}/connectors/aged"
-        until("commit", lambda: b"kafka_offset" in http("GET", f"{url}/offsets")[1])
-        found = json.dumps(worker.tasks("aged"))
-        worker.delete("aged")
-        return found
-
-    # The last worker has only the group's offsets, as after an earlier release.
-    for settings, is_warned in [(stored, False), (stored, False), ({}, True)]:
-        with Worker(folder / "defaults", settings) as worker:
-            assert ("wrapper.for.raw.primitives" in warnings(worker)) == is_warned

@@ -5,7 +5,6 @@ use super::{
     clients::Clients,
     guard::{Authorizer, Guard},
     java_worker::JavaWorker,
-    losses::Losses,
     metrics::Metrics,
     offsets::OffsetStore,
 };
@@ -18,7 +17,6 @@ use crate::{
     plugins::{lookup, providers::Providers},
     settings::{
         connector::{self, Defaults},
-        defaults,
         teams::OWNER,
         validation,
     },
@@ -71,20 +69,6 @@ impl WorkerContext {
         Ok(resolved)
     }
 
-    /// Adds the defaults that an older connector keeps, so that checks see the same systems as its
-    /// tasks.
-    pub(crate) async fn with_kept_defaults(&self, mut settings: Settings) -> Result<Settings> {
-        let age_matters = !defaults::kept(defaults::UNKNOWN, &settings).is_empty();
-        let stored = match settings.get("name").filter(|_| age_matters) {
-            Some(name) => Losses::new(&*self.offsets, name).generation().await?,
-            None => None,
-        };
-
-        let generation = stored.unwrap_or_else(|| self.newest_generation());
-        settings.extend(defaults::kept(generation, &settings));
-        Ok(settings)
-    }
-
     /// Returns the settings with which a team's connector was admitted. With newer defaults, it
     /// could name a server that the team may not use.
     pub(crate) async fn admitted_settings(&self, settings: &Settings) -> Result<Settings> {
@@ -92,16 +76,6 @@ impl WorkerContext {
             self.with_kept_defaults(settings.clone()).await
         } else {
             Ok(settings.clone())
-        }
-    }
-
-    /// Returns the generation of a connector that starts for the first time.
-    pub(crate) fn newest_generation(&self) -> defaults::Generation {
-        let file = self.config.optional_string("offset.storage.file.filename");
-        if self.defaults.is_distributed || file.is_some() {
-            defaults::CURRENT
-        } else {
-            defaults::WITHOUT_STORE
         }
     }
 

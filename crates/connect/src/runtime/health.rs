@@ -36,8 +36,6 @@ pub(crate) struct Health {
     missing_topics: Vec<String>,
     /// Those that did not exist at its start. Subscribing usually creates them, also after a typo.
     pub(crate) new_topics: Vec<String>,
-    /// Warnings about settings whose default may have changed.
-    pub(crate) doubtful_defaults: Vec<String>,
     /// Warnings about relative paths that have meant another place before.
     pub(crate) doubtful_paths: Vec<String>,
     /// How many offsets a sink is behind.
@@ -178,7 +176,6 @@ impl Health {
             .iter()
             .map(|warning| &warning.text)
             .chain(&self.progress.warnings)
-            .chain(&self.doubtful_defaults)
             .chain(&self.doubtful_paths)
             .collect()
     }

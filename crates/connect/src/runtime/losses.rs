@@ -10,7 +10,7 @@ use crate::{
     Error, Result,
     loss::{AcceptedLosses, TopicIdentity},
     record::{Document, SourceOffsets, document},
-    settings::defaults::Generation,
+    settings::old_defaults::Generation,
 };
 use base::ColdSort;
 use client::{TopicId, TopicPartition};

@@ -4,7 +4,6 @@
 //! time is dropped. A task of the same id starts only after the one before has ended.
 
 mod connector_run;
-mod generation;
 mod task_run;
 
 use super::{

@@ -1,7 +1,7 @@
 //! One start of a task: it makes what the loop of a source or sink needs, and reports how that loop
 //! ends.
 
-use super::{SourceRunner, generation};
+use super::SourceRunner;
 use crate::{
     Error, Result,
     config_def::{Config, Settings},
@@ -28,7 +28,6 @@ use crate::{
         topics::Topics,
     },
     settings::{
-        defaults,
         exactly_once::{self, SourceSupport},
         review,
     },
@@ -148,8 +147,7 @@ impl TaskRun {
         let guard = admit(shared, &self.written).await?;
         let mut own = shared.resolve_for(&guard, &self.own).await?;
 
-        let generation = Box::pin(generation::find(shared, &self.id.connector, &settings)).await?;
-        let kept = defaults::kept(generation, &settings);
+        let kept = Box::pin(shared.settle_defaults(&self.id.connector, &settings)).await?;
         own.extend(kept.clone());
         settings.extend(kept);
 
@@ -161,8 +159,6 @@ impl TaskRun {
         let config = shared.parse(&settings)?;
         let context = self.context(&config, secrets, guard.clone())?;
         let task = shared.task(&settings, &own)?;
-        context.metrics.health().doubtful_defaults =
-            defaults::doubts(generation, &settings, shared.config.settings());
         context.metrics.health().doubtful_paths = paths.warnings;
         context.metrics.health().step(Instant::now(), false);
 
