@@ -192,18 +192,15 @@ def test_json_schema_has_later_properties_and_nested_names(dev, registry):
     name = "customer ->> 'first_name' AS name"
     check_readers(dev, "in_json", f"{name}, qty", expected, "customer ->> 'FIRST_NAME', qty")
 
-    dev.query("CREATE SOURCE exact FROM KAFKA (topic = 'in_json', reader_schema = 'none')")
-    rows, warning = with_warnings(dev, f"SELECT DISTINCT {name} FROM exact")
-    assert rows == [(None,)]
-    assert "reader_schema = 'latest'" in warning
-
 
 def test_a_source_keeps_its_reading_until_a_statement_asks(dev, registry, tmp_path):
-    send_avro_versions(dev, registry, "kept")
     create = (
         "CREATE OR REPLACE SOURCE kept (item text, test boolean) FROM KAFKA (format = 'avro'{})"
     )
-    dev.query(create.format(", reader_schema = 'none'"))
+    # The subject is still empty, so the source remembers no defaults.
+    run(MAINSTEM, "topic", "create", "kept", "--bootstrap-server", dev.addresses["kafka"])
+    dev.query(create.format(""))
+    send_avro_versions(dev, registry, "kept")
     dev.query("CREATE MATERIALIZED VIEW genuine AS SELECT item FROM kept WHERE NOT test")
 
     dev.query(create.format(""))
@@ -303,6 +300,10 @@ def test_a_name_in_lower_case_finds_a_field(movies, query, expected):
         ("CREATE SOURCE s (n date PRIMARY KEY) FROM KAFKA (key_format = 'kafka')", "cannot read"),
         ("CREATE SOURCE s (n int PRIMARY KEY) FROM KAFKA (key = 'n')", "remove the option key"),
         ("CREATE SOURCE s (n int) FROM KAFKA (topic = 'movies', reader_schema = 1)", "format avro"),
+        (
+            "CREATE SOURCE s (n int) FROM KAFKA (topic = 'movies', reader_schema = 'none')",
+            "removed",
+        ),
     ],
 )
 def test_a_wrong_name_or_key_is_refused(movies, statement, reason):

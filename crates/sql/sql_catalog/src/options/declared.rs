@@ -131,9 +131,8 @@ options! {
     SOURCE_KEY_FORMAT: Choice<RecordFormat> = SOURCE_KEY_FORMATS, "key_format";
     /// The columns that a source without a primary key reads from the records' keys.
     SOURCE_KEY: Columns = Columns, "key";
-    /// The version of the topic's schema as which all records are read: `latest` or a number. With
-    /// `none`, each has only the schema that wrote it. By default a new source takes the latest
-    /// one, and a replacement keeps what its columns have.
+    /// The version of the topic's schema as which all records are read: `latest` or a number. By
+    /// default a new source takes the latest one, and a replacement keeps what its columns have.
     READER_SCHEMA: Text = Text, "reader_schema";
     /// How records become rows. By default it is `upsert` with a primary key, and else `append`.
     SOURCE_ENVELOPE: Choice<Envelope> = Choice::of(&[

@@ -23,8 +23,6 @@ use table::Description;
 /// The option `reader_schema`.
 #[derive(Clone, Copy, PartialEq)]
 pub enum ReaderChoice {
-    /// Each record is read only by the schema that has written it.
-    Writer,
     Latest,
     Version(i32),
 }
@@ -100,12 +98,17 @@ pub fn reader_choice(create: &CreateSource, source: &TopicSource) -> Result<Opti
         return Ok(None);
     };
     let choice = match (text.to_ascii_lowercase().as_str(), text.parse()) {
-        ("none", _) => return Ok(Some(ReaderChoice::Writer)),
+        ("none", _) => {
+            return Err(invalid("reader_schema = 'none' has been removed").with_hint(
+                "Leave the option out. A source that exists then keeps its reading, and a new one \
+                 takes the latest version.",
+            ));
+        }
         ("latest", _) => ReaderChoice::Latest,
         (_, Ok(version @ 1..)) => ReaderChoice::Version(version),
         _ => {
             return Err(invalid(format!("invalid value for reader_schema: {text}"))
-                .with_hint("Give 'latest', the number of a version, or 'none'."));
+                .with_hint("Give 'latest' or the number of a version."));
         }
     };
 

@@ -29,7 +29,6 @@ impl Editor<'_> {
         let earlier =
             replaced.filter(|it| it.format == source.format && it.can_have_reader_schema());
         match (choice, earlier) {
-            (Some(ReaderChoice::Writer), _) => Ok(None),
             (None, Some(earlier)) => Ok(self.kept_reader_schema(source, earlier)),
             // The same file must give the same catalog, whatever the subject has by now.
             (Some(ReaderChoice::Latest), Some(earlier))
@@ -113,7 +112,7 @@ impl Editor<'_> {
         blocking(|| {
             let version = match choice {
                 ReaderChoice::Version(number) => registry.version(&subject, number)?,
-                ReaderChoice::Latest | ReaderChoice::Writer => match registry.latest(&subject) {
+                ReaderChoice::Latest => match registry.latest(&subject) {
                     // Its producers may not have started yet.
                     Err(schema::Error::NotFound(_)) => return Ok(ReaderSchema::default()),
                     latest => latest?,
