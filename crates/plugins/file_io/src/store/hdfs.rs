@@ -372,7 +372,8 @@ fn kind_of(error: &HdfsError) -> ErrorKind {
                 _ => ErrorKind::Unavailable,
             }
         }
-        HdfsError::InvalidPath(_)
+        HdfsError::PermissionDenied(_)
+        | HdfsError::InvalidPath(_)
         | HdfsError::InvalidArgument(_)
         | HdfsError::UnsupportedFeature(_)
         | HdfsError::SASLError(_)
@@ -404,5 +405,16 @@ impl RangeReader for OpenFile {
         Some(self.caller.call("read", &self.path, Box::pin(read))?)
             .filter(|it| it.len() == length)
             .ok_or_else(changed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_permission_is_no_outage() {
+        let denied = HdfsError::PermissionDenied("Permission denied: user=nobody".to_owned());
+        assert_eq!(kind_of(&denied), ErrorKind::Refused);
     }
 }
