@@ -58,6 +58,9 @@ mod partitioner;
 mod pattern;
 pub mod producer;
 pub mod properties;
+// Only for Mainstem's own servers and commands.
+#[doc(hidden)]
+pub mod release;
 pub mod restores;
 mod retry;
 pub mod share;

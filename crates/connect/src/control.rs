@@ -8,6 +8,7 @@ mod checks;
 mod connect;
 mod java_supervisor;
 mod positions;
+mod releases;
 
 pub use crate::{
     herder::{Connector, Refusal, Request, State, Status, Target, Task, TaskId},

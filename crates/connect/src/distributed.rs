@@ -13,7 +13,7 @@ mod encryption;
 pub(crate) mod forward;
 pub(crate) mod link;
 mod part;
-pub(crate) mod release_level;
+mod release_level;
 pub(crate) mod state;
 pub(crate) mod topics;
 mod transactional;

@@ -6,6 +6,7 @@
 //! - Passwords are shown as `[hidden]`. In a new configuration, `[hidden]` stands for the known
 //!   password.
 //! - `GET /` also has `release_level`, which tells SQL what all workers of the group understand.
+//! - `GET /upgrade` tells why the worker would refuse a new stored format.
 //! - `POST /reassign` ends the wait for lost workers.
 //! - `GET /metrics` has the worker's metrics for Prometheus.
 //! - It can include the connectors of Apache Kafka's worker; see `java` and `installation`.
@@ -31,7 +32,7 @@ mod redaction;
 mod rights;
 mod tables;
 
-use crate::{config_def::Config, control::Connect, distributed::release_level};
+use crate::{config_def::Config, control::Connect};
 use api::{Api, ApiResult, Call, ErrorResponse, endpoint, wrong_method};
 use axum::{
     Json,
@@ -118,6 +119,11 @@ fn routes(has_admin: bool) -> Routes<Api> {
             "/metrics",
             Need::Cluster(Operation::Describe),
             endpoint(metrics),
+        )
+        .get(
+            "/upgrade",
+            Need::Cluster(Operation::Describe),
+            endpoint(upgrade),
         );
     let routes = plugins::add_routes(group::add_routes(connectors::add_routes(routes)));
     let routes = iceberg::add_routes(modules::add_routes(routes));
@@ -162,10 +168,7 @@ async fn unknown() -> ErrorResponse {
 
 async fn root(Call { api, .. }: Call) -> Json<Value> {
     let cluster = api.connect.cluster_id().await;
-    let level = match api.connect.group_view() {
-        Some(group_view) => group_view.lowest_level,
-        None => Some(release_level::OWN),
-    };
+    let level = api.connect.lowest_release_level();
 
     Json(json!({
         "version": KAFKA_VERSION,
@@ -173,6 +176,11 @@ async fn root(Call { api, .. }: Call) -> Json<Value> {
         "kafka_cluster_id": cluster,
         "release_level": level,
     }))
+}
+
+async fn upgrade(Call { api, .. }: Call) -> Json<Value> {
+    let checked = api.connect.check_new_format("a setting").await;
+    Json(json!({ "refusal": checked.err().map(|it| it.cause.to_string()) }))
 }
 
 async fn health(Call { api, .. }: Call) -> Response {

@@ -214,7 +214,8 @@ pub trait SourceTask: Send {
         None
     }
 
-    /// Returns the kind of what [`SourceTask::waits_for`] describes, for the health view.
+    /// Returns the kind of what [`SourceTask::waits_for`] describes, for the health view. Without
+    /// one, the wait counts as normal.
     fn wait_kind(&self) -> Option<WaitKind> {
         None
     }

@@ -53,17 +53,6 @@ impl WaitKind {
         .into_iter()
         .find(|kind| kind.name() == name)
     }
-
-    /// Reads the field `waits_for` of a worker or a plug-in that predates `wait_kind`.
-    pub fn from_legacy_text(text: &str) -> Self {
-        if text.starts_with("another attempt") || text.starts_with("the database: ") {
-            Self::Retry
-        } else if text.contains(" cannot be ") || text.ends_with(" does not exist") {
-            Self::MissingInput
-        } else {
-            Self::Normal
-        }
-    }
 }
 
 /// The field `trace` of a status.

@@ -1,11 +1,11 @@
-//! The features of transactions and groups: their defaults, and raising them in a cluster that has
-//! brokers of an earlier release.
+//! The features of transactions and groups, and the release levels with which brokers may join.
 use crate::monitored::{Node, voters};
 use protocol::{
     ApiVersionsRequest, BrokerRegistrationRequest, ErrorCode, IncrementalAlterConfigsRequest,
-    UnregisterBrokerRequest, UpdateFeaturesRequest,
+    UpdateFeaturesRequest,
     broker_registration::request::{Feature, Listener},
     incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig},
+    release::{OWN_LEVEL, PREVIOUS_LEVEL},
     update_features::request::FeatureUpdateKey,
 };
 use testkit::{TestBroker, Wire, eventually, text};
@@ -75,67 +75,52 @@ fn a_new_cluster_has_kafkas_levels_and_keeps_those_that_are_set() {
 }
 
 #[test]
-fn no_feature_is_raised_while_an_earlier_release_is_registered() {
+fn a_new_cluster_refuses_the_brokers_of_earlier_releases() {
     let voters = voters(1);
     let mut node = Node::new(1, &voters, &[]);
     node.start();
     node.wait_until_ready();
+    let cluster = node
+        .connect()
+        .latest(&protocol::DescribeClusterRequest::default());
 
-    let mut wire = node.connect();
-    assert_eq!(
-        update(&mut wire, &DEFAULTS.map(|(name, _)| (name, 0))),
-        Ok(())
-    );
-
-    let feature = |(name, min_supported_version, max_supported_version)| Feature {
+    let feature = |(name, max_supported_version)| Feature {
         name: text(name),
-        min_supported_version,
+        min_supported_version: 0,
         max_supported_version,
     };
-    let features = [
-        ("eligible.leader.replicas.version", 0, 1),
-        ("kraft.version", 0, 1),
-        ("metadata.version", 7, 33),
-    ];
-    let port = testkit::free_port();
-    let registration = BrokerRegistrationRequest {
-        broker_id: 2,
-        cluster_id: wire
-            .latest(&protocol::DescribeClusterRequest::default())
-            .cluster_id,
-        incarnation_id: Uuid::from_u128(7),
-        listeners: vec![Listener {
-            name: text("PLAINTEXT"),
-            host: text("127.0.0.1"),
-            port,
-            security_protocol: 0,
-        }],
-        features: features.map(feature).to_vec(),
-        log_dirs: vec![Uuid::from_u128(1 << 100)],
-        ..Default::default()
+    let register = |level: Option<i16>| {
+        let of_all_releases = [
+            ("eligible.leader.replicas.version", 1),
+            ("kraft.version", 1),
+            ("metadata.version", 33),
+            ("mainstem.coordinators", 1),
+        ];
+        let features = of_all_releases.into_iter().chain(DEFAULTS);
+        let features = features.chain(level.map(|level| ("mainstem.release", level)));
+        let registration = BrokerRegistrationRequest {
+            broker_id: 2,
+            cluster_id: cluster.cluster_id.clone(),
+            incarnation_id: Uuid::from_u128(7),
+            listeners: vec![Listener {
+                name: text("PLAINTEXT"),
+                host: text("127.0.0.1"),
+                port: testkit::free_port(),
+                security_protocol: 0,
+            }],
+            features: features.map(feature).collect(),
+            log_dirs: vec![Uuid::from_u128(1 << 100)],
+            ..Default::default()
+        };
+        ErrorCode(Wire::to(voters[&1]).latest(&registration).error_code)
     };
-    assert_eq!(
-        ErrorCode(Wire::to(voters[&1]).latest(&registration).error_code),
-        ErrorCode::NONE
-    );
 
-    for default in DEFAULTS {
-        let refusal = update(&mut wire, &[default]).unwrap_err();
-        assert!(
-            refusal.contains("broker 2 does not support")
-                && refusal.contains("upgrade or unregister"),
-            "{refusal}"
-        );
-    }
-
+    assert_eq!(register(None), ErrorCode::UNSUPPORTED_VERSION);
     assert_eq!(
-        wire.latest(&UnregisterBrokerRequest { broker_id: 2 })
-            .error_code,
-        0
+        register(Some(PREVIOUS_LEVEL)),
+        ErrorCode::UNSUPPORTED_VERSION
     );
-    eventually("the features are raised", || {
-        update(&mut wire, &DEFAULTS).ok()
-    });
+    assert_eq!(register(Some(OWN_LEVEL)), ErrorCode::NONE);
 }
 
 #[test]

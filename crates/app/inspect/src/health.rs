@@ -27,10 +27,10 @@ mod server_checks;
 mod sources;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 mod upkeep;
 mod versions;
 mod views;
-mod way_back;
 
 pub use bundle::bundle;
 pub use checks::Platform;
@@ -44,5 +44,5 @@ pub use reencryption::Reencryption;
 pub use relations::Relations;
 pub use report::{Counts, Part, Problem, Report, Status};
 pub use server::{CheckError, Endpoint, Origin, RequestFuture, Server};
+pub use upgrade::{NewFormats, new_formats};
 pub use versions::{Versions, versions};
-pub use way_back::{SqlObstacle, SqlObstacles, sql_obstacles};

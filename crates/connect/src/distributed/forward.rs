@@ -36,7 +36,7 @@ pub(crate) struct GroupView {
     /// The addresses of all workers. Only the leader's list is up to date.
     pub(crate) workers: Vec<String>,
     /// The lowest release level of all workers, once this one has joined.
-    pub(crate) lowest_level: Option<u16>,
+    pub(crate) lowest_level: Option<i16>,
     /// The key that signs requests between workers, if the group does so.
     pub(crate) key: Option<SessionKey>,
     pub(crate) is_sessioned: bool,

@@ -1,15 +1,11 @@
-//! Pure: tells which settings all workers of a group understand.
+//! Pure: tells which stored formats all workers of a group read.
 //!
 //! A worker appends its release level to its join metadata. Only the leader sees those, so it
 //! appends the lowest one to each assignment. Apache Kafka's workers and those of earlier releases
 //! stop reading before it.
 use super::balance::messages::Protocol;
 use bytes::{BufMut, Bytes};
-
-/// The level of this release. It must equal `Level::OWN` of SQL's server, which compares the two.
-pub(crate) const OWN: u16 = 7;
-/// The highest level that a worker can have if it names none. It is that of release 0.4.0.
-const UNNAMED: u16 = 6;
+use client::protocol::release::{OWN_LEVEL, UNNAMED_LEVEL};
 
 /// Precedes the level, so that no other end of a message is taken for one.
 const MARK: &[u8] = b"mainstem";
@@ -21,23 +17,23 @@ const ASSIGNMENT_DEFAULTS: &[i32] = &[-1, 0];
 
 /// Appends this worker's level to its join metadata.
 pub(super) fn add_to_metadata(metadata: &[u8], protocol: Protocol) -> Bytes {
-    append(metadata, protocol, METADATA_DEFAULTS, OWN)
+    append(metadata, protocol, METADATA_DEFAULTS, OWN_LEVEL)
 }
 
 /// Appends the level of the group to an assignment.
-pub(super) fn add_to_assignment(assignment: &[u8], protocol: Protocol, level: u16) -> Bytes {
+pub(super) fn add_to_assignment(assignment: &[u8], protocol: Protocol, level: i16) -> Bytes {
     append(assignment, protocol, ASSIGNMENT_DEFAULTS, level)
 }
 
 /// Returns the level at the end of a message, or else the highest that its sender can have.
-pub(super) fn read(message: &[u8]) -> u16 {
+pub(super) fn read(message: &[u8]) -> i16 {
     match message.split_last_chunk() {
-        Some((rest, level)) if rest.ends_with(MARK) => u16::from_be_bytes(*level),
-        _ => UNNAMED,
+        Some((rest, level)) if rest.ends_with(MARK) => i16::from_be_bytes(*level),
+        _ => UNNAMED_LEVEL,
     }
 }
 
-fn append(message: &[u8], protocol: Protocol, later_fields: &[i32], level: u16) -> Bytes {
+fn append(message: &[u8], protocol: Protocol, later_fields: &[i32], level: i16) -> Bytes {
     let mut bytes = message.to_vec();
 
     // Kafka's workers read an eager message with the schema of the later protocols, as far as it has
@@ -49,7 +45,7 @@ fn append(message: &[u8], protocol: Protocol, later_fields: &[i32], level: u16) 
     }
 
     bytes.put(MARK);
-    bytes.put_u16(level);
+    bytes.put_i16(level);
     bytes.into()
 }
 
@@ -79,11 +75,11 @@ mod tests {
         for protocol in Protocol::Sessioned.and_older() {
             let plain = metadata.encode(protocol);
             let joined = add_to_metadata(&plain, protocol);
-            assert_eq!((read(&plain), read(&joined)), (UNNAMED, OWN));
+            assert_eq!((read(&plain), read(&joined)), (UNNAMED_LEVEL, OWN_LEVEL));
 
             let plain = assignment.encode(protocol);
             let assigned = add_to_assignment(&plain, protocol, 9);
-            assert_eq!((read(&plain), read(&assigned)), (UNNAMED, 9));
+            assert_eq!((read(&plain), read(&assigned)), (UNNAMED_LEVEL, 9));
 
             // Kafka's workers do not go by the version, so they read as we do for version 2.
             for version in [joined[1], 2] {

@@ -100,9 +100,9 @@ impl TaskStatus {
 
     /// Returns why it waits, if it does.
     pub fn wait(&self) -> Option<WaitKind> {
-        let awaited = self.waits_for.as_deref()?;
+        self.waits_for.as_ref()?;
         let stated = self.wait_kind.as_deref().and_then(WaitKind::parse);
-        Some(stated.unwrap_or_else(|| WaitKind::from_legacy_text(awaited)))
+        Some(stated.unwrap_or(WaitKind::Normal))
     }
 }
 

@@ -38,6 +38,9 @@ pub mod layout;
 #[doc(hidden)]
 pub mod problems;
 pub mod progress;
+// Only for Mainstem's own servers: its levels change with each release.
+#[doc(hidden)]
+pub mod release;
 
 pub use api_key::{ApiKey, UnknownApiKey};
 pub use codec::{Message, Record, Request, Response};

@@ -30,7 +30,7 @@ pub(crate) enum Version {
     /// The one that all releases read.
     Whole = 0,
     /// An index that is a [`Layer`] on others, or a point with the metadata of an earlier one. It is
-    /// written only for a standby, and after the upgrade from 0.4.0 is confirmed.
+    /// written only for a standby.
     Incremental = 1,
 }
 

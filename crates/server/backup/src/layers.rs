@@ -144,19 +144,14 @@ pub(crate) enum Update {
 }
 
 /// Decides how to store an index, given the stack of the previous point, which may be empty.
-/// Without `allows_layers`, the result is one that 0.4.0 reads.
-pub(crate) fn update(previous: &[StoredLayer], index: &Index, allows_layers: bool) -> Update {
-    let is_usable = allows_layers || previous.len() == 1;
-    let mut stack = if is_usable { previous } else { &[] };
+pub(crate) fn update(previous: &[StoredLayer], index: &Index) -> Update {
+    let mut stack = previous;
 
     while let Some((top, lower)) = stack.split_last()
         && let Some(layer) = Layer::on(stack, index)
     {
         if layer.changes.is_empty() {
             return Update::Unchanged(top.id);
-        }
-        if !allows_layers {
-            break;
         }
 
         let object = format::encode_layer(&layer);
@@ -190,13 +185,8 @@ mod tests {
     }
 
     /// Stores an index as a broker does, and returns the number of bytes that it has written.
-    fn store(
-        stack: &mut Vec<StoredLayer>,
-        index: &Index,
-        point: u64,
-        allows_layers: bool,
-    ) -> usize {
-        let object = match update(stack, index, allows_layers) {
+    fn store(stack: &mut Vec<StoredLayer>, index: &Index, point: u64) -> usize {
+        let object = match update(stack, index) {
             Update::Unchanged(id) => {
                 stack.truncate(1 + stack.iter().position(|it| it.id == id).unwrap());
                 return 0;
@@ -238,10 +228,8 @@ mod tests {
                 _ => append(&mut index, partition, point),
             }
 
-            let allows_layers = point % 500 < 480;
-            store(&mut stack, &index, point, allows_layers);
+            store(&mut stack, &index, point);
             assert_eq!(flatten(&stack).as_ref(), Some(&index), "point {point}");
-            assert!(allows_layers || stack.len() == 1);
             highest = highest.max(stack.len());
         }
         assert!((3..12).contains(&highest), "{highest}");
@@ -253,14 +241,14 @@ mod tests {
             let mut index = Index::new();
             (0..chunks).for_each(|chunk| append(&mut index, chunk % 10, 0));
             let mut stack = Vec::new();
-            store(&mut stack, &index, 0, true);
+            store(&mut stack, &index, 0);
 
             // So many points that the whole index is written again too.
             let mut bytes = 0;
             for point in 1..=1500 {
                 append(&mut index, 0, point);
                 index.values_mut().next().unwrap().chunks.remove(0);
-                bytes += store(&mut stack, &index, point, true);
+                bytes += store(&mut stack, &index, point);
             }
             bytes
         };

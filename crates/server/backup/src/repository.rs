@@ -343,7 +343,7 @@ impl Repository {
     /// Writes the metadata of a new point, or lets the point refer to that of the previous one.
     async fn store_metadata(&self, point: &mut Point, image: &MetadataImage) -> Result<(), Error> {
         let object = format::encode_metadata(image);
-        let cache = self.cache.as_ref().filter(|_| image.is_upgrade_confirmed());
+        let cache = self.cache.as_ref();
         if let Some(shared) = cache.and_then(|cache| cache.shared_metadata(point, &object)) {
             point.metadata = shared;
             return Ok(());

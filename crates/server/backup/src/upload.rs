@@ -73,7 +73,6 @@ pub struct Uploader {
     throttle: Option<Box<dyn Throttle>>,
     /// Since when each log has been unreadable.
     damaged_since_ms: BTreeMap<Key, i64>,
-    allows_layers: bool,
 }
 
 /// The outcome of an attempt to add a log's new batches to its copy.
@@ -100,7 +99,6 @@ impl Uploader {
             shared: None,
             throttle: None,
             damaged_since_ms: BTreeMap::new(),
-            allows_layers: false,
         }
     }
 
@@ -111,12 +109,6 @@ impl Uploader {
             throttle: Some(throttle),
             ..self
         }
-    }
-
-    /// Lets an [incremental](Repository::incremental) repository write only the changes of the
-    /// index, which 0.4.0 cannot read.
-    pub fn allow_layers(&mut self, is_allowed: bool) {
-        self.allows_layers = is_allowed;
     }
 
     /// Copies logs for the point with this number, and returns their index. `retained` is the time
@@ -141,7 +133,7 @@ impl Uploader {
         }
 
         self.write_shared();
-        let id = match layers::update(&previous_stack, &index, self.allows_layers) {
+        let id = match layers::update(&previous_stack, &index) {
             Update::Unchanged(id) => id,
             Update::New(object) => {
                 let id = self.new_object();

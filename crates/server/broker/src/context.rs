@@ -8,11 +8,11 @@ pub(crate) mod config_view;
 pub(crate) mod contact;
 pub(crate) mod error;
 pub(crate) mod error_message;
-pub(crate) mod feature_levels;
 mod group_settings;
 pub(crate) mod internal_topics;
 pub(crate) mod limits;
 pub(crate) mod live_settings;
+pub(crate) mod marks;
 pub(crate) mod metrics;
 pub(crate) mod part_states;
 pub(crate) mod principal;
@@ -36,15 +36,11 @@ use contact::Contact;
 use group_settings::GroupSettingsCache;
 use host::Host;
 use metrics::Metrics;
-use parking_lot::Mutex;
 use quorum::MetadataFeed;
 use quotas::Quotas;
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicI64, AtomicU8, Ordering},
-    },
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicI64, AtomicU8, Ordering},
 };
 use tokio::sync::watch;
 use wire::Text;
@@ -80,8 +76,6 @@ pub(crate) struct NodeContext {
     running: AtomicBool,
     /// A [`Contact`]. Each produce and fetch reads it.
     contact: AtomicU8,
-    /// Registrations that were found to be outdated by asking their brokers.
-    outdated_brokers: Mutex<BTreeMap<NodeId, BrokerEpoch>>,
     group_settings: GroupSettingsCache,
 }
 
@@ -118,7 +112,6 @@ impl NodeContext {
             clock: Arc::new(Clock::new(config.node.node_id)),
             writes: Arc::new(WriteGate::new(config.backup().mainstem_site.is_some())),
             contact: AtomicU8::new(Contact::Controller as u8),
-            outdated_brokers: Mutex::default(),
             group_settings: GroupSettingsCache::default(),
             host,
             config,

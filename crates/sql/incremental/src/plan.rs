@@ -370,11 +370,6 @@ impl ViewPlan {
         )))
     }
 
-    /// Whether release 0.4.0 cannot read it.
-    pub fn needs_records_release(&self) -> bool {
-        self.0.version >= SESSION_VERSION
-    }
-
     fn raise_version(&mut self, version: u32) {
         let content = Arc::make_mut(&mut self.0);
         content.version = content.version.max(version);

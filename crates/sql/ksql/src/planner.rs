@@ -8,7 +8,6 @@ mod insert;
 mod memory;
 mod prepare;
 mod pull;
-mod releases;
 mod select;
 mod table_listing;
 mod topics;

@@ -8,7 +8,6 @@ pub mod external;
 pub mod inserts;
 pub mod log_stream;
 mod names;
-mod releases;
 mod risks;
 pub mod validation;
 pub mod writer;

@@ -15,7 +15,6 @@ pub mod former_relations;
 pub mod functions;
 pub mod history;
 pub mod indexes;
-pub mod levels;
 mod narrow_types;
 pub mod objects;
 pub(crate) mod pauses;

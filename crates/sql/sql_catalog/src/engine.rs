@@ -26,7 +26,6 @@ pub mod settings;
 pub(crate) mod sql_functions;
 pub mod stored_settings;
 pub mod times;
-pub mod way_back;
 
 pub use command::{
     Command, CommandId, NewTopic, Progress, Status, TopicInfo, Topics, VERSION, Write,
@@ -180,7 +179,6 @@ pub struct Engine {
     functions: functions::UserFunctions,
     /// The schemas, and the views in PostgreSQL's dialect.
     objects: Objects,
-    skipped: way_back::SkippedObjects,
     /// Who has taken each name in `catalogue`, if they had logged in.
     creators: BTreeMap<String, object_names::Creator>,
     /// Of the server. ALTER SYSTEM changes them.

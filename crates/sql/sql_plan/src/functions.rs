@@ -28,7 +28,6 @@ pub(crate) use guest::new_linker;
 pub use guest::{GuestFunction, Linker, set_runtime};
 pub use reference::{describe, reference};
 pub use signature::{Argument, Generics, Parameter, ParameterType, Signature};
-pub(crate) use standard::CATEGORY as STANDARD;
 
 use crate::{
     eval::{RowError, Scratch, TEXT_COPIES, VALUE_BYTES, widened},
@@ -422,19 +421,9 @@ pub struct Functions {
     own: BTreeMap<String, Function>,
     /// Has the functions that `own` lacks.
     base: Option<&'static Functions>,
-    /// Whether all results of a CASE must have one type.
-    pub(crate) has_strict_case: bool,
 }
 
 impl Functions {
-    /// The built-in functions, with the CASE of earlier releases, in which numbers do not widen.
-    pub fn with_strict_case() -> Self {
-        Self {
-            has_strict_case: true,
-            ..Self::over_built_in()
-        }
-    }
-
     /// The functions that ksqlDB has, and those of standard SQL.
     pub fn built_in() -> &'static Self {
         static BUILT_IN: LazyLock<Functions> = LazyLock::new(|| {

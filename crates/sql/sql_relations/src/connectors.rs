@@ -11,7 +11,6 @@ pub mod event_settings;
 mod event_warnings;
 pub mod options;
 pub mod service;
-pub mod setting_levels;
 pub mod sink_settings;
 pub mod source_settings;
 pub mod source_state;

@@ -1,10 +1,6 @@
 //! Connectors in SQL: each statement becomes requests to the Connect worker at `ksql.connect.url`.
 use crate::{
     context::{environment::Environment, shared_engine::SharedEngine},
-    releases::{
-        earlier_peers,
-        level::{Level, Peer, Probes, Readiness, readiness},
-    },
     request::failure::{Failure, FailureKind},
     rights::credentials::credentials_for_connect,
 };
@@ -263,14 +259,16 @@ impl Worker {
     }
 }
 
-/// Tells whether all workers of a group have a level, from the response of one to `GET /`.
-pub fn readiness_of_workers(needed: Level, about: &Value) -> Readiness {
-    let Ok(level) = Level::deserialize(&about["release_level"]) else {
-        return readiness(needed, &[], &earlier_peers::of_worker(about));
-    };
-
-    let name = "the oldest of its group".to_owned();
-    readiness(needed, &[Peer { name, level }], &Probes::default())
+/// Whether a worker is older than the previous release, by its response to `GET /`. Such a worker
+/// would accept settings that it does not know, and ignore them.
+///
+/// A low level of its group does not count, because Apache Kafka's workers cause that too.
+pub fn is_outdated_worker(about: &Value) -> bool {
+    // Our workers name their version in this field, because `version` is that of Kafka.
+    let is_mainstem = about["commit"]
+        .as_str()
+        .is_some_and(|it| it.starts_with("0."));
+    is_mainstem && about.get("release_level").is_none()
 }
 
 /// Returns the WITH clause of CREATE CONNECTOR as Connect takes it.
@@ -354,25 +352,13 @@ mod tests {
     }
 
     #[test]
-    fn the_level_of_the_group_counts_before_the_release_of_the_asked_worker() {
-        let check = |needed, about: Value| readiness_of_workers(needed, &about);
-        let behind = |peer: &str| Readiness::Behind { peer: peer.into() };
+    fn only_a_worker_of_mainstem_without_a_level_is_outdated() {
+        let of_level = |level: Value| json!({ "commit": "0.5.0", "release_level": level });
 
-        let mixed = json!({ "commit": "0.5.0", "release_level": 6 });
-        assert_eq!(check(Level::EVENTS, mixed.clone()), Readiness::Ready);
-        assert_eq!(check(Level::OWN, mixed), behind("the oldest of its group"));
-
-        let of_release = |release| json!({ "commit": release });
-        assert_eq!(check(Level::EVENTS, of_release("0.3.0")), behind("0.3.0"));
-        assert_eq!(check(Level::OWN, of_release("0.4.0")), behind("0.4.0"));
-        assert_eq!(
-            check(Level::EVENTS, of_release("0.4.0")),
-            Readiness::Unknown
-        );
-        assert_eq!(
-            check(Level::EVENTS, of_release("0a1b2c3d")),
-            Readiness::Unknown
-        );
+        assert!(is_outdated_worker(&json!({ "commit": "0.4.0" })));
+        assert!(!is_outdated_worker(&json!({ "commit": "0a1b2c3d" })));
+        assert!(!is_outdated_worker(&of_level(6.into())));
+        assert!(!is_outdated_worker(&of_level(Value::Null)));
     }
 
     #[test]

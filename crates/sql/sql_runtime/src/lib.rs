@@ -10,8 +10,7 @@
 //! |---|---|
 //! | `registry` (each one module) | Takes the columns of a statement from the schema registry, and registers its schemas. |
 //! | `cluster`, `request`, `context`, `rights`, `runtime` | Kafka, replies, the current catalog, rights, state and memory. |
-//! | `releases` | Which formats all servers and all Connect workers understand. |
-//! | `commands` | The command topic. |
+//! | `commands` | The command topic, and the release levels of the servers that read it. |
 //! | `inference` (each one module) | Finds the columns of a topic that nobody has declared. |
 //! | `connect_worker`, `ksql_bridge` | Requests to Kafka Connect, and to ksqlDB's dialect. |
 //! | `service` | The parts of these layers that a server has once. |
@@ -29,7 +28,6 @@ pub mod context;
 pub mod inference;
 pub mod ksql_bridge;
 pub mod registry;
-pub mod releases;
 pub mod request;
 pub mod rights;
 pub mod runtime;

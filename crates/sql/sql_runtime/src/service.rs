@@ -1,6 +1,6 @@
 //! The parts of a server that both dialects share.
 use crate::{
-    commands::{log::CommandLog, new_features::FeatureChecks},
+    commands::log::CommandLog,
     context::{environment::Environment, shared_engine::SharedEngine},
     rights::user_limits::UserLimits,
     runtime::{member::ServiceMember, services::Services},
@@ -15,5 +15,4 @@ pub struct Service {
     pub member: Arc<dyn ServiceMember>,
     pub user_limits: Arc<UserLimits>,
     pub commands: Arc<CommandLog>,
-    pub features: Arc<FeatureChecks>,
 }

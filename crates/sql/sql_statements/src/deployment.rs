@@ -134,7 +134,6 @@ impl ViewSession<'_> {
         // The servers of a headless service have just shown that they can read the file.
         if !self.client.has_file() {
             self.check_servers()?;
-            self.check_servers_have_tables()?;
         }
 
         let mut done = Report::default();

@@ -1,44 +1,43 @@
-//! `mainstem upgrade`: lists what keeps a cluster from going back to the previous release, or gives
-//! that way up.
-mod obstacles;
-
+//! `mainstem upgrade`: shows whether a rollback to the previous release is possible, or gives that up.
 use super::platform::PlatformArguments;
 use crate::{
     cluster::ClusterArguments,
     confirm,
     failure::{Exit, Failure},
-    output::{self, Document, Grid, OutputArguments, Section},
+    output::{self, Column, Document, Grid, OutputArguments, Row, Section},
 };
 use base::NodeId;
 use clap::{Args, Subcommand};
 use client::{
     Admin, Cluster,
-    admin::{ConfigEntry, DescribeConfigsOptions, FeatureUpdate, Resource, UpgradeType},
+    admin::{DescribeConfigsOptions, FeatureUpdate, Resource, UpgradeType},
+    release::BrokerRelease,
 };
-use inspect::health::{self, Part};
-use metadata::release::{self, UpgradeState};
-use obstacles::{Obstacle, PREVIOUS_RELEASE};
-use protocol::problems::BROKER_PROBLEMS;
+use inspect::health::{self, NewFormats, Part};
+use protocol::{
+    problems::BROKER_PROBLEMS,
+    release::{OWN_LEVEL, PREVIOUS_RELEASE, UpgradeState},
+};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// Show whether an upgrade can be taken back, or confirm it.
+/// Show whether an upgrade can be rolled back, or confirm it.
 #[derive(Debug, Subcommand)]
 #[command(before_help = "Examples:
   mainstem upgrade status
   mainstem upgrade confirm")]
 pub(crate) enum Command {
-    /// List what stands in the way back to the previous release.
+    /// Show whether a rollback to the previous release is possible.
     ///
-    /// It checks the confirmation, the settings of brokers and topics, and the objects of every SQL
-    /// service, with their connectors. With ACLs, it needs Alter and DescribeConfigs on the cluster.
+    /// It also shows whether each SQL server and Connect worker may store the formats of this
+    /// release. With ACLs, it needs Describe and DescribeConfigs on the cluster.
     #[command(before_help = "Examples:
   mainstem upgrade status
   mainstem upgrade status --sql https://sql:8088 -o json")]
     Status(Box<Status>),
-    /// Let the brokers write the formats of this release. It cannot be taken back.
+    /// Allow the stored formats of this release. No rollback is possible afterwards.
     ///
-    /// Upgrade all brokers first, and every node of a standby site. The cluster then refuses brokers
+    /// Upgrade all processes first, also those of a standby site. The cluster then refuses brokers
     /// of the previous release.
     #[command(before_help = "Examples:
   mainstem upgrade confirm")]
@@ -63,13 +62,13 @@ pub(crate) struct Confirm {
 
 #[derive(Serialize)]
 struct Report {
-    /// `unconfirmed`, `confirmed` or `new`. None if no broker has this release.
+    /// `unconfirmed`, `confirmed` or `new`. None if the brokers keep no confirmation.
     state: Option<&'static str>,
     previous_release: &'static str,
     can_go_back: bool,
     /// The running brokers that have an earlier release, or are Apache Kafka's.
     earlier_brokers: Vec<i32>,
-    obstacles: Vec<Obstacle>,
+    new_formats: Vec<NewFormats>,
 }
 
 impl Document for Report {
@@ -78,29 +77,51 @@ impl Document for Report {
     }
 
     fn sections(&self) -> Vec<Section> {
-        let state = match self.state.and_then(UpgradeState::parse) {
-            Some(UpgradeState::Unconfirmed) => "not confirmed",
-            Some(UpgradeState::Confirmed) => "confirmed",
-            Some(UpgradeState::NewCluster) => "none; this release has created the cluster",
-            None => "none; no running broker has this release",
-        };
-        let way_back = if self.can_go_back {
-            format!("nothing stands in the way to {PREVIOUS_RELEASE}")
-        } else {
-            format!("the following stands in the way to {PREVIOUS_RELEASE}")
+        let (state, rollback) = match self.state.and_then(UpgradeState::parse) {
+            Some(UpgradeState::Unconfirmed) => {
+                ("not confirmed", format!("possible, to {PREVIOUS_RELEASE}"))
+            }
+            Some(UpgradeState::Confirmed) => (
+                "confirmed",
+                "only with a backup from before the confirmation".to_owned(),
+            ),
+            Some(UpgradeState::NewCluster) => (
+                "none; this release has created the cluster",
+                "not possible".to_owned(),
+            ),
+            None => (
+                "unknown; these brokers keep no confirmation",
+                "not guaranteed; SQL and Connect allow new formats once all their servers are upgraded".to_owned(),
+            ),
         };
 
         let mut fields = vec![("upgrade", state.to_owned())];
         if !self.earlier_brokers.is_empty() {
             fields.push(("earlier brokers", output::joined(&self.earlier_brokers)));
         }
-        fields.push(("way back", way_back));
+        fields.push(("rollback", rollback));
 
         let mut sections = vec![Section::Fields(fields)];
-        if !self.can_go_back {
-            sections.push(Section::Grid(Grid::of(&self.obstacles)));
+        if !self.new_formats.is_empty() {
+            sections.push(Section::Grid(Grid::of(&self.new_formats)));
         }
         sections
+    }
+}
+
+impl Row for NewFormats {
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::text("SERVER", |it| it.server.clone()),
+        Column::text("NEW FORMATS", |it| match it.is_allowed {
+            Some(true) => "allowed".to_owned(),
+            Some(false) => "refused".to_owned(),
+            None => "unknown".to_owned(),
+        }),
+        Column::text("REASON", |it| it.reason.clone().unwrap_or_default()),
+    ];
+
+    fn name(&self) -> String {
+        self.server.clone()
     }
 }
 
@@ -113,53 +134,33 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
 
 async fn status(arguments: &Status) -> Result<(), Failure> {
     let cluster = arguments.cluster.connect().await?;
-    let admin = Admin::new(&cluster);
-    let states = states_of_brokers(&cluster).await?;
-    let state = common_state(&states);
+    let brokers = running_brokers(&cluster).await?;
+    let state = BrokerRelease::common_state(brokers.values().copied());
 
-    let mut obstacles = Vec::from_iter(state.and_then(obstacles::of_state));
-    for broker in inspect::all_brokers(&admin).await?.brokers {
-        if !states.contains_key(&broker.id) {
-            obstacles.push(obstacles::of_absent_broker(broker.id));
-        }
-    }
-
-    let brokers = states.keys().map(|id| Resource::Broker(id.to_string()));
-    let topics = cluster.all_topics().await?;
-    let topics = topics.iter().map(|it| Resource::Topic(it.name.to_string()));
-    let resources = Vec::from_iter(brokers.chain(topics));
-    let options = DescribeConfigsOptions::default();
-    for (resource, entries) in admin.describe_configs(&resources, &options).await {
-        obstacles.extend(obstacles::of_settings(&resource, entries));
-    }
-
+    let parts = [Part::Queries, Part::Connectors];
     let platform = arguments
         .platform
-        .find_each(&cluster, &arguments.cluster, &[Part::Queries])
+        .find_each(&cluster, &arguments.cluster, &parts)
         .await?;
-    for (service, found) in Box::pin(health::sql_obstacles(&platform)).await? {
-        obstacles.extend(obstacles::of_sql(&service, found));
-    }
 
-    let earlier = states.iter().filter(|(_, state)| state.is_none());
     let report = Report {
         state: state.map(UpgradeState::name),
         previous_release: PREVIOUS_RELEASE,
-        can_go_back: obstacles.is_empty(),
-        earlier_brokers: earlier.map(|(id, _)| id.0).collect(),
-        obstacles,
+        can_go_back: state == Some(UpgradeState::Unconfirmed),
+        earlier_brokers: earlier_brokers(&brokers).map(|id| id.0).collect(),
+        new_formats: Box::pin(health::new_formats(&platform)).await?,
     };
     output::describe(arguments.output.format, &report)
 }
 
 async fn confirm(arguments: &Confirm) -> Result<(), Failure> {
     let cluster = arguments.cluster.connect().await?;
-    let states = states_of_brokers(&cluster).await?;
-    if let Some((id, _)) = states.iter().find(|(_, state)| state.is_none()) {
+    let brokers = running_brokers(&cluster).await?;
+    if let Some(id) = earlier_brokers(&brokers).next() {
         let what = format!("broker {id} does not have this release");
         return Err(Failure::new(Exit::Other, what).next_step("upgrade it first"));
     }
-    match common_state(&states) {
+    match BrokerRelease::common_state(brokers.values().copied()) {
         Some(UpgradeState::Confirmed) => return output::say("the upgrade is confirmed already"),
         Some(UpgradeState::NewCluster) => {
             return output::say(
@@ -168,37 +169,37 @@ async fn confirm(arguments: &Confirm) -> Result<(), Failure> {
         }
         Some(UpgradeState::Unconfirmed) | None => {}
     }
-    check_standbys(&cluster, &states).await?;
+    check_standbys(&cluster, &brokers).await?;
 
     let question = format!(
-        "No node can go back to {PREVIOUS_RELEASE} afterwards, and a standby must be upgraded too. \
-         Confirm the upgrade?"
+        "No rollback to {PREVIOUS_RELEASE} is possible afterwards. All brokers, SQL servers and \
+         Connect workers must be upgraded, also those of a standby. Confirm the upgrade?"
     );
     if confirm::is_typed() && !confirm::is_confirmed(&question) {
         return Err(Failure::new(Exit::Other, "the upgrade was not confirmed"));
     }
 
     let update = FeatureUpdate {
-        feature: release::MARK.to_owned(),
-        version_level: release::OWN_LEVEL,
+        feature: metadata::release::MARK.to_owned(),
+        version_level: OWN_LEVEL,
         upgrade_type: UpgradeType::Upgrade,
     };
     let admin = arguments.cluster.connect_to_change().await?;
     admin.update_features(&[update], false).await.only()?;
     output::say(&format!(
-        "confirmed the upgrade; the cluster can no longer go back to {PREVIOUS_RELEASE}"
+        "confirmed the upgrade; a rollback to {PREVIOUS_RELEASE} is no longer possible"
     ))
 }
 
 /// Refuses while a standby has an earlier release, because it could not read the next restore point.
-async fn check_standbys(cluster: &Cluster, states: &States) -> Result<(), Failure> {
+async fn check_standbys(cluster: &Cluster, brokers: &Brokers) -> Result<(), Failure> {
     let admin = Admin::new(cluster);
     let options = DescribeConfigsOptions {
         names: Some(vec![BROKER_PROBLEMS.to_owned()]),
         ..DescribeConfigsOptions::default()
     };
 
-    for id in states.keys() {
+    for id in brokers.keys() {
         let resource = [Resource::Broker(id.to_string())];
         let entries = admin.describe_configs(&resource, &options).await.only()?;
         let reports = entries.iter().filter_map(|entry| entry.value.as_deref());
@@ -218,33 +219,24 @@ fn earlier_standby(problem: &str) -> Option<(&str, &str)> {
     why.starts_with("runs Mainstem ").then_some((site, node))
 }
 
-/// What each broker that can be reached says. One of an earlier release says nothing.
-type States = BTreeMap<NodeId, Option<UpgradeState>>;
+/// What each broker that can be reached runs.
+type Brokers = BTreeMap<NodeId, BrokerRelease>;
 
-async fn states_of_brokers(cluster: &Cluster) -> Result<States, Failure> {
-    let admin = Admin::new(cluster);
-    let options = DescribeConfigsOptions {
-        names: Some(vec![release::STATE.to_owned()]),
-        ..DescribeConfigsOptions::default()
-    };
-    let state = |entry: &ConfigEntry| UpgradeState::parse(entry.value.as_deref()?);
+async fn running_brokers(cluster: &Cluster) -> Result<Brokers, Failure> {
+    let registered = inspect::all_brokers(&Admin::new(cluster)).await?.brokers;
 
-    let mut states = States::new();
-    for broker in inspect::all_brokers(&admin).await?.brokers {
-        // The admin client would keep trying a broker that refuses connections.
-        if broker.fenced || cluster.node(broker.id).await.is_err() {
-            continue;
+    let mut brokers = Brokers::new();
+    for broker in registered.iter().filter(|broker| !broker.fenced) {
+        if let Some(release) = BrokerRelease::of(cluster, broker.id).await? {
+            brokers.insert(broker.id, release);
         }
-
-        let resource = [Resource::Broker(broker.id.to_string())];
-        let entries = admin.describe_configs(&resource, &options).await.only()?;
-        states.insert(broker.id, entries.iter().find_map(state));
     }
-    Ok(states)
+    Ok(brokers)
 }
 
-/// A broker whose metadata lags may not know of the confirmation yet.
-fn common_state(states: &States) -> Option<UpgradeState> {
-    let known = states.values().flatten().copied();
-    known.max_by_key(|state| *state != UpgradeState::Unconfirmed)
+fn earlier_brokers(brokers: &Brokers) -> impl Iterator<Item = NodeId> {
+    brokers
+        .iter()
+        .filter(|(_, release)| !matches!(release, BrokerRelease::Current(_)))
+        .map(|(id, _)| *id)
 }

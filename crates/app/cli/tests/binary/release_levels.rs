@@ -1,17 +1,18 @@
-//! The release levels of SQL servers and Connect workers.
+//! The release levels of SQL servers and Connect workers, and the check for new stored formats.
 use crate::node::{CommandOutput, Dev, binary, finish};
 use bytes::Bytes;
 use client::{
     Cluster,
     group::{Config, JoinedMember, Member, Protocol, Round},
+    protocol::release::{PREVIOUS_LEVEL, UNNAMED_LEVEL},
 };
 use serde_json::{Value, json};
 use testkit::eventually;
 
 const GROUP: &str = "_confluent-ksql-default_.servers";
 
-/// A server that lacks tables. Only the group tells of it, because it shares no query.
-struct EarlierServer;
+/// A server that registers with this level.
+struct EarlierServer(i16);
 
 impl Protocol for EarlierServer {
     fn kind(&self) -> &'static str {
@@ -19,7 +20,7 @@ impl Protocol for EarlierServer {
     }
 
     fn metadata(&mut self) -> Vec<(String, Bytes)> {
-        let peer = json!({ "name": "earlier:8088", "level": 4 });
+        let peer = json!({ "name": "earlier:8088", "level": self.0 });
         vec![("levels".to_owned(), peer.to_string().into())]
     }
 
@@ -42,7 +43,7 @@ fn get(url: &str, path: &str) -> Value {
 }
 
 #[test]
-fn a_registered_server_holds_back_what_it_lacks_until_it_leaves() {
+fn a_registered_server_holds_back_what_it_cannot_read_until_it_leaves() {
     let dev = Dev::ephemeral();
     let mut count = 0;
     let mut create_table = || {
@@ -62,19 +63,45 @@ fn a_registered_server_holds_back_what_it_lacks_until_it_leaves() {
 
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let cluster = runtime.block_on(Cluster::connect(&*dev.kafka)).unwrap();
-    let earlier = runtime.block_on(async {
-        let mut member = Member::join(&cluster, Config::new(GROUP), EarlierServer);
-        member.next().await;
-        member
+    let join = |level| {
+        runtime.block_on(async {
+            let mut member = Member::join(&cluster, Config::new(GROUP), EarlierServer(level));
+            member.next().await;
+            member
+        })
+    };
+    let refusal_of_formats = || get(&dev.sql, "/upgrade")["refusal"].take();
+    assert_eq!(refusal_of_formats(), Value::Null);
+
+    let previous = join(PREVIOUS_LEVEL);
+    eventually("new formats to be refused", || {
+        let reason = "the SQL server earlier:8088 has an earlier release; upgrade it";
+        (refusal_of_formats() == reason).then_some(())
     });
-    eventually("a refusal", || {
-        let reason = "The server earlier:8088 runs an earlier release";
+    create_table().ok();
+    runtime.block_on(previous.leave());
+
+    let older = join(UNNAMED_LEVEL);
+    eventually("all commands to be refused", || {
+        let reason = "The server earlier:8088 is older than Mainstem 0.5.0";
         create_table().errors.contains(reason).then_some(())
     });
-    sql(&dev, "CREATE SCHEMA of_level_four;").ok();
 
-    runtime.block_on(earlier.leave());
+    runtime.block_on(older.leave());
     eventually("a table", || (create_table().code == Some(0)).then_some(()));
+    assert_eq!(refusal_of_formats(), Value::Null);
+}
+
+#[test]
+fn a_new_installation_is_confirmed_from_the_start() {
+    let dev = Dev::ephemeral();
+
+    let status = dev.run("upgrade status -o json").json();
+    assert_eq!(status["state"], "new");
+    assert_eq!(status["can_go_back"], false);
+    for server in [&dev.sql, &dev.connect] {
+        assert_eq!(get(server, "/upgrade"), json!({ "refusal": null }));
+    }
 }
 
 #[test]

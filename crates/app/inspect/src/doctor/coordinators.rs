@@ -156,18 +156,6 @@ pub(super) fn stuck_groups(state: &ClusterState, findings: &mut Vec<Finding>) {
 }
 
 pub(super) fn features(state: &ClusterState, findings: &mut Vec<Finding>) {
-    for broker in &state.outdated_brokers {
-        let what = "runs an earlier release than other brokers, so transactions and the newer kinds of \
-             groups can be off in the whole cluster";
-        add(
-            findings,
-            Severity::Warning,
-            format!("broker {broker}"),
-            what,
-            "upgrade it",
-        );
-    }
-
     let Some(features) = &state.features else {
         return;
     };

@@ -46,8 +46,6 @@ pub struct ClusterState {
     pub(super) stuck_groups: Vec<StuckGroup>,
     pub(super) hanging_transactions: Vec<OpenTransaction>,
     pub(super) long_transactions: Vec<TransactionDescription>,
-    /// Brokers that do not know `transaction.version`, while others do.
-    pub(super) outdated_brokers: Vec<i32>,
     pub(super) log_dirs: Vec<(i32, Result<Vec<LogDir>, Error>)>,
     pub(super) quorum: Option<Quorum>,
     /// Whether the brokers support the request for the quorum, and no leading controller responded
@@ -143,7 +141,6 @@ impl ClusterState {
         self.features = admin.describe_features(None).await.ok();
         self.fetch_log_dirs(admin, reachable).await;
         Box::pin(self.fetch_settings(admin)).await;
-        self.outdated_brokers = outdated_brokers(admin, reachable).await;
         if !self.is_denied(AclOperation::DescribeConfigs, Check::BROKER_REPORTS) {
             for broker in reachable {
                 self.fetch_problems(admin, *broker).await;
@@ -354,22 +351,6 @@ async fn brokers(admin: &Admin) -> Result<Vec<BrokerState>, Error> {
 
     brokers.cold_sort_by_key(|broker| broker.id);
     Ok(brokers)
-}
-
-/// Returns the brokers that do not know `transaction.version`, if another broker does.
-async fn outdated_brokers(admin: &Admin, brokers: &[NodeId]) -> Vec<i32> {
-    let mut outdated = Vec::new();
-    let mut has_newer = false;
-    for broker in brokers {
-        match admin.describe_features(Some(*broker)).await {
-            Ok(features) if features.supported.contains_key("transaction.version") => {
-                has_newer = true;
-            }
-            Ok(_) => outdated.push(broker.0),
-            Err(_) => {}
-        }
-    }
-    if has_newer { outdated } else { Vec::new() }
 }
 
 /// The settings of topics that are checked.

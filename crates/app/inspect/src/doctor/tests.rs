@@ -533,14 +533,6 @@ fn every_problem_has_a_finding_with_a_next_step() {
             "is off, so share consumers are refused",
         ),
         (
-            ClusterState {
-                outdated_brokers: vec![2],
-                ..ClusterState::default()
-            },
-            Warning,
-            "an earlier release",
-        ),
-        (
             transaction(TransactionState::Ongoing, 6),
             Warning,
             "is open for 6 minutes",

@@ -128,7 +128,9 @@ fn a_running_connector_has_the_problems_of_its_tasks() {
     );
 
     let waiting = |health| {
-        of(json!({ "state": "RUNNING", "health": health, "waits_for": "another attempt" }))
+        of(
+            json!({ "state": "RUNNING", "health": health, "wait_kind": "retry", "waits_for": "another attempt" }),
+        )
     };
     check(
         &waiting("healthy"),

@@ -29,7 +29,7 @@ use client::{
     Cluster, Producer, Replay,
     consumer::ConsumedRecord,
     group::{JoinedMember, Member, Round},
-    protocol::ApiKey,
+    protocol::{ApiKey, release::OWN_LEVEL},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -56,7 +56,7 @@ pub(super) struct Workers {
     pub(super) present: BTreeSet<String>,
     pub(super) last_completed: Option<i32>,
     /// The lowest release level of the workers in the last round.
-    pub(super) lowest_level: Option<u16>,
+    pub(super) lowest_level: Option<i16>,
 }
 
 impl Workers {
@@ -100,7 +100,7 @@ impl client::group::Protocol for Workers {
         };
 
         let levels = members.iter().map(|it| release_level::read(&it.metadata));
-        let lowest_level = levels.fold(release_level::OWN, u16::min);
+        let lowest_level = levels.fold(OWN_LEVEL, i16::min);
 
         let members: BTreeMap<_, _> = members.iter().filter_map(read).collect_map();
         self.present = members

@@ -18,6 +18,8 @@ const RENEWAL_SECONDS: i64 = 14 * DAY_SECONDS;
 pub struct Readiness {
     /// Its version of Mainstem.
     pub version: String,
+    /// Its release level. It is 0 for 0.5.0, which does not tell.
+    pub level: i16,
     /// Each port with TLS, and when its certificate expires, in seconds since 1970.
     pub certificates: Vec<(String, i64)>,
     /// The keys with which its Connect and SQL decrypt. `None` if it runs neither.
@@ -46,6 +48,7 @@ impl Readiness {
     pub fn of_this_version() -> Self {
         Self {
             version: VERSION.to_owned(),
+            level: protocol::release::OWN_LEVEL,
             ..Self::default()
         }
     }
@@ -75,12 +78,14 @@ impl Readiness {
     /// Judges a standby's node beside one of the active site.
     pub fn differences(&self, active: &Self) -> Vec<Objection> {
         let mut found = Vec::new();
-        if self.version != active.version {
+        if (self.level, &self.version) != (active.level, &active.version) {
             let text = format!(
                 "runs Mainstem {}, and the active site {}",
-                self.version, active.version
+                self.release(),
+                active.release()
             );
-            found.push(match numbers(&self.version) < numbers(&active.version) {
+            let rank = |node: &Self| (node.level, numbers(&node.version));
+            found.push(match rank(self) < rank(active) {
                 true => Objection::Unfit(text),
                 false => Objection::Warning(text),
             });
@@ -99,6 +104,14 @@ impl Readiness {
             found.push(Objection::Warning(text));
         }
         found
+    }
+
+    /// A build between two releases has the version of the first, and the level of the second.
+    fn release(&self) -> String {
+        match self.level {
+            0 => self.version.clone(),
+            level => format!("{} (release level {level})", self.version),
+        }
     }
 }
 
@@ -139,6 +152,18 @@ mod tests {
             let found = standby.differences(&node("0.10.0", "a b"));
             assert_eq!(kinds(&found), expected, "{standby:?}");
         }
+    }
+
+    #[test]
+    fn a_standby_of_the_same_version_needs_the_level_of_the_active_site() {
+        let active = Readiness::of_this_version();
+        let standby = Readiness {
+            level: 0,
+            ..active.clone()
+        };
+
+        assert_eq!(kinds(&standby.differences(&active)), ["unfit"]);
+        assert_eq!(kinds(&active.differences(&standby)), ["warning"]);
     }
 
     #[test]

@@ -5,14 +5,10 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::collections::BTreeMap;
 
 impl Fixture {
-    /// Writes points as a site with a standby does, once its upgrade is confirmed.
+    /// Writes points as a site with a standby does.
     fn make_incremental(&mut self) {
-        let creation = metadata::release::creation_record();
-        self.image.apply_all(&[creation]).unwrap();
-
         let uploads = self.repository.incremental();
         self.uploader = Uploader::new(uploads, Host::default().threads, NodeId(1));
-        self.uploader.allow_layers(true);
         self.repository = self.repository.incremental();
     }
 

@@ -289,7 +289,6 @@ impl Participant {
         cuts: Vec<LogCut>,
     ) -> Option<()> {
         let now_ms = self.node.now_ms();
-        uploader.allow_layers(self.node.image().is_upgrade_confirmed());
         let mut upload = Box::pin(uploader.upload(
             request.point,
             cuts,

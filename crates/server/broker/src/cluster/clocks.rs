@@ -4,7 +4,7 @@
 //! back. Apache Kafka and releases up to 0.4.0 tell none. Under such a controller, each node judges
 //! its clock as if it were alone.
 use super::controller_client::ControllerClient;
-use crate::context::{NodeContext, clock::trust::Doubt, feature_levels::CLOCK_MARK};
+use crate::context::{NodeContext, clock::trust::Doubt, marks::CLOCK_MARK};
 use config::ServerConfig;
 use host::files::FileSystem;
 use std::{mem::discriminant, sync::Arc, time::Duration};

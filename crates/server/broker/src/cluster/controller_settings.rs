@@ -4,8 +4,8 @@ use super::{dynamic_config, features, topic_rules};
 use crate::context::{
     NodeContext,
     config_view::{self, to_properties},
-    feature_levels::store_of,
     internal_topics, live_settings,
+    marks::store_of,
     principal::Principal,
 };
 use ::metadata::{
@@ -244,10 +244,6 @@ impl Settings for ControllerSettings {
 
     fn quorum(&self) -> Option<&QuorumMembers> {
         Some(&self.quorum)
-    }
-
-    fn outdated_broker(&self) -> Option<base::NodeId> {
-        self.node.outdated_broker()
     }
 
     fn undo_policy(&self) -> UndoPolicy {

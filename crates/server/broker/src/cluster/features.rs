@@ -6,13 +6,16 @@
 use crate::context::{
     NodeContext,
     error::StartError,
-    feature_levels::{CLOCK_MARK, COORDINATORS_MARK, STORE_MARK, WITNESS_MARK},
+    marks::{CLOCK_MARK, STORE_MARK, WITNESS_MARK},
 };
 use ::metadata::{
     Error, MetadataImage, Record, VersionRange, controller::LOG_REPORTS_MARK, feature, release,
 };
 use base::CollectOrdered;
-use protocol::metadata_records::{ConfigRecord, FeatureLevelRecord};
+use protocol::{
+    metadata_records::{ConfigRecord, FeatureLevelRecord},
+    release::OWN_LEVEL,
+};
 use quorum::VoterSet;
 use std::{collections::BTreeMap, time::Duration};
 use transport::Address;
@@ -79,13 +82,13 @@ pub(crate) fn registered() -> BTreeMap<Text, VersionRange> {
     let offered = SUPPORTED
         .iter()
         .map(|feature| (feature.name, feature.range));
-    let marks = [COORDINATORS_MARK, undo::FEATURE_MARK, LOG_REPORTS_MARK]
+    let marks = [release::MAINSTEM_MARK, undo::FEATURE_MARK, LOG_REPORTS_MARK]
         .map(|name| (name, VersionRange { min: 0, max: 1 }));
     let of_time_and_sites = [CLOCK_MARK, backup::standby::HANDOVER_MARK]
         .map(|name| (name, VersionRange { min: 0, max: 1 }));
     let levels = VersionRange {
         min: 0,
-        max: release::OWN_LEVEL,
+        max: OWN_LEVEL,
     };
     offered
         .chain(marks)
@@ -196,7 +199,7 @@ pub(crate) fn has_own_controllers(node: &NodeContext) -> Option<bool> {
         image
             .controller(leader)?
             .features
-            .contains_key(COORDINATORS_MARK),
+            .contains_key(release::MAINSTEM_MARK),
     )
 }
 

@@ -4,7 +4,7 @@
 //! `broker_watch` does not notice it. Each controller has a [`Witness`] instead. If the leading
 //! controller is silent, the others elect a new one. The leader takes the partitions from a broker
 //! whose silence is confirmed.
-use crate::context::{NodeContext, feature_levels::WITNESS_MARK};
+use crate::context::{NodeContext, marks::WITNESS_MARK};
 use ::metadata::controller::{Decision, Keepalive, Sessions, Witness};
 use base::{CollectOrdered, LeaderEpoch, NodeId};
 use parking_lot::Mutex;

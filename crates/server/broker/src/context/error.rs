@@ -47,6 +47,14 @@ pub enum StartError {
         /// The command that lowers them.
         command: String,
     },
+    /// This other broker runs a release from which no rolling upgrade leads to this one.
+    #[error(
+        "broker {0} runs an earlier release, and a rolling upgrade starts only from a confirmed \
+         Mainstem {previous}; upgrade to that and run `mainstem upgrade confirm` first, or stop all \
+         processes before you start this release",
+        previous = protocol::release::PREVIOUS_RELEASE
+    )]
+    RollingUpgrade(base::NodeId),
     /// The start exceeded `server.max.startup.time.ms`.
     #[error("the start took longer than server.max.startup.time.ms, {0:?}")]
     TooSlow(Duration),

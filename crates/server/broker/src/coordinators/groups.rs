@@ -80,9 +80,9 @@ impl GroupCoordinator {
         self.cluster.load_full()
     }
 
-    /// Whether groups of this kind are turned on, and every registered broker can coordinate them.
+    /// Whether groups of this kind are turned on.
     pub(crate) fn serves(&self, group_type: GroupType) -> bool {
-        self.cluster.load().serves(group_type) && self.node.outdated_broker().is_none()
+        self.cluster.load().serves(group_type)
     }
 
     /// Tells all shards about the changes that led to `image`. The caller is the one that also

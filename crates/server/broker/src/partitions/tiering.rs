@@ -32,7 +32,7 @@ pub(crate) use role::{Follower, Leader, Role};
 use super::{Key, rate_limiter::RateLimiter};
 use crate::{
     cluster::{bucket_guard::BucketGuard, controller_client::ControllerClient},
-    context::{NodeContext, feature_levels::store_of, live_settings, tasks},
+    context::{NodeContext, live_settings, marks::store_of, tasks},
 };
 use base::NodeId;
 use bucket::Store;

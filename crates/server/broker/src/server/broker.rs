@@ -21,8 +21,8 @@ use crate::{
         metadata_source::{MetadataSource, cluster_of_controllers},
         offsets_replicas,
         other_brokers::OtherBrokers,
-        outdated_brokers,
         producer_ids::ProducerIds,
+        rolling_upgrade,
         silence::SilenceWatch,
         token_expiry,
         topic_creation::TopicCreator,
@@ -237,6 +237,7 @@ impl Broker {
             features::wait_for_bootstrap(&node).await;
         }
         features::check_cluster(&node)?;
+        Box::pin(rolling_upgrade::check_running_brokers(&node)).await?;
         Box::pin(Tiering::check_at_start(
             &node,
             broker.services.tiering.as_deref(),
@@ -593,8 +594,6 @@ impl Broker {
             )));
         }
 
-        self.tasks
-            .push(tasks::spawn(outdated_brokers::run(node.clone())));
         self.tasks.push(tasks::spawn(assigner.run()));
         if !node.host.network.is_simulated() {
             self.tasks

@@ -123,6 +123,7 @@ pub fn register_broker_with_logs(
         }
     }
 
+    records.extend(super::upgrades::implied_confirmation(image, request));
     records.push(registration.to_record().into());
     Ok(Decision {
         records,

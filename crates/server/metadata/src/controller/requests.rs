@@ -88,12 +88,6 @@ pub trait Settings: ConfigSchema {
         None
     }
 
-    /// Returns a registered broker that lacks [the features of
-    /// coordinators](crate::feature::OF_COORDINATORS), whatever its registration says.
-    fn outdated_broker(&self) -> Option<NodeId> {
-        None
-    }
-
     /// Returns what a decision on delegation tokens needs. `None` if they are switched off.
     fn delegation_tokens(&self) -> Option<TokenContext<'_>> {
         None

@@ -15,7 +15,6 @@ mod page;
 mod rows;
 mod socket;
 mod source_health;
-mod way_back;
 mod webhooks;
 
 use crate::server::Server;
@@ -149,11 +148,7 @@ fn routes() -> Routes<Server> {
         .get("/metrics", MONITORING, metrics)
         .get("/views", Need::Login, materialized_views)
         .get("/relations", Need::Login, relations)
-        .get(
-            "/upgrade",
-            Need::Cluster(Operation::Alter),
-            way_back::obstacles,
-        )
+        .get("/upgrade", MONITORING, upgrade)
         .post("/ksql", Need::Login, ksql)
         .post(
             "/ksql/terminate",
@@ -518,6 +513,17 @@ async fn close_query(server: Server, headers: HeaderMap, bytes: Bytes) -> RestRe
         return Ok(Json(json!({})));
     }
     Err(Failure::bad_request(format!("No query with id {query_id}")))
+}
+
+/// Tells `mainstem upgrade status` why this server would refuse a new stored format.
+async fn upgrade(server: Server) -> RestResult<Json<Value>> {
+    let commands = &server.components.commands;
+    commands.ready().await?;
+
+    let refusal = commands.check_new_format("a statement").await.err();
+    Ok(Json(
+        json!({ "refusal": refusal.map(|it| it.cause.to_string()) }),
+    ))
 }
 
 async fn statuses(server: Server) -> Json<Value> {

@@ -28,12 +28,11 @@ use sql_relations::{
     views::{context::ViewContext, service::MaterializedViews},
 };
 use sql_runtime::{
-    commands::{log::CommandLog, new_features::FeatureChecks},
+    commands::log::CommandLog,
     context::{
         environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
     },
     inference::Inference,
-    releases::roster::Roster,
     rights::user_limits::UserLimits,
     runtime::{member::ServiceMember, selects::Selects, services::Services},
     service::Service,
@@ -61,7 +60,6 @@ pub(crate) struct Components {
     pub headless: HeadlessScript,
     /// Set on a headless server that stores its catalog.
     pub rollout: Option<super::background::BackgroundTask>,
-    pub roster: Arc<Roster>,
     /// Set on a server with a command topic in Kafka.
     pub registration: Option<super::background::BackgroundTask>,
     pub selects: Arc<Selects>,
@@ -109,13 +107,6 @@ impl Components {
             &queries,
         ));
         let member: Arc<dyn ServiceMember> = Arc::<ServiceStatus>::clone(&status);
-        let roster = Arc::new(Roster::default());
-        let features = Arc::new(FeatureChecks {
-            environment: Arc::clone(&environment),
-            member: Arc::clone(&member),
-            roster: Arc::clone(&roster),
-            command_topic: command_topic.clone(),
-        });
         let statistics = Statistics {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
@@ -158,7 +149,6 @@ impl Components {
                 engine: Arc::clone(&engine),
                 services: Arc::clone(&services),
                 member: Arc::clone(&member),
-                features: Arc::clone(&features),
                 command_topic: command_topic.clone(),
                 server_id: sql_topology::topology::random_seed(),
                 open_decoder: view_source::decoder,
@@ -209,7 +199,6 @@ impl Components {
             guarantees: Arc::clone(&guarantees),
             owners,
             commands: Arc::clone(&commands),
-            features: Arc::clone(&features),
         };
         let inserts = Arc::new(Inserts {
             environment: Arc::clone(&environment),
@@ -291,7 +280,6 @@ impl Components {
             member,
             user_limits: Arc::clone(&user_limits),
             commands: Arc::clone(&commands),
-            features,
         });
         let relations = Arc::new(Relations {
             service,
@@ -354,7 +342,6 @@ impl Components {
             log_stream,
             headless,
             rollout: None,
-            roster,
             registration: None,
             selects,
             adhoc,

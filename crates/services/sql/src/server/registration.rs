@@ -9,7 +9,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Joins the group of the service in the background, once the service has a command.
 pub(super) fn start(components: &Components, cluster: Cluster) -> BackgroundTask {
     let engine = Arc::clone(&components.engine);
-    let roster = Arc::clone(&components.roster);
+    let roster = Arc::clone(&components.commands.roster);
     let service_id = components.environment.service_id().to_owned();
     let name = match &components.services.address {
         Some(address) => address.to_string(),

@@ -6,7 +6,6 @@ use sql_runtime::{
     cluster::{interface::ClusterError, kafka::await_brokers},
     commands::log::ServiceFile,
     context::environment::Environment,
-    releases::earlier_peers::NEW_SERVICE_MARK,
     request::{failure::Failure, script::needs_catalog},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -159,8 +158,6 @@ fn command_topic(environment: &Environment) -> NewTopic {
         ("cleanup.policy".to_owned(), "delete".to_owned()),
         ("retention.ms".to_owned(), "-1".to_owned()),
     ]);
-    let (name, mark) = NEW_SERVICE_MARK;
-    configs.insert(name.to_owned(), mark.to_owned());
     if let Some(count) = setting("ksql.internal.topic.min.insync.replicas") {
         configs.insert("min.insync.replicas".to_owned(), count.to_owned());
     }

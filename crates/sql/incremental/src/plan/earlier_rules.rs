@@ -24,7 +24,6 @@ const FITS: [fn(&ViewPlan, &ViewPlan) -> bool; 4] = [
 const LATER_EDIT: EditTerms = EditTerms {
     time_ms: i64::MAX.cast_unsigned(),
     keep_until_ms: i64::MAX.cast_unsigned(),
-    allows_new_format: true,
 };
 
 /// The plans of a statement that replaces a view.

@@ -22,8 +22,6 @@ pub struct EditTerms {
     pub time_ms: u64,
     /// Until when the totals that it discards can return.
     pub keep_until_ms: u64,
-    /// Whether the plan may be one that release 0.4.0 cannot read.
-    pub allows_new_format: bool,
 }
 
 /// What edits have done to the state of a plan.

@@ -351,11 +351,6 @@ impl ViewPlan {
             .at(times, &mut self.evaluator(usize::MAX))
     }
 
-    /// Whether release 0.3.0 cannot read it.
-    pub fn needs_events_release(&self) -> bool {
-        self.0.version >= SINK_VERSION
-    }
-
     /// Returns a stateless plan for another number of tasks.
     #[must_use]
     pub fn with_partitions(mut self, partitions: u32) -> Self {

@@ -249,10 +249,10 @@ fn a_row_is_excused_while_all_its_windows_are_open() {
     let sql = "SELECT window_end, count(*) FROM TUMBLE(asks, t, '60 s') GROUP BY 1 UNION ALL \
         SELECT window_end, count(*) FROM TUMBLE(asks, t, '20 s', '5 s') GROUP BY 1 EMIT ON WINDOW CLOSE";
     let strict = Database::default().plan(sql, 1).unwrap();
-    assert!(strict.open_windows().is_none() && !strict.needs_records_release());
+    assert!(strict.open_windows().is_none());
 
     let plan = strict.clone().admitting_rows_of_open_windows().unwrap();
-    assert!(plan.needs_records_release() && !plan.runs_like(&strict));
+    assert!(!plan.runs_like(&strict));
     assert!(!plan.can_succeed(&strict) && plan.grafted_on(&strict).is_none());
 
     let mut windows = plan.open_windows().unwrap();

@@ -110,10 +110,4 @@ fn a_view_of_sessions_needs_a_watermark_and_their_end() {
         let error = Database::default().plan(sql, 1).unwrap_err();
         assert!(error.hint().unwrap().contains(advice), "{sql}: {error:?}");
     }
-    assert!(
-        Database::default()
-            .plan(COUNTS, 1)
-            .unwrap()
-            .needs_records_release()
-    );
 }

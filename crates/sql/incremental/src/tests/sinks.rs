@@ -56,7 +56,6 @@ fn events_of_left_joins_and_sessions_equal_their_query_and_keep_nothing() {
 fn a_pair_leaves_at_once_and_a_row_without_one_after_its_interval() {
     let sql = format!("SELECT a.id, b.id FROM asks a LEFT JOIN bids b ON {NEAR}");
     let plan = Database::default().sink(&sql, 1, &[]).unwrap();
-    assert!(plan.needs_records_release());
 
     let row = |stream, id| {
         (
@@ -83,12 +82,12 @@ fn other_left_joins_keep_their_plans_and_refusals() {
     let left_join = format!("FROM asks a LEFT JOIN bids b ON {NEAR}");
 
     let counts = sink(&format!("SELECT a.n, count(b.id) {left_join} GROUP BY 1")).unwrap();
-    assert!(!counts.emits() && !counts.needs_records_release());
+    assert!(!counts.emits());
     let closed = sink(&format!(
         "SELECT a.t, b.id {left_join} EMIT ON WINDOW CLOSE"
     ))
     .unwrap();
-    assert!(closed.emits() && !closed.needs_records_release());
+    assert!(closed.emits());
 
     for on in [
         "a.n = b.n",

@@ -3,13 +3,12 @@
 mod queries;
 
 use super::{applications::Queries, peers::Peers};
+use client::protocol::release::OWN_LEVEL;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use sql_runtime::{
-    cluster::interface::BoxFuture,
     context::{environment::Environment, shared_engine::SharedEngine},
-    releases::{earlier_peers::LEVEL_FIELD, level::Level},
     rights::{access::Access, credentials::PeerCredentials},
     runtime::{
         applications::{ApplicationHost, Instance},
@@ -23,6 +22,9 @@ use std::{
     time::Duration,
 };
 use streams::{Host, TaskId};
+
+/// The field of a server's status with its release level, which servers of 0.5.0 look for.
+const LEVEL_FIELD: &str = "planVersion";
 
 /// `GET` returns this server's entry of `/clusterStatus`.
 pub const STATUS_PATH: &str = "/_sql/v1/status";
@@ -70,12 +72,7 @@ impl ServiceStatus {
         let others = self.other_servers();
         let peers = Peers::new(&self.environment, credentials);
         let statuses = others.iter().map(async |(host, seen_ms)| {
-            let mut response = peers.request(host, path, None, STATUS_TIMEOUT).await;
-            // An earlier release has only the whole status.
-            if matches!(response, Ok((404, _))) && path != STATUS_PATH {
-                response = peers.request(host, STATUS_PATH, None, STATUS_TIMEOUT).await;
-            }
-
+            let response = peers.request(host, path, None, STATUS_TIMEOUT).await;
             let status = response
                 .ok()
                 .filter(|(status, _)| *status == 200)
@@ -124,7 +121,7 @@ impl ServiceStatus {
     pub fn own_status(&self, access: &Access) -> Value {
         let mut status = host_status(true, self.environment.now(), &self.queries.instances());
         status["queries"] = self.own_queries(access);
-        status[LEVEL_FIELD] = json!(Level::OWN);
+        status[LEVEL_FIELD] = json!(OWN_LEVEL);
         status
     }
 }
@@ -136,10 +133,6 @@ impl ServiceMember for ServiceStatus {
 
     fn has_other_servers(&self) -> bool {
         !self.other_servers().is_empty()
-    }
-
-    fn statuses<'a>(&'a self, access: &'a Access) -> BoxFuture<'a, Value> {
-        Box::pin(self.host_statuses(access))
     }
 }
 

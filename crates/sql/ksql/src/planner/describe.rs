@@ -347,7 +347,7 @@ fn explanation(
 }
 
 /// A host for topologies that are only described.
-pub(super) fn inert_host() -> Arc<Host> {
+fn inert_host() -> Arc<Host> {
     Arc::new(Host {
         now: Box::new(|| 0),
         log: Box::new(|_| {}),

@@ -52,7 +52,7 @@ impl KsqlPlanner<'_> {
     }
 
     /// Whether a command changes the value columns of a source other than by appending some.
-    pub(crate) fn evolves_source(&self, write: &Write) -> bool {
+    fn evolves_source(&self, write: &Write) -> bool {
         let Some(new) = write.created().filter(|_| write.query().is_none()) else {
             return false;
         };

@@ -1,7 +1,6 @@
 //! Completes a planned command with what only a running server knows, and writes it.
 use super::{
     names::claim_name,
-    releases::{check_releases, fit_releases},
     risks::{compaction_risks, envelope_risk, retention_risk},
 };
 use crate::{
@@ -18,7 +17,7 @@ use config::policy::Notice;
 use sql_catalog::engine::{Session, Write};
 use sql_plan::text::{Emit, Statement};
 use sql_runtime::{
-    commands::{log::CommandLog, new_features::FeatureChecks},
+    commands::log::CommandLog,
     context::{
         environment::Environment, session_review::SessionReview, shared_engine::SharedEngine,
     },
@@ -48,7 +47,6 @@ pub struct CommandWriter {
     pub guarantees: Arc<Guarantees>,
     pub owners: QueryOwners,
     pub commands: Arc<CommandLog>,
-    pub features: Arc<FeatureChecks>,
 }
 
 impl CommandWriter {
@@ -68,15 +66,7 @@ impl CommandWriter {
             creates_sink,
         } = command;
         self.commands.check_takes_statements(access)?;
-        Box::pin(check_releases(&self.features, access, text, &write)).await?;
-        Box::pin(fit_releases(
-            &self.features,
-            access,
-            &self.engine.current(),
-            text,
-            &mut write,
-        ))
-        .await?;
+        self.commands.check_releases()?;
 
         let mut risks = Box::pin(compaction_risks(&self.environment, &write)).await;
         risks.extend(

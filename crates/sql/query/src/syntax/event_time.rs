@@ -5,7 +5,6 @@
 //! A text that is valid with such a name keeps that meaning.
 use super::{
     TokenKind,
-    definition::CreateView,
     parser::Parser,
     tree::{Form, JoinKind, Node, Query, Sessions, Source, TimeWindows},
 };
@@ -43,17 +42,6 @@ const AS_OF_JOINS: &[(&str, JoinKind)] = &[
 const AFTER_CONDITION: &str = ") , ; on join where group having window order limit offset fetch \
     union intersect except returning";
 
-impl CreateView {
-    /// Whether its query has any of this syntax, which release 0.2.0 lacks.
-    pub fn has_time_clauses(&self) -> bool {
-        let Ok(mut parser) = Parser::new(&self.query) else {
-            return false;
-        };
-
-        parser.whole_query().is_ok() && parser.has_time_clauses
-    }
-}
-
 impl<'a> Parser<'a> {
     /// Returns a parser that knows the users' functions which have the names of windows.
     pub(super) fn for_query(text: &'a str, catalog: &dyn Catalog) -> Result<Self> {
@@ -72,7 +60,6 @@ impl<'a> Parser<'a> {
     pub(super) fn whole_query(&mut self) -> Result<Query> {
         let mut query = self.query()?;
         query.emits_on_close = self.eat("emit on window close");
-        self.has_time_clauses |= query.emits_on_close;
         Ok(query)
     }
 
@@ -127,9 +114,7 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn as_of_join(&mut self) -> Option<JoinKind> {
-        let kind = self.choose(AS_OF_JOINS);
-        self.has_time_clauses |= kind.is_some();
-        kind
+        self.choose(AS_OF_JOINS)
     }
 
     /// Reads `TUMBLE`, `HOP` or `SESSION`, if one of them comes next.
@@ -147,10 +132,7 @@ impl<'a> Parser<'a> {
         };
 
         match windows {
-            Ok(source) => {
-                self.has_time_clauses = true;
-                Ok(Some(source))
-            }
+            Ok(source) => Ok(Some(source)),
             // It can be the call of a user's function, which a parser without a catalog does not know.
             Err(_) if name == "session" => {
                 self.position = start;
@@ -250,7 +232,6 @@ impl<'a> Parser<'a> {
             return Ok(false);
         }
         if self.eat("proctime ( )") || self.eat("now ( )") {
-            self.has_time_clauses = true;
             return Ok(true);
         }
 

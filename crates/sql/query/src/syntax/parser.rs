@@ -36,8 +36,6 @@ pub(super) struct Parser<'a> {
     pub max_height: usize,
     /// The keywords that are also the names of users' functions.
     pub user_functions: Vec<&'static str>,
-    /// Whether it has read any syntax of event time.
-    pub has_time_clauses: bool,
 }
 
 impl<'a> Parser<'a> {
@@ -55,7 +53,6 @@ impl<'a> Parser<'a> {
             fixed_offset: None,
             max_height: 0,
             user_functions: Vec::new(),
-            has_time_clauses: false,
         })
     }
 

@@ -261,14 +261,6 @@ impl TopicSource {
             .all(|it| own.columns.get(it) == other.columns.get(it))
     }
 
-    /// Names an option of it that release 0.4.0 lacks.
-    pub fn key_feature(&self) -> Option<&'static str> {
-        if self.key_format == RecordFormat::Kafka {
-            return Some("the key format kafka");
-        }
-        (!self.key_columns.is_empty()).then_some("the option key of a source")
-    }
-
     /// Returns what queries can read. A row with a key has no hidden columns.
     pub(crate) fn columns(&self) -> Vec<Column> {
         let mut columns = self.record_columns();
@@ -354,39 +346,6 @@ impl TopicSource {
 }
 
 impl DeclaredSource {
-    /// Names a part of it that release 0.3.0 would ignore.
-    pub fn new_feature(&self) -> Option<&'static str> {
-        let rows = &self.rows;
-        let formats = [rows.format, rows.key_format];
-        let proof = self.webhook().and_then(|it| it.proof.as_ref());
-        let features = [
-            (rows.start.is_some(), "the start of a source"),
-            (
-                rows.watermark
-                    .as_ref()
-                    .is_some_and(|it| it.rules.clock.is_some()),
-                "the option clock",
-            ),
-            (!rows.generated.is_empty(), "generated columns"),
-            (rows.warns_of_new_fields, "a source that finds its columns"),
-            (
-                formats.contains(&RecordFormat::JsonSchema),
-                "the format json_schema",
-            ),
-            (
-                proof.is_some_and(|it| it.check.is_some()),
-                "the CHECK of a webhook",
-            ),
-            (
-                proof.is_some_and(|it| !it.encoding.is_text()),
-                "secret_encoding",
-            ),
-        ];
-        features
-            .into_iter()
-            .find_map(|(is_used, name)| is_used.then_some(name))
-    }
-
     pub fn webhook(&self) -> Option<&Webhook> {
         match &self.writer {
             SourceWriter::Kafka => None,

@@ -6,10 +6,9 @@ use super::{Command, CommandId, Engine, Session, Write, old_defaults};
 use crate::catalog::{
     cascades::CascadedObject,
     connectors::{ConnectorChange, ManagedConnector},
-    definition::{Definition, DefinitionKind, ViewRole, WantedView},
+    definition::{Definition, ViewRole, WantedView},
     deployments::Deployment,
     functions::StoredFunction,
-    levels::Effect,
     objects::{Objects, Privileges},
     relation::{Input, Relation, RelationId, Target},
 };
@@ -28,13 +27,11 @@ use std::{
 use web::Operation;
 
 /// The entry among the server's settings in a command that has its [`Changes`].
-const CHANGES: &str = "mainstem.objects.v1";
+const CHANGES: &str = "mainstem.objects.v3";
 
-/// The same for changes with a stored table, a source, a sink or a function, which 0.2.0 lacks.
-const CHANGES_WITH_TABLES: &str = "mainstem.objects.v2";
-
-/// The same for changes that 0.4.0 must skip. It could read some of them, but would run them wrongly.
-const UNREADABLE_CHANGES: &str = "mainstem.objects.v3";
+/// The entries of earlier commands. They have the same JSON, and only kept older servers from
+/// applying what those could not run.
+const EARLIER_CHANGES: [&str; 2] = ["mainstem.objects.v1", "mainstem.objects.v2"];
 
 /// The new state of each object that changes. A dropped one has none.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -65,36 +62,6 @@ impl Changes {
             && self.connectors.is_empty()
             && self.deployments.is_empty()
             && self.cascaded.is_empty()
-    }
-
-    /// Whether it stores an object that the previous release cannot run.
-    pub(super) fn has_unreadable(&self) -> bool {
-        let relations = self.views.values().flatten();
-        let mut requirements = relations.flat_map(Relation::requirements);
-        requirements.any(|it| it.effect == Effect::Unreadable)
-    }
-
-    fn needs_second_format(&self) -> bool {
-        let is_revised = |view: &Definition| {
-            matches!(
-                view.kind,
-                DefinitionKind::View {
-                    revision: Some(_),
-                    ..
-                }
-            )
-        };
-        let mut views = self.views.values().flatten();
-        views.any(|it| {
-            !it.has_query()
-                || it.is_unlisted()
-                || it.has_retention()
-                || it.definition().is_some_and(is_revised)
-                || it.families().next().is_some()
-        }) || !self.functions.is_empty()
-            || !self.connectors.is_empty()
-            || !self.deployments.is_empty()
-            || !self.built_in_schemas.is_empty()
     }
 
     fn between(old: &Objects, new: &Objects) -> Self {
@@ -257,7 +224,7 @@ impl Engine {
     /// Returns the command of a transaction, unless that changes nothing.
     pub fn object_command(self: &Arc<Self>, edits: &[Edit], time_ms: i64) -> Result<Option<Write>> {
         let edited = Arc::clone(self).with_edits(edits)?;
-        let mut changes = Changes {
+        let changes = Changes {
             time_ms,
             deleted_topic: edits.iter().find_map(|it| it.deleted_topic.clone()),
             ..Changes::between(&self.objects, &edited.objects)
@@ -275,8 +242,6 @@ impl Engine {
                 edited.check_flows(definition)?;
             }
         }
-        self.skipped
-            .repeat_drops(&mut changes, &self.objects, &edited.objects);
         Self::clone(self).change_objects(&changes)?;
 
         // The text is for people. An earlier release fails at its first word, and so applies none.
@@ -286,15 +251,8 @@ impl Engine {
         }
 
         let mut command = self.command(&(text + "COMMIT;"), &Session::default(), None);
-        let entry = if changes.has_unreadable() {
-            UNREADABLE_CHANGES
-        } else if changes.needs_second_format() {
-            CHANGES_WITH_TABLES
-        } else {
-            CHANGES
-        };
         command.store(
-            entry,
+            CHANGES,
             serde_json::to_string(&changes).expect("all keys are text or numbers"),
         );
         Ok(Some(Write {
@@ -310,8 +268,8 @@ impl Engine {
         &mut self,
         command: &Command,
     ) -> Option<Result<(), text::Error>> {
-        let entries = [CHANGES, CHANGES_WITH_TABLES, UNREADABLE_CHANGES];
-        let stored = entries.into_iter().find_map(|it| command.stored(it))?;
+        let mut entries = std::iter::once(CHANGES).chain(EARLIER_CHANGES);
+        let stored = entries.find_map(|it| command.stored(it))?;
         let mut changes = match serde_json::from_str::<Changes>(&stored) {
             Ok(changes) => changes,
             Err(error) => {
@@ -330,8 +288,6 @@ impl Engine {
             (self.objects, self.catalogue) = earlier;
             return Some(Err(text::Error::new(error.message())));
         }
-
-        self.skipped.note(&changes, &earlier.0, &self.objects);
         Some(Ok(()))
     }
 

@@ -47,8 +47,6 @@ pub enum Obstacle {
     Sources,
     #[error("the topic {0} is not known to have cleanup.policy=compact")]
     Retention(String),
-    #[error("a server runs an earlier release")]
-    EarlierRelease,
 }
 
 impl<'a> Candidate<'a> {

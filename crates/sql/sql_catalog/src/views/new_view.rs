@@ -82,8 +82,6 @@ pub struct NewView {
     pub was_paused: bool,
     /// Whether the previous one has paused for this statement of a file.
     pub was_awaited: bool,
-    /// Whether the servers make this edit by themselves, because an input has changed.
-    pub is_automatic: bool,
 }
 
 impl NewView {

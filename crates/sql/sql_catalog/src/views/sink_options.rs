@@ -138,23 +138,6 @@ impl SinkOptions {
         self.passes_values() || self.passes_tombstones
     }
 
-    /// Names an option that release 0.4.0 lacks.
-    pub fn new_feature(&self) -> Option<&'static str> {
-        let features = [
-            (self.passes_values(), "the format original"),
-            (self.passes_tombstones, "the option tombstones"),
-            (self.schema.is_some(), "the option schema"),
-            (self.key_schema.is_some(), "the option key_schema"),
-            (
-                self.key_format == Some(RecordFormat::Kafka),
-                "the format kafka",
-            ),
-        ];
-        features
-            .into_iter()
-            .find_map(|(is_used, name)| is_used.then_some(name))
-    }
-
     /// Finds the columns that the options name.
     pub fn layout(&self, columns: &[Column]) -> Result<RecordLayout> {
         let mut key = Vec::new();

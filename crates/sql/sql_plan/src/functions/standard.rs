@@ -15,7 +15,7 @@ use schema::data::Value;
 
 type Result = std::result::Result<Value, RowError>;
 
-pub(crate) const CATEGORY: &str = "STANDARD";
+pub(super) const CATEGORY: &str = "STANDARD";
 const TIMES: &str = "TIMESTAMP DATE TIME BIGINT";
 
 const ALIASES: [(&str, &str); 8] = [

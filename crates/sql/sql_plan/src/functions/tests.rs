@@ -19,7 +19,8 @@ fn gives(expression: &str, json: &str) {
 fn the_table_has_all_functions_and_signatures_of_ksqldb() {
     let functions = || {
         Functions::built_in().iter().filter(|function| {
-            function.name != "COUNT_DISTINCT_EXACT" && function.category != super::STANDARD
+            function.name != "COUNT_DISTINCT_EXACT"
+                && function.category != super::standard::CATEGORY
         })
     };
     assert_eq!(functions().count(), 149);

@@ -104,7 +104,6 @@ impl Functions {
         Self {
             own: BTreeMap::new(),
             base: Some(Self::built_in()),
-            has_strict_case: false,
         }
     }
 

@@ -240,21 +240,6 @@ impl Step {
 }
 
 impl Plan {
-    /// Returns a feature of the plan that servers of earlier releases lack.
-    pub fn new_feature(&self) -> Option<&'static str> {
-        if self.has_envelope() {
-            return Some("ENVELOPE");
-        }
-        let plan = &self.query_plan.as_ref()?.physical_plan;
-        let operator = plan
-            .steps()
-            .into_iter()
-            .find(|step| step.operator().is_some());
-        operator
-            .map(Step::label)
-            .or_else(|| plan.has_new_functions().then_some("a new function"))
-    }
-
     /// Whether it declares or reads a table of Debezium's change events.
     pub fn has_envelope(&self) -> bool {
         let steps = self

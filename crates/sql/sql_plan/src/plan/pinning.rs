@@ -5,8 +5,8 @@
 //! function of that name, and fails.
 use super::Step;
 use crate::{
-    functions::{Functions, STANDARD},
-    text::{Call, Definition, Error, Expression, FILTERED, FunctionStatement, split_pinned},
+    functions::Functions,
+    text::{Call, Definition, Error, Expression, FunctionStatement, split_pinned},
 };
 
 /// A plan must fit into one record of the command topic.
@@ -82,30 +82,6 @@ impl Step {
         self.clone()
             .for_each_expression(&mut |expression| definitions.extend(expression.definitions()));
         definitions
-    }
-
-    /// Whether the plan calls a function that releases without CREATE FUNCTION lack.
-    pub fn has_new_functions(&self) -> bool {
-        let is_new = |call: &Call| {
-            call.name.ends_with(FILTERED)
-                || split_pinned(&call.name).is_some()
-                || Functions::built_in()
-                    .get(&call.name)
-                    .is_some_and(|it| it.category == STANDARD)
-        };
-        let mut has_new = false;
-        self.clone()
-            .for_each_expression(&mut |expression| has_new |= expression.calls().any(is_new));
-        has_new
-    }
-
-    /// Whether an expression of the plan has a CASE.
-    pub fn has_case(&self) -> bool {
-        let is_case = |part: &Expression| matches!(part, Expression::Case { .. });
-        let mut has_case = false;
-        self.clone()
-            .for_each_expression(&mut |expression| has_case |= expression.any(&is_case));
-        has_case
     }
 
     pub(super) fn pin(&mut self, functions: &Functions) -> Result<(), Error> {

@@ -1,5 +1,5 @@
 //! The requests to Kafka Connect about one managed connector.
-use super::setting_levels;
+use client::protocol::release::PREVIOUS_RELEASE;
 use connect_api::{
     config_def::Settings,
     managed::{self, TableComparison, TableRequest, TableStatus},
@@ -10,10 +10,7 @@ use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use serde_json::{Value, json};
 use sql_catalog::catalog::connectors::ManagedConnector;
-use sql_runtime::{
-    connect_worker::{Worker, has_settings, readiness_of_workers},
-    releases::level::Readiness,
-};
+use sql_runtime::connect_worker::{Worker, has_settings, is_outdated_worker};
 use sql_topology::topology::random_seed;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -100,24 +97,20 @@ impl ConnectorClient<'_> {
         Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message))
     }
 
-    /// Fails if a worker is known to be too old for the settings.
+    /// Fails if the worker is too old to run beside this release.
     async fn check_worker_release(&self) -> Result<()> {
-        let Some((needed, feature)) = setting_levels::highest(&self.connector.settings) else {
-            return Ok(());
-        };
-
         let about = match self.send(Method::GET, "/", None).await? {
             // A proxy may pass on only the routes of connectors.
             (300..500, _) => return Ok(()),
             response => success(response)?,
         };
 
-        let Readiness::Behind { peer } = readiness_of_workers(needed, &about) else {
+        if !is_outdated_worker(&about) {
             return Ok(());
-        };
+        }
 
         let message = format!(
-            "cannot configure {}: {feature} needs a later Connect worker than {peer}",
+            "cannot configure {}: the Connect worker is older than Mainstem {PREVIOUS_RELEASE}",
             self.title()
         );
         Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message)

@@ -20,7 +20,6 @@ use sql_catalog::{
     engine::Engine,
 };
 use sql_runtime::{
-    commands::new_features::FeatureChecks,
     context::{environment::Environment, erasure::Deadline, shared_engine::SharedEngine},
     runtime::{
         applications::ApplicationHost, member::ServiceMember, outage::RegistryWait,
@@ -62,7 +61,6 @@ pub struct ViewContext {
     pub engine: Arc<SharedEngine>,
     pub services: Arc<Services>,
     pub member: Arc<dyn ServiceMember>,
-    pub features: Arc<FeatureChecks>,
     /// A server without one has no views.
     pub command_topic: Option<String>,
     /// Is chosen at random at each start.

@@ -13,10 +13,7 @@ use sql_catalog::{
         options::ViewOptions,
     },
 };
-use sql_runtime::{
-    cluster::{brokers::extent, topic_settings::visible_settings},
-    releases::level::Level,
-};
+use sql_runtime::cluster::{brokers::extent, topic_settings::visible_settings};
 use sql_topology::topology::random_seed;
 use std::collections::BTreeSet;
 
@@ -69,7 +66,7 @@ impl ViewCreator<'_> {
 
         let mut spare = SpareColumns::new();
         if sibling.is_none() && (wanted.is_some() || related.len() >= MIN_RELATED_VIEWS) {
-            spare = Box::pin(self.spare_columns(&candidate, self.access)).await?;
+            spare = Box::pin(self.spare_columns(&candidate)).await?;
         }
         if spare.is_empty() {
             related.retain(|it| candidate.has_same_captured_columns(it));
@@ -189,10 +186,7 @@ impl ViewCreator<'_> {
                 return Ok(Some(Obstacle::Retention(source.topic().to_owned())));
             }
         }
-
-        let features = &self.context.features;
-        let earlier = features.server_below(self.access, Level::TABLES).await;
-        Ok(earlier.map(|_| Obstacle::EarlierRelease))
+        Ok(None)
     }
 
     async fn new_trunk<'a>(

@@ -17,11 +17,7 @@ use sql_catalog::{
     engine::Engine,
     views::family::with_trunks,
 };
-use sql_runtime::{
-    cluster::brokers::{NOT_READY, pause},
-    releases::level::{Level, Readiness},
-    rights::access::Access,
-};
+use sql_runtime::cluster::brokers::{NOT_READY, pause};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -229,13 +225,6 @@ impl MaterializedViews {
         };
         let own = entries.range((id.to_owned(), 0)..=(id.to_owned(), u64::MAX));
         active_among(own.map(|(_, entry)| entry), is_wanted)
-    }
-
-    /// Tells whether all servers have a level, for a format that a view can do without.
-    pub async fn readiness(&self, access: &Access, needed: Level) -> Result<Readiness> {
-        let active = self.active(|_| true).into_iter();
-        let views = Vec::from_iter(active.map(|(wanted, _)| wanted.definition));
-        Box::pin(self.context.features.readiness(access, needed, &views)).await
     }
 
     /// Returns how many generations that are not dropped share a trunk.

@@ -8,11 +8,7 @@ use sql_catalog::{
     catalog::definition::TableInput,
     views::family::{Candidate, SpareColumns, captured},
 };
-use sql_runtime::{
-    cluster::interface::{Read, StartAt},
-    releases::level::{Level, Readiness},
-    rights::access::Access,
-};
+use sql_runtime::cluster::interface::{Read, StartAt};
 use std::time::Duration;
 use table::{RowCodec, RowRecord};
 use tokio::time::{Instant, timeout_at};
@@ -27,22 +23,9 @@ const MAX_ROW_BYTES: usize = 256;
 const FIXED_BYTES: usize = 8;
 
 impl ViewCreator<'_> {
-    /// It is empty while a server may run a release that knows no optional columns.
-    pub(super) async fn spare_columns(
-        &self,
-        candidate: &Candidate<'_>,
-        access: &Access,
-    ) -> Result<SpareColumns> {
+    pub(super) async fn spare_columns(&self, candidate: &Candidate<'_>) -> Result<SpareColumns> {
         let sources = candidate.ordered(&candidate.view.sources);
         let mut spare = SpareColumns::new();
-        if !sources.iter().any(|it| captured(it).is_some()) {
-            return Ok(spare);
-        }
-
-        if self.views.readiness(access, Level::EVENTS).await? != Readiness::Ready {
-            return Ok(spare);
-        }
-
         for (index, source) in sources.iter().enumerate() {
             if let Some(table) = captured(source) {
                 let sample = self.sample(source.topic()).await;

@@ -2,8 +2,10 @@
 
 mod last_commits;
 mod lost_topic;
+mod releases;
 mod termination;
 
+use super::roster::Roster;
 use crate::{
     cluster::interface::{BoxFuture, ClusterError, CommandWrite},
     context::{environment::Environment, shared_engine::SharedEngine},
@@ -35,6 +37,8 @@ pub struct CommandLog {
     environment: Arc<Environment>,
     engine: Arc<SharedEngine>,
     member: Arc<dyn ServiceMember>,
+    /// The release levels of the servers that read these commands.
+    pub roster: Arc<Roster>,
     /// The topic that all servers of this service read.
     topic: Option<String>,
     /// The topic in which a headless service keeps the phases of its rebuilds.
@@ -68,6 +72,7 @@ impl CommandLog {
             environment: Arc::clone(environment),
             engine: Arc::clone(engine),
             member: Arc::clone(member),
+            roster: Arc::default(),
             topic,
             headless_topic: OnceLock::new(),
             file: OnceLock::new(),

@@ -20,8 +20,6 @@ pub struct Access {
     pub caller: web::Caller,
     /// Whether the statements are those of a deployment. That gives the caller no further right.
     pub applies_file: bool,
-    /// Whether the server changes an object by itself, without anybody's statement.
-    pub is_automatic: bool,
     /// The views to which later statements of that file give other queries.
     pub restated_views: Arc<BTreeSet<RelationId>>,
     /// What the grant of a view gives for this statement, beyond the ACLs.
@@ -35,7 +33,6 @@ impl Access {
             caller,
             granted: None,
             applies_file: false,
-            is_automatic: false,
             restated_views: Arc::default(),
         }
     }

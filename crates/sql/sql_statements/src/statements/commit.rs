@@ -7,7 +7,6 @@ use super::{
     scope::{Client, Scope},
     sink_topics, source_flush, upward_rebuilds,
 };
-use crate::adhoc::execution::planning::CompiledView;
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use sql_catalog::{
@@ -17,7 +16,6 @@ use sql_catalog::{
         relation::{Generations, Relation, RelationId, Replacement, ViewQuery},
     },
     engine::{Session, object_changes::Edit},
-    options::declared::LATE_AFTER,
     views::{
         new_view::{HistorySettings, NewView, Relatives},
         omissions,
@@ -29,15 +27,7 @@ use sql_relations::{
     view_swaps::{self, Ending},
     views::{retention, service::Goal},
 };
-use sql_runtime::{
-    commands::objects,
-    context::erasure::Deadline,
-    releases::{
-        earlier_peers::JOIN_SECONDS,
-        level::{Level, Readiness},
-    },
-    rights::read_only::check_topic,
-};
+use sql_runtime::{commands::objects, context::erasure::Deadline, rights::read_only::check_topic};
 use std::sync::Arc;
 use web::Operation;
 
@@ -242,7 +232,6 @@ pub(crate) fn define(
         .or(committed.dropped.get(&topic).map(|(view, _)| view));
     let running = stored.and_then(|it| it.definition());
     let compiled = scope.compile_after(&view, &options, running)?;
-    require_records_release(scope.client, &view, &compiled)?;
 
     if let Some(old) = replaced.and_then(|it| it.definition()) {
         if view.has_retention() || matches!(old.kind, DefinitionKind::Retained { .. }) {
@@ -276,7 +265,6 @@ pub(crate) fn define(
         has_same_text: replaced.is_some_and(|it| it.latest_query().text == view.query.text),
         settings,
         was_awaited: running.is_some_and(|it| is_awaited(scope, committed, it)),
-        is_automatic: scope.client.access.is_automatic,
         was_paused: running.is_some_and(|it| scope.objects().changed_input(it).is_some()),
         plan: compiled.plan,
         plan_for_stored_state: compiled.plan_for_stored_state,
@@ -296,18 +284,12 @@ pub(crate) fn define(
         warnings.extend(omissions::warnings(old.latest_query(), &view));
     }
     if let Some(running) = running {
-        suit_history_to_servers(client, running, &mut definition)?;
         upward_rebuilds::note_layout(scope, &view, running, &mut definition)?;
     }
     // A new generation has no unconfirmed lookups yet.
     let goes_on = running.is_some_and(|it| it.is_same_generation(&definition));
     if accepts_lookups && goes_on && !definition.plan.looked_up_sources().is_empty() {
-        // The workers of release 0.4.0 would never confirm it, and so each FLUSH would wait for ever.
-        if client.has_peer_below(Level::RECORDS)? {
-            client.warn("unconfirmed lookups can be accepted once all servers are upgraded");
-        } else {
-            definition.history.lookups_accepted_ms = Some(client.now_ms());
-        }
+        definition.history.lookups_accepted_ms = Some(client.now_ms());
     }
     if Deadline::of(&client.service.environment).is_some()
         && let Some((what, next_step)) = stored_lookup(&view, &definition)
@@ -361,49 +343,6 @@ fn is_awaited(scope: &Scope<'_>, committed: &Objects, running: &Definition) -> b
     views.any(|(view, marker)| {
         view.topic() == Some(&running.topic) && running.marker_generation() == marker
     })
-}
-
-/// Refuses a plan or an option that release 0.4.0 lacks, while a server runs that.
-fn require_records_release(
-    client: &Client,
-    view: &Relation,
-    compiled: &CompiledView,
-) -> Result<()> {
-    let feature = if view.query.option(LATE_AFTER.name).is_some() {
-        LATE_AFTER.name
-    } else if compiled.plan.needs_records_release() {
-        "SESSION, or a LEFT JOIN of streams without EMIT ON WINDOW CLOSE"
-    } else {
-        return Ok(());
-    };
-
-    // The servers of a headless service have shown that they can read its file.
-    if client.has_file() {
-        return Ok(());
-    }
-    client.require_release(Level::RECORDS, feature)
-}
-
-/// A server of 0.3.0 cannot apply an edit from now on, and would delete a kept generation.
-fn suit_history_to_servers(
-    client: &Client,
-    running: &Definition,
-    next: &mut Definition,
-) -> Result<()> {
-    let is_revised = next.marker_generation() != running.marker_generation();
-    if is_revised && next.plan.new_columns().is_some() {
-        client.require_release(Level::EVENTS, "keeping the history")?;
-    }
-    if next.history.loss != running.history.loss
-        && let Some(loss) = &mut next.history.loss
-        && client
-            .require_release(Level::EVENTS, "a kept generation")
-            .is_err()
-    {
-        client.control.check()?;
-        loss.kept = None;
-    }
-    Ok(())
 }
 
 /// Returns the query that a view keeps until its swap. This transaction may have taken a view that

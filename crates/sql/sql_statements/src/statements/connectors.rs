@@ -8,14 +8,13 @@ use postgres_wire::codes;
 use query::{Error, Result, SqlState, definition::Subject};
 use sql_catalog::catalog::{
     connectors::{ConnectorChange, ManagedConnector, Role},
-    levels::{SCHEMA_CHOICE, chooses_schemas},
     waiting_sinks::waiting_reason,
 };
 use sql_relations::connectors::{
     connect::{ConnectorClient, ManagedStatus},
     source_settings::choice_of,
 };
-use sql_runtime::{releases::level::Level, rights::roles::role_of};
+use sql_runtime::rights::roles::role_of;
 use std::{collections::BTreeSet, sync::Arc};
 use table::source::{FlushScope, REVISION_SETTING};
 use web::Operation;
@@ -347,15 +346,6 @@ pub(crate) fn require_creator(scope: &Scope<'_>, connector: &ManagedConnector) -
         connector.full_name()
     );
     Err(Error::new(codes::INSUFFICIENT_PRIVILEGE, message).with_hint("Ask the owner, or drop it."))
-}
-
-/// Refuses the choice of a source while another server could not read it.
-pub(crate) fn require_release_for(client: &Client, source: &ManagedConnector) -> Result<()> {
-    // The servers of a headless service have shown that they can read its file.
-    if chooses_schemas(&source.settings) && !client.has_file() {
-        client.require_release(Level::RECORDS, SCHEMA_CHOICE)?;
-    }
-    Ok(())
 }
 
 pub(crate) fn require_owner(scope: &Scope<'_>, connector: &ManagedConnector) -> Result<()> {

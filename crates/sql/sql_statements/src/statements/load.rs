@@ -123,7 +123,6 @@ impl ViewSession<'_> {
             return Ok(Vec::new());
         }
         self.check_servers()?;
-        self.check_servers_have_tables()?;
         Ok(vec![edit])
     }
 

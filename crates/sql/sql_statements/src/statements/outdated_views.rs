@@ -77,8 +77,7 @@ pub(super) fn start_rebuilds(runner: &Arc<QueryRunner>) {
 /// The view keeps its owner and its inputs, and runs only while that owner may read them.
 async fn rebuild(runner: Arc<QueryRunner>, view: Arc<Relation>) {
     let id = view.id;
-    let mut access = Access::unrestricted(&runner.service().engine);
-    access.is_automatic = true;
+    let access = Access::unrestricted(&runner.service().engine);
     let outcome = in_session(&runner, &access, &Session::default(), move |it| {
         replace(&it.client, id)
     })

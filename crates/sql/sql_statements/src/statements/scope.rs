@@ -14,12 +14,8 @@ use sql_catalog::{
 };
 use sql_relations::{running::Relations, views::creator::ViewCreator};
 use sql_runtime::{
-    connect_worker::Worker,
-    context::ksql_planning::KsqlPlanning,
-    releases::level::{Level, Readiness},
-    request::failure::Failure,
-    rights::access::Access,
-    service::Service,
+    connect_worker::Worker, context::ksql_planning::KsqlPlanning, request::failure::Failure,
+    rights::access::Access, service::Service,
 };
 use std::sync::Arc;
 use table::{TopicIdentity, Writer};
@@ -62,7 +58,7 @@ impl Client {
     }
 
     pub(crate) fn view_creator(&self) -> ViewCreator<'_> {
-        ViewCreator::new(&self.relations.views, &self.access)
+        ViewCreator::new(&self.relations.views)
     }
 
     pub(crate) fn planning(&self) -> &'static dyn KsqlPlanning {
@@ -103,22 +99,6 @@ impl Client {
     pub(crate) fn wait<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T> {
         let outcome = self.control.wait(Box::pin(work))?;
         outcome.map_err(|failure| error_of(&self.access, &failure))
-    }
-
-    /// Refuses a feature while another server has a lower level.
-    pub(crate) fn require_release(&self, needed: Level, feature: &str) -> Result<()> {
-        self.wait(
-            self.service
-                .features
-                .require(&self.access, "", feature, needed),
-        )
-    }
-
-    /// Whether some server is known to have a lower level.
-    pub(crate) fn has_peer_below(&self, level: Level) -> Result<bool> {
-        let asked = self.relations.views.readiness(&self.access, level);
-        let readiness = self.control.wait(Box::pin(asked))??;
-        Ok(matches!(readiness, Readiness::Behind { .. }))
     }
 
     /// Returns the Connect worker, with the caller's login.

@@ -11,6 +11,7 @@ use super::{
     settlement, sink_flush,
     table_commit::{commit, mixed_transaction},
 };
+use crate::adhoc::control::error_of;
 use query::{
     Error, Result, SqlState,
     definition::{Change, Name, Statement, Subject},
@@ -115,17 +116,6 @@ impl ViewSession<'_> {
         if self.edits.is_empty() {
             self.check_servers()?;
         }
-        if matches!(
-            change,
-            Change::CreateTable(_)
-                | Change::CreateSource(_)
-                | Change::CreateDatabaseSource(_)
-                | Change::CreateSink(_)
-                | Change::CreateFunction(_)
-        ) || matches!(change, Change::CreateView(create) if create.has_time_clauses())
-        {
-            self.check_servers_have_tables()?;
-        }
         if edit.has_changes() && self.client.control.tables.lock().written_schema().is_some() {
             return Err(mixed_transaction());
         }
@@ -152,14 +142,8 @@ impl ViewSession<'_> {
                 "this server runs a file of statements, and takes no others",
             ));
         }
-        self.client.wait(service.features.require_views(access))
-    }
-
-    pub(crate) fn check_servers_have_tables(&self) -> Result<()> {
-        let Client {
-            service, access, ..
-        } = &self.client;
-        self.client.wait(service.features.require_tables(access))
+        let checked = service.commands.check_releases();
+        checked.map_err(|failure| error_of(access, &failure))
     }
 
     fn flush(&self, name: Option<&Name>) -> Result<()> {

@@ -18,7 +18,6 @@ use sql_relations::views::{
     },
     rights::to_read_sources,
 };
-use sql_runtime::releases::level::Level;
 
 pub const COLUMNS: [&str; 2] = ["outcome", "rows"];
 
@@ -38,7 +37,6 @@ pub(super) fn run(
     let scope = client.scope(edits)?;
     let sink = own_sink(&scope, name)?;
     let definition = sink.definition().ok_or_else(|| no_sink(name))?;
-    client.require_release(Level::RECORDS, "RETRY and DISCARD of rejected rows")?;
 
     let (mut tally, usual) = match settlement {
         Settlement::Retry => (retry(&scope, name, &sink, definition)?, Outcome::Delivered),

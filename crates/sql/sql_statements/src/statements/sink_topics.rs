@@ -8,7 +8,7 @@ use sql_catalog::{
     catalog::{definition::ViewSource, relation::Relation},
     views::options::{SinkOptions, ViewOptions},
 };
-use sql_runtime::{releases::level::Level, rights::read_only::check_topic};
+use sql_runtime::rights::read_only::check_topic;
 use web::Operation;
 
 pub(super) fn check_outputs(
@@ -17,20 +17,10 @@ pub(super) fn check_outputs(
     options: &ViewOptions,
     topic: &str,
 ) -> Result<()> {
-    let client = scope.client;
     let sources = Vec::from_iter(view.sources.iter().map(ViewSource::topic));
-    let require = |feature| client.require_release(Level::EVENTS, feature);
 
     if options.sink.is_some() || options.connector.is_some() {
-        require(
-            options
-                .retention_ms
-                .map_or("sinks of queries and of events", |_| "the option retention"),
-        )?;
         scope.engine().check_no_way_back(sources.clone(), topic)?;
-    }
-    if let Some(feature) = options.sink.as_ref().and_then(SinkOptions::new_feature) {
-        client.require_release(Level::RECORDS, feature)?;
     }
     if view.plan.emits() {
         check_appendable(scope, topic)?;
@@ -58,7 +48,6 @@ pub(super) fn check_outputs(
     let Some(dead_letters) = &options.dead_letter_topic else {
         return Ok(());
     };
-    require("dead_letter_topic")?;
     if dead_letters == topic {
         return Err(Error::new(
             SqlState::INVALID_PARAMETER_VALUE,

@@ -20,7 +20,7 @@ use sql_catalog::{
     views::new_view::NewView,
 };
 use sql_relations::views::{creation::dry_run::Forecast, service::Goal};
-use sql_runtime::{releases::level::Level, rights::access::Access};
+use sql_runtime::rights::access::Access;
 use std::{collections::BTreeSet, sync::Arc};
 
 /// What a transaction means for the views above those that it defines.
@@ -62,26 +62,16 @@ pub(super) fn note_layout(
     let readers = Vec::from_iter(readers.iter().filter_map(known));
 
     // One that emits events must end its epoch before it hands over, and so cannot pause.
-    let (reader, hint) = match (readers.iter().find(|it| it.emits()), readers.first()) {
-        (Some(reader), _) => (
-            reader,
-            "Drop the reader, and create it again afterwards.".to_owned(),
-        ),
-        (None, Some(reader))
-            if let Err(error) = scope
-                .client
-                .require_release(Level::EVENTS, "rebuilding readers") =>
-        {
-            (reader, error.message().to_owned())
-        }
-        _ => return Ok(()),
+    let Some(reader) = readers.iter().find(|it| it.emits()) else {
+        return Ok(());
     };
     let message = format!(
         "the new query of {} has other columns or another key than {} relies on",
         view.full_name(),
         reader.full_name()
     );
-    Err(Error::new(codes::INVALID_TABLE_DEFINITION, message).with_hint(hint))
+    Err(Error::new(codes::INVALID_TABLE_DEFINITION, message)
+        .with_hint("Drop the reader, and create it again afterwards."))
 }
 
 /// Whether the latest definition of a view no longer fits the readers of its committed one.
@@ -207,7 +197,6 @@ pub(super) fn forecast(
     // The servers rebuild it without the settings of this session.
     new.options.keeps_history = None;
     new.settings.keeps = false;
-    new.is_automatic = true;
     let running = committed
         .relations
         .get(&reader.id)

@@ -15,7 +15,7 @@ use sql_catalog::{
     catalog::{definition::Definition, relation::Relation},
     engine::object_changes::Edit,
 };
-use sql_runtime::{commands::objects, releases::level::Level};
+use sql_runtime::commands::objects;
 use web::Operation;
 
 pub(super) fn view_of<'a>(scope: &'a Scope<'_>, table: &Table) -> Option<&'a Relation> {
@@ -56,9 +56,6 @@ pub(super) fn run(
         .plan
         .check_deletion(&condition)
         .map_err(|reason| refusal(view, &reason))?;
-    scope
-        .client
-        .require_release(Level::RECORDS, "DELETE on a materialized view")?;
 
     let groups = GroupDeletion {
         condition,

@@ -17,6 +17,7 @@ use connect_api::{
     managed::{PendingRequest, Requests, TableAction},
     progress::{Progress, SILENCE_TIMEOUT},
     record::SourceRecord,
+    status::WaitKind,
 };
 use serde_json::json;
 use std::{
@@ -151,6 +152,11 @@ impl SourceTask for Task {
             Some(failure) => Some(format!("another attempt: {}", failure.message)),
             None => self.context.settings.report.wait(),
         }
+    }
+
+    fn wait_kind(&self) -> Option<WaitKind> {
+        let has_failed = self.context.status.lock().failure.is_some();
+        has_failed.then_some(WaitKind::Retry)
     }
 
     fn paused(&mut self) {

@@ -81,7 +81,7 @@ pub(crate) async fn handle(
         if name == KRAFT_VERSION {
             kraft_version.min
         } else {
-            node.feature_level(name)
+            node.image().feature_level(name)
         }
     };
     let finalized_features = features::SUPPORTED

@@ -19,7 +19,7 @@ use crate::{
     coordinators::transactions::INQUIRY,
     partitions::cleaning::{Cleaning, Problem},
 };
-use ::metadata::{ConfigResourceType, release};
+use ::metadata::ConfigResourceType;
 use config::{Entry, Source};
 use protocol::problems::{
     BROKER_PROBLEMS, BROKER_VERSION, BrokerProblem, CLEANER_PROBLEMS, LogProblem, OWN_CONTROLLERS,
@@ -31,6 +31,7 @@ use protocol::{
         response::{DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym},
     },
     progress::BROKER_PROGRESS,
+    release::{BROKER_LEVEL, BROKER_STATE, OWN_LEVEL},
 };
 use std::{collections::HashSet, path::PathBuf};
 
@@ -206,10 +207,14 @@ fn entries(
                 let about = "Whether the controllers run Mainstem.";
                 entries.push(report(OWN_CONTROLLERS, are_own.as_slice(), about));
             }
-            if is_named(release::STATE) {
+            if is_named(BROKER_STATE) {
                 let state = node.image().upgrade_state().name();
-                let about = "Whether the cluster can go back to the previous release.";
-                entries.push(report(release::STATE, &[state], about));
+                let about = "Whether the upgrade to this release is confirmed.";
+                entries.push(report(BROKER_STATE, &[state], about));
+            }
+            if is_named(BROKER_LEVEL) {
+                let about = "The release level of this broker.";
+                entries.push(report(BROKER_LEVEL, &[OWN_LEVEL], about));
             }
             if is_named(BROKER_VERSION) {
                 let about = "The version of Mainstem that this broker runs.";

@@ -52,10 +52,8 @@ pub(crate) async fn handle(
         vec![request.key]
     };
 
-    if let Some(topic) = topic.filter(|topic| {
-        keys.iter()
-            .any(|key| refusal(context, topic, key).is_none())
-    }) {
+    if let Some(topic) = topic.filter(|topic| keys.iter().any(|key| refusal(topic, key).is_none()))
+    {
         context
             .services()
             .topic_creator
@@ -86,19 +84,11 @@ pub(crate) async fn handle(
 }
 
 /// Why a key has no coordinator, whether or not its topic exists.
-fn refusal(context: &RequestContext, topic: &str, key: &str) -> Option<(ErrorCode, String)> {
-    match topic {
-        TRANSACTIONS_TOPIC => context.node().outdated_broker().map(|broker| {
-            let message =
-                format!("broker {broker} has no transactions yet; upgrade it, or unregister it");
-            (ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
-        }),
-        SHARE_TOPIC if !is_share_key(key) => Some((
-            ErrorCode::INVALID_REQUEST,
-            "a share key has the form group:topicId:partition".to_owned(),
-        )),
-        _ => None,
-    }
+fn refusal(topic: &str, key: &str) -> Option<(ErrorCode, String)> {
+    (topic == SHARE_TOPIC && !is_share_key(key)).then(|| {
+        let message = "a share key has the form group:topicId:partition";
+        (ErrorCode::INVALID_REQUEST, message.to_owned())
+    })
 }
 
 /// A share key is `group:topic id:partition`. The group's name may have colons.
@@ -125,7 +115,7 @@ fn find(context: &RequestContext, topic: Option<&str>, key: Text) -> Coordinator
     let Some(topic) = topic else {
         return failed(key, ErrorCode::INVALID_REQUEST);
     };
-    if let Some((code, message)) = refusal(context, topic, &key) {
+    if let Some((code, message)) = refusal(topic, &key) {
         return refused(key, code, &message);
     }
 

@@ -76,9 +76,6 @@ async fn init(
             .map_err(|error| error.code());
     };
 
-    if context.node().outdated_broker().is_some() {
-        return Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
-    }
     let current = (producer_id != -1).then(|| producer(producer_id, producer_epoch));
     let init = Init {
         timeout_ms: transaction_timeout_ms,

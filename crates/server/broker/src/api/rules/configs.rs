@@ -86,9 +86,64 @@ macro_rules! rule {
     };
 }
 
-rule!(DescribeConfigsRequest, DescribeConfigs, None, |_| false,
-    results: describe_configs::response::DescribeConfigsResult);
+impl Rule for DescribeConfigsRequest {
+    fn check(&mut self, access: &Access<'_>) -> Ruling<Self::Response> {
+        use describe_configs::response::DescribeConfigsResult;
+        each(
+            &mut self.resources,
+            |response: &mut Self::Response| &mut response.results,
+            |resource| {
+                if asks_only_for_release(resource) {
+                    return None;
+                }
+
+                let (kind, name) = (resource.resource_type, &resource.resource_name);
+                let code = require(access, Operation::DescribeConfigs, kind, name).err()?;
+                Some(refused!(DescribeConfigsResult, code,
+                    error_message: message(code), resource_type: kind, resource_name: name.clone()))
+            },
+        )
+    }
+}
+
+/// SQL servers and Connect workers must learn of a confirmed upgrade, and have no right on the
+/// cluster.
+fn asks_only_for_release(resource: &describe_configs::request::DescribeConfigsResource) -> bool {
+    let is_broker = resource.resource_type == ConfigResourceType::Broker.to_wire();
+    let is_public = |key: &Text| [release::BROKER_STATE, release::BROKER_LEVEL].contains(&&**key);
+
+    // Without any key, the response would have all settings.
+    let keys = resource.configuration_keys.as_deref().unwrap_or_default();
+    is_broker && !keys.is_empty() && keys.iter().all(is_public)
+}
+
 rule!(AlterConfigsRequest, AlterConfigs, Some(audit::ALTER_CONFIGS), |_| true,
     responses: alter_configs::response::AlterConfigsResourceResponse);
 rule!(IncrementalAlterConfigsRequest, AlterConfigs, Some(audit::INCREMENTAL_ALTER_CONFIGS), changes_fixed_setting,
     responses: incremental_alter_configs::response::AlterConfigsResourceResponse);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ConfigResourceType::{Broker, Topic};
+    use release::{BROKER_LEVEL, BROKER_STATE};
+
+    #[test]
+    fn only_the_release_of_a_broker_needs_no_right() {
+        for (kind, keys, is_public) in [
+            (Broker, Some(&[BROKER_STATE, BROKER_LEVEL][..]), true),
+            (Broker, Some(&[BROKER_STATE, "super.users"]), false),
+            (Broker, Some(&[]), false),
+            (Broker, None, false),
+            (Topic, Some(&[BROKER_STATE]), false),
+        ] {
+            let resource = describe_configs::request::DescribeConfigsResource {
+                resource_type: kind.to_wire(),
+                resource_name: Text::from_static("1"),
+                configuration_keys: keys
+                    .map(|it| it.iter().copied().map(Text::from_static).collect()),
+            };
+            assert_eq!(asks_only_for_release(&resource), is_public, "{keys:?}");
+        }
+    }
+}

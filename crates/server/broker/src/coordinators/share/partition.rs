@@ -39,7 +39,7 @@ impl Shared {
     pub(super) fn limits(&self, key: &ShareKey) -> Limits {
         Limits::new(
             &self.node.group_settings(key.group_id.as_str()),
-            self.node.feature_level(SHARE_VERSION),
+            self.node.image().feature_level(SHARE_VERSION),
         )
     }
 }

@@ -9,7 +9,7 @@ use crate::{
     context::{
         NodeContext,
         error::{REMOTE_STORE, StartError},
-        feature_levels::store_of,
+        marks::store_of,
     },
     partitions::Key,
 };

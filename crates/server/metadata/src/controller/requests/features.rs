@@ -39,19 +39,6 @@ impl Decide for UpdateFeaturesRequest {
                 .try_for_each(|update| check_quorum(image, quorum, update))?;
         }
 
-        let is_raised = |update: &&FeatureUpdate| {
-            feature::OF_COORDINATORS.contains(&&*update.name)
-                && update.level > image.feature_level(&update.name)
-        };
-        if let Some(FeatureUpdate { name, level, .. }) = updates.iter().find(is_raised)
-            && let Some(id) = moment.settings.outdated_broker()
-        {
-            return Err(Error::InvalidFeatureLevel(format!(
-                "broker {id} does not support level {level} of feature `{name}`; upgrade or \
-                 unregister it first"
-            )));
-        }
-
         let supported = |feature: &str| moment.settings.supported_levels(feature);
         let decision = match &updates[..] {
             [update] if *update.name == *release::MARK => {

@@ -46,7 +46,7 @@ impl ViewPlan {
             });
         let pairs = earlier.sources().iter().zip(self.sources());
         let is_source_converted = Vec::from_iter(pairs.map(|(old, new)| is_converted(old, new)));
-        if !(has_same_frame && terms.allows_new_format && is_source_converted.contains(&true)) {
+        if !(has_same_frame && is_source_converted.contains(&true)) {
             return None;
         }
 

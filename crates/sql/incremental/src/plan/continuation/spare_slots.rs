@@ -155,7 +155,7 @@ impl Spares<'_> {
 
             let mut value = value.renumbered(&|symbol| places[&symbol]);
             if value.may_fail() {
-                value = self.terms.allows_new_format.then(|| value.or_null())?;
+                value = value.or_null();
                 content.version = content.version.max(SESSION_VERSION);
             }
             position = Some(append(content, map, value));

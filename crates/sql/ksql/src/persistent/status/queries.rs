@@ -1,11 +1,12 @@
 //! Merges what all servers know about a persistent query, for SHOW QUERIES and EXPLAIN. An error on
 //! one server is the query's.
+use super::LEVEL_FIELD;
 use super::{QUERIES_PATH, ServiceStatus};
 use crate::persistent::applications::Phase;
+use client::protocol::release::OWN_LEVEL;
 use serde_json::{Map, Value, json};
 use sql_catalog::engine::{QueryState, QueryStatus, RebuildStatus, Response};
 use sql_runtime::{
-    releases::{earlier_peers::LEVEL_FIELD, level::Level},
     request::failure::Failure,
     rights::{access::Access, credentials::PeerCredentials, required},
 };
@@ -77,7 +78,7 @@ impl ServiceStatus {
             }
             visible.insert(id.to_owned(), entry);
         }
-        Ok(json!({ "hostAlive": true, "queries": visible, LEVEL_FIELD: Level::OWN }))
+        Ok(json!({ "hostAlive": true, "queries": visible, LEVEL_FIELD: OWN_LEVEL }))
     }
 
     pub(crate) async fn add_query_status(&self, access: &Access, response: &mut Response) {
@@ -109,7 +110,7 @@ impl ServiceStatus {
         }
     }
 
-    pub(crate) async fn host_statuses(&self, access: &Access) -> Value {
+    async fn host_statuses(&self, access: &Access) -> Value {
         let credentials = PeerCredentials::of(&access.caller);
         let mut all = Box::pin(self.ask_others(&credentials, QUERIES_PATH)).await;
 

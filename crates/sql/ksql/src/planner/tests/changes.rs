@@ -1,4 +1,4 @@
-//! Rebuilds, warnings and the needs of new features, without a cluster.
+//! Rebuilds and warnings, without a cluster.
 use super::{Server, server, topics};
 use crate::planner::KsqlPlanner;
 use sql_catalog::engine::{Outcome, Session, Write};
@@ -34,25 +34,6 @@ fn a_query_id_outlives_rebuilds() {
     server.fails(insert, "FEED");
     server.ok("PAUSE feed; EXPLAIN feed; RESUME feed_rebuild_3; TERMINATE feed;");
     assert_eq!(server.ok(insert)["queryId"], "FEED_REBUILD_5");
-}
-
-#[test]
-fn only_new_features_need_all_servers_upgraded() {
-    let server = server();
-    let is_new = |text: &str| {
-        KsqlPlanner::new(&server.engine)
-            .newest_feature(&planned(&server, text))
-            .is_some()
-    };
-
-    let source = "CREATE STREAM b (v INT) WITH (kafka_topic='users', value_format='JSON'";
-    assert!(!is_new(&format!("{source});")));
-    assert!(is_new(&format!("{source}, LATENESS='1 SECOND');")));
-    assert!(is_new(&format!("{source}, IDLE_TIMEOUT='NEVER');")));
-
-    let case = "CREATE STREAM b AS SELECT id, CASE WHEN id > 1 THEN price ELSE";
-    assert!(!is_new(&format!("{case} -price END FROM orders;")));
-    assert!(is_new(&format!("{case} 0 END FROM orders;")));
 }
 
 #[test]

@@ -42,9 +42,6 @@ pub enum Question {
     HasSavedResult,
     /// Does its owner's budget allow keeping it?
     HasRoomToKeep,
-    /// May it get a plan that release 0.4.0 cannot read? No server may be known to run that, and an
-    /// automatic edit needs a confirmed upgrade.
-    AllowsNewFormat,
 }
 
 /// The generations that a decision asks about.
@@ -78,7 +75,6 @@ pub struct Answers {
     pub failing_row: Option<Option<Error>>,
     pub has_saved_result: Option<bool>,
     pub has_room_to_keep: Option<bool>,
-    pub allows_new_format: Option<bool>,
 }
 
 impl<'a> Decider<'a, '_> {
@@ -120,11 +116,6 @@ impl<'a> Decider<'a, '_> {
     pub(super) fn has_saved_result(&self, kept: &'a Definition) -> Step<'a, bool> {
         let answer = self.facts.answers.has_saved_result;
         answer.ok_or(Decision::Ask(Question::HasSavedResult, kept))
-    }
-
-    pub(super) fn allows_new_format(&self) -> Step<'a, bool> {
-        let answer = self.facts.answers.allows_new_format;
-        answer.ok_or(Decision::Ask(Question::AllowsNewFormat, self.previous))
     }
 
     pub(super) fn has_room_to_keep(&self) -> Step<'a, bool> {

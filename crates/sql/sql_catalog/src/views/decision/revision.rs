@@ -53,10 +53,6 @@ impl<'a> Decider<'a, '_> {
             return Ok(None);
         };
 
-        // The decision begins again with the answer, and `terms` then rules that format out.
-        if revised.plan.needs_records_release() && !previous.plan.needs_records_release() {
-            self.allows_new_format()?;
-        }
         if new.was_awaited {
             self.await_present_rows(&mut revised);
         }
@@ -103,7 +99,6 @@ impl<'a> Decider<'a, '_> {
         let now_ms = self.facts.now_ms;
         EditTerms {
             keep_until_ms: (now_ms + self.facts.discarded_totals_ms).unsigned_abs(),
-            allows_new_format: self.facts.answers.allows_new_format != Some(false),
             ..terms_after(self.previous, now_ms)
         }
     }
@@ -132,7 +127,6 @@ fn terms_after(previous: &Definition, now_ms: i64) -> EditTerms {
     EditTerms {
         time_ms,
         keep_until_ms: time_ms,
-        allows_new_format: false,
     }
 }
 

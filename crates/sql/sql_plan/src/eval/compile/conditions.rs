@@ -205,10 +205,6 @@ pub(super) fn case(
     otherwise: Option<&Expression>,
     scope: &Scope<'_>,
 ) -> Result<Program> {
-    let common_type = |one: &SqlType, other: &SqlType| {
-        widened(one, other).filter(|_| !scope.functions.has_strict_case)
-    };
-
     let mut kind: Option<SqlType> = None;
     let mut compiled = Vec::with_capacity(branches.len());
     for branch in branches {
@@ -239,7 +235,7 @@ pub(super) fn case(
 
         let result = compile(&branch.result, scope)?;
         match (&kind, &result.kind) {
-            (Some(known), Some(other)) if let Some(wider) = common_type(known, other) => {
+            (Some(known), Some(other)) if let Some(wider) = widened(known, other) => {
                 kind = Some(wider);
             }
             (Some(known), Some(other)) if known != other => {
@@ -260,7 +256,7 @@ pub(super) fn case(
         .map(|otherwise| compile(otherwise, scope))
         .transpose()?;
     if let Some(other) = otherwise.as_ref().and_then(|program| program.kind.as_ref()) {
-        let wider = kind.as_ref().and_then(|known| common_type(known, other));
+        let wider = kind.as_ref().and_then(|known| widened(known, other));
         if let Some(known) = kind
             .as_ref()
             .filter(|known| *known != other && wider.is_none())

@@ -9,14 +9,7 @@ use sql_catalog::{
         new_view::NewView,
     },
 };
-use sql_runtime::{
-    cluster::brokers::NOT_READY,
-    context::erasure::Deadline,
-    releases::{
-        confirmation::is_upgrade_confirmed,
-        level::{Level, Readiness},
-    },
-};
+use sql_runtime::{cluster::brokers::NOT_READY, context::erasure::Deadline};
 
 /// Five days, as for a view that was dropped.
 const DISCARDED_TOTALS_MS: i64 = 120 * 3_600_000;
@@ -49,7 +42,7 @@ impl ViewCreator<'_> {
                 Decision::Go { way, warnings } => return Ok(Ok((way, warnings))),
                 Decision::Refuse(refusal) => return Ok(Err(refusal)),
                 Decision::Ask(question, view) => {
-                    Box::pin(self.answer((question, view), new, extents, answers)).await?;
+                    Box::pin(self.answer((question, view), extents, answers)).await?;
                 }
             }
         }
@@ -58,7 +51,6 @@ impl ViewCreator<'_> {
     async fn answer(
         &self,
         (question, view): (Question, &Definition),
-        new: &NewView,
         extents: &[Extent],
         answers: &mut Answers,
     ) -> Result<()> {
@@ -89,22 +81,11 @@ impl ViewCreator<'_> {
             Question::HasSavedResult => {
                 answers.has_saved_result = Some(saved_result::exists(self.context, view).await?);
             }
-            Question::AllowsNewFormat => {
-                answers.allows_new_format = Some(Box::pin(self.allows_new_format(new)).await?);
-            }
             Question::HasRoomToKeep => {
                 answers.has_room_to_keep = Some(has_room_to_keep(self.context, view).await?);
             }
         }
         Ok(())
-    }
-
-    async fn allows_new_format(&self, new: &NewView) -> Result<bool> {
-        let readiness = self.views.readiness(self.access, Level::RECORDS).await?;
-        if matches!(readiness, Readiness::Behind { .. }) {
-            return Ok(false);
-        }
-        Ok(!new.is_automatic || is_upgrade_confirmed(self.context.cluster()).await)
     }
 
     pub(in crate::views) async fn is_intact(&self, view: &Definition) -> Result<bool> {

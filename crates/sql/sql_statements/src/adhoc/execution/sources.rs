@@ -18,12 +18,10 @@ use sql_relations::relations::sources::{
 };
 use sql_runtime::{
     cluster::range::{BUFFER_BYTES, RangeReader},
-    releases::level::Level,
     runtime::{row_memory::Reservation, source_findings::Findings},
 };
 use std::{
     collections::BTreeMap,
-    pin::pin,
     sync::{Arc, atomic::Ordering::Relaxed},
     vec,
 };
@@ -99,10 +97,6 @@ impl Execution {
             has_start = source.start.is_some();
             if source.has_raw_part(&read.columns) {
                 self.require_raw_parts(source, &read.columns)?;
-                let feature = "rowkey, rowheaders and rowvalue of a source";
-                let features = &self.runner.service.features;
-                let check = features.require(&self.access, "", feature, Level::EVENTS);
-                self.wait(pin!(check))?;
             }
         }
 

@@ -8,9 +8,7 @@ use crate::{
     deployment::file::digest,
     statements::{
         choice_warnings::choice_warnings,
-        connectors::{
-            require_creator, require_operator, require_owner, require_release_for, status,
-        },
+        connectors::{require_creator, require_operator, require_owner, status},
         editor::Editor,
     },
 };
@@ -65,7 +63,6 @@ impl Planner<'_> {
                 clause: source_clause(create),
                 ..ManagedConnector::clone(&old)
             };
-            require_release_for(&self.client, &new)?;
             let warnings = choice_warnings(&self.scope()?, &old, &new)?;
             for warning in warnings {
                 self.plan.report.warn(warning);

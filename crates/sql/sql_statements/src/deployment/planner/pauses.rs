@@ -7,7 +7,6 @@ use super::{Action, Planner};
 use query::Result;
 use sql_catalog::catalog::relation::{Relation, ViewQuery};
 use sql_relations::views::creation::dry_run::Forecast;
-use sql_runtime::releases::level::Level;
 use std::sync::Arc;
 
 impl Planner<'_> {
@@ -25,19 +24,7 @@ impl Planner<'_> {
 
         let paused_before = self.displaced.paused.clone();
         if is_changed {
-            let readers = self.restated_readers(view);
-
-            // Release 0.4.0 would not pause its workers, and the view would wait for that for ever.
-            if !readers.is_empty() && self.client.has_peer_below(Level::RECORDS)? {
-                self.client.warn(format!(
-                    "until all servers are upgraded, the views above {} get its new rows before \
-                     their own statements, and so can raise false alerts",
-                    view.full_name()
-                ));
-                return Ok(());
-            }
-
-            for reader in readers {
+            for reader in self.restated_readers(view) {
                 let running = committed.objects().relations.get(&reader.id);
                 if let Some(running) = running.and_then(|it| it.definition()) {
                     let entry = (reader.id, running.marker_generation());

@@ -1,6 +1,6 @@
 //! Creates, hands over and drops sinks, and sources that follow a database.
 use super::{Editor, denied, unsupported};
-use crate::statements::connectors::{reach, require_owner, require_release_for};
+use crate::statements::connectors::{reach, require_owner};
 use connect_api::config_def::Settings;
 use postgres_wire::codes;
 use query::{
@@ -19,7 +19,6 @@ use sql_catalog::{
         waiting_sinks::InputWait,
     },
     engine::object_changes::missing_schema,
-    options::declared::ON_CASCADE,
     views::sink_options::waits_for_input,
 };
 use sql_relations::connectors::{
@@ -28,7 +27,7 @@ use sql_relations::connectors::{
     sink_settings::{decimals_warning, feeds_source, share_place, sink_settings},
     source_settings::source_settings,
 };
-use sql_runtime::{releases::level::Level, rights::required::are_checked_by_connect};
+use sql_runtime::rights::required::are_checked_by_connect;
 use sql_topology::topology::random_seed;
 use std::sync::Arc;
 use web::Operation;
@@ -67,22 +66,11 @@ impl Editor<'_> {
             clause: source_clause(create),
             wait: None,
         };
-        require_release_for(self.scope.client, &source)?;
         self.add_connector(source)
     }
 
     pub(super) fn create_sink(&mut self, create: &CreateSink) -> Result<String> {
         let waits = waits_for_input(create)?;
-        let client = self.scope.client;
-        // The servers of a headless service have shown that they can read its file.
-        if create
-            .options
-            .iter()
-            .any(|(name, _)| name == ON_CASCADE.name)
-            && !client.has_file()
-        {
-            client.require_release(Level::RECORDS, ON_CASCADE.name)?;
-        }
 
         let schema = self.schema_for(&create.name);
         if let Some(sink) = self
@@ -354,12 +342,6 @@ impl Editor<'_> {
         if connector.delivers_tables() {
             self.warnings
                 .extend(decimals_warning(&connector.settings, &inputs));
-        }
-        // The servers of a headless service have shown that they can read its file.
-        if let Some(feature) = connector.copy_features().next()
-            && !client.has_file()
-        {
-            client.require_release(Level::RECORDS, feature)?;
         }
         let tables = Vec::from_iter(inputs.into_keys());
         let connectors = &client.relations.connectors;

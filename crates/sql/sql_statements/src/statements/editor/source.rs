@@ -20,9 +20,7 @@ use sql_catalog::{
     sources::options::{declare, matching_name, plain_option},
 };
 use sql_relations::relations::sources::secrets;
-use sql_runtime::{
-    releases::level::Level, rights::read_only::check_topic, runtime::source_findings::Findings,
-};
+use sql_runtime::{rights::read_only::check_topic, runtime::source_findings::Findings};
 use sql_topology::topology::random_seed;
 use web::Operation;
 
@@ -147,19 +145,6 @@ impl Editor<'_> {
         match source.webhook() {
             Some(webhook) => self.check_webhook(webhook, topic)?,
             None => execution.require(vec![Operation::Read.on_topic(topic)])?,
-        }
-
-        // The servers of a headless service have shown that they can read its file.
-        if let Some(feature) = source.new_feature()
-            && !client.has_file()
-        {
-            client.require_release(Level::EVENTS, feature)?;
-        }
-
-        if let Some(feature) = source.rows.key_feature()
-            && !client.has_file()
-        {
-            client.require_release(Level::RECORDS, feature)?;
         }
 
         let sources = &client.relations.sources;

@@ -2,7 +2,7 @@
 use super::{Editor, unsupported};
 use crate::statements::{
     choice_warnings::{choice_warnings, with_choice},
-    connectors::{reach, require_creator, require_operator, require_release_for},
+    connectors::{reach, require_creator, require_operator},
 };
 use query::{
     Error, Result, SqlState,
@@ -58,7 +58,6 @@ impl Editor<'_> {
 
         let mut changed = with_choice(source, &choice);
         changed.clause = format!("{options}{choice}");
-        require_release_for(self.scope.client, &changed)?;
         self.validate_change(&changed)?;
 
         self.warnings

@@ -9,9 +9,7 @@ use sql_catalog::{
     sources::options::{ReaderChoice, reader_choice},
 };
 use sql_relations::relations::sources::reader_schema;
-use sql_runtime::{context::blocking::blocking, releases::level::Level};
-
-const FEATURE: &str = "the option reader_schema";
+use sql_runtime::context::blocking::blocking;
 
 impl Editor<'_> {
     pub(super) fn choose_reader_schema(
@@ -37,10 +35,6 @@ impl Editor<'_> {
                 Ok(self.kept_reader_schema(source, earlier))
             }
             (Some(choice), _) => {
-                // The servers of a headless service have shown that they can read its file.
-                if !client.has_file() {
-                    client.require_release(Level::RECORDS, FEATURE)?;
-                }
                 let found = self.registered_reader_schema(source, choice);
                 found.map(Some).map_err(|error| match error {
                     schema::Error::NotFound(_) => Error::new(SqlState::UNDEFINED_OBJECT, error)
@@ -48,23 +42,8 @@ impl Editor<'_> {
                     _ => system_error(error),
                 })
             }
-            (None, None) if !self.has_only_present_servers() => {
-                self.warnings.push(format!(
-                    "another server runs an earlier release, so this source reads each record of {} \
-                     only by the schema that has written it; after the upgrade, replace it with the \
-                     option reader_schema = 'latest'",
-                    source.topic
-                ));
-                Ok(None)
-            }
             (None, None) => Ok(Some(self.latest_reader_schema(source))),
         }
-    }
-
-    /// Whether no server is known that would ignore what this release stores about a source.
-    pub(super) fn has_only_present_servers(&self) -> bool {
-        let client = self.scope.client;
-        client.require_release(Level::RECORDS, FEATURE).is_ok()
     }
 
     /// Only a new column is looked up.

@@ -115,7 +115,6 @@ impl Editor<'_> {
             _ if given.is_some_and(|it| !it.eq_ignore_ascii_case("kafka")) => RecordFormat::Text,
             _ if given.is_some() => sampled,
             Some(old) if is_kafka(old.key_format) || is_kafka(sampled) => old.key_format,
-            _ if is_kafka(sampled) && !self.has_only_present_servers() => RecordFormat::Text,
             _ => sampled,
         })
     }

@@ -83,8 +83,6 @@ impl ViewSession<'_> {
     }
 
     fn postgres_function(&self, create: &CreateFunction) -> Result<Edit> {
-        self.check_servers_have_tables()?;
-
         // The latest overload is the last.
         let scope = self.client.scope(&[])?;
         let in_ksql = scope.engine().ksql_definitions(&create.function.name).pop();

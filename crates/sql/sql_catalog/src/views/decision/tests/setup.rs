@@ -274,7 +274,6 @@ impl Before {
                 answers.publication.insert(*which, publication);
             }
             Question::StaleEvents => answers.stale_events = Some(Vec::new()),
-            Question::AllowsNewFormat => answers.allows_new_format = Some(true),
             Question::CompactedRecords => answers.compacted_records = finding(self.is_compacted),
             Question::UncountedGaps => answers.uncounted_gaps = finding(self.has_gaps),
             Question::SoleHistory => answers.sole_history = finding(self.log_start_offset > 0),
@@ -319,7 +318,6 @@ pub(super) fn sql(query: &str) -> NewView {
         settings: HistorySettings::default(),
         was_paused: false,
         was_awaited: false,
-        is_automatic: false,
     }
 }
 

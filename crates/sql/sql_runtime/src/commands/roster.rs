@@ -4,16 +4,19 @@
 //! level, and the leader gives the whole list to all. So a statement sends no request for it.
 //!
 //! The group has a protocol type of its own and no offsets, so tools for consumers do not list it.
-use super::level::{Level, Peer};
 use bytes::Bytes;
 use client::{
     Cluster, ErrorCode,
     group::{Config, Event, JoinedMember, Member, Protocol, Round},
+    protocol::release::{OWN_LEVEL, Peers},
 };
-use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
 /// `inspect` and the mirror recognize the group by this.
 const PROTOCOL_TYPE: &str = "mainstem-sql";
@@ -22,17 +25,63 @@ const PROTOCOL_TYPE: &str = "mainstem-sql";
 const RETRY_INTERVAL: Duration = Duration::from_secs(600);
 /// A stop does not wait for a cluster that is down. The session then times out.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(100);
+/// Enough for a round that waits for the session of a killed server to end.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A registered server.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Peer {
+    /// Its host and port.
+    name: String,
+    level: i16,
+}
+
+#[derive(Default)]
+enum Membership {
+    #[default]
+    Joining,
+    /// With the servers of the group's last round.
+    Member(Vec<Peer>),
+    /// It cannot join, for this reason.
+    Failed(String),
+}
 
 /// The registered servers of the service.
 #[derive(Default)]
 pub struct Roster {
-    peers: Mutex<Vec<Peer>>,
+    membership: watch::Sender<Membership>,
 }
 
 impl Roster {
-    /// Returns the servers of the group's last round, or none while this one is no member.
-    pub fn peers(&self) -> Vec<Peer> {
-        self.peers.lock().clone()
+    /// Returns the name of a server that is known to have a lower level.
+    pub(super) fn server_below(&self, level: i16) -> Option<String> {
+        let Membership::Member(peers) = &*self.membership.borrow() else {
+            return None;
+        };
+        let peer = peers.iter().find(|peer| peer.level < level)?;
+        Some(peer.name.clone())
+    }
+
+    /// Waits until this server has joined, and tells whether all servers have this release.
+    pub(super) async fn peers(&self) -> Peers {
+        let mut membership = self.membership.subscribe();
+        let joined = membership.wait_for(|it| !matches!(it, Membership::Joining));
+        // After the timeout, the state below says what is wrong.
+        let _ = timeout(JOIN_TIMEOUT, joined).await;
+
+        if let Some(server) = self.server_below(OWN_LEVEL) {
+            return Peers::Earlier(format!("the SQL server {server}"));
+        }
+        match &*self.membership.borrow() {
+            Membership::Member(_) => Peers::Upgraded,
+            Membership::Joining => {
+                Peers::Unknown("this server has not joined the group of its service yet".to_owned())
+            }
+            Membership::Failed(reason) => Peers::Unknown(format!(
+                "this server cannot join the group of its service ({reason}); allow that, and \
+                 restart the server"
+            )),
+        }
     }
 
     /// Keeps this server in the group until `stop` is ready, or an ACL refuses it.
@@ -47,7 +96,7 @@ impl Roster {
         // members a server waits before it deletes a topic.
         let mut config = Config::new(format!("_confluent-ksql-{service_id}.servers"));
         config.rebalance_timeout = config.session_timeout;
-        let level = Level::OWN;
+        let level = OWN_LEVEL;
         let mut member = Member::join(cluster, config, Registration(Peer { name, level }));
 
         tokio::select! {
@@ -61,12 +110,16 @@ impl Roster {
         loop {
             match member.next().await {
                 Event::Joined { assignment, .. } => {
-                    *self.peers.lock() = serde_json::from_slice(&assignment).unwrap_or_default();
+                    let peers = serde_json::from_slice(&assignment).unwrap_or_default();
+                    self.membership.send_replace(Membership::Member(peers));
                 }
                 Event::Rejoining => {}
-                Event::Lost => self.peers.lock().clear(),
+                Event::Lost => {
+                    self.membership.send_replace(Membership::Joining);
+                }
                 Event::Failed(error) => {
-                    self.peers.lock().clear();
+                    self.membership
+                        .send_replace(Membership::Failed(error.to_string()));
                     tracing::info!(%error, "this server works without the group of its service");
 
                     // Each further attempt would be a denial in the audit log.
