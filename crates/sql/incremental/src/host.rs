@@ -46,12 +46,6 @@ pub trait Sink {
 
     /// Returns whether the task should return with unfinished work, as before a commit.
     fn should_pause(&mut self) -> bool;
-
-    /// Returns whether errors may name their rows, which tasks of release 0.2.0 cannot read. Once it
-    /// is true, it must stay so.
-    fn names_rows(&self) -> bool {
-        false
-    }
 }
 
 /// What a task produces.

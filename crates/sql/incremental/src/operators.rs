@@ -153,14 +153,10 @@ impl<'a> Context<'a> {
         match result {
             Ok(value) => Ok(Some(value)),
             Err(error) => {
-                self.fail(self.failure_row(error, row)?, weight);
+                self.fail(failure_row(error, Some(row))?, weight);
                 Ok(None)
             }
         }
-    }
-
-    fn failure_row(&self, error: query::Error, row: &[Value]) -> Result<Row> {
-        failure_row(error, self.sink.names_rows().then_some(row))
     }
 
     fn fail(&mut self, failure: Row, weight: i64) {

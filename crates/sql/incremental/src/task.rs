@@ -67,8 +67,6 @@ pub struct Task {
     row_names: Option<RowNames>,
     /// What helpers have made for the sink, and the rows that have failed for good.
     helper_outputs: Vec<Output>,
-    /// What the sink of the last run has said. A helper must word its errors in the same way.
-    names_rows: Option<bool>,
     partition: u32,
     max_memory_bytes: usize,
 }
@@ -165,7 +163,6 @@ impl Task {
             plan: plan.clone(),
             row_names: None,
             helper_outputs: Vec::new(),
-            names_rows: None,
             partition,
             max_memory_bytes,
         })
@@ -287,7 +284,6 @@ impl Task {
         state: &mut dyn State,
         sink: &mut dyn Sink,
     ) -> Result<Progress> {
-        self.names_rows = Some(sink.names_rows());
         self.emit_helper_outputs(sink)?;
 
         let mut work_bytes = 0;

@@ -43,6 +43,7 @@ mod backlogs;
 mod branch_starts;
 mod budget;
 mod control;
+mod conversion;
 mod cores;
 mod decoders;
 mod deletion_request;
@@ -113,6 +114,9 @@ pub use sink::{
 use std::{collections::BTreeSet, sync::Arc};
 use streams::{BoxError, Topology, Worker, WorkerContext};
 
+/// What the workers tell their group. Those of 0.5.0 use all their abilities only from this one on.
+const WORKER_VERSION: u16 = 2;
+
 /// Makes the topology of one generation of a view. It must run with exactly-once processing.
 pub fn topology(job: &Arc<ViewJob>) -> Result<Topology, streams::Error> {
     let sources = BTreeSet::from_iter(job.sources.iter().flat_map(JobSource::topics));
@@ -121,7 +125,7 @@ pub fn topology(job: &Arc<ViewJob>) -> Result<Topology, streams::Error> {
         let worker: Box<dyn Worker> = if shared.plan.is_stateless() {
             Box::new(stateless::StatelessWorker::open(&shared, context)?)
         } else {
-            Box::new(worker::ViewWorker::open(&shared, context)?)
+            conversion::open_worker(&shared, context)?
         };
 
         let Some(request) = shared.sink().and_then(|it| it.request_admission.as_ref()) else {
@@ -133,7 +137,7 @@ pub fn topology(job: &Arc<ViewJob>) -> Result<Topology, streams::Error> {
     Topology::of_versioned_workers(
         &sources,
         job.plan.partitions(),
-        sources::SLEEP_VERSION,
+        WORKER_VERSION,
         Arc::new(open),
     )
 }

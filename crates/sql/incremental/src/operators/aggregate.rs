@@ -241,9 +241,8 @@ impl AggregateOperator {
             match result {
                 Ok(value) => row.push(value),
                 Err(error) => {
-                    return context
-                        .failure_row(error, &row[..self.key_columns.len()])
-                        .map(Outcome::Failure);
+                    let key = &row[..self.key_columns.len()];
+                    return super::failure_row(error, Some(key)).map(Outcome::Failure);
                 }
             }
         }

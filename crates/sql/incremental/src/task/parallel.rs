@@ -40,7 +40,6 @@ struct Helper {
 
 struct Outputs {
     list: Vec<Output>,
-    names_rows: bool,
 }
 
 impl Task {
@@ -60,7 +59,7 @@ impl Task {
         );
 
         let count = shares::count(items.len(), state);
-        if count == 1 || self.names_rows.is_none() || self.plan.emits() {
+        if count == 1 || self.plan.emits() {
             return items.iter_mut().try_for_each(|it| push(it, self, state));
         }
 
@@ -143,10 +142,7 @@ impl Task {
             helpers.push(Helper {
                 task: self.copy_with(&nodes, state)?,
                 nodes: nodes.clone(),
-                outputs: Outputs {
-                    list: Vec::new(),
-                    names_rows: self.names_rows == Some(true),
-                },
+                outputs: Outputs { list: Vec::new() },
                 work_bytes: 0,
             });
         }
@@ -218,10 +214,6 @@ impl Sink for Outputs {
     fn emit(&mut self, output: Output) -> Result<()> {
         self.list.push(output);
         Ok(())
-    }
-
-    fn names_rows(&self) -> bool {
-        self.names_rows
     }
 
     fn should_pause(&mut self) -> bool {

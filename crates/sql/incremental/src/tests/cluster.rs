@@ -110,10 +110,6 @@ impl Sink for Host {
         Ok(())
     }
 
-    fn names_rows(&self) -> bool {
-        true
-    }
-
     fn should_pause(&mut self) -> bool {
         self.below(4) == 1
     }

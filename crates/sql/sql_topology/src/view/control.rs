@@ -11,7 +11,6 @@ use super::{
     publisher::Publisher,
     report::Report,
     sources::SourceState,
-    store::Format,
 };
 use incremental::{Coverage, CoveredTables};
 use serde::{Deserialize, Serialize};
@@ -29,6 +28,26 @@ const MAX_EPOCH_EVENTS: usize = 8000;
 /// It reads none after this time, unless nobody waits for the epoch. A worker that only just keeps up
 /// always finds new records, and could take minutes to get that many.
 const MAX_READING_MS: i64 = 5000;
+
+/// Where the entries of a worker are. Only `conversion` sees another than the last.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Format {
+    /// Each is under its own key.
+    Entries,
+    /// The first ones are in chunks too.
+    Copying,
+    /// All are in chunks, and some of their own keys are still to be deleted.
+    Clearing,
+    #[default]
+    Chunks,
+}
+
+impl Format {
+    /// Release 0.2.0 has stored no format.
+    fn unnamed() -> Self {
+        Self::Entries
+    }
+}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Phase {
@@ -68,7 +87,7 @@ pub(super) enum Revising {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Control {
-    #[serde(default)]
+    #[serde(default = "Format::unnamed")]
     pub format: Format,
     pub phase: Phase,
     /// Its own barrier, merged with those that it has received.
@@ -143,10 +162,7 @@ impl Control {
             .cloned()
             .unwrap_or_default();
 
-        let mut stored = Vec::new();
-        if self.format != Format::Entries {
-            stored.extend_from_slice(CHUNKS_PREFIX);
-        }
+        let mut stored = CHUNKS_PREFIX.to_vec();
         serde_json::to_writer(&mut stored, self)?;
 
         let key = Area::Control.key(0, &[]);
@@ -187,6 +203,17 @@ impl Control {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_stored_entry_without_a_format_needs_a_conversion() {
+        let new = Control::default();
+        assert_eq!(new.format, Format::Chunks);
+
+        let mut stored = serde_json::to_value(new).unwrap();
+        stored.as_object_mut().unwrap().remove("format");
+        let earlier: Control = serde_json::from_value(stored).unwrap();
+        assert_eq!(earlier.format, Format::Entries);
+    }
 
     #[test]
     fn an_epoch_after_the_backfill_stops_reading_in_time() {

@@ -29,7 +29,6 @@ use super::{
     job::ViewJob,
     outbox::Outbox,
     pieces,
-    store::Format,
 };
 use base::varint::{split_varint, write_varint};
 use bytes::Bytes;
@@ -68,7 +67,7 @@ pub(super) struct Barrier {
     /// The latest revision of the view that all workers know, or 0.
     #[serde(default)]
     pub revision: u64,
-    /// Only the first barrier of an epoch has it, and only once no worker can run on release 0.2.0.
+    /// Only the first barrier of an epoch has it, unless release 0.2.0 has left that in an inbox.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reading: Option<Reading>,
     #[serde(default, skip_serializing_if = "Times::is_empty")]
@@ -210,11 +209,7 @@ impl Exchange {
     }
 
     /// Sends the packs for others, and stores those for this worker.
-    pub(super) fn checkpoint(
-        &mut self,
-        format: Format,
-        context: &mut WorkerContext<'_>,
-    ) -> Result<()> {
+    pub(super) fn checkpoint(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
         self.close_packs();
         self.deliver(context)?;
 
@@ -225,11 +220,7 @@ impl Exchange {
             if pieces::get(&key, context)?.as_ref() == pack {
                 continue;
             }
-            match format {
-                // Release 0.2.0 knows no pieces.
-                Format::Entries => context.put(&key, pack.cloned())?,
-                _ => pieces::put(&key, pack.map_or(&[], |it| &it[..]), context)?,
-            }
+            pieces::put(&key, pack.map_or(&[], |it| &it[..]), context)?;
         }
         self.stored = packs.len();
         Ok(())

@@ -28,7 +28,7 @@ use super::{
     job::ViewJob,
     marker::CoveringMarker,
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, ROW, ResultChange},
-    store::{Context, Format, successor},
+    store::{Context, successor},
     trunk::TrunkWriter,
 };
 use bytes::Bytes;
@@ -97,11 +97,9 @@ impl Publisher {
             return Ok(());
         }
 
-        // Release 0.2.0 would take the rows that are written so for those of an earlier generation.
         let is_next = is_final && !self.has_staged;
         if is_next
             && !self.knows_log()
-            && context.store.format == Format::Chunks
             && let Some(log) = job.gate.get()
         {
             let mut entries =

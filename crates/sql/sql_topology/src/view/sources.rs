@@ -34,9 +34,6 @@ use std::{
 use streams::{InputRecord, WorkerContext, WorkerInput};
 use table::Follower;
 
-/// The first version of workers whose servers can tell that a sleeping view is up to date.
-pub(super) const SLEEP_VERSION: u16 = 2;
-
 /// So many records of a partition are read for each thread, before the stages run.
 const CHUNK_RECORDS: usize = 2048;
 /// Each checkpoint has the keys of unreadable rows, so more of them stop the view.
@@ -143,7 +140,7 @@ impl Sources {
         for inputs in &mut self.journals {
             // A lookup reads its journal to the end in each epoch.
             let is_looked_up = self.event_time.is_looked_up(&task.sources[inputs.journal]);
-            if is_looked_up || task.common_version() < SLEEP_VERSION {
+            if is_looked_up {
                 inputs.leave_feed(task);
             } else {
                 let is_behind = self.alignment.is_behind(inputs.journal, &task.sources);

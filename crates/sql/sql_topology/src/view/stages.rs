@@ -11,7 +11,7 @@ use super::{
         record_key, row_key,
     },
     sink::{RowWriter, SinkJob, WriteError},
-    store::{Context, Format, host_error},
+    store::{Context, host_error},
 };
 use crate::topology::random_seed;
 use incremental::{Job, KeptRows, Output, Progress, Refill, Sink, State, Task};
@@ -118,7 +118,6 @@ impl Stage {
             job: &self.job,
             worker: context.task.number(),
             stage: self.number,
-            names_rows: context.store.format != Format::Entries,
             exchange,
             unfit_values: &mut self.unfit_values,
             result_bytes: &mut self.result_bytes,
@@ -250,7 +249,6 @@ struct StageSink<'a> {
     job: &'a ViewJob,
     worker: u32,
     stage: usize,
-    names_rows: bool,
     exchange: &'a mut Exchange,
     unfit_values: &'a mut i64,
     result_bytes: &'a mut i64,
@@ -448,10 +446,6 @@ impl Sink for StageSink<'_> {
         self.bytes += change.len();
         self.exchange.add_result(&change);
         Ok(())
-    }
-
-    fn names_rows(&self) -> bool {
-        self.names_rows
     }
 
     fn should_pause(&mut self) -> bool {

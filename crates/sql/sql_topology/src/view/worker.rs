@@ -38,7 +38,7 @@ use super::{
     job::{JobSource, SourceFormat, ViewJob},
     sources::Sources,
     stages::Stage,
-    store::{CHUNKS_VERSION, Context, Format, Store},
+    store::{Context, Store},
     tables::StoredTable,
 };
 use std::{sync::Arc, time::Instant};
@@ -71,14 +71,17 @@ pub(super) struct ViewWorker {
 }
 
 impl ViewWorker {
-    pub(super) fn open(job: &Arc<ViewJob>, task: &mut WorkerContext<'_>) -> Result<Self> {
-        let mut control = Control::load(job, task)?;
+    pub(super) fn open(
+        job: &Arc<ViewJob>,
+        mut control: Control,
+        mut store: Store,
+        task: &mut WorkerContext<'_>,
+    ) -> Result<Self> {
         if job.plan.is_trunk() {
             control.publisher.trunk.get_or_insert_default();
             job.latest_branch_start.watch(task.waker());
         }
 
-        let mut store = Store::open(job, control.format, task)?;
         let epochs = Epochs::open(
             job,
             control,
@@ -166,17 +169,6 @@ impl Epochs {
 
     fn step(&mut self, context: &mut Context<'_, '_>) -> Result<WorkerStep> {
         self.check_state_limit()?;
-        if context.store.format == Format::Entries
-            && context.task.common_version() >= CHUNKS_VERSION
-        {
-            self.save_stages(context)?;
-            context.store.format = Format::Copying;
-
-            // Each task learns in its next run what the new format allows.
-            for stage in &mut self.stages {
-                stage.is_paused = true;
-            }
-        }
 
         let _busy = BusyThread::begin();
         let _reserved = self.cost.reserve_core();
@@ -235,8 +227,7 @@ impl Epochs {
 
     fn checkpoint(&mut self, context: &mut Context<'_, '_>) -> Result<String> {
         self.save_stages(context)?;
-        self.exchange
-            .checkpoint(context.store.format, context.task)?;
+        self.exchange.checkpoint(context.task)?;
 
         let control = &mut self.control;
         let inputs = context.task.sources.iter().chain([&context.task.inbox]);
@@ -244,11 +235,10 @@ impl Epochs {
         control.sources = self.sources.states();
         control.clocks.clone_from(&self.sources.event_time.clocks);
         control.reading = self.sources.alignment.reading(&context.task.sources);
-        control.format = context.store.format;
 
         let report = &mut control.report;
         let committed_bytes = report.budgeted_bytes();
-        context.store.save(&mut report.state_bytes, context.task)?;
+        report.state_bytes = context.store.save(context.task)?;
         report.epoch = control.barrier.epoch;
         report.published = control.publisher.published;
         report.failing_rows = control.publisher.failing_rows;
@@ -420,12 +410,11 @@ impl Epochs {
         let now = context.task.wall_time();
         let for_timeout = self.control.give_up_unreachable_moment(now);
         let for_tick = self.follow_ticks(context.task);
-        let due =
-            if context.store.format == Format::Chunks && std::mem::take(&mut self.owes_coverage) {
-                Some(now)
-            } else {
-                self.next_epoch_ms(context.task)
-            };
+        let due = if std::mem::take(&mut self.owes_coverage) {
+            Some(now)
+        } else {
+            self.next_epoch_ms(context.task)
+        };
         let for_purge = self.next_purging_epoch_ms();
         let due = due.into_iter().chain(for_purge).min();
         if due.is_none_or(|due| due > now) {
@@ -624,9 +613,7 @@ impl Epochs {
         control.has_partial_sources = self.sources.is_partial(context.task);
         control.has_partial_sources |= control.barrier.times.needs_new_ends;
         control.barrier.is_partial = control.has_partial_sources;
-        if context.store.format == Format::Chunks {
-            control.barrier.reading = Some(self.sources.alignment.reading(&context.task.sources));
-        }
+        control.barrier.reading = Some(self.sources.alignment.reading(&context.task.sources));
 
         let latest = Arc::clone(&*self.job.horizon.lock());
         control.barrier.read_until_ms = self.deletions.advance(latest, |horizon| {
