@@ -113,4 +113,30 @@ mod tests {
         }
         assert_eq!(warnings, [false, false, true]);
     }
+
+    #[test]
+    fn only_the_declaration_of_an_envelope_is_a_risk() {
+        let mut engine = Engine::default();
+        let topic = TopicInfo {
+            partitions: 1,
+            replicas: 1,
+        };
+        let topics = [("a".to_owned(), topic)].into();
+        let statements = "CREATE STREAM a (x INT) WITH (kafka_topic='a', format='JSON');
+            CREATE TABLE b (k INT PRIMARY KEY, x INT)
+                WITH (kafka_topic='a', format='JSON', envelope='debezium');
+            CREATE TABLE c AS SELECT * FROM b;";
+
+        let mut risks = Vec::new();
+        for parsed in parse(statements).unwrap() {
+            let planner = KsqlPlanner::new(&engine);
+            let outcome = planner.prepare(&parsed, &mut Session::default(), &topics, 0);
+            let Ok(Outcome::Write(write)) = outcome else {
+                panic!("{outcome:?}")
+            };
+            risks.push(envelope_risk(&write).is_some());
+            engine.apply_next(&write);
+        }
+        assert_eq!(risks, [false, true, false]);
+    }
 }
