@@ -184,34 +184,6 @@ def test_a_server_that_has_missed_a_replacement_repeats_nothing(kafka, start_sql
     fresh.stop()
 
 
-def test_an_upgraded_service_gets_new_plans_once_its_servers_have_met(kafka, start_sql_server):
-    # Release 0.3.0 has left this topic, and one of its servers may still read it.
-    topic = NewTopic("_confluent-ksql-upgraded_command_topic", 1, config={"retention.ms": "-1"})
-    admin = AdminClient({"bootstrap.servers": kafka})
-    admin.create_topics([topic])[topic.topic].result()
-
-    clicks = Clicks(kafka, start_sql_server(kafka, service="upgraded"))
-    view = """CREATE OR REPLACE MATERIALIZED VIEW {0}_cities
-        AS SELECT city, sum(ms) FROM {0} JOIN {0}_users USING (who) GROUP BY city"""
-    assert "plan of release 0.3.0" in clicks.notices(view)
-    until(lambda: "plan of release 0.3.0" not in clicks.notices(view))
-    assert clicks.notices(view.replace("_cities", "_later")) == ""
-    clicks.server.stop()
-
-
-def test_an_upgraded_server_on_a_free_port_gets_new_plans_too(start_dev):
-    dev = start_dev()
-    clicks = Clicks(dev.addresses["kafka"], dev)
-    admin = AdminClient({"bootstrap.servers": clicks.kafka})
-    [topic] = [it for it in admin.list_topics().topics if it.endswith("_command_topic")]
-    dev.command("topic", "alter", topic, "--config", "delete.retention.ms=86400000")
-
-    view = """CREATE OR REPLACE MATERIALIZED VIEW {0}_cities
-        AS SELECT city, sum(ms) FROM {0} JOIN {0}_users USING (who) GROUP BY city"""
-    assert "plan of release 0.3.0" in clicks.notices(view)
-    until(lambda: "plan of release 0.3.0" not in clicks.notices(view))
-
-
 def test_headless_servers_share_a_filter(kafka, start_sql_server, tmp_path):
     judge = start_sql_server(kafka, service="judge")
     clicks = Clicks(kafka, judge)

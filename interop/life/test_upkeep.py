@@ -1,4 +1,7 @@
-"""Machines get new certificates and settings, and are added, replaced and restored."""
+"""Machines get new certificates and settings, and are added, replaced and restored.
+
+MAINSTEM_OLD_BINARY names release 0.4.0.
+"""
 
 import json
 import os
@@ -61,13 +64,13 @@ def change_a_setting(company):
     assert "num.io.threads" in described
 
 
-def test_the_folders_of_the_last_release_serve_to_renew_grow_and_replace(company):
+def test_the_folders_of_an_earlier_release_serve_to_renew_grow_and_replace(company):
     company.make_files(OLD)
     admin = company.admin
     admin.program = MAINSTEM
     company.begin()
 
-    # The unit of the last release could not write to this bucket, and so needs a restart.
+    # The unit of that release could not write to this bucket, and so needs a restart.
     company.make_folders()
     for machine, folder in company.each_machine("standby", "primary"):
         assert "restarted" in machine.run_script(folder, "--update")

@@ -1,4 +1,4 @@
-"""Release 0.4.0 can take a service back, unless `upgrade status` says what stands in the way.
+"""The last release takes a service back with all that this one has stored, and needs no repair.
 
 MAINSTEM_OLD_BINARY names that release.
 """
@@ -21,7 +21,7 @@ JOINED = "sales JOIN db.shops ON id = shop"
 
 
 class OldCluster:
-    """A broker and a Connect worker of 0.4.0, whose upgrade nobody can have confirmed."""
+    """A broker and a Connect worker of the last release, so that no upgrade is confirmed."""
 
     def __init__(self) -> None:
         self.process, self.addresses = launch_dev("--ephemeral", binary=OLD)
@@ -50,17 +50,12 @@ def restart(server: SqlServer, binary: str) -> None:
     server.start()
 
 
-def obstacles(server: SqlServer) -> list[str]:
-    listed = json.loads(fetch(server.http + "/upgrade"))["obstacles"]
-    return sorted(it["object"].split()[-1] for it in listed)
-
-
 def read(server: Server, view: str) -> tuple[list[tuple], str]:
     server.query(f"FLUSH {view}")
     return with_warnings(server, f"TABLE {view}")
 
 
-def test_the_last_release_runs_what_is_no_obstacle(
+def test_the_last_release_runs_the_edited_views(
     cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
 ) -> None:
     server = start_sql_server(cluster.addresses["kafka"], service="back", binary=OLD)
@@ -78,7 +73,7 @@ def test_the_last_release_runs_what_is_no_obstacle(
 
     # The ages of totals that the last release has edited are known too.
     restart(server, MAINSTEM)
-    assert obstacles(server) == []
+    assert "is not confirmed" in json.loads(fetch(server.http + "/upgrade"))["refusal"]
     assert "in count" in read(server, "aged")[1]
     server.query(define("aged", keep, "sum(amount), sum(amount) / nullif(count(*), 0) AS mean"))
     for view in ["narrowed", "swept"]:
@@ -91,13 +86,9 @@ def test_the_last_release_runs_what_is_no_obstacle(
         "CREATE STREAM taps (n INT) WITH (KAFKA_TOPIC = 'taps', FORMAT = 'JSON', PARTITIONS = 1);"
         "CREATE STREAM copied AS SELECT * FROM taps"
     )
-    assert obstacles(server) == []
 
     server.query(define("fallible", keep, "sum(amount), count(*)"))
     server.query("DELETE FROM erased WHERE shop = 1")
-    assert obstacles(server) == ["public.erased", "public.fallible"]
-    server.query("DROP MATERIALIZED VIEW erased, fallible")
-    assert obstacles(server) == []
 
     for binary, total, count in [(OLD, 110, 1), (MAINSTEM, 120, 2)]:
         restart(server, binary)
@@ -105,6 +96,9 @@ def test_the_last_release_runs_what_is_no_obstacle(
         assert read(server, "aged")[0] == [(1, total, 10)]
         for view in ["narrowed", "swept"]:
             assert read(server, view)[0] == [(1, total, 2 + 20 * count, count)]
+        assert read(server, "fallible")[0] == [(1, total, count)]
+        assert [row[:2] for row in read(server, "erased")[0]] == [(1, total - 100)]
+        assert not any("COMMAND_" in it for it in queries(server))
         until(lambda: any("COPIED" in str(it) and "RUNNING" in it for it in queries(server)))
     server.stop()
 
@@ -118,40 +112,7 @@ def names(server: SqlServer, kind: str) -> list[str]:
         return sorted(it["name"] for it in connection.execute(f"SHOW {kind}"))
 
 
-def test_what_a_skipped_command_has_dropped_does_not_come_back(
-    cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
-) -> None:
-    server = start_sql_server(cluster.addresses["kafka"], service="dropped", binary=OLD)
-    original = "CREATE SINK raw FROM bills INTO KAFKA (topic = 'raw', format = 'original')"
-    cluster.command("topic", "create", "bills")
-    server.query("CREATE SOURCE bills (shop int, amount int) FROM KAFKA")
-    server.query("CREATE SINK copied FROM bills INTO KAFKA (topic = 'copied')")
-    server.query("CREATE VIEW lower AS TABLE bills; CREATE VIEW upper AS TABLE lower")
-
-    restart(server, MAINSTEM)
-    server.query(f"BEGIN; DROP SINK copied; {original}; COMMIT")
-    assert obstacles(server) == ["public.copied", "public.raw"]
-    server.query("DROP SINK raw")
-    assert obstacles(server) == []
-
-    # To the last release, `upper` still reads `lower`. So that drop must wait, and the name is taken.
-    replace = "CREATE OR REPLACE VIEW upper AS TABLE bills"
-    server.query(f"BEGIN; {replace}; {original}; COMMIT")
-    server.query("DROP VIEW lower")
-    server.query("DROP SINK raw")
-    server.query("CREATE VIEW lower AS SELECT 7")
-    assert {"public.lower", "public.upper"} <= set(obstacles(server))
-    server.query("BEGIN; COMMENT ON VIEW lower IS 'kept'; COMMENT ON VIEW upper IS 'kept'; COMMIT")
-    assert obstacles(server) == []
-
-    restart(server, OLD)
-    assert names(server, "SINKS") == []
-    assert server.query("TABLE lower") == [(7,)]
-    assert server.query("TABLE upper") == []
-    server.stop()
-
-
-def test_the_last_release_skips_a_sink_that_it_would_run_in_another_format(
+def test_the_last_release_runs_the_sinks_that_this_one_has_created(
     cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
 ) -> None:
     registry = cluster.addresses["registry"]
@@ -165,20 +126,15 @@ def test_the_last_release_skips_a_sink_that_it_would_run_in_another_format(
     server.query("CREATE SOURCE fees (shop int, amount int) FROM KAFKA")
     server.query("CREATE SINK paid FROM fees INTO KAFKA (topic = 'paid', schema = 'paid-value')")
     server.query("CREATE SINK plain FROM fees INTO KAFKA (topic = 'plain')")
-    assert obstacles(server) == ["public.paid"]
 
     restart(server, OLD)
     cluster.sell("fees", 1, 100)
-    until(lambda: cluster.records("plain"))
-    assert names(server, "SINKS") == ["plain"]
-    assert any("COMMAND_" in it for it in queries(server))
-
-    restart(server, MAINSTEM)
-    until(lambda: len(cluster.records("paid")) == 1)
+    until(lambda: cluster.records("plain") and cluster.records("paid"))
+    assert names(server, "SINKS") == ["paid", "plain"]
     server.stop()
 
 
-def test_only_a_statement_converts_a_view_before_the_confirmation(
+def test_a_view_converts_itself_before_the_confirmation(
     cluster: OldCluster, start_sql_server: Callable[..., SqlServer]
 ) -> None:
     database = start_postgres("-c", "wal_level=logical")
@@ -197,13 +153,13 @@ def test_only_a_statement_converts_a_view_before_the_confirmation(
 
     database.query("ALTER TABLE shops ALTER size TYPE numeric; UPDATE shops SET size = 7")
     assert read(server, "sized")[0] == [(7, 100)]
-    until(lambda: "is not rebuilt" in (server.home / "log").read_text())
-    assert obstacles(server) == []
-    assert "repeat its statement with OR REPLACE" in fetch(server.http + "/views")
+    until(lambda: "was rebuilt for its changed input" in (server.home / "log").read_text())
 
-    server.query(define)
     database.query("UPDATE shops SET size = 7.5")
     assert read(server, "sized") == ([(Decimal("7.5"), 100)], "")
-    assert obstacles(server) == ["public.sized"]
+
+    restart(server, OLD)
+    database.query("UPDATE shops SET size = 8.5")
+    assert read(server, "sized") == ([(Decimal("8.5"), 100)], "")
     server.stop()
     database.stop()

@@ -185,9 +185,9 @@ class TestKills:
 
 
 class TestUpgrade:
-    """MAINSTEM_OLD_BINARY names release 0.3.0."""
+    """MAINSTEM_OLD_BINARY names the last release."""
 
-    def test_views_and_families_sleep_once_all_servers_are_upgraded(self, start_sql_server):
+    def test_views_and_families_sleep_through_a_rolling_upgrade(self, start_sql_server):
         binary = os.environ["MAINSTEM_OLD_BINARY"]
         first, second = (start_sql_server(kafka(), service="dusk", binary=binary) for _ in range(2))
         first.query("CREATE TABLE calm (n int); CREATE TABLE lively (n int)")

@@ -1,4 +1,4 @@
-"""Views of earlier releases go on in this one.
+"""Views of earlier releases go on in this one, after all servers have stopped.
 
 MAINSTEM_OLD_BINARY names release 0.2.0 for the test of the conversion, and else 0.3.0.
 """
@@ -10,7 +10,7 @@ from collections.abc import Callable
 from view_fixtures import accounts, command, difference, kafka, records, statuses
 
 from suitekit.processes import kill
-from suitekit.servers import MAINSTEM, SqlServer, http, until
+from suitekit.servers import MAINSTEM, SqlServer, until
 
 ROWS = 12_000
 QUERIES = {
@@ -26,7 +26,7 @@ def has_chunks(group: str) -> bool:
     return "0700" in command("consume", f"{group}-state-changelog", *options).split()
 
 
-def test_views_convert_after_a_rolling_upgrade_without_their_sources(
+def test_views_convert_after_an_upgrade_without_their_sources(
     start_sql_server: Callable[..., SqlServer],
 ) -> None:
     old = os.environ["MAINSTEM_OLD_BINARY"]
@@ -42,13 +42,8 @@ def test_views_convert_after_a_rolling_upgrade_without_their_sources(
         for view, query in QUERIES.items():
             assert difference(server, view, query) == "", step
 
-    # The old server can take over what the new one has run.
     first.stop()
-    first.binary = MAINSTEM
-    first.start()
-    change_and_compare(first, 1)
-    first.stop()
-    change_and_compare(second, 2)
+    change_and_compare(second, 1)
     assert not any(map(has_chunks, groups))
 
     published = [records(view) for view in QUERIES]
@@ -57,6 +52,7 @@ def test_views_convert_after_a_rolling_upgrade_without_their_sources(
     command("topic", "empty", "members", "--yes")
 
     # The first manifest is committed early in a conversion.
+    first.binary = MAINSTEM
     first.start()
     until(lambda: any(map(has_chunks, groups)))
     kill(first.process)
@@ -66,47 +62,38 @@ def test_views_convert_after_a_rolling_upgrade_without_their_sources(
     until(lambda: all(map(has_chunks, groups)))
     for view, before in zip(QUERIES, published, strict=True):
         assert sorted(map(str, records(view))) == sorted(map(str, before))
-    change_and_compare(first, 3)
+    change_and_compare(first, 2)
 
-    first.stop()
-    second.start()
-    until(lambda: all(view["state"] == "ERROR" for view in statuses(second).values()))
-    second.stop()
     second.binary = MAINSTEM
     second.start()
-    change_and_compare(second, 4)
+    first.stop()
+    change_and_compare(second, 3)
 
 
-def test_an_aggregate_over_a_join_keeps_the_plan_of_the_last_release(
+def test_an_aggregate_over_a_join_keeps_its_earlier_plan(
     start_sql_server: Callable[..., SqlServer],
 ) -> None:
-    old = start_sql_server(kafka(), service="plans", binary=os.environ["MAINSTEM_OLD_BINARY"])
-    new = start_sql_server(kafka(), service="plans")
-    accounts(old, "buyers", 10)
-    old.query(
+    server = start_sql_server(kafka(), service="plans", binary=os.environ["MAINSTEM_OLD_BINARY"])
+    accounts(server, "buyers", 10)
+    server.query(
         """CREATE STREAM sales (buyer INT, sizes ARRAY<INT>, price INT)
         WITH (KAFKA_TOPIC='sales', FORMAT='JSON', PARTITIONS=1)"""
     )
-    view = """CREATE OR REPLACE MATERIALIZED VIEW {} AS SELECT sum(price) FROM sales
+    view = """CREATE OR REPLACE MATERIALIZED VIEW sold AS SELECT sum(price) FROM sales
         JOIN buyers ON buyer = id WHERE EXISTS (SELECT FROM unnest(sizes) it WHERE it > 0)"""
-    creators = {"by_old": old, "by_new": new}
 
-    def sell_and_compare(server: SqlServer, total: int) -> None:
+    def sell_and_compare(total: int) -> None:
         server.query("INSERT INTO sales VALUES (1, ARRAY[1], 5)")
         server.query("FLUSH")
-        assert [server.query(f"TABLE {name}") for name in creators] == [[(total,)]] * 2
+        assert server.query("TABLE sold") == [(total,)]
 
-    for name, server in creators.items():
-        server.query(view.format(name))
-        # Servers know each other once they share a view.
-        until(lambda: http("GET", f"{new.http}/clusterStatus")[1].count(b"hostAlive") == 2)
-    new.stop()
-    sell_and_compare(old, 5)
+    server.query(view)
+    sell_and_compare(5)
 
     # A rebuild would lose the first sale.
-    old.stop()
+    server.stop()
     command("topic", "empty", "sales", "--yes")
-    new.start()
-    for name in creators:
-        new.query(view.format(name))
-    sell_and_compare(new, 10)
+    server.binary = MAINSTEM
+    server.start()
+    server.query(view)
+    sell_and_compare(10)

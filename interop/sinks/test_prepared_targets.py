@@ -174,10 +174,6 @@ def test_a_sink_leaves_tables_out(dev, postgres, name, tmp_path):
     await_rows(postgres, found, [("a",), ("d",)])
     assert 'EXCEPT TABLES ("B", c)' in dev.query(f"SHOW CREATE SINK {name}")[0][-1]
 
-    listed = dev.command("upgrade", "status", "--sql", dev.addresses["sql"])
-    assert "EXCEPT TABLES" in listed and "triggers = 'skip'" in listed
-    assert "the option triggers" not in listed
-
     # A file that leaves out fewer tables is a change.
     file = tmp_path / "sink.sql"
     file.write_text(create.replace(", c)", ")") + ";")

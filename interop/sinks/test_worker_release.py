@@ -1,4 +1,4 @@
-"""SQL gives a new option only to a Connect worker that is not known to ignore it."""
+"""SQL gives no connector to Connect workers that are older than the last release."""
 
 import json
 from collections.abc import Iterator
@@ -12,6 +12,7 @@ from suitekit.servers import MAINSTEM
 from suitekit.web import http
 
 OLD_RELEASE = (200, {"version": "4.3.1", "commit": "0.3.0"})
+LAST_RELEASE = (200, {"version": "4.4.0", "commit": "0.5.0", "release_level": 7})
 OUTAGE = (503, {"message": "no worker is ready"})
 NO_SUCH_ROUTE = (404, {})
 
@@ -43,9 +44,9 @@ def sql(dev, proxy, start_sql_server):
 
 @pytest.mark.parametrize(
     ("about", "reason"),
-    [(OLD_RELEASE, "needs a later Connect worker than 0.3.0"), (OUTAGE, "no worker is ready")],
+    [(OLD_RELEASE, "is older than Mainstem 0.5.0"), (OUTAGE, "no worker is ready")],
 )
-def test_a_new_option_is_refused(sql, proxy, name, tmp_path, about, reason):
+def test_a_sink_is_refused(sql, proxy, name, tmp_path, about, reason):
     proxy.about = about
     sql.query(f"CREATE TABLE {name} (id int PRIMARY KEY, price numeric)")
     target = f"url = 'sqlite:{tmp_path}/copy.db', decimals = 'round'"
@@ -54,7 +55,7 @@ def test_a_new_option_is_refused(sql, proxy, name, tmp_path, about, reason):
         sql.query(f"CREATE SINK {name} FROM {name} INTO JDBC ({target})")
 
 
-def test_a_file_adds_a_new_option_only_after_the_upgrade(sql, proxy, tmp_path):
+def test_a_file_changes_a_sink_only_after_the_upgrade(sql, proxy, tmp_path):
     def apply(options: str) -> None:
         file = tmp_path / "prices.sql"
         file.write_text(
@@ -66,10 +67,12 @@ def test_a_file_adds_a_new_option_only_after_the_upgrade(sql, proxy, tmp_path):
     def settings() -> str:
         return http("GET", f"{proxy.worker}/connectors/copy-sink/config")[1].decode()
 
-    proxy.about = OLD_RELEASE
+    proxy.about = LAST_RELEASE
     apply("")
     before = settings()
-    with pytest.raises(CommandError, match="needs a later Connect worker"):
+
+    proxy.about = OLD_RELEASE
+    with pytest.raises(CommandError, match="is older than Mainstem"):
         apply(", decimals = 'round'")
     assert settings() == before
 

@@ -162,8 +162,6 @@ def test_schemas_are_followed_with_their_later_tables(source, tmp_path):
     choice = f"FOR TABLES IN SCHEMA {bills} EXCEPT TABLES ({bills}.drafts)"
     deploy(source, tmp_path, f"{source.statement()} {choice}")
     assert choice in str(sql.run(f"SHOW CREATE SOURCE {source.name}"))
-    status = sql.command("upgrade", "status", "--sql", sql.addresses["sql"])
-    assert status.count("FOR TABLES IN SCHEMA") == 1
     for table in (f"{bills}.later", f"{auth}.later"):
         source.run(ITEMS.replace("items", table))
     await_tables(source, f"{bills}_paid", f"{bills}_later")

@@ -4,6 +4,9 @@ import json
 import re
 import sys
 import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer
@@ -35,29 +38,36 @@ class Writer(threading.Thread):
         self.producer = Producer(login() | {"enable.idempotence": True})
         self.count = 0
         self.errors: list[KafkaError] = []
-        self.stopping = threading.Event()
+        self.writing = threading.Lock()
 
     def run(self) -> None:
-        while not self.stopping.wait(PAUSE_S):
-            numbers = range(self.count, self.count + BATCH)
-            for number in numbers:
-                order = json.dumps({"id": number, "shop": number % SHOPS})
-                self.producer.produce("orders", order, str(number), on_delivery=self.note_result)
-            with open("lines.txt", "a") as file:
-                file.writelines(f"{number}\n" for number in numbers)
+        while True:
+            time.sleep(PAUSE_S)
+            with self.writing:
+                self.write_batch()
 
-            self.count += BATCH
-            self.producer.poll(0)
+    def write_batch(self) -> None:
+        numbers = range(self.count, self.count + BATCH)
+        for number in numbers:
+            order = json.dumps({"id": number, "shop": number % SHOPS})
+            self.producer.produce("orders", order, str(number), on_delivery=self.note_result)
+        with open("lines.txt", "a") as file:
+            file.writelines(f"{number}\n" for number in numbers)
+
+        self.count += BATCH
+        self.producer.poll(0)
 
     def note_result(self, error: KafkaError | None, _: Message) -> None:
         if error:
             self.errors.append(error)
 
-    def finish(self) -> None:
-        self.stopping.set()
-        self.join()
-        assert self.producer.flush(60) == 0
-        assert not self.errors, self.errors[:5]
+    @contextmanager
+    def paused(self) -> Iterator[int]:
+        """Writes nothing meanwhile. Gives the count of the numbers, which are all acknowledged."""
+        with self.writing:
+            assert self.producer.flush(60) == 0
+            assert not self.errors, self.errors[:5]
+            yield self.count
 
 
 class Reader(threading.Thread):

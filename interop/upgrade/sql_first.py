@@ -1,8 +1,7 @@
 """sql_first.py OLD NEW
 
-Upgrades the SQL servers before the Connect workers, as the manual says for a source that follows a
-database. In between, new servers give their settings to old workers. Then both go back to OLD,
-unless that is release 0.3.0, which has no such way. PostgreSQL judges the rows.
+Upgrades the SQL servers before the Connect workers. In between, new servers give their settings to
+old workers. Then both are rolled back to OLD. PostgreSQL judges the rows.
 """
 
 import json
@@ -79,39 +78,6 @@ class Upgrade:
         self.copies["later"] = "later.orders"
         self.work_goes_on()
 
-    def error_of(self, statement: str) -> str:
-        try:
-            self.platform.sql(f"{statement};")
-        except processes.CommandError as error:
-            return str(error)
-        raise AssertionError(f"it has succeeded: {statement}")
-
-    def no_column_can_be_left_out(self) -> None:
-        """Release 0.3.0 lacks this choice. If it ignored it, it would copy what must stay out."""
-        for statement in (
-            f"CREATE SOURCE narrow FROM {ORIGIN} {WITHOUT_CARD}",
-            f"ALTER SOURCE later FOR ALL TABLES {WITHOUT_CARD}",
-        ):
-            assert "must be a JSON array of names" in self.error_of(statement)
-
-        assert "narrow" not in self.platform.sql("SHOW SOURCES;")
-        assert "EXCEPT" not in self.platform.sql("SHOW CREATE later;")
-        self.work_goes_on()
-
-    def nothing_new_is_ignored(self) -> None:
-        """A worker of 0.3.0 would accept these settings, and not act on them."""
-        self.platform.sql("CREATE SOURCE clicks (page text) FROM WEBHOOK;")
-        origin, target = f"url = '{url('shop')}'", f"url = '{url('copy')}', table = 'new'"
-        for statement in (
-            f"CREATE SOURCE new FROM POSTGRES ({origin}, connections = 2)",
-            f"CREATE SOURCE new FROM POSTGRES ({origin}, replica_identity = 'full')",
-            f"CREATE SINK new FROM totals INTO JDBC ({target}, decimals = 'round')",
-            f"CREATE SINK new FROM totals INTO JDBC ({target}, zero_dates = 'null')",
-            f"CREATE SINK new FROM clicks INTO JDBC ({target})",
-        ):
-            error = self.error_of(statement)
-            assert "needs a later Connect worker than 0.3.0" in error, error
-
     def a_column_can_be_left_out(self) -> None:
         self.platform.sql(f"CREATE SOURCE chosen FROM {ORIGIN} {WITHOUT_CARD};")
         assert self.rows("SELECT * FROM chosen.orders") == psql("shop", ORDERS.format("orders"))
@@ -136,7 +102,6 @@ class Upgrade:
 def main(old_binary: str, new_binary: str) -> None:
     processes.run("ip", "link", "set", "lo", "up")
     database.start("shop", "copy")
-    is_from_0_3 = processes.run(old_binary, "--version").split()[1].startswith("0.3.")
     platform = Platform(old_binary)
     platform.start()
     upgrade = Upgrade(platform, new_binary)
@@ -154,18 +119,13 @@ def main(old_binary: str, new_binary: str) -> None:
     check("old workers start again", upgrade.restart, platform.workers, old_binary)
     check("old workers follow a migration", upgrade.a_migration_arrives)
     check("old workers run a new source and sink", upgrade.a_new_source_and_sink_work)
-    if is_from_0_3:
-        check("old workers refuse to leave out a column", upgrade.no_column_can_be_left_out)
-        check("old workers get no option that they would ignore", upgrade.nothing_new_is_ignored)
-    else:
-        check("old workers get the options that they know", upgrade.the_options_of_old_workers_work)
+    check("old workers get the options that they know", upgrade.the_options_of_old_workers_work)
 
     check("new workers", upgrade.restart, platform.workers, new_binary)
     check("new workers leave out a column", upgrade.a_column_can_be_left_out)
 
-    if not is_from_0_3:
-        services = [*platform.workers, *platform.sql_servers]
-        check("workers and SQL servers go back", upgrade.restart, services, old_binary)
+    services = [*platform.workers, *platform.sql_servers]
+    check("workers and SQL servers are rolled back", upgrade.restart, services, old_binary)
 
 
 if __name__ == "__main__":

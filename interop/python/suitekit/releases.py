@@ -6,7 +6,7 @@ from pathlib import Path
 from . import processes
 
 # A tag or a commit.
-LAST_RELEASE = "99084e58"
+LAST_RELEASE = "bc143a92"
 ROOT = Path(__file__).resolve().parents[3]
 
 

@@ -13,13 +13,16 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn run_life(session: &mut Session<'_>) -> Result<()> {
-    let old_binary = released::last_binary(session.tools)?;
     for tests in [
         "test_systemd.py",
         "test_upgrade.py",
         "test_upkeep.py",
         "test_faults.py",
     ] {
+        let old_binary = match tests {
+            "test_upkeep.py" => released::binary_before_records(session.tools)?,
+            _ => released::last_binary(session.tools)?,
+        };
         let mut python = python(session, "interop/life");
         python.env("MAINSTEM_OLD_BINARY", &old_binary);
         pytest::check(session, &mut python, tests);

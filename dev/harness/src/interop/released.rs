@@ -27,7 +27,17 @@ const PARALLEL_PARTS: usize = 4;
 
 /// The commit of each release, and what it has stored. The parts with views stand apart,
 /// because together they would use up the suite's share of the processor.
-const RELEASES: [(&str, &[&str]); 6] = [
+const RELEASES: [(&str, &[&str]); 7] = [
+    (
+        "bc143a92",
+        &[
+            "records",
+            "followed",
+            "records-killed",
+            "machine",
+            "records-moved",
+        ],
+    ),
     (
         "99084e58",
         &[
@@ -160,7 +170,13 @@ pub(super) fn last_binary(tools: &Tools) -> Result<PathBuf> {
     release_binary(tools, None)
 }
 
-/// Returns release 0.3.0, whose views have the earlier plans. Compiles it if necessary.
+/// Returns release 0.4.0, whose `cluster init` writes only the machines' folders. Compiles it if
+/// necessary.
+pub(super) fn binary_before_records(tools: &Tools) -> Result<PathBuf> {
+    release_binary(tools, Some("99084e58"))
+}
+
+/// The same for release 0.3.0, whose views have the earlier plans.
 pub(super) fn binary_before_events(tools: &Tools) -> Result<PathBuf> {
     release_binary(tools, Some("aa90cf05"))
 }

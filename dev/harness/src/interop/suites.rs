@@ -720,6 +720,7 @@ const SUITES: &[Suite] = &[
         needs: &[
             Need::Databases,
             Need::Hosts,
+            Need::ReleaseBeforeRecords,
             Need::LastRelease,
             Need::PythonClient,
             Need::PostgresClients,
@@ -991,7 +992,7 @@ const SUITES: &[Suite] = &[
     },
     Suite {
         name: "views-upgrade",
-        about: "materialized views of earlier releases go on after an upgrade, and go back",
+        about: "materialized views of earlier releases go on after an upgrade, and after a rollback",
         areas: &[
             areas::POSTGRES_SQL,
             Area {
@@ -1515,6 +1516,7 @@ const SUITES: &[Suite] = &[
         run: released::run,
         // Each format has at least one part here, and the newest has most.
         short_form: &[
+            "bc143a92: records-killed",
             "99084e58: events-killed",
             "aa90cf05: tables-killed",
             "aa90cf05: captured",
@@ -1531,7 +1533,7 @@ const SUITES: &[Suite] = &[
     },
     Suite {
         name: "upgrade",
-        about: "a secured platform of the last release is upgraded process by process, under load",
+        about: "a secured platform is upgraded, rolled back and upgraded for good, under load",
         areas: &[areas::UPGRADES],
         set: Set::All,
         needs: &[
@@ -1540,7 +1542,7 @@ const SUITES: &[Suite] = &[
             Need::Databases,
             Need::LastRelease,
         ],
-        minutes: 25,
+        minutes: 40,
         run: released::run_upgrade,
         ..DEFAULTS
     },

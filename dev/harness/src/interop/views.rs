@@ -167,11 +167,11 @@ pub(super) fn run_families(session: &mut Session<'_>) -> Result<()> {
 pub(super) fn run_upgrade(session: &mut Session<'_>) -> Result<()> {
     for (tests, old_binary) in [
         (
-            "test_view_upgrade.py::test_views_convert_after_a_rolling_upgrade_without_their_sources",
+            "test_view_upgrade.py::test_views_convert_after_an_upgrade_without_their_sources",
             released::binary_before_chunks(session.tools)?,
         ),
         (
-            "test_view_upgrade.py::test_an_aggregate_over_a_join_keeps_the_plan_of_the_last_release",
+            "test_view_upgrade.py::test_an_aggregate_over_a_join_keeps_its_earlier_plan",
             released::binary_before_events(session.tools)?,
         ),
         (
@@ -180,7 +180,7 @@ pub(super) fn run_upgrade(session: &mut Session<'_>) -> Result<()> {
         ),
         (
             "test_sleeping_views.py::TestUpgrade",
-            released::binary_before_events(session.tools)?,
+            released::last_binary(session.tools)?,
         ),
     ] {
         let mut python = python(session.tools);

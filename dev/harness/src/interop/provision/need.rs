@@ -92,6 +92,8 @@ pub(crate) enum Need {
     TestPrograms,
     /// The binary of the last release.
     LastRelease,
+    /// The binary of release 0.4.0.
+    ReleaseBeforeRecords,
     /// The binary of release 0.3.0.
     ReleaseBeforeEvents,
     /// The binary of release 0.2.0.
@@ -264,6 +266,7 @@ impl Need {
             Self::Deployment => interop::deployment::install(tools),
             Self::Packaging => interop::dist::fetch_crates(),
             Self::LastRelease => interop::released::compile_last_release(tools),
+            Self::ReleaseBeforeRecords => interop::released::binary_before_records(tools).map(drop),
             Self::ReleaseBeforeEvents => interop::released::binary_before_events(tools).map(drop),
             Self::ReleaseBeforeChunks => interop::released::binary_before_chunks(tools).map(drop),
             Self::Pytest => interop::pytest::install(tools),
