@@ -11,7 +11,7 @@ from threading import Event
 import psycopg
 import pytest
 from confluent_kafka import OFFSET_END, Consumer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import AdminClient
 from event_fixtures import (
     COLUMNS,
     FIRST_ROWS,

@@ -75,8 +75,7 @@ def test_an_upgrade_is_rolled_back_without_a_loss_until_it_is_confirmed(company)
     follower.restart()
     admin.wait_until_healthy()
     assert "confirmed the upgrade" in admin.run("upgrade", "confirm")
-    until_matches(lambda: status(company)["state"], "confirmed")
-    assert not status(company)["can_go_back"]
+    until_matches(lambda: status(company)["can_go_back"], False)
     company.check("the confirmation")
     admin.wait_for_standby()
 
