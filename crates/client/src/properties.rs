@@ -83,7 +83,7 @@ impl Properties {
         Self::read(text.as_bytes())
     }
 
-    /// Parses the bytes of a `.properties` file. They can be UTF-8 or, as in Java, Latin-1.
+    /// Parses the bytes of a `.properties` file. They are UTF-8, or what a byte order mark names.
     pub fn read(bytes: &[u8]) -> Result<Self, Error> {
         match ::config::read_properties(bytes) {
             Ok(pairs) => Ok(Self(pairs)),

@@ -6,6 +6,7 @@ mod lines;
 mod sink;
 mod source;
 
+use base::text::Charset;
 use connect_api::{
     Result,
     config_def::{
@@ -27,6 +28,7 @@ pub fn source() -> ConnectorPlugin {
         )
         .importance(High),
         keys::required("topic", "Topic for the lines."),
+        keys::text("file.encoding", "UTF-8", Charset::DOC).importance(Low),
         keys::int("batch.size", 2000, "Maximum number of lines in one batch.")
             .at_least(1)
             .importance(Low),
@@ -43,10 +45,12 @@ pub fn source() -> ConnectorPlugin {
     ConnectorPlugin::source(
         "org.apache.kafka.connect.file.FileStreamSourceConnector",
         definition,
-        |config| require_file(config).map(|()| source::Task::new(config)),
+        |config| require_file(config).and_then(|()| source::Task::new(config)),
     )
     .with_connector(|config| {
-        require_file(config).map(|()| source::Connector(config.settings().clone()))
+        require_file(config)?;
+        source::charset(config)?;
+        Ok(source::Connector(config.settings().clone()))
     })
 }
 

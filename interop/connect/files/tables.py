@@ -244,9 +244,8 @@ def character_sets(worker: Worker, store: Folder) -> None:
         "EUC-KR": "서울",
         "GB18030": "北京😀",
         "Big5": "許功蓋",
-        "UTF-32BE": "😀",
-        "Cp850": "Köln",
-        "IBM037": "[Zoë]",
+        "UTF-16LE": "😀",
+        "Cp866": "Москва",
     }
     for name, text in texts.items():
         start(

@@ -298,7 +298,6 @@ pub struct ParseError {
 /// these fields.
 pub fn parse_offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, ParseError> {
     let mut offsets = BTreeMap::new();
-    let text = text.trim_start_matches('\u{feff}');
     for (number, line) in (1..)
         .zip(text.lines())
         .filter(|(_, line)| !line.trim().is_empty())
@@ -351,7 +350,7 @@ mod tests {
                 r#"{"topic":"t","partition":1,"offset":7,"metadata":""}"#,
                 Some(vec![(at(1), 7)]),
             ),
-            ("\u{feff}t,0,5\r\n", Some(vec![(at(0), 5)])),
+            ("t,0,5\r\n", Some(vec![(at(0), 5)])),
             ("t,0", None),
             ("t,zero,5", None),
             ("{\"topic\":\"t\"}", None),

@@ -8,7 +8,6 @@ use ::client::TopicPartition;
 use serde_json::Value;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     io::Write,
 };
 use terminal::ForPeople;
@@ -32,7 +31,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
     args.require_all(&["bootstrap-server", "offset-json-file"])?;
     let file = args.require("offset-json-file")?.to_owned();
     super::block_on(async {
-        let text = fs::read_to_string(&file)
+        let text = base::text::read_file(&file)
             .map_err(|error| Stop::Failed(format!("Unable to read file {file}: {error}")))?;
         let before = offsets(&text)?;
         let admin = client::admin(&args).await?;

@@ -6,7 +6,7 @@ use super::{
 };
 use ::client::{ErrorCode, TopicPartition, admin::ElectionType};
 use serde_json::Value;
-use std::{collections::BTreeSet, fs, io::Write};
+use std::{collections::BTreeSet, io::Write};
 use terminal::ForPeople;
 
 pub(super) static OPTIONS: Options = Options {
@@ -171,7 +171,7 @@ fn partitions(args: &Arguments) -> Result<Option<Vec<TopicPartition>>, Stop> {
     let Some(file) = args.get("path-to-json-file")? else {
         return Ok(None);
     };
-    let text = fs::read_to_string(file)
+    let text = base::text::read_file(file)
         .map_err(|error| Stop::Failed(format!("Unable to read file {file}: {error}")))?;
     read(&text).map(Some)
 }

@@ -19,7 +19,6 @@ use inspect::moves::manual_throttles;
 use log_dirs::Directories;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     io::Write,
     time::Duration,
 };
@@ -142,7 +141,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
     super::block_on(async {
         let read = |option| {
             let file = args.require(option)?;
-            fs::read_to_string(file)
+            base::text::read_file(file)
                 .map_err(|error| Stop::Failed(format!("Unable to read file {file}: {error}")))
         };
         let out = &mut ForPeople::stdout();

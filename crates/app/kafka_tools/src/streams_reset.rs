@@ -14,7 +14,7 @@ use inspect::{
     offset_reset::{self, NewOffset, Offsets, Target, parse_offsets},
     streams::{Application, Error, Reset, ResetOptions},
 };
-use std::{collections::BTreeMap, fs};
+use std::collections::BTreeMap;
 
 pub(super) static OPTIONS: Options = Options {
     about: "Resets a stream processing application, so that it processes its input again. Stop all \
@@ -388,7 +388,7 @@ fn target(args: &Arguments) -> Result<Target, Stop> {
         Target::Time(times::before_now(age))
     } else if let Some(file) = args.get("from-file")? {
         let wrong = |reason: String| Stop::Failed(format!("ERROR: {file}: {reason}"));
-        let text = fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
+        let text = base::text::read_file(file).map_err(|error| wrong(error.to_string()))?;
         Target::Each(parse_offsets(&text).map_err(|error| wrong(error.to_string()))?)
     } else if args.has("to-latest") {
         Target::Latest

@@ -7,7 +7,7 @@ use super::{
     Stop,
     options::{Arguments, Arity, Opt, flag, table},
 };
-use std::{fmt::Write as _, fs};
+use std::fmt::Write as _;
 
 /// A tool and its commands. Options are read in any order, before the command or behind it.
 #[derive(Debug)]
@@ -334,7 +334,7 @@ pub(super) fn with_files(words: &[String]) -> Result<Vec<String>, ParseError> {
             continue;
         };
 
-        let text = fs::read_to_string(file).map_err(|error| {
+        let text = base::text::read_file(file).map_err(|error| {
             mistake(format!(
                 "Could not read arguments from file '{file}': {error}"
             ))
@@ -357,6 +357,7 @@ fn one_expected(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::{super::options::*, *};
+    use std::fs;
 
     static TOOL: Program = Program {
         name: "tool",

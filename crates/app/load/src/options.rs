@@ -152,7 +152,9 @@ impl Options {
                 )?;
             }
             "encoding" => {
-                self.charset = Some(Charset::parse(value).ok_or("a name such as windows-1252")?);
+                let expected = "a name such as windows-1252; convert a file in UTF-32 or in a code \
+                     page of IBM with `iconv`";
+                self.charset = Some(value.parse().map_err(|_| expected)?);
             }
             "skip-lines" => self.skipped_lines = Some(value.parse().map_err(|_| "a number")?),
             "separator" if matches!(value, "tab" | "\\t") => self.separator = Some(vec![b'\t']),

@@ -184,6 +184,7 @@ impl Source {
             .charset
             .filter(|_| !self.is_sheet)
             .unwrap_or_default()
+            .with_setting("--encoding")
     }
 
     fn csv_options(&self, options: &Options) -> csv::Options {

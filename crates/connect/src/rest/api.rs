@@ -17,7 +17,7 @@ use axum::{
 use base::CollectOrdered;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 use web::{Caller, Denial};
 
 /// What the handlers know.
@@ -147,11 +147,11 @@ impl Call {
 
     /// Reads a JSON body.
     pub(super) fn body<T: DeserializeOwned>(&self) -> ApiResult<T> {
-        serde_json::from_slice(self.json_text()?)
+        serde_json::from_str(&self.json_text()?)
             .map_err(|error| bad_request(format!("The body is not valid: {error}")))
     }
 
-    fn json_text(&self) -> ApiResult<&[u8]> {
+    fn json_text(&self) -> ApiResult<Cow<'_, str>> {
         let Self { headers, bytes, .. } = self;
         let kind = headers
             .get(header::CONTENT_TYPE)
@@ -168,8 +168,8 @@ impl Call {
             ));
         }
 
-        // Editors on Windows put a byte-order mark in front.
-        let text = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+        let text = base::text::decode(bytes)
+            .map_err(|error| bad_request(format!("The body is not valid: {error}")))?;
         if text.trim_ascii().is_empty() {
             return Err(bad_request("The request has no body"));
         }

@@ -158,18 +158,14 @@ pub(super) fn read_file(path: &str) -> Result<String, String> {
         if !std::fs::metadata(path)?.is_file() {
             return Err(std::io::Error::other("it is not a file"));
         }
-        let mut text = String::new();
-        File::open(path)?
-            .take(MAX_SCHEMA_BYTES as u64 + 1)
-            .read_to_string(&mut text)
-            .map(|_| text)
+        base::text::read(File::open(path)?.take(MAX_SCHEMA_BYTES as u64 + 1))
     };
 
     match read() {
         Ok(text) if text.len() > MAX_SCHEMA_BYTES => {
             Err(format!("{path} has more than {MAX_SCHEMA_BYTES} bytes"))
         }
-        Ok(text) => Ok(text.trim_start_matches('\u{feff}').to_owned()),
+        Ok(text) => Ok(text),
         Err(error) => Err(format!("the worker cannot read {path}: {error}")),
     }
 }

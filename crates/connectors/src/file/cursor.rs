@@ -4,8 +4,11 @@
 //! it, which unlike the inode survives a copy or a new container. If the file under the name has
 //! another fingerprint, the old one is looked for beside it, and read to its end first.
 
-use super::lines::{Encoding, Lines, cut};
-use base::CollectOrdered;
+use super::lines::{LineCounter, Lines, cut};
+use base::{
+    CollectOrdered,
+    text::{self, Charset, Problem},
+};
 use connect_api::{Error, Result, record::SourceOffset};
 use crc_fast::{CrcAlgorithm::Crc32IsoHdlc, checksum};
 use std::{
@@ -28,6 +31,8 @@ pub(super) struct Cursor {
     position: u64,
     /// `None` at the beginning, and for positions of Kafka's connector or of earlier releases.
     fingerprint: Option<u64>,
+    /// The number of lines before the position. It is only counted once an error needs it.
+    line_count: Option<u64>,
     pub(super) state: State,
     /// How much of the file the last read has left.
     pub(super) unread_bytes: Option<u64>,
@@ -51,6 +56,18 @@ pub(super) struct Limits {
     pub(super) lines: usize,
     /// `last.line.delay.ms`
     pub(super) last_line_delay: Option<Duration>,
+    /// That of a file without a byte order mark.
+    pub(super) charset: Charset,
+}
+
+/// What one read has found.
+#[derive(Debug, Default)]
+pub(super) struct Found {
+    pub(super) lines: Lines,
+    /// What is wrong with the malformed line, if there is one.
+    pub(super) error: Option<text::Error>,
+    /// That of the setting, or of the byte order mark.
+    pub(super) charset: Charset,
 }
 
 pub(super) fn is_folder(name: &str) -> String {
@@ -79,9 +96,16 @@ impl Cursor {
     }
 
     /// Reads the next lines. A file that does not exist yet has none.
-    pub(super) fn read(mut self, name: &str, limits: Limits) -> Result<(Self, Lines)> {
+    pub(super) fn read(mut self, name: &str, limits: Limits) -> Result<(Self, Found)> {
         match self.next_lines(name, limits) {
-            Ok(lines) => Ok((self, lines)),
+            Ok(found) => Ok((self, found)),
+            Err(error)
+                if error
+                    .get_ref()
+                    .is_some_and(|cause| cause.is::<text::Error>()) =>
+            {
+                Err(Error::new(format!("{name}, {error}")))
+            }
             Err(error) if error.kind() == ErrorKind::IsADirectory => {
                 Err(Error::new(is_folder(name)))
             }
@@ -93,7 +117,7 @@ impl Cursor {
         }
     }
 
-    fn next_lines(&mut self, name: &str, limits: Limits) -> io::Result<Lines> {
+    fn next_lines(&mut self, name: &str, limits: Limits) -> io::Result<Found> {
         let Some(file) = self.file(name)? else {
             if std::mem::replace(&mut self.state, State::NoFile) != State::NoFile {
                 tracing::warn!(
@@ -101,7 +125,7 @@ impl Cursor {
                     "there is no such file; its lines are sent when it is there"
                 );
             }
-            return Ok(Lines::default());
+            return Ok(Found::default());
         };
 
         let found = file.metadata()?;
@@ -116,15 +140,17 @@ impl Cursor {
             .unwrap_or_default();
         let is_finished =
             is_superseded || limits.last_line_delay.is_some_and(|delay| quiet >= delay);
-        let (encoding, mark) = Encoding::detect(&read_at(&file, 0, 3)?);
+
+        let head = read_at(&file, 0, Charset::HEAD_SIZE)?;
+        let (charset, mark) = limits.charset.for_input(&head)?;
         let position = self.position.max(mark as u64);
         let mut chunk = limits.bytes;
         let (lines, is_all, length) = loop {
             let bytes = read_at(&file, position, chunk)?;
             let is_all = bytes.len() < chunk;
             let length = bytes.len();
-            let lines = cut(bytes.into(), encoding, limits.lines, is_all && is_finished);
-            if is_all || !lines.texts.is_empty() {
+            let lines = cut(bytes.into(), charset, limits.lines, is_all && is_finished);
+            if is_all || lines.count() > 0 {
                 break (lines, is_all, length);
             }
             chunk *= 2;
@@ -132,15 +158,24 @@ impl Cursor {
                 return Err(ErrorKind::FileTooLarge.into());
             }
         };
-        self.state = match (is_all && lines.length == length, lines.texts.is_empty()) {
+        self.state = match (is_all && lines.length == length, lines.count() == 0) {
             (true, _) => State::End,
             (false, true) => State::OpenLine,
             (false, false) => State::More,
         };
         self.unread_bytes = Some(found.len().saturating_sub(position + lines.length as u64));
 
-        if !lines.texts.is_empty() {
+        let mut error = None;
+        if lines.malformed.is_some() {
+            error = Some(text::Error {
+                line: self.count_lines(&file, charset)? + 1,
+                problem: Problem::Malformed(charset),
+            });
+        }
+
+        if lines.count() > 0 {
             self.position = position + lines.length as u64;
+            self.line_count = self.line_count.map(|count| count + lines.count() as u64);
             self.fingerprint = Some(fingerprint(&file, self.position)?);
         } else if is_superseded {
             // An editor saves a new file that begins as the old one did.
@@ -155,7 +190,26 @@ impl Cursor {
                 Self::default()
             };
         }
-        Ok(lines)
+        Ok(Found {
+            lines,
+            error,
+            charset,
+        })
+    }
+
+    /// Returns the number of lines before the position.
+    fn count_lines(&mut self, file: &File, charset: Charset) -> io::Result<u64> {
+        const CHUNK: usize = 256 << 10;
+        if let Some(count) = self.line_count {
+            return Ok(count);
+        }
+
+        let mut counter = LineCounter::default();
+        for start in (0..self.position).step_by(CHUNK) {
+            let left = usize::try_from(self.position - start).unwrap_or(CHUNK);
+            counter.add(&read_at(file, start, left.min(CHUNK))?, charset);
+        }
+        Ok(*self.line_count.insert(counter.count))
     }
 
     /// Returns the file that the position belongs to. If that is gone, reading begins anew with the
@@ -285,14 +339,15 @@ mod tests {
                     bytes: 100,
                     lines: 100,
                     last_line_delay: None,
+                    charset: Charset::UTF_8,
                 };
-                let (cursor, lines) = self
+                let (cursor, found) = self
                     .cursor
                     .clone()
                     .read(&self.path("app.log"), limits)
                     .unwrap();
                 self.cursor = cursor;
-                all.extend(lines.texts.iter().map(ToString::to_string));
+                all.extend(found.lines.texts.iter().map(ToString::to_string));
             }
             all
         }

@@ -1,151 +1,115 @@
 //! Pure: cuts the bytes of a file into lines.
 //!
-//! A line ends with `\n`, `\r\n` or `\r`. Files come as people save them: in UTF-8, with a
-//! byte-order mark or without, in UTF-16, which has one, or in the code page of western Windows,
-//! which is what text is that cannot be UTF-8.
+//! A line ends with `\n`, `\r\n` or `\r`. Lines are cut before they are decoded, so that positions
+//! count the bytes of the file in every character set.
 
+use base::text::Charset;
 use bytes::Bytes;
 use schema::data::Text;
 use std::{ops::Range, sync::Arc};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Encoding {
-    /// UTF-8, or Windows-1252 in lines that are none.
-    Bytes,
-    Utf16 {
-        is_little_endian: bool,
-    },
-}
-
-impl Encoding {
-    /// Finds the encoding in the first bytes of a file, and the length of the mark that told it.
-    pub(super) fn detect(start: &[u8]) -> (Self, usize) {
-        match start {
-            [0xef, 0xbb, 0xbf, ..] => (Self::Bytes, 3),
-            [0xff, 0xfe, ..] => (
-                Self::Utf16 {
-                    is_little_endian: true,
-                },
-                2,
-            ),
-            [0xfe, 0xff, ..] => (
-                Self::Utf16 {
-                    is_little_endian: false,
-                },
-                2,
-            ),
-            _ => (Self::Bytes, 0),
-        }
-    }
-
-    fn width(self) -> usize {
-        match self {
-            Self::Bytes => 1,
-            Self::Utf16 { .. } => 2,
-        }
-    }
-
-    /// Returns the place of the next line end from `from` on, and its length. A `\r` at the end of
-    /// the bytes may belong to a `\r\n`, so it is none yet.
-    fn line_end(self, bytes: &[u8], from: usize) -> Option<(usize, usize)> {
-        let width = self.width();
-        let unit = |place: usize| -> Option<u16> {
-            let unit = bytes.get(place..place + width)?;
-            Some(match (self, unit) {
-                (
-                    Self::Utf16 {
-                        is_little_endian: false,
-                    },
-                    [high, low],
-                ) => u16::from_be_bytes([*high, *low]),
-                (_, [low, high]) => u16::from_le_bytes([*low, *high]),
-                (_, unit) => unit[0].into(),
-            })
-        };
-
-        let mut place = from;
-        loop {
-            match unit(place)? {
-                0x0a => return Some((place, width)),
-                0x0d => {
-                    let next = unit(place + width)?;
-                    return Some((place, if next == 0x0a { 2 * width } else { width }));
-                }
-                _ => place += width,
-            }
-        }
-    }
-
-    /// Decodes a line. UTF-8 shares the buffer's memory.
-    fn text(self, buffer: &Arc<Bytes>, line: Range<usize>) -> Text {
-        let bytes = &buffer[line.clone()];
-        if let Self::Utf16 { is_little_endian } = self {
-            let unit = |pair: &[u8]| match (is_little_endian, pair) {
-                (true, [low, high]) => u16::from_le_bytes([*low, *high]),
-                (_, [high, low]) => u16::from_be_bytes([*high, *low]),
-                _ => 0xfffd,
-            };
-            let units = bytes.chunks(2).map(unit);
-            let text: String = char::decode_utf16(units)
-                .map(|unit| unit.unwrap_or(char::REPLACEMENT_CHARACTER))
-                .collect();
-            return text.into();
-        }
-
-        Text::shared(buffer, line).unwrap_or_else(|| {
-            bytes
-                .iter()
-                .map(|byte| windows_1252(*byte))
-                .collect::<String>()
-                .into()
-        })
-    }
-}
-
-/// The characters of Windows-1252 that Latin-1 does not have.
-const WINDOWS_1252: [char; 32] = [
-    '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
-    '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
-];
-
-fn windows_1252(byte: u8) -> char {
-    match byte {
-        0x80..=0x9f => WINDOWS_1252[usize::from(byte - 0x80)],
-        _ => byte.into(),
-    }
-}
+const LINE_FEED: u16 = 0x0a;
+const CARRIAGE_RETURN: u16 = 0x0d;
 
 /// Lines, and how many bytes they had with their ends.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Lines {
     pub(super) texts: Vec<Text>,
+    /// A line that is not in the character set. It comes alone, without `texts`.
+    pub(super) malformed: Option<Bytes>,
     pub(super) length: usize,
 }
 
-/// Returns the whole lines at the beginning of a buffer, at most `most`. With `is_end`, the rest is
-/// a line, too.
-pub(super) fn cut(buffer: Bytes, encoding: Encoding, most: usize, is_end: bool) -> Lines {
+impl Lines {
+    pub(super) fn count(&self) -> usize {
+        self.texts.len() + usize::from(self.malformed.is_some())
+    }
+}
+
+/// Returns the whole lines at the beginning of a buffer, at most `max_lines`. With `is_end`, the
+/// rest is a line, too.
+pub(super) fn cut(buffer: Bytes, charset: Charset, max_lines: usize, is_end: bool) -> Lines {
     let buffer = Arc::new(buffer);
-    let mut texts = Vec::new();
-    let mut length = 0;
-    while texts.len() < most {
-        let Some((end, width)) = encoding.line_end(&buffer, length) else {
+    let mut lines = Lines::default();
+    while lines.texts.len() < max_lines {
+        let Some((length, total)) = first_line(&buffer[lines.length..], charset, is_end) else {
             break;
         };
-        texts.push(encoding.text(&buffer, length..end));
-        length = end + width;
-    }
 
-    if is_end && texts.len() < most && length < buffer.len() {
-        // A single `\r` at the end of the file is the end of its last line.
-        let rest = buffer[length..]
-            .strip_suffix(b"\r")
-            .filter(|_| encoding == Encoding::Bytes);
-        let end = rest.map_or(buffer.len(), |rest| length + rest.len());
-        texts.push(encoding.text(&buffer, length..end));
-        length = buffer.len();
+        let line = lines.length..lines.length + length;
+        match decode(&buffer, line.clone(), charset) {
+            Some(text) => lines.texts.push(text),
+            None if lines.texts.is_empty() => {
+                lines.malformed = Some(buffer.slice(line));
+                lines.length = total;
+                break;
+            }
+            None => break,
+        }
+        lines.length += total;
     }
-    Lines { texts, length }
+    lines
+}
+
+/// Returns the length of the first line without and with its end. Before the end of the file, a
+/// `\r` at the end of the bytes may belong to a `\r\n`, so it ends no line yet.
+fn first_line(bytes: &[u8], charset: Charset, is_end: bool) -> Option<(usize, usize)> {
+    let width = charset.line_feed().len();
+    let is_end_of_line = |unit| matches!(unit, LINE_FEED | CARRIAGE_RETURN);
+    let found = match width {
+        1 => bytes.iter().position(|byte| is_end_of_line((*byte).into())),
+        _ => code_units(bytes, charset).position(is_end_of_line),
+    };
+    let Some(length) = found.map(|units| units * width) else {
+        return (is_end && !bytes.is_empty()).then_some((bytes.len(), bytes.len()));
+    };
+
+    let mut units = code_units(&bytes[length..], charset);
+    let end_units = match (units.next(), units.next()) {
+        (Some(CARRIAGE_RETURN), Some(LINE_FEED)) => 2,
+        (Some(CARRIAGE_RETURN), None) if !is_end => return None,
+        _ => 1,
+    };
+    Some((length, length + end_units * width))
+}
+
+/// Returns the bytes, or in UTF-16 their pairs, as numbers.
+fn code_units(bytes: &[u8], charset: Charset) -> impl Iterator<Item = u16> {
+    let line_feed = charset.line_feed();
+    let is_big_endian = line_feed[0] == 0;
+    bytes
+        .chunks_exact(line_feed.len())
+        .map(move |unit| match *unit {
+            [high, low] if is_big_endian => u16::from_be_bytes([high, low]),
+            [low, high] => u16::from_le_bytes([low, high]),
+            _ => unit[0].into(),
+        })
+}
+
+/// UTF-8 shares the buffer's memory.
+fn decode(buffer: &Arc<Bytes>, line: Range<usize>, charset: Charset) -> Option<Text> {
+    if charset.is_utf8() {
+        return Text::shared(buffer, line);
+    }
+    charset.decode_part(&buffer[line]).map(Text::from)
+}
+
+/// Counts the lines that end in a file, which it gets in pieces of even length.
+#[derive(Default)]
+pub(super) struct LineCounter {
+    pub(super) count: u64,
+    last_unit: u16,
+}
+
+impl LineCounter {
+    pub(super) fn add(&mut self, bytes: &[u8], charset: Charset) {
+        for unit in code_units(bytes, charset) {
+            let is_end =
+                unit == CARRIAGE_RETURN || (unit == LINE_FEED && self.last_unit != CARRIAGE_RETURN);
+            self.count += u64::from(is_end);
+            self.last_unit = unit;
+        }
+    }
 }
 
 #[cfg(test)]
@@ -155,9 +119,9 @@ mod tests {
     /// Cuts a whole file as the task does, and checks the lines and how many bytes are left.
     #[track_caller]
     fn check(file: &[u8], is_end: bool, expected: &[&str], left: usize) {
-        let (encoding, mark) = Encoding::detect(file);
-        let Lines { texts, length } =
-            cut(Bytes::copy_from_slice(&file[mark..]), encoding, 100, is_end);
+        let (charset, mark) = Charset::UTF_8.for_input(file).unwrap();
+        let Lines { texts, length, .. } =
+            cut(Bytes::copy_from_slice(&file[mark..]), charset, 100, is_end);
         assert_eq!(texts.iter().map(Text::as_str).collect::<Vec<_>>(), expected);
         assert_eq!(file.len() - mark - length, left);
     }
@@ -178,12 +142,8 @@ mod tests {
     #[test]
     fn files_are_read_in_their_encoding() {
         check("\u{feff}größe\n€\n".as_bytes(), false, &["größe", "€"], 0);
-        check(
-            b"gr\xf6\xdfe \x80\nplain\n",
-            false,
-            &["größe €", "plain"],
-            0,
-        );
+        check(b"plain\ngr\xf6\xdfe\n", false, &["plain"], 6);
+        check(&utf16("\u{feff}上Њ\r", u16::to_le_bytes), true, &["上Њ"], 0);
         check(
             &utf16("\u{feff}größe\r\nend", u16::to_le_bytes),
             false,
@@ -200,7 +160,7 @@ mod tests {
 
     #[test]
     fn no_more_lines_are_cut_than_asked_for() {
-        let lines = cut(Bytes::from_static(b"a\nb\nc\n"), Encoding::Bytes, 2, true);
+        let lines = cut(Bytes::from_static(b"a\nb\nc\n"), Charset::UTF_8, 2, true);
         assert_eq!((lines.texts.len(), lines.length), (2, 4));
     }
 }

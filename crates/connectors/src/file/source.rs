@@ -1,9 +1,10 @@
 //! Reads a file line by line, and goes on when it grows.
 
 use super::{
-    cursor::{Cursor, Limits, State, is_folder},
-    lines::{Encoding, Lines, cut},
+    cursor::{Cursor, Found, Limits, State, is_folder},
+    lines::{Lines, cut},
 };
+use base::text::{self, Charset, Problem};
 use bytes::Bytes;
 use client::ByteCount;
 use connect_api::{
@@ -25,6 +26,21 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const MAX_EMPTY_READS: u32 = 5;
 /// How much is read at once. A longer line doubles it.
 const CHUNK: usize = 256 << 10;
+
+const STANDARD_INPUT: &str = "the standard input";
+const ENCODING: &str = "file.encoding";
+
+/// Returns the character set of files without a byte order mark.
+pub(super) fn charset(config: &Config) -> Result<Charset> {
+    match config
+        .non_empty_string(ENCODING)
+        .unwrap_or("UTF-8")
+        .parse::<Charset>()
+    {
+        Ok(charset) => Ok(charset.with_setting(ENCODING)),
+        Err(error) => Err(Finding::new(ENCODING, error.to_string()).into()),
+    }
+}
 
 /// Has one task, and checks positions that somebody sets by hand.
 pub(super) struct Connector(pub(super) Settings);
@@ -89,29 +105,34 @@ pub(super) struct Task {
     topic: Arc<str>,
     max_lines: usize,
     last_line_delay: Option<Duration>,
+    charset: Charset,
     partition: SourcePartition,
     schema: Arc<Schema>,
     place: Cursor,
+    /// How many lines this task has read. Errors in the standard input need it.
+    line_count: u64,
     /// Whether the lines are only shown.
     is_shown: bool,
 }
 
 impl Task {
-    pub(super) fn new(config: &Config) -> Self {
+    pub(super) fn new(config: &Config) -> Result<Self> {
         let file = config
             .optional_string("file")
             .filter(|file| !file.is_empty());
         let partition = Document::from([("filename".to_owned(), file.into())]);
-        Self {
+        Ok(Self {
             input: file.map_or(Input::Standard, |file| Input::File(file.into())),
             topic: config.string("topic").into(),
             max_lines: usize::try_from(config.int("batch.size")).unwrap_or(1),
             last_line_delay: config.millis("last.line.delay.ms"),
+            charset: charset(config)?,
             partition: Arc::new(partition),
             schema: Arc::new(Schema::string()),
             place: Cursor::default(),
+            line_count: 0,
             is_shown: false,
-        }
+        })
     }
 
     async fn read(&mut self, room: ByteCount) -> Result<Vec<SourceRecord>> {
@@ -128,15 +149,27 @@ impl Task {
                 bytes: room.clamp(4 << 10, CHUNK),
                 lines: self.max_lines,
                 last_line_delay: self.last_line_delay,
+                charset: self.charset,
             };
+            let line = self.line_count + 1;
             let read = spawn_blocking(move || match input {
                 Input::File(name) => place.read(&name, limits),
-                Input::Standard => read_standard_input(),
+                Input::Standard => read_standard_input(limits.charset, line),
             });
-            let (place, lines) = read
+            let (place, found) = read
                 .await
                 .map_err(|error| Error::new("cannot read").because(error))??;
+            let lines = found.lines;
             self.place = place;
+            self.line_count += lines.count() as u64;
+            // Its byte order mark cannot be read again.
+            if matches!(self.input, Input::Standard) {
+                self.charset = found.charset;
+            }
+
+            if let (Some(error), Some(bytes)) = (found.error, &lines.malformed) {
+                return Err(self.malformed(error, bytes.clone()));
+            }
             if !lines.texts.is_empty() {
                 return Ok(self.records(lines));
             }
@@ -158,6 +191,19 @@ impl Task {
                 .then(|| self.place.to_offset()),
         };
         lines.texts.into_iter().enumerate().map(record).collect()
+    }
+
+    /// Returns the error for the line before the position. `errors.tolerance` can skip that line.
+    fn malformed(&self, error: text::Error, line: Bytes) -> Error {
+        let (name, offset) = match &self.input {
+            Input::File(name) => (&**name, Some(self.place.to_offset())),
+            Input::Standard => (STANDARD_INPUT, None),
+        };
+        Error::new(format!("{name}, {error}")).about(SourceRecord {
+            record: Record::new(self.topic.clone(), Data::new(Schema::bytes(), line)),
+            partition: self.partition.clone(),
+            offset,
+        })
     }
 }
 
@@ -217,12 +263,34 @@ impl connector::SourceTask for Task {
 
 /// Reads a line of the standard input. It has no positions, so a new task begins with what comes
 /// next.
-fn read_standard_input() -> Result<(Cursor, Lines)> {
+fn read_standard_input(charset: Charset, number: u64) -> Result<(Cursor, Found)> {
     let mut line = Vec::new();
     std::io::stdin().lock().read_until(b'\n', &mut line)?;
+
+    let (charset, mark_length) = match number {
+        1 => charset
+            .for_input(&line)
+            .map_err(|error| Error::new(format!("{STANDARD_INPUT}, {error}")))?,
+        _ => (charset, 0),
+    };
+    if charset.line_feed() != b"\n" {
+        return Err(Error::new(format!(
+            "{STANDARD_INPUT} cannot be in UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`"
+        )));
+    }
+
+    let lines = cut(Bytes::from(line).slice(mark_length..), charset, 1, true);
+    let error = lines.malformed.is_some().then_some(text::Error {
+        line: number,
+        problem: Problem::Malformed(charset),
+    });
     Ok((
         Cursor::default(),
-        cut(Bytes::from(line), Encoding::Bytes, 1, true),
+        Found {
+            lines,
+            error,
+            charset,
+        },
     ))
 }
 
@@ -246,6 +314,7 @@ mod tests {
                 .parse(&settings)
                 .unwrap(),
         )
+        .unwrap()
     }
 
     /// Polls until there are lines, and returns them with the last position.
@@ -359,6 +428,57 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn positions_count_the_bytes_of_the_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("file");
+        for (encoding, content, expected) in [
+            (
+                "windows-1251",
+                &b"\xcf\xf0\xe8\xe2\xe5\xf2\r\n"[..],
+                "Привет",
+            ),
+            ("windows-1250", b"\xa3\xf3d\x9f\n", "Łódź"),
+            ("UTF-16LE", b"\x1f\x04\n\0", "П"),
+            ("windows-1251", b"\xfe\xff\x04\x1f\0\n", "П"),
+        ] {
+            fs::write(&path, content).unwrap();
+            let found = lines(&mut task(&path, &[(ENCODING, encoding)])).await;
+            assert_eq!(found, (vec![expected.to_owned()], content.len() as u64));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_line_in_another_character_set_is_a_bad_record() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("file");
+        fs::write(&path, b"a\r\nb\r\xcf\xf0\nc\n\xe8\n").unwrap();
+        let mut task = task(&path, &[]);
+
+        for (before, line, position) in [(&["a", "b"][..], 3, 8), (&["c"], 5, 12)] {
+            assert_eq!(lines(&mut task).await.0, before);
+
+            let mut error = task.poll(ByteCount(1000)).await.unwrap_err();
+            let expected = format!("line {line}: the text is not UTF-8; set `file.encoding`");
+            assert!(error.to_string().contains(&expected), "{error}");
+            let offset = error.take_record().unwrap().offset.unwrap();
+            assert_eq!(offset["position"].as_u64(), Some(position));
+        }
+    }
+
+    #[tokio::test]
+    async fn utf16_without_a_mark_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("file");
+        fs::write(&path, b"a\0\n\0b\0\n\0").unwrap();
+
+        let error = task(&path, &[]).poll(ByteCount(1000)).await.unwrap_err();
+        let is_explained = error
+            .to_string()
+            .ends_with("set `file.encoding` to UTF-16LE");
+        assert!(is_explained && !error.is_retriable(), "{error}");
+    }
+
+    #[tokio::test]
     async fn a_folder_is_no_file() {
         use connect_api::connector::Connector as _;
         let folder = tempfile::tempdir().unwrap();
@@ -384,7 +504,8 @@ mod tests {
                 .definition
                 .parse(&settings)
                 .unwrap(),
-        );
+        )
+        .unwrap();
         task.will_be_shown();
         assert!(task.is_at_end(), "nothing needs to be read");
         assert!(task.poll(ByteCount(1000)).await.unwrap().is_empty());

@@ -14,7 +14,11 @@ use connect_api::{
     plugin::ConnectorPlugin,
 };
 use file_io::{
-    format::{Precision, ReadFormat, charset::Charset, csv, json, lines},
+    format::{
+        Precision, ReadFormat,
+        charset::{self, Charset},
+        csv, json, lines,
+    },
     settings::{Condition, number, refusal, simple_name, with_conditions},
 };
 use java::regex::AnchoredPattern;
@@ -34,6 +38,8 @@ const CONDITIONS: &[Condition] = &[
     ),
     (&["csv."], "format.class", &["CsvFormat"]),
 ];
+
+const ENCODING: &str = "file.encoding";
 
 pub(super) fn plugins() -> Vec<ConnectorPlugin> {
     vec![
@@ -109,6 +115,7 @@ fn plugin(class: &str, target: Target) -> ConnectorPlugin {
             1,
             "Maximum number of records in one poll.",
         ),
+        text(ENCODING, "UTF-8", Charset::DOC),
         Precision::key(),
         Scope::key(true),
         json::Options::key(),
@@ -197,7 +204,8 @@ fn plan(config: &Config, target: Target) -> Result<Plan> {
         ),
     };
 
-    let lines = |charset, schema: Schema| {
+    let charset = charset::from_setting(config, ENCODING)?;
+    let lines = |schema: Schema| {
         ReadFormat::Lines(lines::Options {
             charset,
             schema: schema.into(),
@@ -206,23 +214,23 @@ fn plan(config: &Config, target: Target) -> Result<Plan> {
     let format = match simple_name(config.string("format.class")).trim_start_matches("CloudStorage")
     {
         "JsonFormat" => ReadFormat::Json(json::Options {
-            charset: Charset::Utf8,
+            charset,
             has_lines: is_backup || config.boolean("json.lines"),
             typing: json::Typing::Schemaless,
         }),
         "AvroFormat" => ReadFormat::Avro,
         "OrcFormat" => ReadFormat::Orc(Precision::new(config)),
         "ParquetFormat" => ReadFormat::Parquet(Precision::new(config)),
-        "ByteArrayFormat" => lines(Charset::Binary, Schema::bytes()),
-        "StringFormat" => lines(Charset::Utf8, Schema::string()),
-        "CsvFormat" => ReadFormat::Csv(
-            if is_backup {
+        "ByteArrayFormat" => lines(Schema::bytes()),
+        "StringFormat" => lines(Schema::string()),
+        "CsvFormat" => {
+            let options = if is_backup {
                 csv_of_sink()
             } else {
                 csv_options(config)
-            }
-            .into(),
-        ),
+            };
+            ReadFormat::Csv(csv::Options { charset, ..options }.into())
+        }
         other => return Err(crate::sink::unknown_format(other)),
     };
 

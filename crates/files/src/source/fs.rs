@@ -17,7 +17,7 @@ use connect_api::{
 use file_io::{
     format::{
         Precision, ReadFormat,
-        charset::Charset,
+        charset::{self, Charset},
         csv::{self, Columns, Empty},
         json, lines,
         magic::Container,
@@ -539,7 +539,7 @@ fn format(config: &Config, reader: &str) -> Result<ReadFormat> {
             ReadFormat::Csv(csv_options(config, reader == "TsvFileReader")?.into())
         }
         "JsonFileReader" => {
-            let charset = Charset::from_setting(config, "file_reader.json.encoding")?;
+            let charset = charset::from_setting(config, "file_reader.json.encoding")?;
             let declared = spooldir_schema::from_setting(config, "file_reader.json.schema")?;
             let history =
                 json::TypeHistory::new(config.boolean("file_reader.json.schema.evolution"));
@@ -556,7 +556,7 @@ fn format(config: &Config, reader: &str) -> Result<ReadFormat> {
                 )
                 .build()?;
             ReadFormat::Lines(lines::Options {
-                charset: Charset::from_setting(config, "file_reader.text.encoding")?,
+                charset: charset::from_setting(config, "file_reader.text.encoding")?,
                 schema: schema.into(),
             })
         }
@@ -632,7 +632,7 @@ fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
         },
         notes_escapes: is_tsv && !is_given("format.escape") && !is_given("format.quote_escape"),
         detects_quoting: !is_given("format.quote") && !is_given("format.quote_escape"),
-        charset: Charset::from_setting(config, "file_reader.delimited.encoding")?,
+        charset: charset::from_setting(config, "file_reader.delimited.encoding")?,
         detects_separator: separator.is_none() || is_set("delimiter_detection"),
         dialect: csv::Dialect {
             separator: separator.as_deref().unwrap_or(",").into(),

@@ -17,7 +17,7 @@ use connect_api::{
 use file_io::{
     format::{
         ReadFormat,
-        charset::Charset,
+        charset::{self, Charset},
         csv::{self, Columns, Empty},
         json::{self, Typing},
         lines,
@@ -380,7 +380,7 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
     if class == Class::Avro {
         return Ok(ReadFormat::Avro);
     }
-    let charset = Charset::from_setting(config, charset_key(class))?;
+    let charset = charset::from_setting(config, charset_key(class))?;
     let json = |typing| {
         Ok(ReadFormat::Json(json::Options::new(
             config, charset, typing,

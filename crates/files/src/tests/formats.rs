@@ -78,6 +78,28 @@ fn csv_is_read_as_people_save_it() {
 }
 
 #[test]
+fn the_character_set_is_not_guessed() {
+    for (file, expected) in [
+        (&b"a\0,\0b\0\n\0"[..], "set `charset` to UTF-16LE"),
+        (b"\xff\xfe\0\0a\0\0\0", "`iconv -f UTF-32 -t UTF-8`"),
+        (
+            b"\xcf\xf0,b\n1,2\n",
+            "line 1: the text is not UTF-8; set `charset`",
+        ),
+    ] {
+        let options = csv::Options {
+            charset: Charset::UTF_8.with_setting("charset"),
+            ..csv::Options::default()
+        };
+        let input = Input::from_bytes(file.to_vec().into());
+        let Err(Fault::Invalid(reason)) = ReadFormat::Csv(options.into()).open(input) else {
+            panic!("{} is read", file.escape_ascii());
+        };
+        assert!(reason.contains(expected), "{reason}");
+    }
+}
+
+#[test]
 fn a_title_above_words_is_skipped() {
     for title in [
         "Staff,,,",
@@ -219,7 +241,7 @@ fn rows_cross_the_windows_of_a_large_file() {
 #[test]
 fn json_has_three_forms_and_loses_no_member() {
     let format = ReadFormat::Json(json::Options {
-        charset: Charset::Utf8,
+        charset: Charset::UTF_8,
         has_lines: false,
         typing: json::Typing::Inferred(Arc::default()),
     });
@@ -525,7 +547,7 @@ fn a_member_that_is_always_null_causes_no_other_type_in_the_next_file() {
     ] {
         let typing = json::Typing::Inferred(json::TypeHistory::new(evolves).into());
         let format = ReadFormat::Json(json::Options {
-            charset: Charset::Utf8,
+            charset: Charset::UTF_8,
             has_lines: false,
             typing,
         });

@@ -5,7 +5,8 @@
 //! compile.
 //!
 //! [`CollectOrdered`] and [`ColdSort`] stand in for the functions of the standard library that cost
-//! the most build time. [`hex`] and [`varint`] are the small encodings that many crates need.
+//! the most build time. [`hex`] and [`varint`] are the small encodings that many crates need, and
+//! [`text`] is the one place where users' bytes become text.
 #![warn(missing_docs)]
 
 mod byte_count;
@@ -14,6 +15,7 @@ pub mod hex;
 mod identifiers;
 mod offset;
 mod sort;
+pub mod text;
 mod topic_id;
 pub mod varint;
 

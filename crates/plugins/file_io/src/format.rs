@@ -201,7 +201,7 @@ pub fn is_encoded(input: &Input) -> Result<bool, Fault> {
 
 /// Returns the beginning of a text file, decompressed and decoded.
 pub fn text_head(input: &Input, charset: charset::Charset) -> Result<Vec<u8>, Fault> {
-    Ok(text::TextInput::open(input.clone(), charset)?
+    Ok(text::TextInput::open(input.clone(), Some(charset))?
         .rest()
         .to_vec())
 }

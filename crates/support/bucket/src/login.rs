@@ -75,11 +75,10 @@ pub(crate) fn json(text: &str) -> Value {
 
 /// Reads a small file. Tokens in files are rotated, so they are read for each login.
 pub(crate) fn read_file(path: &str) -> Result<String> {
-    let mut text = String::new();
-    let read =
-        File::open(path).and_then(|file| file.take(MAX_FILE_BYTES).read_to_string(&mut text));
-    read.map_err(|error| Error::refused(format!("{path} cannot be read: {error}")))?;
-    Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
+    let text = File::open(path)
+        .and_then(|file| base::text::read(file.take(MAX_FILE_BYTES)))
+        .map_err(|error| Error::refused(format!("{path} cannot be read: {error}")))?;
+    Ok(text.trim().to_owned())
 }
 
 /// Returns a part of a login that goes into a header. The library panics at one with other

@@ -3,34 +3,29 @@
 mod windows_path;
 
 use crate::{Error, Properties};
-use std::borrow::Cow;
+use base::text::{self, Charset, Problem};
 
-/// Reads the bytes of a `.properties` file. They can be UTF-8, with or without a byte-order mark,
-/// or Latin-1, as Java expects. UTF-16 is an error, which says how to save the file instead.
+/// Reads the bytes of a `.properties` file, which are UTF-8 unless a byte order mark says otherwise.
+///
+/// Comments may have any bytes, because files for Java are often in ISO-8859-1.
 pub fn read_properties(bytes: &[u8]) -> Result<Properties, Error> {
-    parse_properties(&decode(bytes)?)
+    let (charset, mark_length) = Charset::UTF_8.for_input(bytes).map_err(not_text)?;
+    let content = &bytes[mark_length..];
+
+    match charset.decode_part(content) {
+        Some(text) => parse(&text, None),
+        None => {
+            let problem = Problem::Malformed(charset);
+            parse(&charset.decode_part_lossy(content), Some(problem))
+        }
+    }
 }
 
-fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
-    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-    // UTF-16 has a byte-order mark, or a zero byte beside the first letter: all keys begin with an
-    // ASCII letter.
-    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] = bytes {
-        let reason = "the file is in UTF-16; save it as UTF-8 (in PowerShell with `Out-File -Encoding \
-             utf8`)";
-        return Err(Error::Syntax {
-            line: 1,
-            reason: reason.to_owned(),
-        });
+fn not_text(error: text::Error) -> Error {
+    Error::Syntax {
+        line: usize::try_from(error.line).unwrap_or(usize::MAX),
+        reason: error.problem.to_string(),
     }
-
-    let latin_1 = || {
-        bytes
-            .iter()
-            .map(|byte| char::from(*byte))
-            .collect::<String>()
-    };
-    Ok(std::str::from_utf8(bytes).map_or_else(|_| Cow::Owned(latin_1()), Cow::Borrowed))
 }
 
 /// Parses the text of a `.properties` file.
@@ -43,18 +38,35 @@ fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
 /// - On Windows, a value such as `C:\kafka\temp` has no escapes.
 /// - If a key appears more than once, its last value counts.
 pub fn parse_properties(text: &str) -> Result<Properties, Error> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    read_properties(text.as_bytes())
+}
+
+/// With a `problem`, each U+FFFD in the text stands for malformed bytes.
+fn parse(text: &str, problem: Option<Problem>) -> Result<Properties, Error> {
     let mut properties = Properties::new();
     let mut lines = (1..).zip(lines(text).map(|line| line.trim_start_matches(BLANKS)));
     while let Some((number, first)) = lines.next() {
         if first.is_empty() || first.starts_with(['#', '!']) {
             continue;
         }
+        let refuse = |reason| Error::Syntax {
+            line: number,
+            reason,
+        };
+        let check = |text: &str| match problem {
+            Some(problem) if text.contains(char::REPLACEMENT_CHARACTER) => {
+                Err(refuse(problem.to_string()))
+            }
+            _ => Ok(()),
+        };
+
         if let (key, path) = split(first)
             && windows_path::is_literal(path)
         {
             let later_lines = lines.by_ref().map(|(_, line)| line);
-            properties.insert(key.to_owned(), windows_path::whole_list(path, later_lines));
+            let list = windows_path::whole_list(path, later_lines);
+            check(key).and(check(&list))?;
+            properties.insert(key.to_owned(), list);
             continue;
         }
 
@@ -65,13 +77,9 @@ pub fn parse_properties(text: &str) -> Result<Properties, Error> {
             line.push_str(more);
         }
 
+        check(&line)?;
         let (key, value) = split(&line);
-        let unescape = |text| {
-            unescape(text).map_err(|reason| Error::Syntax {
-                line: number,
-                reason,
-            })
-        };
+        let unescape = |text| unescape(text).map_err(refuse);
         properties.insert(unescape(key)?, unescape(value)?);
     }
     Ok(properties)

@@ -75,7 +75,6 @@ pub struct Keyring(Vec<Key>);
 impl Keyring {
     /// Reads a key file.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        let text = text.trim_start_matches('\u{feff}');
         let mut keys = Vec::new();
         for (index, line) in text.lines().map(str::trim).enumerate() {
             if !line.is_empty() && !line.starts_with('#') {

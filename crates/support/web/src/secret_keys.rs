@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use ring::rand::{SecureRandom, SystemRandom};
 pub use security::keyring::KeyId;
 use security::keyring::{self, Keyring};
-use std::{collections::BTreeMap, fs, io, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 /// Why a record cannot be encrypted or decrypted.
 #[derive(Debug, thiserror::Error)]
@@ -84,7 +84,7 @@ impl SecretKeys {
         let Some(path) = &self.path else {
             return Ok(Keyring::default());
         };
-        let text = fs::read_to_string(path)
+        let text = base::text::read_file(path)
             .map_err(|error| SecretKeyError::Unreadable(path.clone(), error))?;
         let keys =
             Keyring::parse(&text).map_err(|error| SecretKeyError::Unusable(path.clone(), error))?;

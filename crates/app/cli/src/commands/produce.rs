@@ -4,6 +4,7 @@ mod json;
 mod key_check;
 mod limits;
 mod sender;
+mod source;
 mod template;
 mod unused_schemas;
 mod windows;
@@ -16,6 +17,7 @@ use crate::{
     text,
     text::key_value,
 };
+use base::text::Charset;
 use clap::{Args, ValueEnum};
 use clap_complete::engine::ArgValueCompleter;
 use client::{
@@ -27,6 +29,7 @@ use inspect::sql_writer::SqlWriter;
 use key_check::KeyCheck;
 use limits::Limits;
 use sender::RecordSender;
+use source::Source;
 use std::{
     ffi::OsString,
     fs::{self, File},
@@ -97,6 +100,10 @@ pub(crate) struct Arguments {
     /// Remove carriage returns from the end of each line. Files from Windows have them.
     #[arg(long, conflicts_with_all = ["values", "files", "format", "delimiter"])]
     strip_cr: bool,
+    /// Convert the input from this character set, such as `windows-1252`, to UTF-8. A byte order
+    /// mark wins. Default: the bytes are sent as they are.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["values", "files"])]
+    encoding: Option<Charset>,
     /// Read each line as a record in JSON. See "JSON" below.
     #[arg(short = 'J', long, conflicts_with_all = ["key_delimiter", "files"])]
     json: bool,
@@ -342,7 +349,7 @@ impl Arguments {
     }
 
     /// Opens the input.
-    async fn input(&self) -> Result<Input<Arc<File>>, Failure> {
+    async fn input(&self) -> Result<Input<Source<Arc<File>>>, Failure> {
         let file = match &self.lines {
             Some(path) => {
                 let opened = path.clone();
@@ -360,7 +367,15 @@ impl Arguments {
                 stdin_file().map_err(|error| broken(&error))?
             }
         };
-        Ok(Input::new(Arc::new(file)))
+
+        let file = Arc::new(file);
+        let may_be_text =
+            self.encoding.is_some() || self.format.as_ref().is_none_or(Template::is_text);
+        Ok(Input::new(if may_be_text {
+            Source::new(file, self.encoding)
+        } else {
+            Source::binary(file)
+        }))
     }
 
     fn record<'a>(
@@ -393,5 +408,9 @@ fn unreadable(path: &Path, error: &io::Error) -> Failure {
 }
 
 fn broken(error: &io::Error) -> Failure {
-    Failure::new(Exit::Other, format!("cannot read the input: {error}"))
+    let exit = match error.kind() {
+        io::ErrorKind::InvalidData => Exit::Usage,
+        _ => Exit::Other,
+    };
+    Failure::new(exit, format!("cannot read the input: {error}"))
 }

@@ -140,7 +140,7 @@ pub(super) fn review_sql(
 
 /// Reads a file with statements.
 pub(super) fn read_statements(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(|error| {
+    base::text::read_file(path).map_err(|error| {
         let text = terminal::without_numbers(&error.to_string());
         Failure::new(
             Exit::Usage,

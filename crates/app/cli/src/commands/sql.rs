@@ -17,7 +17,7 @@ use api::Api;
 use clap::{Args, Subcommand, ValueEnum};
 use prompt::Session;
 use std::{
-    io::{self, IsTerminal, Read},
+    io::{self, IsTerminal},
     path::PathBuf,
 };
 
@@ -150,16 +150,13 @@ fn with_semicolon(statements: String) -> String {
 }
 
 fn read_input() -> Result<String, Failure> {
-    let mut statements = String::new();
-    io::stdin()
-        .read_to_string(&mut statements)
-        .map_err(|error| {
-            let text = terminal::without_numbers(&error.to_string());
-            Failure::new(
-                Exit::Usage,
-                format!("cannot read the statements on standard input: {text}"),
-            )
-        })?;
+    let mut statements = base::text::read(io::stdin()).map_err(|error| {
+        let text = terminal::without_numbers(&error.to_string());
+        Failure::new(
+            Exit::Usage,
+            format!("cannot read the statements on standard input: {text}"),
+        )
+    })?;
     statements.truncate(before_exit(&statements));
     Ok(statements)
 }

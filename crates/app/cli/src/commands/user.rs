@@ -169,16 +169,15 @@ async fn change(
 }
 
 fn read_password() -> Result<String, Failure> {
-    let mut line = String::new();
-    let read = io::stdin()
+    let mut line = Vec::new();
+    let text = io::stdin()
         .lock()
         .take(MAX_PASSWORD_BYTES + 1)
-        .read_line(&mut line);
-    read.map_err(|error| Failure::new(Exit::Usage, format!("cannot read the password: {error}")))?;
+        .read_until(b'\n', &mut line)
+        .and_then(|_| base::text::read(&line[..]))
+        .map_err(|error| Failure::new(Exit::Usage, format!("cannot read the password: {error}")))?;
 
-    let password = line
-        .trim_start_matches('\u{feff}')
-        .trim_end_matches(['\r', '\n']);
+    let password = text.trim_end_matches(['\r', '\n']);
     if password.is_empty() || line.len() as u64 > MAX_PASSWORD_BYTES {
         let what = format!(
             "the password on standard input is empty, or longer than {MAX_PASSWORD_BYTES} bytes"

@@ -1,7 +1,7 @@
 //! The variables of a container, and the warnings about them.
 use crate::failure::{Exit, Failure};
 use config::Properties;
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{collections::BTreeMap, path::Path};
 
 /// How the names begin that mean something to one of the images.
 const PREFIXES: [&str; 20] = [
@@ -201,7 +201,7 @@ fn without_escapes(key: &str, value: &str) -> String {
 
 /// Returns the text of a file without the line ends after it.
 pub(super) fn read_secret(path: &Path) -> Result<String, String> {
-    let text = fs::read_to_string(path)
+    let text = base::text::read_file(path)
         .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }

@@ -585,11 +585,17 @@ fn text_of_windows_is_told_apart() {
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
-    let ran = dev.run_with("produce t", &utf16);
+    let ran = dev.run_with("produce t --strip-cr", &utf16);
     assert!(
-        ran.code == Some(0) && ran.errors.contains("iconv -f UTF-16"),
+        ran.code == Some(0) && ran.errors.contains("mark of UTF-16LE"),
         "{ran:?}"
     );
+    dev.run_with("produce t --encoding windows-1251", b"\xcf\xf0\n")
+        .ok();
+    dev.run_with("produce t --encoding UTF-8", b"b\n\xcf\xf0\n")
+        .failed(2, &["line 2", "set `--encoding`"]);
+    assert_eq!(dev.run("consume t -e").text(), "a\nПр\nb\n");
+
     dev.run_with("produce t --json", b"\xef\xbb\xbf{\"value\":\"first\"}\r\n")
         .ok();
     assert_eq!(dev.run("consume t -e -o -1").ok(), b"first\n");

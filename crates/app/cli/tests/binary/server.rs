@@ -214,7 +214,7 @@ fn a_file_is_read_however_it_was_saved() {
 
     let mut server = binary();
     server.args(["server", name]);
-    finish(server, b"").failed(2, &["UTF-16", "save it as UTF-8"]);
+    finish(server, b"").failed(2, &["UTF-16", "save the file as UTF-8"]);
 }
 
 /// The refusal of an empty folder has the command that formats it, and that command works.

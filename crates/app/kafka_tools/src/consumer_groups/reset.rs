@@ -14,7 +14,6 @@ use base::CollectOrdered;
 use inspect::offset_reset::{self, LogBound, OffsetKind, Offsets, Resolution, Rules, Target};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     io::Write,
 };
 use terminal::ForPeople;
@@ -336,7 +335,7 @@ fn parse_target(args: &Arguments, group: &str) -> Result<Target, Stop> {
 
 /// Returns the group's offsets in the file of `--from-file`.
 fn read_file(args: &Arguments, file: &str, group: &str) -> Result<Offsets, Stop> {
-    let text = fs::read_to_string(file)
+    let text = base::text::read_file(file)
         .map_err(|_| Stop::Failed(format!("java.io.IOException: Unable to read file {file}")))?;
     let groups: Vec<&str> = args.all("group").collect();
     let mut by_group = plan::read(&text, &groups).map_err(Stop::Failed)?;

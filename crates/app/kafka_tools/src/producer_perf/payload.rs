@@ -18,7 +18,9 @@ pub(super) fn payloads(args: &Arguments, size: Option<i32>, seed: u64) -> Result
 fn parts(file: &str, delimiter: &str) -> Result<Vec<Vec<u8>>, Stop> {
     let shown = path::absolute(file).unwrap_or_else(|_| file.into());
     tell!("Reading payloads from: {}", shown.display());
-    let text = fs::read_to_string(file).unwrap_or_default();
+    let bytes = fs::read(file).unwrap_or_default();
+    let text =
+        base::text::decode(&bytes).map_err(|error| Stop::Failed(format!("{file}: {error}")))?;
     if text.is_empty() {
         return Err(Stop::failed("File does not exist or empty file provided."));
     }

@@ -6,6 +6,7 @@ use crate::{
     config_def::{Config, ConfigDef, Importance, Policy, keys},
     connector::Converter,
 };
+use base::text::Charset;
 use bytes::Bytes;
 use java::SimpleDateFormat;
 use schema::data::{Data, Schema, Text, Value};
@@ -97,7 +98,7 @@ impl Converter for Strings {
         let text = match self.encoding {
             Encoding::Utf8 => {
                 let whole = Text::shared(&Arc::new(bytes.clone()), 0..bytes.len());
-                whole.unwrap_or_else(|| String::from_utf8_lossy(bytes).into())
+                whole.unwrap_or_else(|| read(bytes, Encoding::Utf8).into())
             }
             other => read(bytes, other).into(),
         };
@@ -130,27 +131,22 @@ fn write(text: &str, encoding: Encoding) -> Vec<u8> {
     }
 }
 
+/// Reads as Java does: malformed bytes become U+FFFD, and only `UTF-16` has a byte order mark.
 fn read(bytes: &[u8], encoding: Encoding) -> String {
-    let units = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.as_chunks().0.iter().map(|pair| unit(*pair)).collect();
-        String::from_utf16_lossy(&units)
+    let (charset, content) = match (encoding, bytes) {
+        (Encoding::Utf8, _) => (Charset::UTF_8, bytes),
+        (Encoding::Bytes(_), _) => (Charset::ISO_8859_1, bytes),
+        (Encoding::Utf16, [0xff, 0xfe, rest @ ..]) => (Charset::UTF_16LE, rest),
+        (Encoding::Utf16, [0xfe, 0xff, rest @ ..]) => (Charset::UTF_16BE, rest),
+        (Encoding::Utf16 | Encoding::Utf16Be, _) => (Charset::UTF_16BE, bytes),
+        (Encoding::Utf16Le, _) => (Charset::UTF_16LE, bytes),
     };
 
+    let text = charset.decode_part_lossy(content);
     match encoding {
-        Encoding::Utf8 => String::from_utf8_lossy(bytes).into_owned(),
-        Encoding::Bytes(last) => {
-            let character = |&byte: &u8| {
-                Some(char::from(byte))
-                    .filter(|character| *character <= last)
-                    .unwrap_or('\u{fffd}')
-            };
-            bytes.iter().map(character).collect()
+        Encoding::Bytes(last @ ..'\u{ff}') => {
+            text.replace(|character| character > last, "\u{fffd}")
         }
-        Encoding::Utf16 => match bytes {
-            [0xff, 0xfe, rest @ ..] => units(rest, u16::from_le_bytes),
-            [0xfe, 0xff, rest @ ..] | rest => units(rest, u16::from_be_bytes),
-        },
-        Encoding::Utf16Be => units(bytes, u16::from_be_bytes),
-        Encoding::Utf16Le => units(bytes, u16::from_le_bytes),
+        _ => text.into_owned(),
     }
 }

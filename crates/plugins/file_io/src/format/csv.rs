@@ -14,7 +14,7 @@ pub(super) use write::CsvWriter;
 
 use super::{
     Bookmark, Fault, Input, Item, Reader,
-    text::{MAX_RECORD_SIZE, NOT_UTF8, TextInput, count_lines, first_line},
+    text::{MAX_RECORD_SIZE, TextInput, count_lines, first_line},
     typed,
 };
 use layout::Layout;
@@ -65,7 +65,7 @@ struct Row {
 
 impl CsvReader {
     fn open(input: Input, options: Arc<Options>, tolerance: Tolerance) -> Result<Self, Fault> {
-        let mut text = TextInput::open(input, options.charset)?;
+        let mut text = TextInput::open(input, Some(options.charset))?;
         let form = preamble::pass(&mut text, &options, tolerance)?;
         let quoting_note = (options.detects_quoting && form.fallback.is_some()).then(|| {
             format!(
@@ -106,8 +106,10 @@ impl CsvReader {
                 ));
             }
 
-            let text =
-                str::from_utf8(&self.text.rest()[..row.length]).map_err(|_| invalid(NOT_UTF8))?;
+            let text = self
+                .text
+                .text_of(row.length)
+                .map_err(|problem| invalid(&problem.to_string()))?;
             if text.contains('\0') && self.dialect().separator != [0] {
                 return Err(invalid(
                     "the header has zero bytes, so the file is damaged or in another character set",
@@ -285,7 +287,10 @@ impl CsvReader {
             ));
         }
 
-        let text = str::from_utf8(&self.text.rest()[..row.length]).map_err(|_| NOT_UTF8)?;
+        let text = self
+            .text
+            .text_of(row.length)
+            .map_err(|problem| problem.to_string())?;
         let dialect = self.dialect();
         let expected = layout.targets.len();
         let is_padded = self.tolerance.pads_short_rows && self.cells.len() < expected;

@@ -13,7 +13,7 @@ const MAX_RECORDS: usize = 10_000;
 pub fn csv(bytes: &[u8]) {
     read(
         &ReadFormat::Lines(lines::Options {
-            charset: Charset::Standard(encoding_rs::SHIFT_JIS),
+            charset: "Shift_JIS".parse().expect("the name is known"),
             schema: Schema::string().into(),
         }),
         bytes,
@@ -55,7 +55,7 @@ pub fn json(bytes: &[u8]) {
     ] {
         read(
             &ReadFormat::Json(json::Options {
-                charset: Charset::Utf8,
+                charset: Charset::UTF_8,
                 has_lines: false,
                 typing,
             }),

@@ -13,7 +13,6 @@ pub use value::{JsonWriter, to_text};
 use super::{
     Bookmark, Fault, Input, Item, Reader,
     charset::Charset,
-    text::NOT_UTF8,
     typed::{self, Dates},
 };
 use crate::settings::flag;
@@ -99,7 +98,9 @@ impl JsonReader {
     fn record(&mut self, length: usize) -> Result<Data, String> {
         let text = &self.frames.text;
         let inference = &mut self.inference;
-        let json = str::from_utf8(&text.rest()[..length]).map_err(|_| NOT_UTF8)?;
+        let json = text
+            .text_of(length)
+            .map_err(|problem| problem.to_string())?;
         let parse = |is_exact| value::parse(json, &text.window, is_exact);
         let typed = |value: &Value, schema: Arc<Schema>, dates: &Dates| {
             let value = typed::from_json(&schema, value, dates)

@@ -3,13 +3,14 @@
 use super::{
     Bookmark, Fault, Input, Item, Reader, Writer,
     charset::Charset,
-    text::{NOT_UTF8, TextInput, first_line},
+    text::{TextInput, first_line},
 };
 use schema::data::{Blob, Data, Kind, Schema, Text, Value, View};
 use std::{io::Write, sync::Arc};
 
 #[derive(Clone)]
 pub struct Options {
+    /// Records of bytes ignore it.
     pub charset: Charset,
     /// A string, bytes, or a struct with one string.
     pub schema: Arc<Schema>,
@@ -22,8 +23,9 @@ pub(super) struct LineReader {
 
 impl LineReader {
     pub(super) fn open(input: Input, options: Options) -> Result<Self, Fault> {
+        let is_text = *options.schema.kind() != Kind::Bytes;
         Ok(Self {
-            text: TextInput::open(input, options.charset)?,
+            text: TextInput::open(input, is_text.then_some(options.charset))?,
             schema: options.schema,
         })
     }
@@ -48,15 +50,15 @@ impl Reader for LineReader {
                 std::borrow::Cow::Borrowed(line),
             ))
         };
-        let value = match (self.schema.kind(), str::from_utf8(line)) {
-            (Kind::Bytes, _) => Some(Value::Bytes(Blob::from(line))),
-            (_, Err(_)) => None,
-            (Kind::Struct(_), Ok(line)) => Some(Value::Struct([string(line)].into())),
-            (_, Ok(line)) => Some(string(line)),
+        let value = match (self.schema.kind(), self.text.text_of(length)) {
+            (Kind::Bytes, _) => Ok(Value::Bytes(Blob::from(line))),
+            (_, Err(problem)) => Err(problem),
+            (Kind::Struct(_), Ok(line)) => Ok(Value::Struct([string(line)].into())),
+            (_, Ok(line)) => Ok(string(line)),
         };
         let item = match value {
-            Some(value) => Item::Record(Data::new(self.schema.clone(), value)),
-            None => self.text.bad(length, NOT_UTF8),
+            Ok(value) => Item::Record(Data::new(self.schema.clone(), value)),
+            Err(problem) => self.text.bad(length, &problem.to_string()),
         };
         self.text.is_unterminated = length == total;
         self.text.consume(total, 1);

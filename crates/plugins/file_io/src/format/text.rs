@@ -2,18 +2,16 @@
 
 use super::{
     Bookmark, Fault, Input, Item,
-    charset::{Charset, Decoder},
     codec::{self, Codec},
     magic,
 };
+use base::text::{Charset, Decoder, Problem};
 use bytes::Bytes;
 use std::{io::Read, sync::Arc};
 
 /// Maximum size of one record.
 pub(super) const MAX_RECORD_SIZE: usize = 16 << 20;
 const WINDOW_SIZE: usize = 256 << 10;
-pub(super) const NOT_UTF8: &str = "the text is not UTF-8, or not in the character set that is configured; set that of the \
-     file, such as windows-1252";
 
 /// Like [`first_line`].
 type FindLine = fn(&[u8], bool) -> Option<(usize, usize)>;
@@ -21,7 +19,9 @@ type FindLine = fn(&[u8], bool) -> Option<(usize, usize)>;
 pub(super) struct TextInput {
     pub(super) input: Input,
     source: Box<dyn Read + Send>,
-    decoder: Decoder,
+    charset: Charset,
+    /// `None` for UTF-8 and for records of bytes, which stay as they are.
+    decoder: Option<Decoder>,
     /// Bytes that were read and are not decoded yet.
     raw: Vec<u8>,
     /// Values share it.
@@ -38,8 +38,9 @@ pub(super) struct TextInput {
 }
 
 impl TextInput {
-    pub(super) fn open(input: Input, charset: Charset) -> Result<Self, Fault> {
-        let is_binary = charset == Charset::Binary;
+    /// Without a character set, the bytes stay as they are, whatever they begin with.
+    pub(super) fn open(input: Input, charset: Option<Charset>) -> Result<Self, Fault> {
+        let is_binary = charset.is_none();
         // Records of bytes may be compressed themselves, so there only gzip needs no ending.
         let codec = if is_binary && codec::split_ending(&input.name).1.is_none() {
             (*input.read(0..2)? == [0x1f, 0x8b]).then_some(Codec::Gzip)
@@ -56,15 +57,23 @@ impl TextInput {
             magic::refuse_known(&raw)?;
         }
 
-        let (charset, mark) = charset.detect(&raw);
+        let (charset, mark) = match charset {
+            Some(charset) => charset
+                .for_input(&raw)
+                .map_err(|error| Fault::Invalid(error.problem.to_string()))?,
+            None => (Charset::UTF_8, 0),
+        };
         raw.drain(..mark);
-        let start = (codec.is_none() && charset == Charset::Utf8).then_some(mark as u64);
+        let has_positions = codec.is_none() && charset.is_utf8() && !is_binary;
+        let start = has_positions.then_some(mark as u64);
+
         let window = Arc::default();
         let fault = None;
         let mut text = Self {
             input,
             source,
-            decoder: charset.decoder(),
+            charset,
+            decoder: (!charset.is_utf8()).then(|| charset.decoder()),
             raw,
             window,
             at: 0,
@@ -137,14 +146,16 @@ impl TextInput {
 
         let mut window = Vec::with_capacity(kept + self.raw.len());
         window.extend_from_slice(self.rest());
-        self.decoder.decode(&mut self.raw, &mut window);
-        if self.is_drained && !(self.raw.is_empty() && self.decoder.finish()) {
-            (self.is_drained, self.fault) = (
-                false,
-                Some(Fault::Incomplete(
-                    "the file ends within a character".to_owned(),
-                )),
-            );
+        match &mut self.decoder {
+            Some(decoder) => decoder.decode(&self.raw, &mut window),
+            None => window.extend_from_slice(&self.raw),
+        }
+        self.raw.clear();
+
+        if self.is_drained && !self.decoder.take().is_none_or(Decoder::finish) {
+            let reason = "the file ends within a character";
+            self.is_drained = false;
+            self.fault = Some(Fault::Incomplete(reason.to_owned()));
         }
 
         self.start = self.start.map(|start| start + self.at as u64);
@@ -172,6 +183,11 @@ impl TextInput {
                 return Ok(None);
             }
         }
+    }
+
+    /// Returns the first bytes of the rest as text, or the reason why their record is a bad one.
+    pub(super) fn text_of(&self, length: usize) -> Result<&str, Problem> {
+        str::from_utf8(&self.rest()[..length]).map_err(|_| Problem::Malformed(self.charset))
     }
 
     /// Returns the first bytes of the rest as a bad record.

@@ -5,7 +5,6 @@ use parking_lot::Mutex;
 use security::keyring::Keyring;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -24,7 +23,7 @@ pub struct PartStates {
 /// Where a file cannot be read, or is damaged.
 pub fn key_ids(files: &[PathBuf]) -> Result<BTreeSet<String>, String> {
     let read = |path: &Path| {
-        let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
+        let text = base::text::read_file(path).map_err(|error| error.to_string())?;
         Keyring::parse(&text).map_err(|error| error.to_string())
     };
 

@@ -16,12 +16,25 @@ const BATCH_LENGTH = 2 ** 19;
 
 /** @typedef {{ number: number, length: number, record: NewRecord }} Line */
 
+/** Decodes UTF-8, or UTF-16 with a byte order mark. @param {Uint8Array} content */
+function decode(content) {
+  const mark = content[0] * 256 + content[1];
+  const charset = mark === 0xfffe ? "UTF-16LE" : mark === 0xfeff ? "UTF-16BE" : "UTF-8";
+  try {
+    return new TextDecoder(charset, { fatal: true }).decode(content);
+  } catch (cause) {
+    const lines = new TextDecoder(charset).decode(content).split("\n");
+    const number = lines.findIndex((line) => line.includes("\ufffd")) + 1;
+    throw new Error(`line ${number} is not ${charset}; save the file as UTF-8`, { cause });
+  }
+}
+
 /** @param {File | undefined} file @returns {Promise<Line[]>} */
 async function readLines(file) {
   if (!file) throw new Error("choose a file");
   if (file.size > MAX_LENGTH)
     throw new Error(`the file exceeds ${bytes(MAX_LENGTH)}; use \`mainstem produce --json\``);
-  const text = new TextDecoder("utf-8", { fatal: true }).decode(await file.arrayBuffer());
+  const text = decode(new Uint8Array(await file.arrayBuffer()));
   return text.split("\n").flatMap((line, index) => {
     try {
       return line.trim()

@@ -6,7 +6,7 @@ use config::{Properties, policy::Refusal};
 use schema::{MAX_SCHEMA_BYTES, ResolvedReference, protobuf::tree::File};
 use std::{
     fs,
-    io::{self, Read},
+    io::Read,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -125,7 +125,7 @@ impl Imports {
     /// Returns the text of a file, and adds what it imports.
     fn read(&mut self, path: &Path) -> Result<String, String> {
         let text = fs::File::open(path)
-            .and_then(|file| io::read_to_string(file.take(MAX_SCHEMA_BYTES as u64 + 1)));
+            .and_then(|file| base::text::read(file.take(MAX_SCHEMA_BYTES as u64 + 1)));
         let text = text.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         for name in File::imports(&text).map_err(|error| format!("{}: {error}", path.display()))? {
             if self.seen.contains(&name) {

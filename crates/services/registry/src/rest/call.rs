@@ -220,11 +220,9 @@ impl Call {
             return Err(ApiError::new(415, message));
         }
 
-        let body = self
-            .body
-            .strip_prefix("\u{feff}".as_bytes())
-            .unwrap_or(&self.body)
-            .trim_ascii_end();
+        let text = base::text::decode(&self.body)
+            .map_err(|error| ApiError::new(400, format!("The body is not valid JSON: {error}")))?;
+        let body = text.as_bytes().trim_ascii_end();
         match body.trim_ascii_start().first() {
             None => Err(ApiError::new(
                 422,

@@ -35,7 +35,7 @@ pub fn script_tests(script: &str) -> Vec<ScriptTest> {
     };
     let mut tests = vec![empty("statements")];
 
-    for line in script.trim_start_matches('\u{feff}').lines() {
+    for line in script.lines() {
         let directive = line
             .trim()
             .strip_prefix("--@")
@@ -107,8 +107,7 @@ fn read_script(path: &str, folder: &Path, depth: usize) -> Result<String, Error>
             "RUN SCRIPT '{path}' is nested more than {MAX_SCRIPT_DEPTH} deep."
         )));
     }
-    let script =
-        std::fs::read_to_string(path).or_else(|_| std::fs::read_to_string(folder.join(path)));
+    let script = base::text::read_file(path).or_else(|_| base::text::read_file(folder.join(path)));
     script.map_err(|error| Error::new(format!("RUN SCRIPT cannot read '{path}': {error}")))
 }
 

@@ -56,8 +56,8 @@ fn a_file_is_read_however_it_was_saved() {
     let cases: [(&[u8], &str); 6] = [
         (b"a=\xc3\xa9", "\u{e9}"),
         (b"\xef\xbb\xbfa=\xc3\xa9\r\n", "\u{e9}"),
-        (b"# Schl\xfcssel\na=\xe9", "\u{e9}"),
-        (b"\xef\xbb\xbfa=\xe9", "\u{e9}"),
+        (b"# Schl\xfcssel\na=\xc3\xa9", "\u{e9}"),
+        (b"\xff\xfea\0=\0\xe9\0\r\0\n\0", "\u{e9}"),
         (b"a=\\u00e9\r", "\u{e9}"),
         (b"a", ""),
     ];
@@ -69,21 +69,19 @@ fn a_file_is_read_however_it_was_saved() {
             "{bytes:?}"
         );
     }
+}
 
-    let utf_16 = |mark: Option<u16>, to_bytes: fn(u16) -> [u8; 2]| {
-        mark.into_iter()
-            .chain("a=1".encode_utf16())
-            .flat_map(to_bytes)
-            .collect::<Vec<u8>>()
-    };
-
-    for mark in [None, Some(0xfeff)] {
-        for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-            let error = read_properties(&utf_16(mark, to_bytes))
-                .expect_err("it is no text in bytes")
-                .to_string();
-            assert!(error.contains("in UTF-16; save it as UTF-8"), "{error}");
-        }
+#[test]
+fn no_character_set_is_guessed() {
+    for (bytes, start) in [
+        (&b"# \xfc\na=\xe9"[..], "line 2: the text is not UTF-8"),
+        (b"a=b\\\n#\xe9", "line 1: the text is not UTF-8"),
+        (b"a\0=\x001\0", "line 1: the text looks like UTF-16LE"),
+        (b"\0a\0=\x001", "line 1: the text looks like UTF-16BE"),
+    ] {
+        let error = read_properties(bytes).unwrap_err().to_string();
+        assert!(error.starts_with(start), "{error}");
+        assert!(error.ends_with("save the file as UTF-8"), "{error}");
     }
 }
 

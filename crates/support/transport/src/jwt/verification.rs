@@ -84,8 +84,8 @@ enum Material {
 
 /// Reads a JWK set. Keys of other types or for other uses are left out.
 pub fn read_keys(json: &[u8]) -> Result<Vec<Key>, &'static str> {
-    let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
-    let set: Value = serde_json::from_slice(json).map_err(|_| "it is not JSON")?;
+    let json = base::text::decode(json).map_err(|_| "it is not JSON in UTF-8")?;
+    let set: Value = serde_json::from_str(&json).map_err(|_| "it is not JSON")?;
     let keys = set["keys"].as_array().ok_or("it has no list `keys`")?;
     let keys: Vec<_> = keys.iter().filter_map(Key::read).collect();
     match keys.len() {

@@ -185,14 +185,13 @@ impl TokenSource {
         }
 
         let content = self.endpoint.get().await?;
-        match String::from_utf8_lossy(&content)
-            .trim_start_matches('\u{feff}')
-            .trim()
-        {
-            "" => Err(Error::File {
-                path: self.endpoint.to_string(),
-                reason: "it is empty".to_owned(),
-            }),
+        let unusable = |reason: String| Error::File {
+            path: self.endpoint.to_string(),
+            reason,
+        };
+        let text = base::text::decode(&content).map_err(|error| unusable(error.to_string()))?;
+        match text.trim() {
+            "" => Err(unusable("it is empty".to_owned())),
             token => Ok(AccessToken::new(token, None, now_ms())),
         }
     }

@@ -43,7 +43,6 @@ impl Jaas {
         let expected = |what: &str| {
             format!("sections such as `KafkaServer {{ MODULE required OPTIONS; }};`, but {what}")
         };
-        let text = text.trim_start_matches('\u{feff}');
         let mut tokens = tokens(text, sign_in_file)
             .map_err(expected)?
             .into_iter()
@@ -272,7 +271,7 @@ mod tests {
 
     #[test]
     fn reads_the_sections_of_a_file() {
-        let text = "\u{feff}// users\r\nKafkaServer{\r\n a.M required user_a=\"}\";\r\n b.N required;\r\n};\r\nClient {}";
+        let text = "// users\r\nKafkaServer{\r\n a.M required user_a=\"}\";\r\n b.N required;\r\n};\r\nClient {}";
         let sections = Jaas::parse_file(text).unwrap();
         let classes: Vec<_> = sections["KafkaServer"]
             .iter()

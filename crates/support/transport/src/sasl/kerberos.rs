@@ -160,7 +160,7 @@ pub(crate) fn module_of_jaas_file() -> Result<Option<Jaas>, String> {
         return Ok(None);
     };
 
-    let text = fs::read_to_string(path)
+    let text = base::text::read_file(path)
         .map_err(|error| format!("cannot read the JAAS file {path}: {error}"))?;
     let mut sections =
         Jaas::parse_file(&text).map_err(|expected| format!("{path} must have {expected}"))?;

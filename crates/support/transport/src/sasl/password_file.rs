@@ -68,10 +68,10 @@ fn read(path: &Path) -> io::Result<Vec<String>> {
     if !metadata.is_file() || metadata.len() > MAX_BYTES {
         return Err(io::Error::other("it is not a file of at most 16 KiB"));
     }
-    let text = io::read_to_string(fs::File::open(path)?.take(MAX_BYTES))?;
+    let text = base::text::read(fs::File::open(path)?.take(MAX_BYTES))?;
 
-    let lines = text.trim_start_matches('\u{feff}').lines();
-    let passwords: Vec<_> = lines
+    let passwords: Vec<_> = text
+        .lines()
         .filter(|line| !line.is_empty())
         .map(str::to_owned)
         .collect();

@@ -56,8 +56,8 @@ impl UserFile {
             path: jaas_file.to_owned(),
             reason,
         };
-        let bytes = fs::read(jaas_file).map_err(|cause| error(cause.to_string()))?;
-        let entries = Jaas::parse_file(&String::from_utf8_lossy(&bytes));
+        let text = base::text::read_file(jaas_file).map_err(|cause| error(cause.to_string()))?;
+        let entries = Jaas::parse_file(&text);
         let entries = entries.map_err(|expected| error(format!("expected {expected}")))?;
         let [module] = entries.get(entry).map_or(&[][..], Vec::as_slice) else {
             return Err(error(format!(

@@ -4,7 +4,7 @@ use crate::{
     commands::roles,
     failure::{Exit, Failure},
 };
-use base::CollectOrdered;
+use base::{CollectOrdered, text::Charset};
 use clap::Args;
 use config::Properties;
 use serde_json::{Map, Value};
@@ -109,18 +109,19 @@ fn read(path: &PathBuf) -> Result<Content, Failure> {
     };
     let bytes = fs::read(path).map_err(|error| failed(&error))?;
 
-    // Editors on Windows put a byte-order mark in front.
-    let text = bytes
-        .strip_prefix(b"\xef\xbb\xbf")
-        .unwrap_or(&bytes)
-        .trim_ascii_start();
-    if text.starts_with(b"{") || text.starts_with(b"[") {
-        return serde_json::from_slice(text)
+    // A properties file may have any bytes in its comments, so its own reader judges it.
+    let (charset, mark_length) = Charset::UTF_8
+        .for_input(&bytes)
+        .map_err(|error| failed(&error))?;
+    let text = charset.decode_part_lossy(&bytes[mark_length..]);
+    if text.trim_start().starts_with(['{', '[']) {
+        let json = base::text::decode(&bytes).map_err(|error| failed(&error))?;
+        return serde_json::from_str(&json)
             .map(Content::Json)
             .map_err(|error| failed(&error));
     }
 
-    if let Some(line) = before_json(text) {
+    if let Some(line) = before_json(&text) {
         return Err(failed(&format!("JSON has no comments; remove `{line}`")));
     }
     config::read_properties(&bytes)
@@ -130,8 +131,7 @@ fn read(path: &PathBuf) -> Result<Content, Failure> {
 
 /// Returns the first line of a text in which only comments, or a Markdown code fence, stand before
 /// JSON.
-fn before_json(text: &[u8]) -> Option<String> {
-    let text = String::from_utf8_lossy(text);
+fn before_json(text: &str) -> Option<String> {
     let is_comment = |line: &str| {
         ["#", "//", "/*", "*", "```"]
             .iter()

@@ -17,7 +17,6 @@ use inspect::{
 use jiff::ZonedDateTime;
 use std::{
     collections::BTreeMap,
-    fs,
     path::{Path, PathBuf},
 };
 use terminal::counted;
@@ -161,7 +160,7 @@ impl From<Error> for Failure {
 
 fn read_file(path: &Path) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     let wrong = |reason: String| Failure::new(Exit::Usage, format!("{}: {reason}", path.display()));
-    let text = fs::read_to_string(path).map_err(|error| wrong(error.to_string()))?;
+    let text = base::text::read_file(path).map_err(|error| wrong(error.to_string()))?;
     parse_offsets(&text).map_err(|error| wrong(error.to_string()))
 }
 

@@ -158,16 +158,15 @@ impl Encoders {
                 continue;
             };
 
-            let json =
-                str::from_utf8(json).map_err(|_| format!("the {part} is not JSON in UTF-8"))?;
+            let json = base::text::decode(json).map_err(|_| {
+                format!(
+                    "the {part} is not JSON in UTF-8; save the file as UTF-8, or set `--encoding`"
+                )
+            })?;
             let mut encoded = Vec::with_capacity(json.len());
             SchemaId::Id(*id).write(&mut encoded);
 
-            let result = schema.from_json(
-                json.trim_start_matches('\u{feff}'),
-                message.as_deref(),
-                &mut encoded,
-            );
+            let result = schema.from_json(&json, message.as_deref(), &mut encoded);
             result.map_err(|error| format!("the {part} does not fit the schema {id}: {error}"))?;
             *bytes = Some(encoded.into());
 

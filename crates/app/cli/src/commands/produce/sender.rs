@@ -8,7 +8,7 @@ use super::{
     template::{ParseError, Template},
     unreadable,
     unused_schemas::UnusedSchemas,
-    windows::{LineEnds, has_only_returns, mark_length, without_returns},
+    windows::{LineEnds, has_only_returns, without_returns},
 };
 use crate::{
     failure::{Exit, Failure, description_of},
@@ -205,26 +205,14 @@ impl<'a> RecordSender<'a> {
         let mut is_first = true;
 
         loop {
-            ready(&input.source).await.map_err(|error| broken(&error))?;
+            ready(&input.source.file)
+                .await
+                .map_err(|error| broken(&error))?;
             let chunk = match input
                 .records(used, delimiter)
                 .map_err(|error| broken(&error))?
             {
-                Step::Records(chunk) => {
-                    // PowerShell and Notepad write UTF-16. Its newline has two bytes, so the lines
-                    // would be split wrongly.
-                    if is_first
-                        && [b"\xff\xfe", b"\xfe\xff"]
-                            .iter()
-                            .any(|mark| chunk.starts_with(*mark))
-                    {
-                        note!(
-                            "warning: the input looks like UTF-16, and only UTF-8 is split into \
-                             the right lines; convert it with `iconv -f UTF-16 -t UTF-8`"
-                        );
-                    }
-                    chunk
-                }
+                Step::Records(chunk) => chunk,
                 Step::Unfinished => {
                     used = 0;
                     self.check_length(input.buffered_len())?;
@@ -237,12 +225,10 @@ impl<'a> RecordSender<'a> {
             };
 
             // Only the last chunk lacks a newline, so this one is then the whole input.
-            let is_unsplit = is_first && delimiter == b"\n" && !is_json && has_only_returns(chunk);
-            let mark = if mem::take(&mut is_first) {
-                mark_length(chunk)
-            } else {
-                0
-            };
+            let is_unsplit = mem::take(&mut is_first)
+                && delimiter == b"\n"
+                && !is_json
+                && has_only_returns(chunk);
             if is_unsplit {
                 note!(
                     "warning: the input has carriage returns but no newline, so it is one record; \
@@ -252,7 +238,7 @@ impl<'a> RecordSender<'a> {
                 ends.add_lines(chunk);
             }
 
-            let lines = splitter.split(&chunk[mark..]);
+            let lines = splitter.split(chunk);
             let lines = lines.map(|line| {
                 if strips_returns {
                     without_returns(line)
@@ -270,17 +256,17 @@ impl<'a> RecordSender<'a> {
         let mut input = self.arguments.input().await?;
         let mut used = 0;
         let mut ends = LineEnds::default();
-        let mut is_first = template.is_text();
         loop {
-            ready(&input.source).await.map_err(|error| broken(&error))?;
+            ready(&input.source.file)
+                .await
+                .map_err(|error| broken(&error))?;
             let (unread, grew) = input.more(used).map_err(|error| broken(&error))?;
-            used = if is_first { mark_length(unread) } else { 0 };
+            used = 0;
             let now = now_ms();
             while used < unread.len() {
                 match template.read(&unread[used..], !grew) {
                     Ok((parsed, length)) => {
                         self.line += 1;
-                        is_first = false;
                         ends.add(parsed.value.as_deref().unwrap_or_default());
                         self.parsed(parsed, now).await?;
                         used += length;

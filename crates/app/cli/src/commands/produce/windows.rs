@@ -1,20 +1,5 @@
-//! What editors on Windows add to text: a byte-order mark before the first line, and a carriage
-//! return at the end of each.
+//! The carriage return that editors on Windows add at the end of each line.
 use std::str;
-
-/// Returns the length of the byte-order mark at the front of the input. It is zero unless the input
-/// is text in UTF-8.
-pub(super) fn mark_length(input: &[u8]) -> usize {
-    const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
-    // The last character may not be complete yet.
-    let is_text =
-        || str::from_utf8(input).map_or_else(|error| error.error_len().is_none(), |_| true);
-    if input.starts_with(BYTE_ORDER_MARK) && is_text() {
-        BYTE_ORDER_MARK.len()
-    } else {
-        0
-    }
-}
 
 /// Returns a line without the carriage returns at its end.
 pub(super) fn without_returns(mut line: &[u8]) -> &[u8] {
@@ -79,23 +64,6 @@ impl LineEnds {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_text_has_a_mark() {
-        for (input, length) in [
-            (&b"\xef\xbb\xbfk1:v1\n"[..], 3),
-            ("\u{feff}ü".as_bytes(), 3),
-            // A character is not complete.
-            (b"\xef\xbb\xbfa\xc3", 3),
-            (b"\xef\xbb\xbf", 3),
-            (b"\xef\xbb\xbf\xff\n", 0),
-            (b"\xef\xbb", 0),
-            (b"k1:v1\n", 0),
-            (b"", 0),
-        ] {
-            assert_eq!(mark_length(input), length, "{}", input.escape_ascii());
-        }
-    }
 
     #[test]
     fn only_returns_at_the_end_of_a_line_count() {

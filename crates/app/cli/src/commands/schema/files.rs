@@ -406,25 +406,7 @@ fn read_text(path: &Path) -> Result<String, Failure> {
         )));
     }
 
-    // PowerShell writes UTF-16.
-    let utf16 = |unit: fn([u8; 2]) -> u16, bytes: &[u8]| {
-        String::from_utf16(
-            &bytes
-                .as_chunks()
-                .0
-                .iter()
-                .map(|pair| unit(*pair))
-                .collect::<Vec<_>>(),
-        )
-        .ok()
-    };
-
-    let text = match &bytes[..] {
-        [0xff, 0xfe, rest @ ..] => utf16(u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => utf16(u16::from_be_bytes, rest),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(str::to_owned),
-    };
-    let text = text.ok_or_else(|| refuse("it is not text in UTF-8 or UTF-16"))?;
+    let text = base::text::decode(&bytes).map_err(|error| refuse(&error.to_string()))?;
     if text.trim().is_empty() {
         Err(refuse("it is empty"))
     } else {

@@ -265,7 +265,7 @@ pub(super) fn read_copies(files: &[PathBuf]) -> Result<Keyring, Failure> {
 }
 
 pub(super) fn read(file: &Path) -> Result<String, Failure> {
-    fs::read_to_string(file).map_err(|error| {
+    base::text::read_file(file).map_err(|error| {
         let exit = if error.kind() == io::ErrorKind::NotFound {
             Exit::NotFound
         } else {

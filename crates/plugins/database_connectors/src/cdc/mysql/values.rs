@@ -92,30 +92,11 @@ impl Charset {
 
     /// Returns the text, or `None` if the bytes stay as they are.
     pub(super) fn decode(self, bytes: &[u8]) -> Option<String> {
-        /// MySQL's `latin1` is Windows-1252.
-        const FROM_0X80: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
+        let decode = |charset: base::text::Charset| charset.decode_part(bytes).map(String::from);
         match self {
-            Self::Latin1 if !bytes.is_ascii() => {
-                let special = |byte: u8| {
-                    FROM_0X80
-                        .chars()
-                        .nth(byte.checked_sub(0x80).filter(|it| *it < 32)?.into())
-                };
-                Some(
-                    bytes
-                        .iter()
-                        .map(|byte| special(*byte).unwrap_or(char::from(*byte)))
-                        .collect(),
-                )
-            }
-            Self::Utf16 => {
-                let units = bytes
-                    .as_chunks()
-                    .0
-                    .iter()
-                    .map(|pair| u16::from_be_bytes(*pair));
-                char::decode_utf16(units).map(Result::ok).collect()
-            }
+            // MySQL's `latin1` is Windows-1252.
+            Self::Latin1 if !bytes.is_ascii() => decode(base::text::Charset::WINDOWS_1252),
+            Self::Utf16 => decode(base::text::Charset::UTF_16BE),
             Self::Utf32 => bytes
                 .as_chunks()
                 .0

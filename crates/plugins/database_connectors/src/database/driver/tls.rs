@@ -5,6 +5,7 @@
 //! `webpki` takes none.
 
 use super::Error;
+use base::text::Charset;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::{
@@ -100,8 +101,12 @@ fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
         return Ok(vec![bytes.into()]);
     }
 
-    let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    let found: Vec<_> = CertificateDer::pem_slice_iter(text)
+    // The comments around certificates may have any bytes.
+    let (charset, mark_length) = Charset::UTF_8
+        .for_input(&bytes)
+        .map_err(|error| failed(&error))?;
+    let text = charset.decode_part_lossy(&bytes[mark_length..]);
+    let found: Vec<_> = CertificateDer::pem_slice_iter(text.as_bytes())
         .collect::<Result<_, _>>()
         .map_err(|error| failed(&error))?;
     if found.is_empty() {

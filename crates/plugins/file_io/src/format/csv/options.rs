@@ -98,7 +98,7 @@ impl Default for Options {
 
         let numbered = |number| format!("column_{number}");
         Self {
-            charset: Charset::Utf8,
+            charset: Charset::UTF_8,
             dialect,
             detects_separator: true,
             tries_backslash: false,

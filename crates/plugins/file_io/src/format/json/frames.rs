@@ -57,7 +57,7 @@ pub(super) struct Frames {
 
 impl Frames {
     pub(super) fn open(input: Input, options: &Options) -> Result<Self, Fault> {
-        let mut text = TextInput::open(input, options.charset)?;
+        let mut text = TextInput::open(input, Some(options.charset))?;
         let framing = if options.has_lines {
             Framing::Lines
         } else {

@@ -15,10 +15,7 @@ const ALWAYS_ALLOWED_VALUES: usize = 5_000_000;
 const MIN_BYTES_PER_VALUE: usize = 8;
 
 pub(super) fn parse(body: &[u8]) -> Result<Value> {
-    let mut reader = Reader::new(
-        body.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(body),
-        &Dialect::CONNECT,
-    );
+    let mut reader = Reader::new(body, &Dialect::CONNECT);
     let mut budget = ALWAYS_ALLOWED_VALUES
         .max(body.len() / MIN_BYTES_PER_VALUE)
         .max(max_decoded_bytes() / size_of::<Value>());

@@ -7,7 +7,7 @@
 use super::providers::fill;
 use config::ServerConfig;
 use security::Mechanism;
-use std::{collections::BTreeMap, fs};
+use std::collections::BTreeMap;
 use transport::sasl::{Jaas, JavaOptions, Kerberos};
 
 const PACKAGE: &str = "org.apache.kafka.common.security";
@@ -142,7 +142,7 @@ fn section(
         return Ok(Vec::new());
     };
 
-    let text = fs::read_to_string(path)
+    let text = base::text::read_file(path)
         .map_err(|error| format!("cannot read the JAAS file {path}: {error}"))?;
     let mut sections =
         Jaas::parse_file(&text).map_err(|expected| format!("{path} must have {expected}"))?;
@@ -166,6 +166,7 @@ fn section(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     #[test]
     fn the_file_of_kafka_opts_has_a_section_for_each_listener() {

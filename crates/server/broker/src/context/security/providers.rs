@@ -80,7 +80,13 @@ fn look_up(provider: &str, class: &str, reference: &str) -> Result<String, Strin
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
         Some("FileConfigProvider") => {
             let values = config::read_properties(&read(Path::new(path))?);
-            let mut values = values.map_err(|_| format!("{path} is not a properties file"))?;
+            let mut values = values.map_err(|error| match error {
+                // The reason could quote a secret.
+                config::Error::Syntax { line, .. } => {
+                    format!("{path} is not a properties file in UTF-8; see its line {line}")
+                }
+                _ => format!("{path} is not a properties file"),
+            })?;
             values
                 .remove(key)
                 .ok_or_else(|| format!("{path} has no `{key}`"))

@@ -27,7 +27,7 @@ pub enum Error {
     #[error("the server's {VARIABLES_SETTING} is no regular expression")]
     InvalidPattern,
     /// It does not tell whether a file outside that directory exists.
-    #[error("{0} is no properties file in the server's {DIRECTORY_SETTING}")]
+    #[error("{0} is no properties file in UTF-8 in the server's {DIRECTORY_SETTING}")]
     ForbiddenFile(String),
     #[error("a secret in a file needs the server's setting {DIRECTORY_SETTING}")]
     NoDirectory,
