@@ -13,7 +13,6 @@ mod gzip;
 mod lz4;
 mod snappy;
 mod stream;
-mod xxh32;
 mod zstandard;
 
 pub(crate) use encoder::Encoder;

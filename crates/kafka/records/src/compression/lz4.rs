@@ -7,12 +7,16 @@
 //!
 //! Source: the LZ4 frame format description; KIP-57 (the header checksum as the format says, since
 //! message format v1).
-use super::{Fault, Output, encoder::Blocks, stream::Pieces, xxh32::xxh32};
+use super::{Fault, Output, encoder::Blocks, stream::Pieces};
 use lz4_flex::block::{
     CompressTable, DecompressError, compress_into_with_table, decompress_into,
     decompress_into_with_dict, get_maximum_output_size,
 };
 use std::{io, ops::Range};
+use xxhash_rust::xxh32::xxh32;
+
+/// The seed of all checksums in a frame.
+const SEED: u32 = 0;
 
 const MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 /// Of a block's length: the block is stored as it is.
@@ -69,7 +73,7 @@ pub(super) fn inflate(
         }
     }
 
-    if frame.content_checksum && input.u32()? != xxh32(out.inflated()) {
+    if frame.content_checksum && input.u32()? != xxh32(out.inflated(), SEED) {
         return Err(Fault::broken("the checksum of the content is wrong"));
     }
     if frame
@@ -197,7 +201,7 @@ impl Frame {
         if block.len() > self.max_block_len {
             return Err(Fault::broken("a block is larger than its frame allows"));
         }
-        if self.block_checksums && input.u32()? != xxh32(block) {
+        if self.block_checksums && input.u32()? != xxh32(block, SEED) {
             return Err(Fault::broken("the checksum of a block is wrong"));
         }
 
@@ -235,7 +239,7 @@ impl Frame {
         } else {
             None
         };
-        let checksum = xxh32(&descriptor[..descriptor.len() - input.0.len()]) >> 8;
+        let checksum = xxh32(&descriptor[..descriptor.len() - input.0.len()], SEED) >> 8;
         let is_right = input.take(1)? == [checksum as u8];
         if !is_right && head_checksum == HeadChecksum::Verified {
             return Err(Fault::broken("the checksum of the frame's head is wrong"));
