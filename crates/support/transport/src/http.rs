@@ -398,7 +398,7 @@ impl Parts {
 
     /// Returns the whole URL. A parser of URLs resolves `..` and reads `\` as `/`, which would
     /// address another resource.
-    fn target(&self) -> Result<reqwest::Url, Error> {
+    fn target(&self) -> Result<::url::Url, Error> {
         let path = self.path_and_query.split('?').next().unwrap_or_default();
         if !path.is_empty() && !path.starts_with('/') {
             return Err(self.invalid("the path does not begin with `/`"));
@@ -416,7 +416,7 @@ impl Parts {
             self.url,
             self.path_and_query.replace('\\', "%5C").replace('#', "%23")
         );
-        reqwest::Url::parse(&text).map_err(|error| self.invalid(&error.to_string()))
+        ::url::Url::parse(&text).map_err(|error| self.invalid(&error.to_string()))
     }
 
     fn connector(&self, proxy: Option<reqwest::Proxy>) -> Result<reqwest::Client, Error> {

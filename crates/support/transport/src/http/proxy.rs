@@ -22,7 +22,7 @@ const BYPASS_DURATION: Duration = Duration::from_secs(300);
 /// An HTTP proxy that a setting names. `Debug` shows no password.
 #[derive(Clone)]
 pub struct Proxy {
-    url: reqwest::Url,
+    url: url::Url,
     /// Hosts in lower case. Each may begin or end with `*`.
     exceptions: Vec<String>,
 }
@@ -36,7 +36,7 @@ impl Proxy {
         } else {
             "http://"
         };
-        let mut url = reqwest::Url::parse(&format!("{scheme}{address}")).ok()?;
+        let mut url = url::Url::parse(&format!("{scheme}{address}")).ok()?;
         url.set_port(port.or(url.port())).ok()?;
         if !user.is_empty() {
             url.set_username(&percent_encode(user)).ok()?;
@@ -88,6 +88,8 @@ impl fmt::Debug for Proxy {
 #[derive(Debug)]
 pub(super) struct Proxies {
     matcher: Matcher,
+    /// Whether a host is this machine. Tests replace it, because all their servers are.
+    is_local: fn(&str) -> bool,
     /// Servers as `HOST:PORT`, and since when they are contacted directly.
     bypassed: Mutex<Vec<(String, Instant)>>,
 }
@@ -125,14 +127,15 @@ impl Proxies {
             .ok()?;
         Some(Self {
             matcher,
+            is_local: is_loopback,
             bypassed: Mutex::default(),
         })
     }
 
     /// Returns the proxy for a server, or `None` if it is contacted directly.
     pub(super) fn select(&self, server: &Url) -> Option<reqwest::Proxy> {
-        if !server.is_https() || is_loopback(server.host()) || self.is_bypassed(&server.authority())
-        {
+        let is_local = (self.is_local)(server.host());
+        if !server.is_https() || is_local || self.is_bypassed(&server.authority()) {
             return None;
         }
         let selected = self

@@ -16,7 +16,7 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
 #[derive(Clone, PartialEq, Eq)]
 pub struct Url {
     is_https: bool,
-    /// An IPv6 address is in brackets.
+    /// In the form to which requests connect: a name in lower case, an IPv6 address in brackets.
     host: String,
     port: u16,
     path: String,
@@ -36,6 +36,8 @@ impl UrlError {
 }
 
 const WRONG_SCHEME: UrlError = UrlError("expected an `http://` or `https://` URL");
+const INVALID_HOST: UrlError = UrlError("it has no valid host");
+const INVALID_PORT: UrlError = UrlError("it has no valid port");
 
 impl Url {
     /// Parses a URL with a scheme. The default ports are 80 and 443.
@@ -72,27 +74,22 @@ impl Url {
             "https" => true,
             _ => return Err(WRONG_SCHEME),
         };
+
+        // The path and the credentials stay as they are written, so a password may have `#` or `?`.
         let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         let (credentials, authority) = match authority.rsplit_once('@') {
             Some((credentials, authority)) => (Some(percent_decode(credentials)), authority),
             None => (None, authority),
         };
-        let (host, port) = split_port(authority);
-        let port = match port {
-            Some(digits) => digits
-                .parse()
-                .map_err(|_| UrlError("it has no valid port"))?,
-            None if is_https => 443,
-            None => http_port,
-        };
 
-        let is_forbidden =
-            |character: char| character.is_whitespace() || "?#\\".contains(character);
-        if host.contains(is_forbidden)
-            || reqwest::Url::parse(&format!("http://{host}:{port}/")).is_err()
-        {
-            return Err(UrlError("it has no valid host"));
-        }
+        let server = parse_server(scheme, authority)?;
+        let host = server.host_str().ok_or(INVALID_HOST)?;
+        // `url` forgets a port that is the default of the scheme.
+        let has_port = split_port(authority).1.is_some();
+        let port = match server.port_or_known_default() {
+            Some(port) if is_https || has_port => port,
+            _ => http_port,
+        };
 
         if path.contains(['?', '#']) {
             return Err(UrlError("it must not have a query or a fragment"));
@@ -131,6 +128,25 @@ impl Url {
     pub(crate) fn host(&self) -> &str {
         without_brackets(&self.host)
     }
+}
+
+/// Parses `HOST[:PORT]`.
+fn parse_server(scheme: &str, authority: &str) -> Result<url::Url, UrlError> {
+    // As a browser does, `url` would drop these, or end the host there.
+    let is_forbidden = |character: char| {
+        character.is_whitespace() || character.is_control() || "?#\\".contains(character)
+    };
+    if authority.contains(is_forbidden) {
+        return Err(INVALID_HOST);
+    }
+    if authority.ends_with(':') {
+        return Err(INVALID_PORT);
+    }
+
+    url::Url::parse(&format!("{scheme}://{authority}")).map_err(|error| match error {
+        url::ParseError::InvalidPort => INVALID_PORT,
+        _ => INVALID_HOST,
+    })
 }
 
 impl fmt::Display for Url {
@@ -224,7 +240,13 @@ mod tests {
             ),
             ("schema_registry:1", None, Some("http://schema_registry:1")),
             ("host", None, Some("http://host:7")),
+            ("HOST:80", None, Some("http://host:80")),
+            ("0x7f.1", None, Some("http://127.0.0.1:7")),
+            ("me:a#?@host", None, Some("http://host:7")),
             ("ftp://host", None, None),
+            ("http:///path", None, None),
+            ("http://a:", None, None),
+            ("http://a\tb", None, None),
             ("http://", None, None),
             ("http://:1", None, None),
             ("http://a b", None, None),

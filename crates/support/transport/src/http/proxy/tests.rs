@@ -92,7 +92,11 @@ async fn requests_at_proxy(status: u16) -> Vec<String> {
     let proxies = Proxies::new(
         &format!("http://me:a%40b@{}", listener.local_addr().unwrap()),
         "",
-    );
+    )
+    .map(|proxies| Proxies {
+        is_local: |_| false,
+        ..proxies
+    });
     let (heads, seen) = std::sync::mpsc::channel();
     tokio::spawn(async move {
         loop {
@@ -115,8 +119,7 @@ async fn requests_at_proxy(status: u16) -> Vec<String> {
         ..Client::new()
     };
 
-    // This spelling of 127.0.0.1 is not exempt from the proxy.
-    let url = Url::parse(&format!("https://127.1:{port}")).unwrap();
+    let url = Url::parse(&format!("https://127.0.0.1:{port}")).unwrap();
     for _ in 0..2 {
         assert_eq!(
             client
