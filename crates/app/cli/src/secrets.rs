@@ -2,7 +2,7 @@
 use crate::{
     cluster::ClusterArguments,
     failure::{Exit, Failure},
-    profiles, text,
+    profiles,
 };
 use client::admin::ScramMechanism;
 use config::Properties;
@@ -13,9 +13,7 @@ use std::{
 
 /// Returns 128 random bits as hexadecimal digits, which need no quoting in any file, URL or shell.
 pub(crate) fn new_password() -> String {
-    let mut digits = Vec::new();
-    text::hex(&mut digits, &rand::random::<[u8; 16]>());
-    String::from_utf8_lossy(&digits).into_owned()
+    base::hex::to_hex(&rand::random::<[u8; 16]>())
 }
 
 /// Creates a file that only its owner can read. Never replaces one.

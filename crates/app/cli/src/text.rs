@@ -73,16 +73,6 @@ pub(crate) fn delimiter(text: &str) -> Result<Vec<u8>, String> {
     }
 }
 
-pub(crate) fn hex(out: &mut Vec<u8>, bytes: &[u8]) {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    out.extend(bytes.iter().flat_map(|byte| {
-        [
-            DIGITS[usize::from(byte >> 4)],
-            DIGITS[usize::from(byte & 15)],
-        ]
-    }));
-}
-
 pub(crate) fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
     base::hex::from_hex(str::from_utf8(text).ok()?)
 }
@@ -195,7 +185,7 @@ mod tests {
     #[test]
     fn hex_goes_both_ways() {
         let mut out = Vec::new();
-        hex(&mut out, b"\0\xffa");
+        base::hex::write_hex(b"\0\xffa", &mut out);
         assert_eq!(out, b"00ff61");
         assert_eq!(from_hex(b"00fF61").as_deref(), Some(&b"\0\xffa"[..]));
         for wrong in [&b"0"[..], b"0g", b"+1"] {

@@ -2,10 +2,19 @@
 
 /// Returns two digits for each byte.
 pub fn to_hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits
-        .map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)]))
-        .collect()
+    digits(bytes).map(char::from).collect()
+}
+
+/// Appends two digits for each byte.
+pub fn write_hex(bytes: &[u8], out: &mut Vec<u8>) {
+    out.extend(digits(bytes));
+}
+
+fn digits(bytes: &[u8]) -> impl Iterator<Item = u8> {
+    let digit = |number: u8| b"0123456789abcdef"[usize::from(number)];
+    bytes
+        .iter()
+        .flat_map(move |byte| [digit(byte >> 4), digit(byte & 15)])
 }
 
 /// Reads pairs of digits in either case. Returns `None` for anything else.

@@ -3,6 +3,9 @@
 //! Each byte has seven bits of the number, the lowest first, and a flag that another byte follows.
 //! Kafka's messages and records have readers of their own, which refuse what Kafka refuses.
 
+/// The most bytes that a number of 64 bits has.
+pub const MAX_VARINT_LENGTH: usize = 10;
+
 const MORE_FOLLOWS: u8 = 0x80;
 
 /// Appends a number.
@@ -20,7 +23,7 @@ pub fn write_varint(mut number: u64, bytes: &mut Vec<u8>) {
 pub fn split_varint(bytes: &mut &[u8]) -> Option<u64> {
     let last = bytes
         .iter()
-        .take(10)
+        .take(MAX_VARINT_LENGTH)
         .position(|byte| byte & MORE_FOLLOWS == 0)?;
     let encoded = bytes.split_off(..=last)?;
 

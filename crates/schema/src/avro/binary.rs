@@ -4,6 +4,7 @@
 //! record without fields, can be repeated without end; so the values of one record are counted.
 
 use crate::{Error, budget::ValueBudget};
+use base::varint::{to_zigzag, write_varint};
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -129,12 +130,7 @@ pub(super) fn too_large() -> Error {
 }
 
 pub(super) fn long(bytes: &mut Vec<u8>, number: i64) {
-    let mut number = ((number << 1) ^ (number >> 63)).cast_unsigned();
-    while number >= 0x80 {
-        bytes.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
-    }
-    bytes.push(number.to_le_bytes()[0]);
+    write_varint(to_zigzag(number), bytes);
 }
 
 pub(super) fn count(bytes: &mut Vec<u8>, number: usize) {

@@ -418,15 +418,10 @@ impl<'a, 'b> Reader<'a, 'b> {
     }
 
     fn varint(&mut self) -> Result<u64> {
-        let mut number = 0;
-        for shift in (0..70).step_by(7) {
-            let byte = self.take(1)?[0];
-            number |= u64::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return Ok(number);
-            }
-        }
-        Err(Error::data("an integer is too long"))
+        let mut input = Input(&self.buffer.bytes[self.at..self.end]);
+        let number = input.varint()?;
+        self.at = self.end - input.0.len();
+        Ok(number)
     }
 
     fn skip(&mut self, wire: u32) -> Result<()> {

@@ -2,6 +2,7 @@
 //! it.
 use super::syntax::MAX_DEPTH;
 use crate::Error;
+use base::varint::{MAX_VARINT_LENGTH, split_varint};
 pub(super) use base::varint::{from_zigzag, to_zigzag, write_varint};
 
 type Result<T> = std::result::Result<T, Error>;
@@ -68,16 +69,12 @@ impl<'a> Input<'a> {
         Ok(*array)
     }
 
-    fn varint(&mut self) -> Result<u64> {
-        let mut number = 0;
-        for shift in (0..70).step_by(7) {
-            let [byte] = self.array()?;
-            number |= u64::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return Ok(number);
-            }
-        }
-        Err(Error::data("an integer is too long"))
+    #[inline]
+    pub(super) fn varint(&mut self) -> Result<u64> {
+        split_varint(&mut self.0).ok_or_else(|| match self.0.len() {
+            ..MAX_VARINT_LENGTH => early(),
+            _ => Error::data("an integer is too long"),
+        })
     }
 }
 

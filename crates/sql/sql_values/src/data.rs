@@ -21,7 +21,6 @@ pub use input::decode_hex;
 pub use interval::Interval;
 pub use json::Json;
 pub use kind::Type;
-pub use output::encode_hex;
 pub use value::{Field, Value, row_bytes};
 pub use zone::Zone;
 

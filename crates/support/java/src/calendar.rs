@@ -39,6 +39,7 @@ const GREGORIAN_EPOCH: i64 = 719_468;
 const JULIAN_EPOCH: i64 = 719_470;
 
 /// Returns the year, the month (1 to 12) and the day of the month, as `LocalDate.ofEpochDay` does.
+#[inline]
 pub fn date_from_days(days: i64) -> (i64, i64, i64) {
     let days = days + GREGORIAN_EPOCH;
     // An era has 400 years.
@@ -50,6 +51,7 @@ pub fn date_from_days(days: i64) -> (i64, i64, i64) {
 
 /// Returns the days since 1970-01-01, as `LocalDate.toEpochDay` does. A month or day beyond its
 /// range counts on: month 13 is January of the next year.
+#[inline]
 pub fn days_from_date(year: i64, month: i64, day: i64) -> i64 {
     let (year, day_of_year) = to_march(year, month, day);
     let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);

@@ -92,11 +92,7 @@ impl<'a> Field<'a> {
 
     /// Shows the bytes as hexadecimal digits.
     pub fn hex(bytes: &[u8]) -> Self {
-        let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
-        let digits = bytes
-            .iter()
-            .flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]);
-        Self::new("binary", digits.collect::<String>(), bytes)
+        Self::new("binary", base::hex::to_hex(bytes), bytes)
     }
 
     fn integer(bytes: &[u8]) -> Option<Self> {

@@ -7,6 +7,7 @@ use super::{
     codec::{self, BlockCodec, MAX_BLOCK_SIZE},
     crc32, from_zigzag,
 };
+use base::varint::{to_zigzag, write_varint};
 use bytes::Bytes;
 use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
 use schema::{
@@ -306,12 +307,7 @@ fn read_bytes(source: &mut dyn Read) -> io::Result<Vec<u8>> {
 }
 
 pub fn write_long(number: i64, out: &mut Vec<u8>) {
-    let mut zigzag = ((number << 1) ^ (number >> 63)).cast_unsigned();
-    while zigzag >= 0x80 {
-        out.push(zigzag as u8 | 0x80);
-        zigzag >>= 7;
-    }
-    out.push(zigzag as u8);
+    write_varint(to_zigzag(number), out);
 }
 
 pub fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {

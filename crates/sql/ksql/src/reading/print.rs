@@ -225,11 +225,7 @@ fn guessed(bytes: Option<&[u8]>) -> (&'static str, String) {
         return ("KAFKA_BIGINT", i64::from_be_bytes(number).to_string());
     }
 
-    let mut hex = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        let _ = write!(hex, "{byte:02x}");
-    }
-    (UNRECOGNIZED, hex)
+    (UNRECOGNIZED, base::hex::to_hex(bytes))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 use super::{Call, Entries, adapter::strict};
 use crate::{
     Result, Type, Value,
-    data::{decode_hex, encode_hex},
+    data::decode_hex,
     error::{error, fail},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -68,7 +68,7 @@ fn int8_to_hex(number: i64) -> String {
 }
 
 fn md5(bytes: &[u8]) -> String {
-    encode_hex(&Md5::digest(bytes))
+    base::hex::to_hex(&Md5::digest(bytes))
 }
 
 fn sha256(bytes: &[u8]) -> Vec<u8> {
@@ -136,7 +136,7 @@ fn get_byte(bytes: &[u8], index: i64) -> Result<i64> {
 
 fn encode(call: &Call<'_>, bytes: &[u8], encoding: &str) -> Result<String> {
     match Encoding::parse(encoding)? {
-        Encoding::Hex => Ok(encode_hex(bytes)),
+        Encoding::Hex => Ok(base::hex::to_hex(bytes)),
         Encoding::Base64 => call.join(&mut bytes.chunks(BASE64_LINE_BYTES).map(base64_line), ""),
         Encoding::Escape => call.join(&mut bytes.iter().copied().map(escape_byte), ""),
     }

@@ -1,7 +1,5 @@
 //! Reads the text forms of values.
-use super::{
-    Interval, Json, Type, Value, Zone, array_input, cast, encode_hex, numeric, time_input,
-};
+use super::{Interval, Json, Type, Value, Zone, array_input, cast, numeric, time_input};
 use crate::{
     Error, Result,
     error::{error, fail},
@@ -167,7 +165,7 @@ fn uuid(text: &str) -> Option<String> {
         .strip_prefix('{')
         .and_then(|rest| rest.strip_suffix('}'))
         .unwrap_or(text);
-    let hex = encode_hex(
+    let hex = base::hex::to_hex(
         &decode_hex(&text.replace('-', ""))
             .ok()
             .filter(|bytes| bytes.len() == 16)?,

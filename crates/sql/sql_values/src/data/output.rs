@@ -20,7 +20,7 @@ impl Value {
             Self::Numeric(number) => out.push_str(&number.to_plain_string()),
             Self::Text(text) => out.push_str(text),
             Self::Object(_, name) => out.push_str(name),
-            Self::Bytes(bytes) => _ = write!(out, "\\x{}", encode_hex(bytes)),
+            Self::Bytes(bytes) => _ = write!(out, "\\x{}", base::hex::to_hex(bytes)),
             Self::Date(i32::MAX) | Self::Timestamp(i64::MAX) => out.push_str("infinity"),
             Self::Date(i32::MIN) | Self::Timestamp(i64::MIN) => out.push_str("-infinity"),
             Self::Date(days) => out.push_str(&calendar::format_date((*days).into(), "")),
@@ -93,13 +93,4 @@ fn needs_quotes(text: &str, brackets: [u8; 2]) -> bool {
         || text.bytes().any(|byte| {
             matches!(byte, b'"' | b'\\' | b',' | b' ' | b'\t'..=b'\r') || brackets.contains(&byte)
         })
-}
-
-/// Returns two hexadecimal digits for each byte, in lower case.
-pub fn encode_hex(bytes: &[u8]) -> String {
-    bytes
-        .iter()
-        .flat_map(|byte| [byte >> 4, byte & 15])
-        .map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)]))
-        .collect()
 }

@@ -11,7 +11,7 @@ use rustls::{
     crypto::WebPkiSupportedAlgorithms,
     pki_types::{SignatureVerificationAlgorithm, TrustAnchor, UnixTime},
 };
-use std::{fmt::Write as _, net::IpAddr};
+use std::net::IpAddr;
 
 const EXTENSIONS: u8 = 0xa3;
 const DNS_NAME: u8 = 0x82;
@@ -316,11 +316,8 @@ fn distinguished_name(name: &[u8]) -> Result<(String, Vec<Attribute>), Error> {
                     known_attributes.push((keyword, text));
                 }
                 None => {
-                    let mut hex = format!("{}=#", keyword.unwrap_or(&oid));
-                    for byte in value {
-                        let _ = write!(hex, "{byte:02x}");
-                    }
-                    written.push(hex);
+                    let name = keyword.unwrap_or(&oid);
+                    written.push(format!("{name}=#{}", base::hex::to_hex(value)));
                 }
             }
         }

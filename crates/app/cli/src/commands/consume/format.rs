@@ -116,7 +116,7 @@ impl Encoding {
     fn write(self, out: &mut Vec<u8>, bytes: &[u8]) {
         match self {
             Self::Raw => out.extend_from_slice(bytes),
-            Self::Hex => text::hex(out, bytes),
+            Self::Hex => base::hex::write_hex(bytes, out),
             Self::Base64 => text::base64(out, bytes, true),
             Self::Base64Unpadded => text::base64(out, bytes, false),
         }
@@ -176,7 +176,7 @@ impl Notation {
             Self::Decimal => text::decimal(out, number),
             Self::Hex(digits) => {
                 let mut all = Vec::with_capacity(16);
-                text::hex(&mut all, &number.to_be_bytes());
+                base::hex::write_hex(&number.to_be_bytes(), &mut all);
                 out.extend_from_slice(&all[16 - digits..]);
             }
             Self::Big(bytes) => out.extend_from_slice(&number.to_be_bytes()[8 - bytes..]),

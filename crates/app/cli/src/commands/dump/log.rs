@@ -3,7 +3,6 @@ use super::{cannot_read, stream};
 use crate::{
     failure::{Exit, Failure},
     output::{Column, Format, Row, or_dash},
-    text,
 };
 use bytes::Bytes;
 use kafka_tools::internal_topics::Decoder;
@@ -372,9 +371,7 @@ fn shown(bytes: &[u8]) -> String {
     if let Ok(text) = std::str::from_utf8(bytes) {
         return text.to_owned();
     }
-    let mut hex = b"0x".to_vec();
-    text::hex(&mut hex, bytes);
-    String::from_utf8_lossy(&hex).into_owned()
+    format!("0x{}", base::hex::to_hex(bytes))
 }
 
 pub(super) fn metadata(path: &Path, format: Format, damage: &mut Damage) -> Result<(), Failure> {

@@ -1,5 +1,6 @@
 //! Pure: the bytes of the operators' keys and rows. They are stored, and must never change.
 use crate::{plan::SortColumn, topology::rows::Row};
+use base::varint::{from_zigzag, split_varint, to_zigzag, write_varint};
 use bytes::{Buf as _, Bytes};
 use schema::data::{Decimal, Value};
 use streams::OperatorError;
@@ -119,12 +120,7 @@ fn write_terminated(bytes: &mut Vec<u8>, content: &[u8]) {
 
 /// Appends a number in zigzag encoding, with seven bits in each byte.
 pub(super) fn write_number(bytes: &mut Vec<u8>, number: i64) {
-    let mut bits = ((number << 1) ^ (number >> 63)).cast_unsigned();
-    while bits >= 0x80 {
-        bytes.push(bits as u8 | 0x80);
-        bits >>= 7;
-    }
-    bytes.push(bits as u8);
+    write_varint(to_zigzag(number), bytes);
 }
 
 pub(super) fn write_bytes(bytes: &mut Vec<u8>, content: &[u8]) {
@@ -238,15 +234,7 @@ impl<'a> Decoder<'a> {
 
     #[inline]
     fn try_number(&mut self) -> Option<i64> {
-        let mut bits = 0_u64;
-        for (index, byte) in self.0.iter().take(10).enumerate() {
-            bits |= u64::from(byte & 0x7f) << (7 * index);
-            if *byte < 0x80 {
-                self.0 = &self.0[index + 1..];
-                return Some((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed());
-            }
-        }
-        None
+        split_varint(&mut self.0).map(from_zigzag)
     }
 
     fn try_value(&mut self, depth: usize) -> Option<Value> {
