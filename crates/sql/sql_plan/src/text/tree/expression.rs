@@ -239,6 +239,75 @@ impl Comparison {
     }
 }
 
+/// Visits the direct parts of an expression in the order of the text, by shared or by mutable
+/// reference.
+macro_rules! visit_children {
+    ($expression:expr, $visit:ident, $iter:ident $(, $mut:tt)?) => {
+        match $expression {
+            Expression::Null
+            | Expression::Boolean(_)
+            | Expression::Integer(_)
+            | Expression::Bigint(_)
+            | Expression::Double(_) => {}
+            Expression::Decimal(_)
+            | Expression::String(_)
+            | Expression::Column { .. }
+            | Expression::Parameter(_)
+            | Expression::Unit(_) => {}
+            Expression::Field { base: value, .. }
+            | Expression::Lambda { body: value, .. }
+            | Expression::Sign { value, .. }
+            | Expression::Not(value)
+            | Expression::IsNull { value, .. }
+            | Expression::Cast { value, .. } => $visit(value),
+            Expression::Subscript {
+                base: left,
+                index: right,
+                ..
+            }
+            | Expression::Arithmetic { left, right, .. }
+            | Expression::Logical { left, right, .. }
+            | Expression::Comparison { left, right, .. }
+            | Expression::Like {
+                value: left,
+                pattern: right,
+                ..
+            } => {
+                $visit(left);
+                $visit(right);
+            }
+            Expression::Array(items) => items.$iter().for_each($visit),
+            Expression::Map(entries) => entries.$iter().for_each(|(key, value)| {
+                $visit(key);
+                $visit(value);
+            }),
+            Expression::Struct(fields) => fields.$iter().for_each(|(_, value)| $visit(value)),
+            Expression::Call(call) => call.arguments.$iter().for_each($visit),
+            Expression::Between { value, from, to } => {
+                $visit(value);
+                $visit(from);
+                $visit(to);
+            }
+            Expression::In { value, list } => {
+                $visit(value);
+                list.$iter().for_each($visit);
+            }
+            Expression::Case {
+                operand,
+                branches,
+                otherwise,
+            } => {
+                operand.$iter().for_each(|operand| $visit(operand));
+                for branch in branches {
+                    $visit(&$($mut)? branch.condition);
+                    $visit(&$($mut)? branch.result);
+                }
+                otherwise.$iter().for_each(|otherwise| $visit(otherwise));
+            }
+        }
+    };
+}
+
 impl Expression {
     /// A column without its source.
     pub fn column(name: impl Into<String>) -> Self {
@@ -298,68 +367,7 @@ impl Expression {
 
     /// Calls `visit` for each direct part, in the order of the text.
     pub fn children<'a>(&'a self, visit: &mut dyn FnMut(&'a Expression)) {
-        match self {
-            Self::Null
-            | Self::Boolean(_)
-            | Self::Integer(_)
-            | Self::Bigint(_)
-            | Self::Double(_) => {}
-            Self::Decimal(_)
-            | Self::String(_)
-            | Self::Column { .. }
-            | Self::Parameter(_)
-            | Self::Unit(_) => {}
-            Self::Field { base: value, .. }
-            | Self::Lambda { body: value, .. }
-            | Self::Sign { value, .. }
-            | Self::Not(value)
-            | Self::IsNull { value, .. }
-            | Self::Cast { value, .. } => visit(value),
-            Self::Subscript {
-                base: left,
-                index: right,
-                ..
-            }
-            | Self::Arithmetic { left, right, .. }
-            | Self::Logical { left, right, .. }
-            | Self::Comparison { left, right, .. }
-            | Self::Like {
-                value: left,
-                pattern: right,
-                ..
-            } => {
-                visit(left);
-                visit(right);
-            }
-            Self::Array(items) => items.iter().for_each(visit),
-            Self::Map(entries) => entries.iter().for_each(|(key, value)| {
-                visit(key);
-                visit(value);
-            }),
-            Self::Struct(fields) => fields.iter().for_each(|(_, value)| visit(value)),
-            Self::Call(call) => call.arguments.iter().for_each(visit),
-            Self::Between { value, from, to } => {
-                visit(value);
-                visit(from);
-                visit(to);
-            }
-            Self::In { value, list } => {
-                visit(value);
-                list.iter().for_each(visit);
-            }
-            Self::Case {
-                operand,
-                branches,
-                otherwise,
-            } => {
-                operand.iter().for_each(|operand| visit(operand));
-                for branch in branches {
-                    visit(&branch.condition);
-                    visit(&branch.result);
-                }
-                otherwise.iter().for_each(|otherwise| visit(otherwise));
-            }
-        }
+        visit_children!(self, visit, iter);
     }
 
     /// Replaces parts from the outside inwards: where `replace` returns an expression, it takes the
@@ -397,68 +405,7 @@ impl Expression {
     }
 
     fn children_mut(&mut self, visit: &mut dyn FnMut(&mut Expression)) {
-        match self {
-            Self::Null
-            | Self::Boolean(_)
-            | Self::Integer(_)
-            | Self::Bigint(_)
-            | Self::Double(_) => {}
-            Self::Decimal(_)
-            | Self::String(_)
-            | Self::Column { .. }
-            | Self::Parameter(_)
-            | Self::Unit(_) => {}
-            Self::Field { base: value, .. }
-            | Self::Lambda { body: value, .. }
-            | Self::Sign { value, .. }
-            | Self::Not(value)
-            | Self::IsNull { value, .. }
-            | Self::Cast { value, .. } => visit(value),
-            Self::Subscript {
-                base: left,
-                index: right,
-                ..
-            }
-            | Self::Arithmetic { left, right, .. }
-            | Self::Logical { left, right, .. }
-            | Self::Comparison { left, right, .. }
-            | Self::Like {
-                value: left,
-                pattern: right,
-                ..
-            } => {
-                visit(left);
-                visit(right);
-            }
-            Self::Array(items) => items.iter_mut().for_each(visit),
-            Self::Map(entries) => entries.iter_mut().for_each(|(key, value)| {
-                visit(key);
-                visit(value);
-            }),
-            Self::Struct(fields) => fields.iter_mut().for_each(|(_, value)| visit(value)),
-            Self::Call(call) => call.arguments.iter_mut().for_each(visit),
-            Self::Between { value, from, to } => {
-                visit(value);
-                visit(from);
-                visit(to);
-            }
-            Self::In { value, list } => {
-                visit(value);
-                list.iter_mut().for_each(visit);
-            }
-            Self::Case {
-                operand,
-                branches,
-                otherwise,
-            } => {
-                operand.iter_mut().for_each(|operand| visit(operand));
-                for branch in branches {
-                    visit(&mut branch.condition);
-                    visit(&mut branch.result);
-                }
-                otherwise.iter_mut().for_each(|otherwise| visit(otherwise));
-            }
-        }
+        visit_children!(self, visit, iter_mut, mut);
     }
 }
 
