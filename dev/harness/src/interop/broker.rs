@@ -381,6 +381,9 @@ pub(crate) fn java_arguments(libraries: &Path) -> Vec<String> {
         "-XX:+UseSerialGC",
         "-XX:TieredStopAtLevel=1",
         "-Xshare:auto",
+        // A program that runs from its source has other modules than the archive of classes. Java
+        // still uses the classes, but would report that on the standard output.
+        "-Xlog:cds=off",
     ];
     let classes = class_archive(libraries);
     let classes = classes
