@@ -4,6 +4,7 @@ Runs one part of the program that comes with the released data. PYTHONPATH has i
 """
 
 import sys
+import tarfile
 
 import check
 
@@ -14,6 +15,8 @@ def main(binary: str, release: str, part: str) -> None:
     # The program's own ports are not reserved, so parts that run side by side could get the same.
     check.free_ports = free_ports
     check.BINARY = binary
+    # Python's default filter would drop the permissions with which the release made its folders.
+    tarfile.TarFile.extraction_filter = staticmethod(tarfile.fully_trusted_filter)
 
     check.check_release(release, [part])
     if check.WRONG:
