@@ -281,7 +281,7 @@ def google_with_errors_for_finished_writes(folder: Path, _: S3) -> None:
         "rsm.config.storage.gcs.endpoint.url": url,
         "rsm.config.storage.gcs.credentials.json": user,
     }
-    assert "ignores conditional writes" in refusal(folder, settings)
+    assert "ignores conditional writes" in (found := refusal(folder, settings)), found
     has_conditions.set()
     round_trip(folder, settings, lambda: store.paths("tier"))
 

@@ -164,6 +164,8 @@ impl Config {
             .with_client_options(self.connection.options(name)?)
             .with_http_connector(listing::Connector)
             .with_bucket_name(name)
+            // Batches belong to the JSON API, which proxies and compatible stores may lack.
+            .with_disable_bulk_delete(true)
             .with_retry(retry());
         builder = match self.login(STORAGE_SCOPE, environment)? {
             Some(login) => builder.with_credentials(Arc::new(login)),
