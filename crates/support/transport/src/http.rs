@@ -221,7 +221,9 @@ impl Request {
     /// Sets a header, and replaces an earlier value. If the name or the value is invalid, sending
     /// fails.
     pub fn header(mut self, name: &str, value: &str) -> Self {
-        match (HeaderName::try_from(name), HeaderValue::try_from(value)) {
+        // As text, the library takes only ASCII, but a user's value may have any letters.
+        let value = HeaderValue::from_bytes(value.as_bytes());
+        match (HeaderName::try_from(name), value) {
             (Ok(name), Ok(value)) => drop(self.0.headers.insert(name, value)),
             _ => self.0.invalid_header = Some(name.to_owned()),
         }
@@ -494,4 +496,23 @@ fn trusting_nobody() -> rustls::ClientConfig {
         .expect("ring supports TLS 1.2 and 1.3")
         .with_root_certificates(rustls::RootCertStore::empty())
         .with_no_client_auth()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_may_have_any_letters_but_no_line_break() {
+        let url = Url::parse("http://localhost:1").unwrap();
+        let with_city = |city| {
+            Client::new()
+                .request(Method::GET, &url, "/")
+                .header("City", city)
+                .0
+        };
+
+        assert_eq!(with_city("Łódź").headers["City"], "Łódź".as_bytes());
+        assert_eq!(with_city("a\r\nb").invalid_header.as_deref(), Some("City"));
+    }
 }

@@ -183,7 +183,7 @@ mod tests {
         options.allowed_origins = vec![String::new(), " http://friend.example".to_owned()];
         let headers = headers
             .iter()
-            .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
+            .map(|(name, value)| (name.parse().unwrap(), value.as_bytes().try_into().unwrap()))
             .collect();
         let guard = Guard::new(&options, address.parse().unwrap());
         let result = guard.check(&method.parse().unwrap(), &Uri::default(), &headers);
