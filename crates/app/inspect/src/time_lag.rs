@@ -4,6 +4,7 @@
 //! to read the topic.
 use client::{
     Cluster, Consumer, TopicPartition,
+    admin::IsolationLevel,
     consumer::{self, End, OnOutOfRange, Start},
 };
 use std::{collections::BTreeMap, time::Duration};
@@ -35,6 +36,8 @@ async fn read_ages(
     ages: &mut BTreeMap<TopicPartition, i64>,
 ) {
     let config = consumer::Config {
+        // A group that waits for an open transaction lags, too.
+        isolation: IsolationLevel::ReadUncommitted,
         max_partition_bytes: FETCH_BYTES,
         on_out_of_range: OnOutOfRange::Earliest,
         allow_auto_create_topics: false,

@@ -3,7 +3,10 @@ use super::{
     Outcome, Stop,
     options::{Arguments, split},
 };
-use ::client::{Admin, Cluster, Config, Producer, Properties, producer, properties};
+use ::client::{
+    Admin, Cluster, Config, Producer, Properties, admin::IsolationLevel, consumer, producer,
+    properties,
+};
 use base::CollectOrdered;
 use std::{collections::BTreeMap, fs, time::Duration};
 
@@ -17,6 +20,14 @@ pub(super) fn read_properties(file: Option<&str>) -> Result<Pairs, Stop> {
     let bytes =
         fs::read(file).map_err(|error| Stop::Failed(format!("cannot read {file}: {error}")))?;
     config::read_properties(&bytes).map_err(|error| Stop::Failed(format!("{file}: {error}")))
+}
+
+/// Returns the defaults of Java's consumer, which also reads open and aborted transactions.
+pub(super) fn java_consumer_config() -> consumer::Config {
+    consumer::Config {
+        isolation: IsolationLevel::ReadUncommitted,
+        ..consumer::Config::default()
+    }
 }
 
 /// Applies client properties. Unknown ones are ignored, as in Kafka's tools, unless they would

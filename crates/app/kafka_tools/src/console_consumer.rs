@@ -12,7 +12,7 @@ use super::{
 };
 use ::client::{
     Consumer, TopicPartition,
-    consumer::{Config, End, FetchedBatch, Start},
+    consumer::{End, FetchedBatch, Start},
 };
 use client::Pairs;
 use formatter::Formatter;
@@ -167,7 +167,7 @@ impl Plan {
     /// Returns a consumer with its subscription or assignment.
     async fn consumer(&mut self) -> Result<Consumer, Stop> {
         let mut config = client::default_config("mainstem-tools");
-        let mut own = Config::default();
+        let mut own = client::java_consumer_config();
         let properties = std::mem::take(&mut self.properties);
         client::apply(properties, |properties| {
             properties.apply_to_consumer(&mut config, &mut own)

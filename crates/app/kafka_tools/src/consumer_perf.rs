@@ -7,7 +7,7 @@ use super::{
 };
 use ::client::{
     Consumer, TopicPartition,
-    consumer::{Config, ListenerFuture, RebalanceListener},
+    consumer::{ListenerFuture, RebalanceListener},
 };
 use client::Pairs;
 use inspect::load::consume::{self, Limit};
@@ -182,7 +182,7 @@ impl Plan {
 
     async fn run(mut self) -> Outcome {
         let mut config = client::default_config("mainstem-tools");
-        let mut own = Config::default();
+        let mut own = client::java_consumer_config();
         let properties = std::mem::take(&mut self.properties);
         client::apply(properties, |properties| {
             properties.apply_to_consumer(&mut config, &mut own)

@@ -9,7 +9,7 @@ use super::{
 use ::client::{
     Admin, Consumer, Producer,
     admin::{CreateOptions, NewTopic},
-    consumer::{self, End, OnOutOfRange, Start},
+    consumer::{End, OnOutOfRange, Start},
     producer::{self, Acks},
 };
 use inspect::load::latency::{self, ClosedLoop};
@@ -163,7 +163,7 @@ async fn measure(workload: &ClosedLoop, args: &Arguments, acks: Acks) -> Outcome
 
     let mut config = client::default_config("mainstem-tools");
     let mut producer = producer::Config::default();
-    let mut consumer = consumer::Config::default();
+    let mut consumer = client::java_consumer_config();
     client::apply(properties.clone(), |properties| {
         properties.apply_to_consumer(&mut config, &mut consumer)
     })?;

@@ -12,7 +12,7 @@ use super::{
 use ::client::{
     Consumer, Error, ErrorCode, TopicPartition,
     admin::CommittedOffset,
-    consumer::{Config, FetchedBatch, ListenerFuture, RebalanceListener},
+    consumer::{FetchedBatch, ListenerFuture, RebalanceListener},
 };
 use base::CollectOrdered;
 use client::Pairs;
@@ -131,7 +131,7 @@ impl Plan {
 
     async fn run(mut self) -> Outcome {
         let mut config = client::default_config("mainstem-tools");
-        let mut own = Config::default();
+        let mut own = client::java_consumer_config();
         let properties = std::mem::take(&mut self.properties);
         client::apply(properties, |properties| {
             properties.apply_to_consumer(&mut config, &mut own)

@@ -55,7 +55,8 @@ pub struct Config {
     /// Where to begin if there is no committed offset, or if the offset is no longer in the log
     /// (`auto.offset.reset`).
     pub on_out_of_range: OnOutOfRange,
-    /// Whether records of open and aborted transactions are returned (`isolation.level`).
+    /// Whether records of open and aborted transactions are returned. By default they are not
+    /// (`isolation.level`).
     pub isolation: IsolationLevel,
 }
 
@@ -125,7 +126,7 @@ impl Default for Config {
             prefetch: 16 << 20,
             max_inflated: records::DEFAULT_INFLATED_LIMIT,
             on_out_of_range: OnOutOfRange::Latest,
-            isolation: IsolationLevel::ReadUncommitted,
+            isolation: IsolationLevel::ReadCommitted,
         }
     }
 }

@@ -328,6 +328,7 @@ async fn consumer(script: &Shared, fetch_version: i16, on_out_of_range: OnOutOfR
         &cluster,
         Config {
             on_out_of_range,
+            isolation: IsolationLevel::ReadUncommitted,
             ..Default::default()
         },
     );

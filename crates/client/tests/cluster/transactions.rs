@@ -596,10 +596,7 @@ async fn a_consumer_sees_what_is_committed() {
         .await
         .unwrap();
 
-    let committed = consumer::Config {
-        isolation: IsolationLevel::ReadCommitted,
-        ..Default::default()
-    };
+    let committed = consumer::Config::default();
     let mut consumer = Consumer::new(&cluster, committed.clone());
     consumer
         .assign_topic(&topic, &[], Start::Earliest, End::Latest)
@@ -607,7 +604,11 @@ async fn a_consumer_sees_what_is_committed() {
         .unwrap();
     assert_eq!(values(&mut consumer).await, expected);
     let stable = consumer.position(&at).unwrap().offset;
-    let mut consumer = Consumer::new(&cluster, consumer::Config::default());
+    let uncommitted = consumer::Config {
+        isolation: IsolationLevel::ReadUncommitted,
+        ..Default::default()
+    };
+    let mut consumer = Consumer::new(&cluster, uncommitted);
     consumer
         .assign_topic(&topic, &[], Start::Earliest, End::Latest)
         .await
@@ -652,10 +653,7 @@ async fn a_replay_reads_what_is_committed() {
     let cluster = environment::cluster().await;
     let topic = topic(&cluster, "replay").await;
     let mut producer = producer(&cluster, &topic).await;
-    let config = consumer::Config {
-        isolation: IsolationLevel::ReadCommitted,
-        ..Default::default()
-    };
+    let config = consumer::Config::default();
     let mut replay = Replay::open(&cluster, [topic.as_str()], config)
         .await
         .unwrap();

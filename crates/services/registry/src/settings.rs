@@ -356,6 +356,8 @@ impl Settings {
                 ..defaults
             },
             consumer: consumer::Config {
+                // The reader waits for the high watermark, and no registry writes transactions.
+                isolation: client::admin::IsolationLevel::ReadUncommitted,
                 prefetch: 4 << 20,
                 ..consumer::Config::default()
             },

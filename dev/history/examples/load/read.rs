@@ -23,6 +23,7 @@ pub(crate) async fn run(task: &Task) -> Result<()> {
     properties.set("group.id", format!("{}-{}", task.topic, task.id));
     properties.set("auto.offset.reset", "earliest");
     properties.set("enable.auto.commit", "false");
+    properties.set("isolation.level", "read_uncommitted");
     let (mut client, mut config) = (Config::new(Vec::new()), consumer::Config::default());
     properties.apply_to_consumer(&mut client, &mut config)?;
     let mut consumer = Consumer::new(&task.connect(client).await?, config);

@@ -48,8 +48,8 @@ use terminal::{ForPeople, Interrupt};
 /// With --group it reads as a member of a consumer group. It begins at the group's committed
 /// offsets, and commits the records that it has written. Without --group it commits nothing.
 ///
-/// It also reads the records of open and aborted transactions. To leave them out, as a copy of a
-/// topic must, add `-X isolation.level=read_committed`.
+/// It skips the records of aborted transactions, and does not read past an open one. To see those
+/// too, add `-X isolation.level=read_uncommitted`.
 ///
 /// Keys and values with a schema in a schema registry are shown as JSON. With --raw, -D or --format
 /// they keep their bytes. `--output json` has both, so `mainstem produce --json` makes an exact

@@ -428,6 +428,10 @@ fn markers_and_aborted_records_are_not_counted() {
         (&json!(2), &json!(false))
     );
 
+    assert_eq!(dev.run("consume t -e -f %o,").text(), "0,4,");
+    let with_aborted = dev.run("consume t -e -f %o, -X isolation.level=read_uncommitted");
+    assert_eq!(with_aborted.text(), "0,2,4,");
+
     for (offset, lag) in [(0, 2), (1, 1), (5, 0)] {
         tool(
             &dev,

@@ -80,11 +80,6 @@ impl Clients {
         };
 
         let consumer = consumer::Config {
-            isolation: if exactly_once {
-                IsolationLevel::ReadCommitted
-            } else {
-                IsolationLevel::ReadUncommitted
-            },
             on_out_of_range: OnOutOfRange::Earliest,
             prefetch: share(CONSUMER_MEMORY),
             ..consumer::Config::default()

@@ -27,6 +27,12 @@ fn opened(text: &str) -> (Config, Tuning, Clients) {
 }
 
 #[test]
+fn aborted_input_is_skipped_by_default() {
+    let (_, _, clients) = opened("");
+    assert_eq!(clients.main.config.isolation, IsolationLevel::ReadCommitted);
+}
+
+#[test]
 fn every_obeyed_setting_changes_something() {
     let examples = "application.id=other application.server=a:1 num.stream.threads=2 \
          processing.guarantee=exactly_once_v2 group.protocol=streams commit.interval.ms=7 \

@@ -27,10 +27,13 @@ impl Node {
     /// Counts the records of a topic, also those that are not committed.
     fn written(&self, topic: &str) -> usize {
         self.block_on(async {
-            let mut replay =
-                client::Replay::open(&self.cluster, [topic], consumer::Config::default())
-                    .await
-                    .unwrap();
+            let config = consumer::Config {
+                isolation: IsolationLevel::ReadUncommitted,
+                ..consumer::Config::default()
+            };
+            let mut replay = client::Replay::open(&self.cluster, [topic], config)
+                .await
+                .unwrap();
             let mut count = 0;
             replay.catch_up(|_| count += 1).await.unwrap();
             count
