@@ -335,16 +335,11 @@ fn set_reset(args: &Arguments, properties: &mut Pairs) -> Outcome {
                  remove one option"
             )))
         }
-        Some(_) => Ok(()),
-        None => {
-            let reset = if args.has("from-beginning") {
-                "earliest"
-            } else {
-                "latest"
-            };
-            properties.insert(KEY.to_owned(), reset.to_owned());
+        None if args.has("from-beginning") => {
+            properties.insert(KEY.to_owned(), "earliest".to_owned());
             Ok(())
         }
+        _ => Ok(()),
     }
 }
 
@@ -420,7 +415,7 @@ mod tests {
             ("--group g", "enable.auto.commit", None),
             ("--command-property group.id=g", "group.id", Some("g")),
             ("--partition 0", "group.id", None),
-            ("", "auto.offset.reset", Some("latest")),
+            ("", "auto.offset.reset", None),
             ("--from-beginning", "auto.offset.reset", Some("earliest")),
             (
                 "--command-property auto.offset.reset=earliest",

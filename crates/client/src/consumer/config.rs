@@ -77,19 +77,26 @@ pub enum OnOutOfRange {
     Fail,
     /// Begin at the log start offset.
     Earliest,
-    /// Begin with the next record that is written.
+    /// Begin with the next record that is written. Unread records are skipped, as in Java's client.
     Latest,
+    /// A new group begins with the next record that is written. Otherwise begin at the log start
+    /// offset, so that neither retention nor a new partition makes the consumer skip records.
+    ///
+    /// A group is new if it has committed no offset for any topic of this consumer's assignment.
+    /// So a member that looks up its partitions only after another has committed reads them from
+    /// their starts. This is the default.
+    LatestForNewGroup,
     /// Begin with the first record that is not older than this, or at the end if there is none
     /// (KIP-1106).
     ByDuration(Duration),
 }
 
 impl OnOutOfRange {
-    /// Returns where to begin. `None` if the program must decide.
+    /// Returns where to begin, unless the group is new. `None` if the program must decide.
     pub fn start(self, now: SystemTime) -> Option<Start> {
         match self {
             Self::Fail => None,
-            Self::Earliest => Some(Start::Earliest),
+            Self::Earliest | Self::LatestForNewGroup => Some(Start::Earliest),
             Self::Latest => Some(Start::Latest),
             Self::ByDuration(age) => {
                 let since_1970 = now
@@ -125,7 +132,7 @@ impl Default for Config {
             check_crcs: true,
             prefetch: 16 << 20,
             max_inflated: records::DEFAULT_INFLATED_LIMIT,
-            on_out_of_range: OnOutOfRange::Latest,
+            on_out_of_range: OnOutOfRange::LatestForNewGroup,
             isolation: IsolationLevel::ReadCommitted,
         }
     }
@@ -340,6 +347,7 @@ mod tests {
             (OnOutOfRange::Fail, None),
             (OnOutOfRange::Earliest, Some(Start::Earliest)),
             (OnOutOfRange::Latest, Some(Start::Latest)),
+            (OnOutOfRange::LatestForNewGroup, Some(Start::Earliest)),
             (
                 OnOutOfRange::ByDuration(Duration::from_secs(1)),
                 Some(Start::Timestamp(99_000)),

@@ -85,10 +85,7 @@ pub(super) struct ChangeNotification {
 #[derive(Debug)]
 pub(super) enum GroupDone {
     /// The committed offsets of partitions, with their number at the time of the request.
-    LookedUp(
-        BTreeMap<TopicPartition, u64>,
-        Result<BTreeMap<TopicPartition, CommittedOffset>, Error>,
-    ),
+    LookedUp(BTreeMap<TopicPartition, u64>, Result<GroupOffsets, Error>),
     Committed {
         /// The number of the commit that a revocation waits for.
         before_revoking: Option<u64>,
@@ -96,6 +93,14 @@ pub(super) enum GroupDone {
         /// An error that nobody was told yet.
         result: Result<(), Error>,
     },
+}
+
+/// What a group has committed for the partitions that have no position.
+#[derive(Debug)]
+pub(super) struct GroupOffsets {
+    committed: BTreeMap<TopicPartition, CommittedOffset>,
+    /// Whether the partitions without an offset begin at their ends, because the group is new.
+    begins_at_end: bool,
 }
 
 impl Group {

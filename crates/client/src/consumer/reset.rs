@@ -110,7 +110,9 @@ impl State {
         }
 
         match reset {
-            OnOutOfRange::Earliest => self.seek_from(at, number, earliest.into()),
+            OnOutOfRange::Earliest | OnOutOfRange::LatestForNewGroup => {
+                self.seek_from(at, number, earliest.into());
+            }
             OnOutOfRange::Latest => self.seek_from(at, number, latest.into()),
             OnOutOfRange::ByDuration(_) => self.reset(at),
             OnOutOfRange::Fail => self.fail(at, out_of_range(at, offset, (earliest, latest))),

@@ -330,6 +330,7 @@ async fn an_offset_out_of_range_is_reset_as_configured() {
     for (policy, offset, first) in [
         (OnOutOfRange::Earliest, 5, 10),
         (OnOutOfRange::Earliest, 500, 10),
+        (Config::default().on_out_of_range, 5, 10),
         (hour, 5, 10),
         (hour, 500, 10),
     ] {

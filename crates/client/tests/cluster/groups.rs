@@ -3,7 +3,7 @@
 use crate::environment;
 use client::{
     Admin, Cluster, Consumer, Error, ErrorCode, Producer, TopicPartition,
-    admin::{CommittedOffset, NewTopic},
+    admin::{CommittedOffset, NewPartitions, NewTopic},
     consumer::{self, Assignor, Config, GroupProtocol, ListenerFuture, RebalanceListener},
     producer::{self, Record},
 };
@@ -826,6 +826,60 @@ async fn what_cannot_be_is_said_at_once() {
         "{error}"
     );
     consumer.close(LIMIT).await.unwrap();
+}
+
+#[tokio::test]
+#[ignore = "needs a cluster; run by cargo xtask interop client"]
+async fn only_a_new_group_begins_at_the_end() {
+    let cluster = environment::cluster().await;
+    let topic = topic(&cluster, "grown", 1).await;
+    let config = Config {
+        group_id: Some(environment::unique("group")),
+        ..Default::default()
+    };
+    fill(&cluster, &topic, 1, 0..2).await;
+
+    let mut first = Consumer::new(&cluster, config.clone());
+    first.subscribe([topic.as_str()]).unwrap();
+    let at = TopicPartition::new(topic.as_str(), 0);
+    let started = Instant::now();
+    while first.position(&at).is_none() {
+        assert!(started.elapsed() < LIMIT);
+        assert!(first.poll(STEP).await.unwrap().is_none());
+    }
+    assert_eq!(first.position(&at).unwrap().offset, 2);
+    first.close(LIMIT).await.unwrap();
+
+    // While the group is away, the topic gets a partition, and loses the unread record 2.
+    let admin = Admin::new(&cluster);
+    let grown = NewPartitions {
+        topic: topic.clone(),
+        total: 2,
+        assignment: None,
+    };
+    let created = admin.create_partitions(&[grown], false).await;
+    created.only().unwrap();
+    let on_unknown = client::OnUnknownTopic::Fail;
+    while cluster
+        .fresh_topic(&topic, on_unknown)
+        .await
+        .unwrap()
+        .partitions
+        .len()
+        < 2
+    {
+        assert!(started.elapsed() < LIMIT);
+        tokio::time::sleep(STEP).await;
+    }
+    fill(&cluster, &topic, 2, 2..6).await;
+    let deleted = admin.delete_records(&[(at, 3)].into()).await;
+    deleted.only().unwrap();
+
+    let mut second = Consumer::new(&cluster, config);
+    second.subscribe([topic.as_str()]).unwrap();
+    let read = poll_until(&mut [&mut second], |_, read| read.len() == 3).await;
+    assert_eq!(sorted(read), [3, 4, 5]);
+    second.close(LIMIT).await.unwrap();
 }
 
 /// Of the protocol of KIP-848.

@@ -414,7 +414,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 fn reset_of(span: Span) -> Result<OnOutOfRange, Failure> {
     match (span.from, span.until) {
         (None | Some(Position::Start), None | Some(Position::End)) => Ok(OnOutOfRange::Earliest),
-        (Some(Position::End), None) => Ok(OnOutOfRange::Latest),
+        (Some(Position::End), None) => Ok(OnOutOfRange::LatestForNewGroup),
         _ => Err(Failure::new(
             Exit::Usage,
             "with --group, --offset can only be `start` or `end`",

@@ -1,10 +1,10 @@
 //! Commits offsets, and finds the position of new partitions.
-use super::{GroupDone, RENEWED_AFTER};
+use super::{GroupDone, GroupOffsets, RENEWED_AFTER};
 use crate::{
     Error, TopicPartition,
     admin::CommittedOffset,
     consumer::{
-        Position,
+        OnOutOfRange, Position, Start,
         committer::{Committer, Offsets, PendingCommit},
         coordinator::position_of,
         membership::Partitions,
@@ -17,6 +17,7 @@ use base::CollectOrdered;
 use protocol::ErrorCode;
 use std::{
     collections::BTreeMap,
+    sync::Arc,
     time::{Instant, SystemTime},
 };
 use tokio::sync::oneshot;
@@ -240,10 +241,31 @@ impl State {
         let partitions: Partitions = numbers.keys().cloned().collect_set();
         group.requested.extend(numbers.clone());
         let committer = group.committer(&self.cluster);
+        let asks_if_new = self.config.on_out_of_range == OnOutOfRange::LatestForNewGroup;
+        let others = asks_if_new.then(|| self.other_partitions(&partitions));
         self.jobs.spawn(boxed(async move {
-            let found = committer.committed(&partitions).await;
+            let found = look_up(&committer, &partitions, others).await;
             JobResult::Group(GroupDone::LookedUp(numbers, found))
         }));
+    }
+
+    /// Returns the remaining partitions of the assigned topics, also those of other members.
+    fn other_partitions(&self, known: &Partitions) -> Partitions {
+        let metadata = self.cluster.metadata();
+
+        // The metadata can be older than the assignment, which is sorted.
+        let mut counts = BTreeMap::new();
+        for at in self.fetcher.assigned() {
+            let topic = metadata.topics.get(&at.topic);
+            let last = topic.and_then(|topic| topic.partitions.last());
+            let highest = last.map_or(at.partition, |last| last.index.max(at.partition));
+            counts.insert(&at.topic, highest + 1);
+        }
+
+        let all = counts.into_iter().flat_map(|(topic, count)| {
+            (0..count).map(move |index| TopicPartition::new(Arc::clone(topic), index))
+        });
+        all.filter(|at| !known.contains(at)).collect_set()
     }
 
     pub(in crate::consumer) fn take_group(&mut self, now: Instant, done: GroupDone) {
@@ -275,7 +297,7 @@ impl State {
         &mut self,
         now: Instant,
         numbers: BTreeMap<TopicPartition, u64>,
-        found: Result<BTreeMap<TopicPartition, CommittedOffset>, Error>,
+        found: Result<GroupOffsets, Error>,
     ) {
         let Some(group) = &mut self.group else { return };
         group
@@ -296,12 +318,18 @@ impl State {
             }
         };
 
+        let start = if found.begins_at_end {
+            Some(Start::Latest)
+        } else {
+            self.config.on_out_of_range.start(SystemTime::now())
+        };
+
         let mut begin = Vec::new();
         for (at, number) in numbers {
             if self.fetcher.number(&at) != Some(number) {
                 continue;
             }
-            if let Some(committed) = found.get(&at) {
+            if let Some(committed) = found.committed.get(&at) {
                 self.seek_from(&at, number, position_of(committed));
                 if let Some(stored) = &mut self.stored {
                     stored.insert(at.clone(), committed.clone());
@@ -317,7 +345,7 @@ impl State {
                 group.requested.insert(at.clone(), number);
             }
 
-            match self.config.on_out_of_range.start(SystemTime::now()) {
+            match start {
                 Some(start) => begin.push((at, start)),
                 None => {
                     self.fetcher.halt(&at);
@@ -332,6 +360,27 @@ impl State {
             self.begin(begin);
         }
     }
+}
+
+/// Looks up the offsets of `partitions`. With `others`, it also finds out whether the group is new.
+async fn look_up(
+    committer: &Committer,
+    partitions: &Partitions,
+    others: Option<Partitions>,
+) -> Result<GroupOffsets, Error> {
+    let committed = committer.committed(partitions).await?;
+
+    // This request comes second, because it waits for the open transactions of other members.
+    let begins_at_end = match others {
+        Some(others) if committed.is_empty() => {
+            others.is_empty() || committer.committed(&others).await?.is_empty()
+        }
+        _ => false,
+    };
+    Ok(GroupOffsets {
+        committed,
+        begins_at_end,
+    })
 }
 
 /// Returns how a commit has ended. A member that the coordinator does not know has lost its
