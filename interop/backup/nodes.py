@@ -68,6 +68,7 @@ class Cluster(contextlib.ExitStack):
                 "controller.listener.names": "CONTROLLER",
                 "controller.quorum.voters": ",".join(f"{it}@{at}" for it, at in voters.items()),
                 "mainstem.admin.listener": admin,
+                "mainstem.format.empty.folders": "true",
                 "log.dirs": str(folder / str(node) / "data"),
             }
             self.files.append(

@@ -99,6 +99,7 @@ class Node(Service):
             "listeners": listeners,
             "log.dirs": self.data,
             "mainstem.admin.listener": self.addresses["admin"],
+            "mainstem.format.empty.folders": "true",
             **self.own_settings,
             **self.cluster.settings,
         }

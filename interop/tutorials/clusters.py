@@ -171,6 +171,7 @@ def a_separate_controller_has_its_own_settings() -> None:
         f"node.id=9 process.roles=controller listeners=C://:9099 log.dirs=c num.partitions=4 {quorum}",
     )
     settings = f"process.roles=broker default.replication.factor=2 {quorum}"
+    sh(f"kafka-storage.sh format -t {'b' * 21}Q -c config/controller.properties")
     serve("kafka", "controller", broker(0, f"{settings} log.dirs=a,b"), broker(1, settings))
 
     alter = "kafka-configs.sh --alter --entity-type brokers --entity-name"

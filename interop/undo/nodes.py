@@ -97,6 +97,7 @@ class Cluster(contextlib.ExitStack):
         return {
             "node.id": node.number,
             "process.roles": "broker,controller",
+            "mainstem.format.empty.folders": "true",
             "listeners": f"CLIENTS://{node.address},CONTROLLER://{node.controller}",
             "listener.security.protocol.map": "CLIENTS:PLAINTEXT,CONTROLLER:PLAINTEXT",
             "inter.broker.listener.name": "CLIENTS",

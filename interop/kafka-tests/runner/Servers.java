@@ -50,6 +50,7 @@ public final class Servers {
     }
 
     public static Process start(int id, Properties settings) throws IOException {
+        settings.put("mainstem.format.empty.folders", "true");
         Path file = Files.createDirectories(Evidence.current.folder()).resolve(id + ".properties");
         try (var output = Files.newOutputStream(file)) {
             settings.store(output, null);

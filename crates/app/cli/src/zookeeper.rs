@@ -5,7 +5,7 @@
 //! controllers. Not here: ZooKeeper's protocol, and its data.
 pub(crate) mod broker;
 pub(crate) mod controller;
-mod plan;
+pub(crate) mod plan;
 mod shipped;
 
 use crate::failure::Failure;

@@ -343,6 +343,7 @@ fn settings(
     line("log.dirs", &data.display().to_string());
     if kind == Kind::Mainstem {
         line("mainstem.admin.listener", &format!("127.0.0.1:{admin}"));
+        line("mainstem.format.empty.folders", "true");
     }
     text
 }

@@ -239,6 +239,7 @@ impl<'a> Server<'a> {
             &format!("listeners=PLAINTEXT://{address},CONTROLLER://{controller}"),
             &format!("controller.quorum.voters=1@{controller}"),
             "controller.listener.names=CONTROLLER",
+            "mainstem.format.empty.folders=true",
             r"log.dirs=C:\kafka\temp\new logs",
             "offsets.topic.replication.factor=1",
             "group.initial.rebalance.delay.ms=0",

@@ -36,8 +36,10 @@ const MAX_PORT_MOVES: u16 = 100;
 /// Settings come from the file, from environment variables such as KAFKA_LOG_DIRS, and from
 /// --override. A later source wins over an earlier one.
 ///
-/// The server formats an empty log directory itself. The variable CLUSTER_ID can set the id of the
-/// new cluster, and MAINSTEM_TOPICS can name topics to create, as in orders:6,users:1:3:compact.
+/// If the file has `controller` in process.roles, format the log directory first, with `mainstem
+/// storage format`, or name the id of the new cluster in the variable CLUSTER_ID. Other servers
+/// format an empty log directory themselves. MAINSTEM_TOPICS can name topics to create, as in
+/// orders:6,users:1:3:compact.
 ///
 /// With mainstem.parts=registry,connect,sql,console, the process also runs these parts. Their
 /// settings have the part's name in front, as in connect.group.id. `mainstem cluster init` writes
@@ -79,7 +81,14 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         return serve_as_zookeeper(file, arguments.script);
     }
 
+    let mut variables = Variables::new(roles::environment());
+    let cluster_id = variables.take("CLUSTER_ID");
+    let has_file_of_kafka = file.contains_key("process.roles");
     let mut settings = merge(file, roles::environment(), arguments.overrides)?;
+    if has_file_of_kafka && cluster_id.is_none() {
+        require_formatted_folders(&mut settings);
+    }
+
     let parts = parts::take(&mut settings)?;
     let membership = zookeeper::broker::resolve(&mut settings)?;
     let is_admin_port_optional = !settings.contains_key(ADMIN_LISTENER);
@@ -88,8 +97,6 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         .script
         .and_then(|kind| Registration::new(kind, &config));
 
-    let mut variables = Variables::new(roles::environment());
-    let cluster_id = variables.take("CLUSTER_ID");
     let options = Options {
         cluster_id: cluster_id.filter(|_| membership != Membership::Joined),
         is_admin_port_optional,
@@ -98,6 +105,22 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         ..Options::default()
     };
     serve(config, options, Started::into_log_lines)
+}
+
+/// Keeps a controller with a file of Kafka from formatting an empty folder. Its disk may not be
+/// mounted, and it would then serve a new, empty cluster.
+///
+/// A node that is only a broker joins the existing cluster, and files for ZooKeeper never needed
+/// formatting.
+fn require_formatted_folders(settings: &mut Properties) {
+    let roles = settings.get("process.roles");
+    let is_controller = roles.is_some_and(|roles| roles.contains("controller"));
+
+    if is_controller && !zookeeper::plan::is_optional(settings) {
+        settings
+            .entry("mainstem.format.empty.folders".to_owned())
+            .or_insert_with(|| "false".to_owned());
+    }
 }
 
 /// Runs a controller with the settings of a ZooKeeper server. The caller has started the log.

@@ -21,7 +21,8 @@ use terminal::with_causes;
 pub(crate) enum Command {
     /// Format log directories for a cluster and a node.
     ///
-    /// A server formats empty directories itself. Use this command to choose the ids.
+    /// A controller whose file has process.roles needs this before its first start. Other servers
+    /// format empty directories themselves.
     #[command(before_help = "Examples:
   mainstem storage format /var/lib/mainstem
   mainstem storage format -t 4L6g3nShT-eMCtK--X86sw --node-id 2 /disk1 /disk2

@@ -20,7 +20,7 @@ pub(super) const SHORT_WAIT: Duration = Duration::from_secs(5);
 const OPTIONAL_WAIT: Duration = Duration::from_millis(500);
 
 /// Whether the file serves tutorials with and without ZooKeeper.
-pub(super) fn is_optional(settings: &Properties) -> bool {
+pub(crate) fn is_optional(settings: &Properties) -> bool {
     settings
         .get(OPTIONAL)
         .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))

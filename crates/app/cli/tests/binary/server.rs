@@ -43,6 +43,38 @@ fn start(mut command: Command) -> (Child, String) {
 }
 
 #[test]
+fn a_file_of_kafka_needs_a_formatted_folder() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("data");
+    let kafka_server = || {
+        let command = server(folder.path());
+        write(
+            folder.path(),
+            "node.id=1\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n\
+             listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\n",
+        );
+        command
+    };
+
+    let refused = finish(kafka_server(), b"");
+    assert_eq!(refused.code, Some(1));
+    assert!(
+        refused.errors.contains("is the disk mounted?"),
+        "{}",
+        refused.errors
+    );
+    assert!(!data.exists());
+
+    let mut format = binary();
+    format.args(["storage", "format", "--node-id=1"]).arg(&data);
+    assert_eq!(finish(format, b"").code, Some(0));
+    let (mut child, line) = start(kafka_server());
+    assert!(line.contains("RUNNING"), "{line}");
+    send(Signal::TERM, &child);
+    assert_eq!(wait(&mut child).code(), Some(0));
+}
+
+#[test]
 fn says_what_waiting_tools_look_for() {
     let folder = tempfile::tempdir().unwrap();
     let (mut child, line) = start(server(folder.path()));

@@ -83,12 +83,16 @@ pub(crate) fn check(files: &dyn FileSystem, config: &ServerConfig) -> Result<(),
         ));
     }
     if !config.log.mainstem_format_empty_folders {
+        let with_id = match cluster_id {
+            Some(_) => "",
+            None => "; all nodes of a cluster need the same --cluster-id",
+        };
         return Err(unusable(
             first,
             format!(
-                "it is empty, and mainstem.format.empty.folders=false forbids the server to \
-                 format it; nothing was changed; is the disk mounted? If the folder is new, run \
-                 `{format}`"
+                "it is empty, and a server does not format it if its file has process.roles or \
+                 mainstem.format.empty.folders=false; nothing was changed; is the disk mounted? If \
+                 the folder is new, run `{format}`{with_id}"
             ),
         ));
     }

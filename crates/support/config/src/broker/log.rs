@@ -32,6 +32,7 @@ config! {
             Duration::from_secs(300), at_least(1);
         /// Whether the server formats an empty log directory. With `false`, it does not start on one, and
         /// `mainstem storage format` formats new folders. A disk that is not mounted is then never taken for a new folder.
+        /// If the server's file has `controller` in `process.roles`, the default is `false`, unless the variable `CLUSTER_ID` is set.
         "mainstem.format.empty.folders" => mainstem_format_empty_folders: bool = true;
         /// Memory for the newest batches of partitions that are being read. Consumers that keep up are served from
         /// it, without reading files.
