@@ -8,3 +8,11 @@ pub fn now_ms() -> i64 {
     let elapsed = UNIX_EPOCH.elapsed().unwrap_or_default();
     i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
 }
+
+/// Whether the kernel says that a time service keeps the clock right. Only Linux is asked.
+pub fn is_synchronised() -> bool {
+    cfg_select! {
+        target_os = "linux" => crate::system::linux::is_clock_synchronised(),
+        _ => false,
+    }
+}

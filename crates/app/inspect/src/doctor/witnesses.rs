@@ -50,7 +50,7 @@ fn clock(kind: &str, seconds: i64) -> Option<Diagnosis> {
         "absent" => (
             Note,
             format!("has started {time} after its last run, by its clock"),
-            "if that is wrong, stop the node now, and correct the clock; this ends soon",
+            "if that is wrong, stop the node now, and correct the clock; this ends within an hour",
         ),
         _ => return None,
     };

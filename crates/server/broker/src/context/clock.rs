@@ -107,6 +107,7 @@ impl Clock {
                 .map(|it| (it.node, self.base_of(it.time_ms)))
                 .collect(),
             has_peers,
+            is_synchronised: clock::is_synchronised(),
         };
 
         let mut trust = self.trust.lock();

@@ -9,6 +9,17 @@ const GET_RW_HINT: libc::c_int = 1024 + 11;
 const SET_RW_HINT: libc::c_int = 1024 + 12;
 const CACHESTAT: libc::c_long = 451;
 
+/// Whether a time service has synchronised the clock (`man 2 adjtimex`).
+pub(crate) fn is_clock_synchronised() -> bool {
+    // SAFETY: the struct has only integers. Without `modes`, the system changes no clock, and only
+    // writes to the struct.
+    let state = unsafe {
+        let mut status: libc::timex = std::mem::zeroed();
+        libc::adjtimex(&raw mut status)
+    };
+    ![-1, libc::TIME_ERROR].contains(&state)
+}
+
 /// Says how long what is written to a file will live (`man 2 fcntl`).
 pub(crate) fn set_write_hint(file: BorrowedFd<'_>, hint: u64) -> io::Result<()> {
     // SAFETY: the file is open, and the system reads eight bytes from where `hint` is.

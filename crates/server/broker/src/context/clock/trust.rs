@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 
 /// Clocks that differ by no more than this agree.
 pub(crate) const TOLERANCE_MS: i64 = 60_000;
-/// How long a node that is alone doubts its clock after a jump.
+/// How long a node that is alone doubts its clock after a jump or a long absence.
 const WAIT_AFTER_JUMP: Duration = Duration::from_secs(3600);
 /// How long it doubts it while the other nodes are away.
 const WAIT_AFTER_START: Duration = Duration::from_secs(600);
-/// How long it doubts it after a long absence. That lets NTP set the clock of a machine that has
-/// just started. The absence is usually real, and erasures with a deadline are then overdue.
+/// How long it doubts a synchronised clock after a long absence. The absence is then real, and
+/// erasures with a deadline are overdue.
 const WAIT_AFTER_ABSENCE: Duration = Duration::from_secs(30);
 const LONG_ABSENCE_MS: i64 = 24 * 3_600_000;
 
@@ -26,6 +26,8 @@ pub(super) struct Witnesses {
     pub others: Vec<(NodeId, i64)>,
     /// Whether the cluster has other nodes that could have told theirs.
     pub has_peers: bool,
+    /// Whether the kernel vouches for the own clock.
+    pub is_synchronised: bool,
 }
 
 /// Why a clock is not trusted. A clock that is behind is ahead by a negative time.
@@ -176,6 +178,9 @@ impl Trust {
                 let ahead_ms = own.saturating_sub(base);
                 (Doubt::Jumped { ahead_ms }, WAIT_AFTER_JUMP)
             }
+            (None, Some(absence_ms)) if !witnesses.is_synchronised => {
+                (Doubt::LongAbsence { absence_ms }, WAIT_AFTER_JUMP)
+            }
             (None, Some(absence_ms)) if witnesses.has_peers => {
                 (Doubt::LongAbsence { absence_ms }, WAIT_AFTER_START)
             }
@@ -206,6 +211,7 @@ mod tests {
                 own: own * DAY,
                 others: ids.zip(others.iter().map(|days| days * DAY)).collect(),
                 has_peers,
+                is_synchronised: true,
             };
             trust.judge(witnesses, start + Duration::from_secs(minute * 60));
         }
@@ -259,6 +265,24 @@ mod tests {
         assert!(lacks_witnesses(&[(0, 30, &[0])]));
         assert!(!lacks_witnesses(&[(0, 30, &[0]), (1, 30, &[0, 0])]));
         assert!(!lacks_witnesses(&[(0, 0, &[0])]));
+    }
+
+    #[test]
+    fn a_clock_without_a_time_service_waits_an_hour_after_a_long_absence() {
+        let start = Instant::now();
+        let mut trust = Trust::default();
+        trust.note_absence(400 * DAY);
+
+        for (minute, is_trusted) in [(0, false), (59, false), (60, true)] {
+            let witnesses = Witnesses {
+                own: 0,
+                others: Vec::new(),
+                has_peers: false,
+                is_synchronised: false,
+            };
+            trust.judge(witnesses, start + Duration::from_secs(minute * 60));
+            assert_eq!(trust.covers(0), is_trusted, "{minute}");
+        }
     }
 
     #[test]
