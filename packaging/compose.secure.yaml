@@ -15,7 +15,6 @@ x-node: &node
   command: [server, /var/lib/mainstem/server.properties]
   environment:
     KAFKA_LOG_DIRS: /var/lib/mainstem/data
-    KAFKA_MAINSTEM_UNDO_RETENTION_MS: "86400000"
 
 services:
   node-1:

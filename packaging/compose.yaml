@@ -29,8 +29,6 @@ x-settings: &settings
   KAFKA_DEFAULT_REPLICATION_FACTOR: "3"
   KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: "3"
   KAFKA_MIN_INSYNC_REPLICAS: "2"
-  # `mainstem undo` can bring back deleted topics and records for a day.
-  KAFKA_MAINSTEM_UNDO_RETENTION_MS: "86400000"
 
 x-client: &client
   <<: *image

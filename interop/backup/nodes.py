@@ -22,6 +22,8 @@ TIERING: Settings = {
     "log.retention.check.interval.ms": "300",
     "log.initial.task.delay.ms": "0",
     "log.segment.delete.delay.ms": "100",
+    # Otherwise the objects of a deleted topic stay for a day.
+    "mainstem.undo.retention.ms": "0",
 }
 
 

@@ -95,7 +95,6 @@ def manifests(_packages: Path) -> None:
     )
     for values in ({}, SECURITY | {"console": {"replicas": 0}}):
         assert all(manifest["metadata"]["name"] != "shop-console" for manifest in render(values))
-    assert "mainstem.undo" not in helm({}, "template")
     assert "scheduled.rebalance.max.delay.ms=3000" in helm({}, "template")
     assert "15432" not in helm({}, "template") and "-psql" in helm({"psql": True}, "template")
     spread = "topologyKey: topology.kubernetes.io/zone"

@@ -86,7 +86,6 @@ def install(packages: Path) -> Machines:
             add_machine(f"{zone}-{number}", zone, cores)
 
     helm(VALUES, "install", "shop")
-    assert "mainstem.undo" in helm(VALUES, "upgrade", "shop", "--dry-run=server")
     machines = Machines(kubelet)
     machines.until_ready()
     return machines

@@ -92,7 +92,6 @@ deb)
     dpkg --install "$file"
     changed=$(dpkg --verify mainstem)
     [ -z "$changed" ]
-    grep -q '^mainstem.undo' $settings
     bash -c '. /usr/share/bash-completion/completions/mainstem && complete -p mainstem'
     write_a_record
     back_up_and_restore
@@ -103,7 +102,6 @@ deb)
     [ ! -e /usr/bin/mainstem ]
     [ ! -e $settings ]
     dpkg --install "$file"
-    grep -q '^#mainstem.undo' $settings
     read_the_record
     ;;
 nothing) ;;

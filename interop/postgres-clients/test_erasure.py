@@ -227,7 +227,7 @@ def test_after_the_time_of_doctor_a_value_is_only_where_it_says(start_dev, tmp_p
     dev.stop()
 
 
-def test_undo_holds_the_time_back_and_names_the_relation(start_dev):
+def test_undo_keeps_a_dropped_view_only_within_the_deadline(start_dev):
     deadline = f"mainstem.sql.erasure.ms={DEADLINE_S * 1000}"
     dev = start_dev(deadline, WITHOUT_WRITE_AHEAD_LOG, *PROMPT_BROKER[:-1])
     dev.query("CREATE TABLE notes (text text)")
@@ -236,16 +236,21 @@ def test_undo_holds_the_time_back_and_names_the_relation(start_dev):
     assert "keeps its state only until" in with_warnings(dev, "DROP MATERIALIZED VIEW short")[1]
     until(lambda: ".results" in dev.command("undo", "list"))
     deleted_at = time.time()
-    assert about(dev, "undo has the oldest copy")
     for line in dev.command("undo", "list").splitlines()[1:]:
         # The ticks belong to all views of a service.
         assert line.endswith("public.short") or ".ticks " in line
 
-    time.sleep(DEADLINE_S + 3)
-    assert reached_time(dev) < deleted_at
-    for line in dev.command("undo", "list").splitlines()[1:]:
-        dev.command("undo", "purge", line.split()[0], "--yes")
+    time.sleep(DEADLINE_S)
+    assert "public.short" not in dev.command("undo", "list")
     until(lambda: time.sleep(1) or reached_time(dev) > deleted_at)
+
+    # Other topics have no deadline, and `doctor` cannot know what they contain.
+    dev.command("topic", "create", "plain")
+    dev.command("topic", "delete", "plain", "--yes")
+    deleted_at = time.time()
+    time.sleep(DEADLINE_S + 3)
+    assert about(dev, "undo has the oldest copy")
+    assert reached_time(dev) < deleted_at
     dev.stop()
 
 

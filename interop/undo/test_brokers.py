@@ -3,7 +3,6 @@
 import json
 import os
 import shutil
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -226,8 +225,9 @@ def test_a_purge_leaves_nothing_on_the_disks(cluster: Cluster, verb: str) -> Non
     until("empty disks", lambda: not any(node.has_bytes(secret) for node in cluster.nodes))
 
 
-def test_nothing_is_kept_by_default_or_beyond_its_time(tmp_path: Path) -> None:
-    with Cluster(tmp_path, 1, QUICK_RETENTION | {"mainstem.durability": "os"}) as cluster:
+def test_nothing_is_kept_with_zero_or_beyond_its_time(tmp_path: Path) -> None:
+    settings = {"mainstem.durability": "os", "mainstem.undo.retention.ms": 0}
+    with Cluster(tmp_path, 1, QUICK_RETENTION | settings) as cluster:
         cluster.produce("off", ["secret"])
         cluster.run("topic", "delete", "off")
         assert "mainstem.undo.retention.ms" in cluster.output("undo", "topic", "off")
@@ -306,22 +306,15 @@ def test_kept_data_needs_the_rights_of_its_topic(tmp_path: Path) -> None:
         cluster.run("undo", "topic", "pay")
 
 
-def test_only_a_new_folder_of_dev_keeps_deleted_data(tmp_path: Path) -> None:
-    def keeps() -> bool:
-        options = ["--json", "--free-ports", "--data-dir", tmp_path]
-        dev = start(MAINSTEM, "dev", *options, stdout=subprocess.PIPE)
-        servers = ["-b", json.loads(dev.stdout.readline())["kafka"]]
-        topic = f"t{dev.pid}"
-        run(MAINSTEM, "topic", "create", topic, *servers)
-        run(MAINSTEM, "topic", "delete", topic, *servers)
-        listed = run(MAINSTEM, "undo", "list", *servers)
-        stop(dev)
-        return topic in listed
+def test_a_deleted_topic_is_kept_by_default_unless_it_has_a_deadline(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 1, {}) as cluster:
+        for topic in ("orders", "people"):
+            cluster.produce(topic, ["a"])
+        cluster.run("config", "set", "topic", "people", "max.compaction.lag.ms=1000")
+        cluster.run("topic", "delete", "orders", "people")
 
-    assert keeps()
-    assert keeps()
-    (tmp_path / ".mainstem-undo").unlink()
-    assert not keeps()
+        until("the deadline", lambda: "people" not in cluster.run("undo", "list"))
+        assert "1 offset" in cluster.run("undo", "topic", "orders")
 
 
 def test_apache_kafka_opens_the_folder_and_finishes_the_deletions(tmp_path: Path) -> None:

@@ -11,6 +11,8 @@ fn broker() -> TestBroker {
     TestBroker::with(&[
         ("log.initial.task.delay.ms", "0"),
         ("log.retention.check.interval.ms", "10"),
+        // Otherwise removed segments stay for a day.
+        ("mainstem.undo.retention.ms", "0"),
     ])
 }
 

@@ -44,6 +44,8 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Files of deleted topics do not stay for a minute.
 const FAST_FILE_DELETION: (&str, &str) = ("log.segment.delete.delay.ms", "100");
+/// Nor do they stay for a day. Kafka ignores this setting.
+const NO_UNDO: (&str, &str) = ("mainstem.undo.retention.ms", "0");
 
 /// Runs `cargo xtask bench` with these arguments.
 pub fn run(arguments: &[String]) -> Result<()> {

@@ -93,6 +93,8 @@ impl Scenario {
             return &[
                 ("log.initial.task.delay.ms", "0"),
                 ("log.retention.check.interval.ms", "300"),
+                // The replicas' files must show whether records were deleted.
+                ("mainstem.undo.retention.ms", "0"),
             ];
         }
         if self == Self::Undo {
@@ -102,6 +104,12 @@ impl Scenario {
                 ("log.retention.check.interval.ms", "300"),
                 // Longer than any jump of a clock.
                 ("mainstem.undo.retention.ms", "31536000000"),
+            ];
+        }
+        if self == Self::Silence {
+            return &[
+                ("log.cleaner.enable", "false"),
+                ("mainstem.undo.retention.ms", "0"),
             ];
         }
         if !self.runs_everything() {

@@ -51,6 +51,8 @@ public final class Servers {
 
     public static Process start(int id, Properties settings) throws IOException {
         settings.put("mainstem.format.empty.folders", "true");
+        // Kafka's tests expect deleted data to leave the disk.
+        settings.put("mainstem.undo.retention.ms", "0");
         Path file = Files.createDirectories(Evidence.current.folder()).resolve(id + ".properties");
         try (var output = Files.newOutputStream(file)) {
             settings.store(output, null);

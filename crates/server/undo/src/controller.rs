@@ -2,7 +2,7 @@
 mod keeping;
 mod returning;
 
-pub use keeping::{expire, keep};
+pub use keeping::{expire, keep, retention_ms};
 
 use crate::{
     Error, FEATURE_MARK, UndoRequest, UndoResponse,

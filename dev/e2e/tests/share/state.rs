@@ -94,7 +94,8 @@ fn a_leader_that_another_one_has_fenced_confirms_nothing() {
 
 #[test]
 fn the_state_goes_with_its_topic_and_a_new_topic_of_the_name_starts_afresh() {
-    let (broker, mut wire) = start(&[], &[EARLIEST]);
+    // The state stays for as long as the topic can be brought back.
+    let (broker, mut wire) = start(&[("mainstem.undo.retention.ms", "0")], &[EARLIEST]);
     wire.append("t", 0, &["old"]);
     let mut consumer = Consumer::join(&broker, "a");
     consumer.fetch();

@@ -4,7 +4,7 @@
 //! that topic into another table.
 
 use super::{
-    FAST_FILE_DELETION, RUN_TIMEOUT,
+    FAST_FILE_DELETION, NO_UNDO, RUN_TIMEOUT,
     postgres::Postgres,
     processor_seconds,
     results::{Part, Results, Row, Side, in_turns},
@@ -40,7 +40,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     broker::build()?;
 
     let folder = tools.run_folder("bench-jdbc");
-    let settings = [FAST_FILE_DELETION];
+    let settings = [FAST_FILE_DELETION, NO_UNDO];
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
     let settings = [
         ("group.id", "jdbc"),

@@ -22,7 +22,7 @@ mod throughput;
 mod warm_up;
 
 use super::{
-    FAST_FILE_DELETION, RUN_TIMEOUT, jit, processor_seconds, resident,
+    FAST_FILE_DELETION, NO_UNDO, RUN_TIMEOUT, jit, processor_seconds, resident,
     results::{Part, Results, Row, Side, in_turns},
 };
 use crate::interop::{
@@ -364,8 +364,12 @@ fn one_node(bench: &mut Bench<'_>) -> Result<()> {
     let options = bench.options;
     let mut brokers = Vec::new();
     for &kind in &options.kinds {
-        let (broker, ready_ms) =
-            super::start_in(bench.tools, kind, &bench.folder, &[FAST_FILE_DELETION])?;
+        let (broker, ready_ms) = super::start_in(
+            bench.tools,
+            kind,
+            &bench.folder,
+            &[FAST_FILE_DELETION, NO_UNDO],
+        )?;
         if options.wants("requests") {
             bench.add(
                 &Row::cost("start, up to the first acknowledged record", "ms"),

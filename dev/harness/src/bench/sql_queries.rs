@@ -180,7 +180,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         fs::remove_dir_all(&folder)?;
     }
 
-    let settings = [super::FAST_FILE_DELETION];
+    let settings = [super::FAST_FILE_DELETION, super::NO_UNDO];
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
     let peer = format!("Flink {FLINK}");
     let limit = format!("DuckDB {DUCKDB}");

@@ -29,10 +29,6 @@ mainstem.admin.listener=0.0.0.0:9644
 default.replication.factor={{ min .root.Values.nodes 3 }}
 offsets.topic.replication.factor={{ min .root.Values.nodes 3 }}
 min.insync.replicas={{ min .root.Values.nodes 2 }}
-{{- /* People rely on deletion, so an upgrade does not turn this on. */}}
-{{- if include "mainstem.isNewOrHas" (dict "root" .root "key" "mainstem.undo.retention.ms") }}
-mainstem.undo.retention.ms=86400000
-{{- end }}
 {{- if $isSecured }}
 listener.security.protocol.map={{ join ":SASL_SSL," $names }}:SASL_SSL
 inter.broker.listener.name=SASL_SSL

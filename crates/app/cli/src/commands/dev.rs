@@ -125,10 +125,6 @@ pub(crate) struct Arguments {
     logs: bool,
 }
 
-/// A data directory with this file keeps deleted data.
-const UNDO_FILE: &str = ".mainstem-undo";
-const UNDO_RETENTION_MS: u64 = 24 * 3_600_000;
-
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let mut variables = Variables::new(roles::environment());
     let (broker_ports, part_ports) = ports(arguments, &mut variables);
@@ -300,12 +296,6 @@ impl Platform<'_> {
         let kafka_port = network.port(&self.broker_ports.kafka)?;
         let admin_port = network.port(&self.broker_ports.admin)?;
         let mut settings = network.broker_settings(kafka_port, admin_port)?;
-        if has_undo(data_dir.path()) {
-            settings.insert(
-                "mainstem.undo.retention.ms".to_owned(),
-                UNDO_RETENTION_MS.to_string(),
-            );
-        }
         settings.extend(self.overrides.broker);
         let config = server_config(data_dir.path(), !is_kept, settings)?;
         roles::warn(&network.warnings());
@@ -363,17 +353,6 @@ pub(super) fn setting_of(directory: &Path) -> Result<&str, Failure> {
         .next_step("choose another directory with --data-dir"));
     }
     Ok(directory)
-}
-
-/// Whether deleted data is kept by default. Only a directory that has begun so does that, because
-/// people rely on deletion.
-fn has_undo(directory: &Path) -> bool {
-    let mark = directory.join(UNDO_FILE);
-    if !directory.join("meta.properties").exists() {
-        // The broker says what is wrong with a directory that cannot be written.
-        let _ = fs::create_dir_all(directory).and_then(|()| fs::write(&mark, ""));
-    }
-    mark.exists()
 }
 
 pub(super) fn server_config(

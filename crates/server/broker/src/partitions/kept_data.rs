@@ -72,13 +72,14 @@ pub(crate) fn sweep(node: &NodeContext, storage: &LogManager) {
     storage.note_time(node.now_ms());
 
     // Without a retention, the clock decides nothing.
-    let expired_ms = match node.clock.expiry_ms() {
-        Some(now_ms) => now_ms.saturating_sub(retention_ms),
+    let now_ms = match node.clock.expiry_ms() {
+        Some(now_ms) => now_ms,
         None if retention_ms == 0 => node.now_ms(),
         None => return,
     };
     for log in storage.logs() {
-        purge_removed(&log, expired_ms);
+        let kept_ms = undo::controller::retention_ms(&image, &log.partition().topic, retention_ms);
+        purge_removed(&log, now_ms.saturating_sub(kept_ms));
     }
 }
 

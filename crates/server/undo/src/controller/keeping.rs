@@ -19,13 +19,14 @@ pub fn keep(image: &MetadataImage, topic: &Topic, policy: UndoPolicy) -> Vec<Rec
         return draft.records;
     }
 
+    let records_ms = retention_ms(image, &topic.name, policy.records_ms);
     let until = |ms: i64| (ms > 0).then(|| policy.now_ms.saturating_add(ms));
     let kept = KeptTopic {
         id: Id(topic.id),
         name: topic.name.to_string(),
         partitions: topic.partitions.len(),
         deleted_ms: policy.now_ms,
-        records_until_ms: until(policy.records_ms),
+        records_until_ms: until(records_ms),
         positions_until_ms: until(positions_ms),
     };
     draft.set(topic.id, &kept);
@@ -33,6 +34,15 @@ pub fn keep(image: &MetadataImage, topic: &Topic, policy: UndoPolicy) -> Vec<Rec
         draft.set(topic.id, &layout(image, topic));
     }
     draft.records
+}
+
+/// Returns how long the deleted records of a topic are kept: `usual_ms`, unless the topic has a
+/// shorter deadline for erasure (KIP-354).
+pub fn retention_ms(image: &MetadataImage, topic: &str, usual_ms: i64) -> i64 {
+    let settings = image.config(&ConfigResource::topic(topic));
+    let deadline = settings.and_then(|settings| settings.get("max.compaction.lag.ms"));
+    let deadline_ms = deadline.and_then(|ms| ms.trim().parse().ok());
+    usual_ms.min(deadline_ms.unwrap_or(i64::MAX))
 }
 
 pub(super) fn layout(image: &MetadataImage, topic: &Topic) -> Layout {

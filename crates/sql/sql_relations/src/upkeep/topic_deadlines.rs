@@ -74,6 +74,9 @@ impl TopicDeadlines {
         } else if let Some(name) = internal_name {
             // Its readers delete its records, but only whole segments leave the disk.
             limits.push(("segment.ms", self.0.interval_ms()));
+            // The maximum limits how long undo keeps them, and must not be below the minimum.
+            limits.push(("min.compaction.lag.ms", self.0.interval_ms()));
+            limits.push(("max.compaction.lag.ms", self.0.interval_ms()));
             if is_kept_topic(name) {
                 limits.push(("retention.ms", self.0.retention_ms()));
             }

@@ -9,7 +9,7 @@
 //! | rejected and late rows | their segment closes (1), and expires (5) |
 //! | a dropped view | it can resume (5), and then the state folder is purged (1) |
 //!
-//! The rest is for the work itself.
+//! Undo keeps what the brokers delete for one more tenth. The rest is for the work itself.
 use super::environment::Environment;
 use sql_catalog::engine::find_setting;
 

@@ -71,8 +71,9 @@ known! {
         "mainstem.durability": STRING = "default", one_of(&["default", "os", "flush"]), HIGH, CLUSTER_WIDE,
             ACTED_ON;
         /// How long deleted topics, and records that retention or DeleteRecords has removed, stay on the disks for
-        /// `mainstem undo`. They go earlier if a disk is nearly full. 0 keeps nothing.
-        "mainstem.undo.retention.ms": LONG = "0", at_least(0), CLUSTER_WIDE, ACTED_ON;
+        /// `mainstem undo`. They go earlier if a disk is nearly full, or if the topic sets a lower `max.compaction.lag.ms`.
+        /// 0 keeps nothing.
+        "mainstem.undo.retention.ms": LONG = "86400000", at_least(0), CLUSTER_WIDE, ACTED_ON;
         /// Largest number of bytes that the scrubber reads each second, to find damaged records before a consumer does. 0 turns
         /// the scrubber off.
         "mainstem.scrubber.bytes.per.second": LONG = "8388608", at_least(0), CLUSTER_WIDE, ACTED_ON;

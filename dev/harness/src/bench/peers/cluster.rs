@@ -3,7 +3,7 @@
 
 use super::{Bench, Server, latency, throughput};
 use crate::{
-    bench::{FAST_FILE_DELETION, failover, resident, results::Row},
+    bench::{FAST_FILE_DELETION, NO_UNDO, failover, resident, results::Row},
     interop::{
         broker::{JAVA_RUNS_LONG, Kind},
         nodes::{COUNT, DEFAULT, Nodes, Setup},
@@ -23,6 +23,7 @@ const SETTINGS: &[(&str, &str)] = &[
     ("num.network.threads", DEFAULT),
     ("num.io.threads", DEFAULT),
     FAST_FILE_DELETION,
+    NO_UNDO,
 ];
 
 const PREFIX: &str = "3 replicas: ";

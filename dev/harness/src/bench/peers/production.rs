@@ -9,7 +9,7 @@ mod sessions;
 
 use super::{Bench, Server};
 use crate::{
-    bench::FAST_FILE_DELETION,
+    bench::{FAST_FILE_DELETION, NO_UNDO},
     interop::{
         broker::{Broker, Kind, free_ports},
         security::credentials::Credentials,
@@ -97,7 +97,11 @@ fn start_secured(
     let address = format!("127.0.0.1:{port}");
     let listener = format!("SECURE://{address}");
     let stores = credentials.stores();
-    let mut settings = vec![("listeners", listener.as_str()), FAST_FILE_DELETION];
+    let mut settings = vec![
+        ("listeners", listener.as_str()),
+        FAST_FILE_DELETION,
+        NO_UNDO,
+    ];
     settings.extend(SECURITY);
     settings.extend(pairs(&stores));
 

@@ -103,6 +103,7 @@ fn removed_records(image: &MetadataImage, removals: &[Removal], retention_ms: i6
             deleted_ms: 0,
             until_ms: i64::MAX,
         });
+        let retention_ms = undo::controller::retention_ms(image, &topic.name, retention_ms);
         item.partitions += 1;
         item.offsets += removal.start - removal.kept_from;
         item.deleted_ms = item.deleted_ms.max(removal.last_ms);

@@ -116,16 +116,10 @@ pub(super) fn of_broker(
     bucket: Option<&str>,
     site: Option<Site>,
 ) -> Vec<(&'static str, Properties)> {
-    let mut sections = vec![
-        (
-            "Records are on the disks before they are acknowledged. A topic can set `os` instead.",
-            properties(&[("mainstem.durability", "flush")]),
-        ),
-        (
-            "`mainstem undo` can bring back deleted topics and records for a day.",
-            properties(&[("mainstem.undo.retention.ms", "86400000")]),
-        ),
-    ];
+    let mut sections = vec![(
+        "Records are on the disks before they are acknowledged. A topic can set `os` instead.",
+        properties(&[("mainstem.durability", "flush")]),
+    )];
     if let Some(url) = bucket {
         sections.push((
             "The bucket for restore points.",
