@@ -116,20 +116,26 @@ pub async fn check_new_format(
     release::check_new_format(feature, state, peers)
 }
 
-/// Asks one broker after the other, until one knows of a confirmation.
+/// Asks one broker after the other, until one knows of a confirmation. That counts even if another
+/// broker has failed to respond.
 async fn running_brokers(cluster: &Cluster) -> Result<Vec<BrokerRelease>, Error> {
     let ids = Vec::from_iter(cluster.metadata().brokers.keys().copied());
 
     let mut brokers = Vec::new();
+    let mut failure = None;
     for id in ids {
-        let release = BrokerRelease::of(cluster, id).await?;
+        let release = BrokerRelease::of(cluster, id).await;
+        let release = release.unwrap_or_else(|error| {
+            failure = Some(error);
+            None
+        });
         brokers.extend(release);
         if matches!(release, Some(BrokerRelease::Current(state)) if state != UpgradeState::Unconfirmed)
         {
-            break;
+            return Ok(brokers);
         }
     }
-    Ok(brokers)
+    failure.map_or(Ok(brokers), Err)
 }
 
 #[cfg(test)]
