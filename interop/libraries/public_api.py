@@ -1,6 +1,6 @@
 """Lists the breaks of the libraries since the last release: `public_api.py CACHE`.
 
-A break is allowed if the changelog's new lines name its item in backticks.
+A break is allowed if a new row in the changelog's tables of upgrade steps names its item.
 """
 
 import os
@@ -66,10 +66,11 @@ def item_name(line: str) -> str:
 
 
 def announced_names(release: Path) -> set[str]:
-    """Returns the words in backticks of the lines that the changelog has gained since a release."""
+    """Returns the words in backticks of the table rows that the changelog has gained."""
     old_lines = set((release / "CHANGELOG.md").read_text().splitlines())
     lines = (ROOT / "CHANGELOG.md").read_text().splitlines()
-    spans = [span for line in lines if line not in old_lines for span in line.split("`")[1::2]]
+    rows = [line for line in lines if line.startswith("|") and line not in old_lines]
+    spans = [span for row in rows for span in row.split("`")[1::2]]
     return set(re.findall(r"[\w-]+", " ".join(spans)))
 
 
