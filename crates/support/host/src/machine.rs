@@ -13,6 +13,17 @@ pub fn name() -> String {
     crate::system::process::machine_name()
 }
 
+/// Returns the domains that the resolver appends to short names, in lower case. Windows lists none.
+pub fn search_domains() -> Vec<String> {
+    let settings = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
+    settings
+        .lines()
+        .filter_map(|line| line.strip_prefix("search"))
+        .flat_map(str::split_whitespace)
+        .map(|domain| domain.trim_end_matches('.').to_ascii_lowercase())
+        .collect()
+}
+
 /// Returns the paths at which file systems are mounted. Only Linux lists them.
 pub fn mount_points() -> Vec<String> {
     let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();

@@ -23,6 +23,7 @@ mod capacity;
 mod connection;
 mod gate;
 mod guard;
+mod host_names;
 mod log;
 mod mount;
 mod options;
@@ -47,6 +48,7 @@ use crate::{Route, Routes};
 use axum::{Router, extract::DefaultBodyLimit, middleware};
 use guard::Guard;
 use host::network::Acceptor;
+use host_names::Machine;
 use hyper_util::service::TowerToHyperService;
 use log::{Event, Log};
 use std::{io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
@@ -107,7 +109,7 @@ impl Port {
             router: TowerToHyperService::new(router),
             routes: routes.table,
             error_format,
-            guard: Guard::new(&options, address.ip()),
+            guard: Guard::new(&options, address.ip(), &Machine::read()),
             log: Log::new(options.name),
             options: options.with_finite_timeouts(),
             mounts,
@@ -170,12 +172,16 @@ pub async fn serve(
 /// Is not generic and returns a boxed future, so that the server is compiled once, in this crate.
 fn start(
     listener: Acceptor,
-    options: ServerOptions,
+    mut options: ServerOptions,
     routes: Routes,
     error_format: ErrorFormat,
     stop: BoxFuture<()>,
 ) -> io::Result<BoxFuture<()>> {
     let address = listener.local_addr()?;
+    options
+        .allowed_hosts
+        .extend(listener.advertised_host().map(str::to_owned));
+
     let port = Port::new(options, routes, error_format, address)?;
     let audit_writer = port
         .options

@@ -54,6 +54,7 @@ pub struct Port {
     address: SocketAddr,
     main: Socket,
     second: Option<(SocketAddr, Socket)>,
+    advertised_host: Option<String>,
 }
 
 impl Port {
@@ -115,6 +116,7 @@ impl Port {
         Ok(Acceptor {
             main: register(self.main)?,
             second: second.transpose()?,
+            advertised_host: self.advertised_host,
         })
     }
 
@@ -146,6 +148,7 @@ impl Port {
             address,
             main,
             second,
+            advertised_host: options.advertised_host.map(str::to_owned),
         })
     }
 }
@@ -155,15 +158,25 @@ impl Port {
 pub struct Acceptor {
     main: TcpListener,
     second: Option<TcpListener>,
+    advertised_host: Option<String>,
 }
 
 impl From<TcpListener> for Acceptor {
     fn from(main: TcpListener) -> Self {
-        Self { main, second: None }
+        Self {
+            main,
+            second: None,
+            advertised_host: None,
+        }
     }
 }
 
 impl Acceptor {
+    /// Returns the name that clients are given for this port, if it was opened with one.
+    pub fn advertised_host(&self) -> Option<&str> {
+        self.advertised_host.as_deref()
+    }
+
     /// Returns the address of the main socket.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.main.local_addr()

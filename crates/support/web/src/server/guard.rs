@@ -1,38 +1,24 @@
 //! Pure: refuses the requests that a page of another site can make a browser send.
 //!
-//! - **DNS rebinding.** Another site can point its own name at 127.0.0.1. So a port on loopback
-//!   responds only to names that no other site controls. Other ports respond to any name, because
-//!   probes, scrapers and proxies use names that the server cannot know.
+//! - **DNS rebinding.** A request must name one of the port's [`HostNames`].
 //! - **Cross-site requests.** Browsers say in `Origin` and `Sec-Fetch-Site` which page sends a
 //!   request. Programs send neither header, and are not affected. The origins in
 //!   `access.control.allow.origin` are allowed, and get CORS headers.
 //!
-//! Sources: the Fetch standard (CORS protocol), Fetch Metadata Request Headers, RFC 6761
-//! (`localhost`).
+//! Sources: the Fetch standard (CORS protocol), Fetch Metadata Request Headers.
 
-use super::{ServerOptions, connection::Refusal};
-use crate::{
-    listener::machine_name,
-    url::{split_port, without_brackets},
+use super::{
+    ServerOptions,
+    connection::Refusal,
+    host_names::{self, HostNames, Machine},
 };
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use core::net::IpAddr;
 
-/// Names of this machine that public DNS does not resolve. Containers on a desktop reach its
-/// loopback by the last two.
-const LOCAL_NAMES: &[&str] = &[
-    "localhost",
-    "localhost.localdomain",
-    "ip6-localhost",
-    "host.docker.internal",
-    "host.containers.internal",
-];
-
 const DEFAULT_METHODS: &str = "GET,POST,HEAD";
 
 pub(super) struct Guard {
-    /// In lower case. `None` allows any name.
-    host_names: Option<Vec<String>>,
+    host_names: HostNames,
     origins: Vec<String>,
     methods: String,
     /// The request headers that those origins may send.
@@ -48,14 +34,7 @@ pub(super) struct Cors<'a> {
 }
 
 impl Guard {
-    pub(super) fn new(options: &ServerOptions, address: IpAddr) -> Self {
-        let names = LOCAL_NAMES
-            .iter()
-            .map(|&name| name.to_owned())
-            .chain([machine_name()]);
-        let names = names
-            .chain(options.allowed_hosts.iter().cloned())
-            .map(|name| name.to_ascii_lowercase());
+    pub(super) fn new(options: &ServerOptions, address: IpAddr, machine: &Machine) -> Self {
         let origins = options
             .allowed_origins
             .iter()
@@ -63,10 +42,7 @@ impl Guard {
             .filter(|origin| !origin.is_empty());
         let methods = Some(options.allowed_methods.trim()).filter(|methods| !methods.is_empty());
         Self {
-            host_names: address
-                .to_canonical()
-                .is_loopback()
-                .then(|| names.collect()),
+            host_names: HostNames::new(options, address, machine),
             origins: origins.map(str::to_owned).collect(),
             methods: methods.unwrap_or(DEFAULT_METHODS).to_owned(),
             headers: if options.security.login.is_some() {
@@ -92,9 +68,14 @@ impl Guard {
 
         // HTTP/2 has the host in the URI.
         let host = text("host").or_else(|| uri.authority().map(|authority| authority.as_str()));
-        if host.is_some_and(|host| !self.allows_host(host)) {
-            let message =
-                "this server listens on loopback only, so its name is localhost".to_owned();
+        if let Some(host) = host
+            && !self.host_names.allows(host, uri.path())
+        {
+            let message = format!(
+                "this server does not know the name `{host}`; add it to the server's environment \
+                 variable {}",
+                host_names::VARIABLE
+            );
             return Err(Refusal {
                 status: StatusCode::MISDIRECTED_REQUEST,
                 message,
@@ -139,16 +120,6 @@ impl Guard {
         }
         Ok(None)
     }
-
-    fn allows_host(&self, host: &str) -> bool {
-        let Some(names) = &self.host_names else {
-            return true;
-        };
-        let name = without_brackets(split_port(host).0)
-            .trim_end_matches('.')
-            .to_ascii_lowercase();
-        name.parse::<IpAddr>().is_ok() || name.ends_with(".localhost") || names.contains(&name)
-    }
 }
 
 fn is_origin_of(origin: &str, host: &str) -> bool {
@@ -179,48 +150,25 @@ mod tests {
     /// Returns the status of a refusal, or 200.
     fn status(address: &str, method: &str, headers: &[(&'static str, &str)]) -> u16 {
         let mut options = ServerOptions::new("test");
-        options.allowed_hosts = vec!["Advertised.example".to_owned()];
         options.allowed_origins = vec![String::new(), " http://friend.example".to_owned()];
         let headers = headers
             .iter()
             .map(|(name, value)| (name.parse().unwrap(), value.as_bytes().try_into().unwrap()))
             .collect();
-        let guard = Guard::new(&options, address.parse().unwrap());
+        let guard = Guard::new(&options, address.parse().unwrap(), &Machine::default());
         let result = guard.check(&method.parse().unwrap(), &Uri::default(), &headers);
         result.map_or_else(|refusal| refusal.status.as_u16(), |_| 200)
     }
 
     #[test]
-    fn only_a_port_on_loopback_checks_the_host() {
-        let own = [
-            "localhost",
-            "LOCALHOST.:8083",
-            "127.0.0.1:8083",
-            "[::1]:8083",
-            "[::1]",
-            "a.localhost",
-            "192.0.2.1",
+    fn a_foreign_host_is_refused_on_every_address() {
+        let page = [
+            ("host", "site.example:8083"),
+            ("origin", "http://site.example:8083"),
         ];
-
-        for name in own.into_iter().chain([
-            "advertised.example:1",
-            "host.docker.internal:9644",
-            &machine_name(),
-        ]) {
-            assert_eq!(status("127.0.0.1", "GET", &[("host", name)]), 200, "{name}");
-        }
-
-        for name in [
-            "example.com",
-            "localhost.example.com:8083",
-            "",
-            "127.0.0.1.example.com",
-            "évil",
-        ] {
-            for loopback in ["127.0.0.1", "::1", "::ffff:127.0.0.1"] {
-                assert_eq!(status(loopback, "GET", &[("host", name)]), 421, "{name}");
-            }
-            assert_eq!(status("0.0.0.0", "GET", &[("host", name)]), 200, "{name}");
+        for address in ["127.0.0.1", "0.0.0.0"] {
+            assert_eq!(status(address, "POST", &page), 421, "{address}");
+            assert_eq!(status(address, "GET", &[("host", "évil")]), 421);
         }
 
         assert_eq!(

@@ -22,8 +22,9 @@ pub struct ServerOptions {
     /// Paths whose request bodies may be endless. Their handlers read them with
     /// [`BodyLines`](crate::BodyLines).
     pub streaming_paths: Vec<&'static str>,
-    /// Further host names under which a port on loopback responds. Other ports respond under any
-    /// name.
+    /// Further host names under which the port responds, beside addresses, private names and those
+    /// in the environment variable `MAINSTEM_ALLOWED_HOSTS`. A port on a network that has TLS or a
+    /// login responds under any name.
     pub allowed_hosts: Vec<String>,
     /// Origins of other sites whose pages may send requests (`access.control.allow.origin`). `*`
     /// allows all.

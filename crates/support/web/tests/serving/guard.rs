@@ -12,7 +12,8 @@ async fn foreign_hosts_and_origins_reach_no_handler() {
             "Host",
             "other.example",
             421,
-            "<this server listens on loopback only, so its name is localhost>",
+            "<this server does not know the name `other.example`; add it to the server's \
+             environment variable MAINSTEM_ALLOWED_HOSTS>",
         ),
         (
             "Origin",
