@@ -110,9 +110,6 @@ impl Client {
 
     /// Sends `https` requests through the proxy in `HTTPS_PROXY`, except those to loopback and to
     /// the hosts in `NO_PROXY`. This is for services outside the cluster.
-    ///
-    /// If the proxy gives no connection to a server, the server is tried directly, and a warning is
-    /// logged.
     #[must_use]
     pub fn with_proxy(self) -> Self {
         Self {
@@ -326,27 +323,18 @@ impl Parts {
             return self
                 .start_via(Some(selected))
                 .await
-                .map_err(|error| error.through(proxy));
+                .map_err(|error| error.with_note(&format!("through the proxy {proxy:?}")));
         }
 
         let Some(proxies) = &self.client.proxies else {
             return self.start_via(None).await;
         };
-        let Some(proxy) = proxies.select(&self.url) else {
+        let Some(proxy) = proxies.select(&self.url)? else {
             return self.start_via(None).await;
         };
-
-        let proxy_error = match self.start_via(Some(proxy)).await {
-            Err(error) if error.is_unsent() => error,
-            result => return result,
-        };
-        match self.start_via(None).await {
-            Err(error) if error.is_unsent() => Err(error.after_proxy(&proxy_error)),
-            result => {
-                proxies.bypass(&self.url, &proxy_error);
-                result
-            }
-        }
+        self.start_via(Some(proxy))
+            .await
+            .map_err(|error| proxies.explain(error))
     }
 
     async fn start_via(&self, proxy: Option<reqwest::Proxy>) -> Result<StreamingResponse, Error> {
@@ -462,7 +450,7 @@ impl Parts {
         let mut connect_timeout = self.client.connect_timeout.min(crate::FOREVER);
         if let Some(proxy) = proxy {
             builder = builder.proxy(proxy);
-            // A silent proxy must leave time for the direct attempt.
+            // A silent proxy must give an error of the connection, after which a retry is safe.
             connect_timeout = connect_timeout.min(self.client.timeout.unwrap_or(Duration::MAX) / 2);
         }
 

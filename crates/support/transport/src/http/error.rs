@@ -1,4 +1,4 @@
-use super::{Proxy, Url};
+use super::Url;
 use crate::{Chain, tls};
 use std::{error::Error as StdError, io, iter};
 
@@ -9,7 +9,6 @@ pub struct Error {
     kind: ErrorKind,
     url: String,
     reason: String,
-    is_unsent: bool,
 }
 
 /// How far a failed request got.
@@ -56,29 +55,12 @@ impl Error {
             kind,
             url: url.to_string(),
             reason,
-            is_unsent: kind == ErrorKind::Connect,
         }
     }
 
-    /// Whether it happened while connecting, so that the server has not seen the request.
-    pub(super) fn is_unsent(&self) -> bool {
-        self.is_unsent
-    }
-
-    /// Adds why the attempt through a proxy had failed before.
-    pub(super) fn after_proxy(self, earlier: &Self) -> Self {
+    pub(super) fn with_note(self, note: &str) -> Self {
         Self {
-            reason: format!(
-                "{}; through `HTTPS_PROXY` it {}",
-                self.reason, earlier.reason
-            ),
-            ..self
-        }
-    }
-
-    pub(super) fn through(self, proxy: &Proxy) -> Self {
-        Self {
-            reason: format!("{} (through the proxy {proxy:?})", self.reason),
+            reason: format!("{} ({note})", self.reason),
             ..self
         }
     }
@@ -97,10 +79,7 @@ impl Error {
         if let Some(cause) =
             io_errors.find_map(|error| tls::Error::of(&authority, url.host(), error))
         {
-            return Self {
-                is_unsent: error.is_connect(),
-                ..Self::from_tls(url, &cause)
-            };
+            return Self::from_tls(url, &cause);
         }
 
         let cause = causes(error).last().unwrap_or(error);

@@ -1,23 +1,18 @@
 //! Chooses the proxy for a request, by a setting or by `HTTPS_PROXY` and `NO_PROXY`.
 //!
 //! Only `https` goes through that of the environment, in a tunnel, so the proxy sees no credentials
-//! and no records. `NO_PROXY` often lacks a company's own servers. If the proxy cannot reach a
-//! server and this process can, the proxy is bypassed for a while.
+//! and no records. A request for which a proxy is named never goes around it, not even if the proxy
+//! is down.
 use super::{
-    Error, Url,
+    Error, ErrorKind, Url,
     url::{percent_encode, without_credentials},
 };
 use hyper_util::client::proxy::matcher::Matcher;
-use parking_lot::Mutex;
 use std::{
     env, fmt,
     net::IpAddr,
     sync::{Arc, LazyLock},
-    time::{Duration, Instant},
 };
-
-/// After this time, a bypassed proxy is tried again.
-const BYPASS_DURATION: Duration = Duration::from_secs(300);
 
 /// An HTTP proxy that a setting names. `Debug` shows no password.
 #[derive(Clone)]
@@ -85,18 +80,17 @@ impl fmt::Debug for Proxy {
     }
 }
 
+/// Stands for a proxy that cannot be used, so that `NO_PROXY` still says which requests need it.
+const UNUSABLE: &str = "http://unusable.invalid";
+
 #[derive(Debug)]
 pub(super) struct Proxies {
     matcher: Matcher,
+    /// The value of `HTTPS_PROXY`, without its credentials.
+    name: String,
+    is_usable: bool,
     /// Whether a host is this machine. Tests replace it, because all their servers are.
     is_local: fn(&str) -> bool,
-    /// Servers as `HOST:PORT`, and since when they are contacted directly.
-    bypassed: Mutex<Vec<(String, Instant)>>,
-}
-
-fn warn_of_no_effect(proxy: &str, error: &dyn std::error::Error) {
-    let proxy = without_credentials(proxy);
-    tracing::warn!("`HTTPS_PROXY={proxy}` has no effect: {error}");
 }
 
 impl Proxies {
@@ -114,52 +108,60 @@ impl Proxies {
             return None;
         }
 
-        if let Err(error) = Url::parse_with_default_port(proxy, 80) {
-            warn_of_no_effect(proxy, &error);
-            return None;
-        }
+        let build = |proxy: &str| {
+            let builder = Matcher::builder().https(proxy);
+            builder
+                .no(exceptions.replace("*.", "."))
+                .build_strict()
+                .ok()
+        };
+        let usable = Url::parse_with_default_port(proxy, 80)
+            .ok()
+            .and_then(|_| build(proxy));
 
-        let matcher = Matcher::builder()
-            .https(proxy)
-            .no(exceptions.replace("*.", "."))
-            .build_strict()
-            .inspect_err(|error| warn_of_no_effect(proxy, error))
-            .ok()?;
         Some(Self {
-            matcher,
+            is_usable: usable.is_some(),
+            matcher: usable.or_else(|| build(UNUSABLE))?,
+            name: without_credentials(proxy),
             is_local: is_loopback,
-            bypassed: Mutex::default(),
         })
     }
 
     /// Returns the proxy for a server, or `None` if it is contacted directly.
-    pub(super) fn select(&self, server: &Url) -> Option<reqwest::Proxy> {
-        let is_local = (self.is_local)(server.host());
-        if !server.is_https() || is_local || self.is_bypassed(&server.authority()) {
-            return None;
+    pub(super) fn select(&self, server: &Url) -> Result<Option<reqwest::Proxy>, Error> {
+        if !server.is_https() || (self.is_local)(server.host()) {
+            return Ok(None);
         }
-        let selected = self
-            .matcher
-            .intercept(&format!("https://{}", server.authority()).parse().ok()?)?;
-        let proxy = reqwest::Proxy::https(selected.uri().to_string()).ok()?;
-        Some(match selected.basic_auth() {
+        let unusable = || {
+            let reason = "cannot be reached: the proxy's URL is not `http[s]://HOST:PORT`";
+            self.explain(Error::new(ErrorKind::Connect, server, reason.to_owned()))
+        };
+
+        let target = format!("https://{}", server.authority());
+        let target = target.parse().map_err(|_| unusable())?;
+        let Some(selected) = self.matcher.intercept(&target) else {
+            return Ok(None);
+        };
+        if !self.is_usable {
+            return Err(unusable());
+        }
+
+        let proxy = reqwest::Proxy::https(selected.uri().to_string()).map_err(|_| unusable())?;
+        Ok(Some(match selected.basic_auth() {
             Some(header) => proxy.custom_http_auth(header.clone()),
             None => proxy,
-        })
+        }))
     }
 
-    /// Notes that a server was reached directly after the proxy had failed with `error`.
-    pub(super) fn bypass(&self, server: &Url, error: &Error) {
-        tracing::warn!(%error, "the proxy in `HTTPS_PROXY` is bypassed; add {} to `NO_PROXY`", server.host());
-        self.bypassed
-            .lock()
-            .push((server.authority(), Instant::now()));
-    }
-
-    fn is_bypassed(&self, authority: &str) -> bool {
-        let mut bypassed = self.bypassed.lock();
-        bypassed.retain(|(_, since)| since.elapsed() < BYPASS_DURATION);
-        bypassed.iter().any(|(server, _)| server == authority)
+    /// Names the proxy in the error of a request that got no connection through it.
+    pub(super) fn explain(&self, error: Error) -> Error {
+        if error.kind() != ErrorKind::Connect {
+            return error;
+        }
+        error.with_note(&format!(
+            "through `HTTPS_PROXY={}`; to reach the server directly, add it to `NO_PROXY`",
+            self.name
+        ))
     }
 }
 

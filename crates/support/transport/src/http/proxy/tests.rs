@@ -26,14 +26,23 @@ fn only_https_to_other_hosts_has_a_proxy() {
         ("*", "https://192.0.2.1", false),
     ] {
         let selected = Proxies::new("proxy:3128", exceptions)
-            .and_then(|it| it.select(&Url::parse(url).unwrap()));
+            .and_then(|it| it.select(&Url::parse(url).unwrap()).unwrap());
         assert_eq!(
             selected.is_some(),
             expected,
             "{url} with NO_PROXY={exceptions}"
         );
     }
-    assert!(Proxies::new("socks5://proxy:1080", "").is_none());
+}
+
+#[test]
+fn a_proxy_that_cannot_be_used_is_not_passed_by() {
+    let proxies = Proxies::new("socks5://me:secret@proxy:1080", "b.example").unwrap();
+    let select = |url: &str| proxies.select(&Url::parse(url).unwrap());
+
+    let error = select("https://a.example").unwrap_err().to_string();
+    assert!(error.contains("HTTPS_PROXY=socks5://proxy:1080"), "{error}");
+    assert!(select("https://b.example").unwrap().is_none());
 }
 
 async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> String {
@@ -85,8 +94,8 @@ async fn server() -> (u16, Tls) {
 }
 
 /// Sends two requests with a proxy that responds with `status`. Returns the requests that the proxy
-/// has seen.
-async fn requests_at_proxy(status: u16) -> Vec<String> {
+/// has seen, or the first error.
+async fn requests_at_proxy(status: u16) -> Result<Vec<String>, Error> {
     let (port, tls) = server().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let proxies = Proxies::new(
@@ -121,22 +130,15 @@ async fn requests_at_proxy(status: u16) -> Vec<String> {
 
     let url = Url::parse(&format!("https://127.0.0.1:{port}")).unwrap();
     for _ in 0..2 {
-        assert_eq!(
-            client
-                .request(Method::GET, &url, "/")
-                .send()
-                .await
-                .unwrap()
-                .status,
-            204
-        );
+        let response = client.request(Method::GET, &url, "/").send().await?;
+        assert_eq!(response.status, 204);
     }
-    seen.try_iter().collect()
+    Ok(seen.try_iter().collect())
 }
 
 #[tokio::test]
 async fn a_request_goes_through_a_tunnel_with_the_proxys_credentials() {
-    let seen = requests_at_proxy(200).await;
+    let seen = requests_at_proxy(200).await.unwrap();
     assert_eq!(seen.len(), 2);
     assert!(
         seen[0].starts_with("CONNECT 127.0.0.1:") && seen[0].contains("Basic bWU6YUBi"),
@@ -145,6 +147,9 @@ async fn a_request_goes_through_a_tunnel_with_the_proxys_credentials() {
 }
 
 #[tokio::test]
-async fn a_server_that_the_proxy_cannot_reach_is_contacted_directly() {
-    assert_eq!(requests_at_proxy(502).await.len(), 1);
+async fn a_server_that_the_proxy_cannot_reach_is_not_contacted_directly() {
+    let error = requests_at_proxy(502).await.unwrap_err();
+
+    assert_eq!(error.kind(), ErrorKind::Connect);
+    assert!(error.to_string().contains("NO_PROXY"), "{error}");
 }
