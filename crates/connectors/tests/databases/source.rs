@@ -1006,6 +1006,10 @@ async fn tls_on_postgres() {
     let cases = [
         ("127.0.0.1", "sslmode=disable", true),
         ("127.0.0.1", "sslmode=require", true),
+        ("127.0.0.1", "sslmode=require&sslrootcert=ISSUER", true),
+        ("127.0.0.1", "sslmode=require&sslrootcert=STRANGER", false),
+        ("127.0.0.1", "sslrootcert=STRANGER", false),
+        ("localhost", "sslrootcert=system", false),
         ("127.0.0.1", "sslmode=verify-ca&sslrootcert=ISSUER", true),
         ("127.0.0.1", "sslmode=verify-ca&sslrootcert=STRANGER", false),
         ("127.0.0.1", "sslmode=verify-full&sslrootcert=ISSUER", false),
@@ -1028,6 +1032,7 @@ async fn tls_on_mariadb() {
             true,
         ),
         ("localhost", "useSsl=true", false),
+        ("localhost", "serverSslCert=STRANGER", false),
         ("localhost", "useSsl=true&serverSslCert=ISSUER", true),
         ("127.0.0.1", "useSsl=true&trustServerCertificate=true", true),
         ("localhost", "sslMode=VERIFY_CA&serverSslCert=ISSUER", true),

@@ -6,6 +6,9 @@
 use base::CollectOrdered;
 use std::{collections::BTreeMap, fmt};
 
+/// The value of `sslrootcert` that names the issuers of the operating system, as in libpq 16.
+pub(crate) const SYSTEM_ISSUERS: &str = "system";
+
 /// A kind of database, with a way of its own to write SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialect {

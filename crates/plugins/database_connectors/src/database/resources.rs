@@ -1,6 +1,6 @@
 //! What a connection to a database uses of the worker.
 
-use super::address::{Address, Dialect};
+use super::address::{Address, Dialect, SYSTEM_ISSUERS};
 use connect_api::{
     Result,
     resources::{self, Resource},
@@ -27,7 +27,8 @@ impl Address {
 
         FILES
             .iter()
-            .filter_map(|name| self.parameter(name))
-            .try_for_each(resources::require_path)
+            .filter_map(|name| Some((*name, self.parameter(name)?)))
+            .filter(|parameter| *parameter != ("sslrootcert", SYSTEM_ISSUERS))
+            .try_for_each(|(_, file)| resources::require_path(file))
     }
 }

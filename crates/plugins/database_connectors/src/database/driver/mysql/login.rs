@@ -45,13 +45,7 @@ pub(super) async fn connect(address: &Address, max_packet: Option<usize>) -> Res
         _ => Verification::None,
     };
 
-    let tls = Tls::new(
-        verification,
-        address
-            .parameter("serverSslCert")
-            .or(address.parameter("sslCa")),
-        None,
-    )?;
+    let tls = Tls::new(verification, issuer(address), None)?;
 
     let millis = address
         .parameter("connectTimeout")
@@ -148,7 +142,28 @@ fn setup(address: &Address) -> Vec<String> {
     statements
 }
 
+/// Returns the file with the certificates to trust.
+fn issuer(address: &Address) -> Option<&str> {
+    let file = address
+        .parameter("serverSslCert")
+        .or(address.parameter("sslCa"));
+    file.filter(|it| !it.is_empty())
+}
+
+/// A named issuer is checked, unless the URL turns TLS or that check off.
 fn ssl_mode(address: &Address) -> Result<SslMode, Error> {
+    let mode = written_mode(address)?;
+    let is_off = mode == SslMode::Disabled
+        || address.flag("trustServerCertificate") == Some(true)
+        || address.flag("verifyServerCertificate") == Some(false);
+
+    if issuer(address).is_some() && !is_off {
+        return Ok(mode.max(SslMode::VerifyCa));
+    }
+    Ok(mode)
+}
+
+fn written_mode(address: &Address) -> Result<SslMode, Error> {
     let mode = match address.parameter("sslMode") {
         Some(mode) => named_mode(mode)?,
         None if address.flag("useSSL") == Some(false) => SslMode::Disabled,
@@ -206,6 +221,15 @@ mod tests {
             ),
             ("mariadb://db/shop?useSsl=0", SslMode::Disabled),
             ("mariadb://db/shop", SslMode::Preferred),
+            ("mariadb://db/shop?serverSslCert=ca.pem", SslMode::VerifyCa),
+            (
+                "mysql://db/shop?sslMode=REQUIRED&sslCa=ca.pem",
+                SslMode::VerifyCa,
+            ),
+            (
+                "mysql://db/shop?sslMode=DISABLED&sslCa=ca.pem",
+                SslMode::Disabled,
+            ),
             ("mysql://db/shop?useSSL=true", SslMode::Preferred),
             (
                 "mysql://db/shop?useSSL=true&requireSSL=true",

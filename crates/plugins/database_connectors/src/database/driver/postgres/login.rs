@@ -8,7 +8,7 @@ use super::{
     },
     session::{self, Event, Session},
 };
-use crate::database::address::Address;
+use crate::database::address::{Address, SYSTEM_ISSUERS};
 use bytes::{Buf, BytesMut};
 use postgres_protocol::{
     authentication::{
@@ -125,12 +125,22 @@ async fn is_primary(session: &mut Session) -> Result<bool, Error> {
 /// Reads `sslmode`, `ssl`, `sslrootcert`, `sslcert` and `sslkey`. Returns for each attempt whether
 /// it uses TLS.
 fn encryption(address: &Address) -> Result<(&'static [bool], Tls), Error> {
+    let issuer = address.parameter("sslrootcert").filter(|it| !it.is_empty());
+    let trusts_system = issuer == Some(SYSTEM_ISSUERS);
     let (attempts, verification): (&[bool], _) = match address
         .parameter("sslmode")
         .map(str::to_ascii_lowercase)
         .as_deref()
     {
         None if address.flag("ssl") == Some(true) => (&[true], Verification::Host),
+        // Anybody gets a certificate from a public issuer, so only its host name proves something.
+        None | Some("prefer" | "allow" | "require" | "verify-ca") if trusts_system => {
+            (&[true], Verification::Host)
+        }
+        // Whoever names an issuer wants it checked, and a fallback to plain text would undo that.
+        None | Some("prefer" | "allow" | "require") if issuer.is_some() => {
+            (&[true], Verification::Issuer)
+        }
         // `allow` differs only in the order, and some servers take either.
         None | Some("prefer" | "allow") => (&[true, false], Verification::None),
         Some("disable") => (&[false], Verification::None),
@@ -148,10 +158,8 @@ fn encryption(address: &Address) -> Result<(&'static [bool], Tls), Error> {
     let identity = address
         .parameter("sslcert")
         .zip(address.parameter("sslkey"));
-    Ok((
-        attempts,
-        Tls::new(verification, address.parameter("sslrootcert"), identity)?,
-    ))
+    let file = issuer.filter(|_| !trusts_system);
+    Ok((attempts, Tls::new(verification, file, identity)?))
 }
 
 struct Login<'a> {
@@ -188,7 +196,7 @@ impl Login<'_> {
                 }
                 if !may_be_plain {
                     return Err(io::Error::other(
-                        "the server has no TLS, which `sslmode` requires",
+                        "the server has no TLS, which `sslmode` or `sslrootcert` requires",
                     ));
                 }
             }
