@@ -211,6 +211,12 @@ def test_parquet_and_json_keep_their_values(table: Table) -> None:
     assert table.sql("SELECT nested, list FROM $t WHERE id = 2") == [({"b": [1]}, "a\nb")]
 
 
+def test_a_blank_after_a_comma_is_not_part_of_the_value(table: Table) -> None:
+    output = table.load("a.csv", 'id, city\n1, London\n2, " Rome "\n')
+    assert table.rows() == [(1, "London"), (2, " Rome ")]
+    assert "blanks around values are removed" in output
+
+
 def test_a_declared_table_keeps_its_rules(table: Table) -> None:
     table.sql(
         "CREATE TABLE $t (id serial, zip text NOT NULL, price numeric(6, 2) CHECK (price > 0), unit text DEFAULT 'kg')"

@@ -195,12 +195,16 @@ impl Source {
             detects_quoting: options.quote.is_none() && !self.is_sheet,
             tries_backslash: options.escape.is_none(),
             tolerates_comments: options.skipped_lines.is_none() && !self.is_sheet,
+            notes_trimming: !self.is_sheet,
             skipped_lines: options.skipped_lines,
             has_header: options.has_header != Some(false),
             empty: [csv::Empty::Null, csv::Empty::Null],
             ..csv::Options::default()
         };
 
+        // People put a blank after each comma, but the blanks in a sheet's cell are its text.
+        csv.dialect.trims_start = !self.is_sheet;
+        csv.dialect.trims_end = !self.is_sheet;
         csv.dialect.escape = options.escape;
         if let Some(separator) = &options.separator {
             csv.dialect.separator.clone_from(separator);

@@ -27,6 +27,7 @@ use std::{borrow::Cow, sync::Arc};
 /// file may cause.
 const MAX_REREAD_BYTES: usize = 16 * MAX_RECORD_SIZE;
 const ESCAPE_NOTE: &str = r"\t, \n, \r and \\ stay as they are; set format.escape to a backslash if they are escapes, or else to an empty text";
+const TRIMMING_NOTE: &str = "blanks around values are removed, unless they are within quotes";
 
 /// Opens a file, and reads its header.
 pub fn open(
@@ -54,6 +55,8 @@ struct CsvReader {
     quoting_note: Option<String>,
     /// What is noted at the first sequence such as `\t`.
     escape_note: Option<&'static str>,
+    /// What is noted at the first value with blanks around it.
+    trimming_note: Option<&'static str>,
 }
 
 /// The next row: its length without and with the line break.
@@ -74,6 +77,7 @@ impl CsvReader {
             )
         });
         let escape_note = options.notes_escapes.then_some(ESCAPE_NOTE);
+        let trimming_note = options.notes_trimming.then_some(TRIMMING_NOTE);
         let mut reader = Self {
             text,
             options,
@@ -86,6 +90,7 @@ impl CsvReader {
             line: 0,
             quoting_note,
             escape_note,
+            trimming_note,
         };
         reader.read_layout()?;
         Ok(reader)
@@ -267,6 +272,14 @@ impl CsvReader {
         if let Some(note) = self
             .escape_note
             .take_if(|_| detect::has_escape(&self.text.rest()[..row.length]))
+        {
+            self.text.input.note(note);
+        }
+
+        let is_padded = |cell: &Cell| cell.is_padded(&self.text.rest()[..row.length]);
+        if let Some(note) = self
+            .trimming_note
+            .take_if(|_| !row.is_malformed && self.cells.iter().any(is_padded))
         {
             self.text.input.note(note);
         }

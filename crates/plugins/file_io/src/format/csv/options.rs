@@ -29,6 +29,8 @@ pub struct Options {
     pub detects_quoting: bool,
     /// Whether the status says that `\t` and the like stay as they are.
     pub notes_escapes: bool,
+    /// Whether the status says that blanks around values are removed.
+    pub notes_trimming: bool,
     /// With `None`, a title above the header is detected.
     pub skipped_lines: Option<usize>,
     pub skips_empty_rows: bool,
@@ -110,6 +112,7 @@ impl Default for Options {
             },
             detects_quoting: false,
             notes_escapes: false,
+            notes_trimming: false,
             skipped_lines: None,
             skips_empty_rows: true,
             null_text: None,

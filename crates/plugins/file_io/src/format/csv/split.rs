@@ -24,6 +24,14 @@ pub(super) struct Cell {
     pub(super) is_quoted: bool,
 }
 
+impl Cell {
+    /// Whether this cell of `row` has blanks at an end, and no quotes around them.
+    pub(super) fn is_padded(&self, row: &[u8]) -> bool {
+        let text = &row[self.range.clone()];
+        !self.is_quoted && text.trim_ascii().len() < text.len()
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Split {
     /// Its length without and with the line break.
