@@ -217,6 +217,12 @@ def test_a_blank_after_a_comma_is_not_part_of_the_value(table: Table) -> None:
     assert "blanks around values are removed" in output
 
 
+def test_pythons_nan_is_null(table: Table) -> None:
+    rows = [{"id": 1, "amount": 1.5}, {"id": 2, "amount": float("nan")}]
+    table.load("a.jsonl", "".join(json.dumps(row) + "\n" for row in rows))
+    assert table.rows() == [(1, Decimal("1.5")), (2, None)]
+
+
 def test_a_declared_table_keeps_its_rules(table: Table) -> None:
     table.sql(
         "CREATE TABLE $t (id serial, zip text NOT NULL, price numeric(6, 2) CHECK (price > 0), unit text DEFAULT 'kg')"

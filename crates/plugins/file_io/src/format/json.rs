@@ -4,6 +4,7 @@
 mod frames;
 mod history;
 mod infer;
+mod non_finite;
 mod value;
 
 pub use history::TypeHistory;
@@ -20,7 +21,7 @@ use connect_api::config_def::{Config, Key};
 use frames::Frames;
 use infer::Inference;
 use schema::data::{Data, Schema, Value};
-use std::{sync::Arc, time::Instant};
+use std::{borrow::Cow, sync::Arc, time::Instant};
 
 /// How many values a survey reads between two looks at the clock.
 const SURVEY_STEP: usize = 1024;
@@ -101,6 +102,12 @@ impl JsonReader {
         let json = text
             .text_of(length)
             .map_err(|problem| problem.to_string())?;
+        let json = non_finite::replace(json);
+        if matches!(json, Cow::Owned(_)) {
+            text.input.note(non_finite::NOTE);
+        }
+
+        let json = &*json;
         let parse = |is_exact| value::parse(json, &text.window, is_exact);
         let typed = |value: &Value, schema: Arc<Schema>, dates: &Dates| {
             let value = typed::from_json(&schema, value, dates)
@@ -160,7 +167,7 @@ impl Reader for JsonReader {
             && let Ok(Some(length)) = ahead.next()
         {
             if let Ok(json) = str::from_utf8(&ahead.text.rest()[..length]) {
-                self.inference.observe(survey, json);
+                self.inference.observe(survey, &non_finite::replace(json));
             }
             ahead.consume(length);
             (survey.bookmark, count) = (ahead.bookmark(), count + 1);
