@@ -223,6 +223,13 @@ def test_pythons_nan_is_null(table: Table) -> None:
     assert table.rows() == [(1, Decimal("1.5")), (2, None)]
 
 
+def test_bytes_of_parquet_stay_bytes_or_are_read_as_text(table: Table) -> None:
+    row = "SELECT 1 AS id, '\\xFF\\x00'::BLOB AS raw, '01/01/09'::BLOB AS day"
+    duckdb.sql(f"COPY ({row}) TO '{table.folder}/a.parquet'")
+    table.run("--table", "a.parquet", "--type", "day=text")
+    assert table.rows() == [(1, b"\xff\x00", "01/01/09")]
+
+
 def test_a_declared_table_keeps_its_rules(table: Table) -> None:
     table.sql(
         "CREATE TABLE $t (id serial, zip text NOT NULL, price numeric(6, 2) CHECK (price > 0), unit text DEFAULT 'kg')"

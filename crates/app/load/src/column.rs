@@ -38,6 +38,8 @@ pub struct Column {
     units: Vec<&'static str>,
     /// Whether the file declares the type, so that its JSON needs no conversion.
     pub(crate) is_declared: bool,
+    /// Whether the file declares bytes, which its JSON has in Base64.
+    pub(crate) has_bytes: bool,
     /// Whether the name of another column differs from its own only in case.
     pub(crate) has_namesake: bool,
     /// Whether some object of JSON has it twice.
@@ -70,6 +72,7 @@ impl Column {
             digits: None,
             units: Vec::new(),
             is_declared: false,
+            has_bytes: false,
             has_namesake: false,
             is_repeated: false,
             stored: None,
@@ -284,7 +287,7 @@ pub(crate) fn name_in_query(declared: &str) -> String {
 }
 
 /// Returns the type for a field of Avro, ORC or Parquet.
-fn declared_type(schema: &Schema) -> SqlType {
+pub(crate) fn declared_type(schema: &Schema) -> SqlType {
     match (schema.logical(), schema.kind()) {
         (Some(Logical::Decimal { scale }), _) => {
             let scale = scale.max(0).unsigned_abs();

@@ -2,6 +2,7 @@
 
 use crate::{
     Column, Error, Observer, Options, Result,
+    column::declared_type,
     options::NamedType,
     rejection::Rejection,
     rows::{Row, Rows},
@@ -216,6 +217,8 @@ impl Survey {
                 .declared
                 .as_ref()
                 .and_then(|schema| schema.field(field));
+            column.has_bytes =
+                declared.is_some_and(|it| declared_type(&it.schema) == SqlType::Bytes);
             if let (Some(declared), None) = (declared, named) {
                 let mut typed = column.clone();
                 typed.declare(&declared.schema, options);

@@ -249,8 +249,10 @@ fn place(column: &mut Column, table: &ExistingTable, is_key: bool) -> StoredColu
         None if table.columns.is_empty() => {}
         None => column.notes.push("new in the table".to_owned()),
     }
-    if column.kind == SqlType::Bytes {
-        column.notes.push("in Base64".to_owned());
+    if column.has_bytes && kind == Type::Bytea {
+        column
+            .notes
+            .push("bytes, which --type can read as text".to_owned());
     }
 
     let name = existing.map_or_else(|| name_in_table(column), |it| it.name.clone());
@@ -270,6 +272,7 @@ fn own_type(column: &Column) -> Type {
         SqlType::Integer | SqlType::Bigint => Type::Int8,
         SqlType::Double if column.is_declared || column.is_named => Type::Float8,
         SqlType::Double | SqlType::Decimal { .. } => Type::Numeric,
+        SqlType::Bytes if column.has_bytes => Type::Bytea,
         SqlType::Date => Type::Date,
         SqlType::Time => Type::Time,
         SqlType::Timestamp => Type::Timestamp,

@@ -7,6 +7,7 @@ use crate::{
     rejection::{Reason, Rejection},
     rows::Row,
 };
+use base64::{Engine, prelude::BASE64_STANDARD};
 use file_io::format::excerpt;
 use query::Type;
 use schema::infer::Cell;
@@ -76,6 +77,14 @@ fn cell_of<'a>(row: &'a Row, index: usize, column: &Column) -> Option<Cell<'a>> 
 /// Returns `None`, and appends nothing, if the cell does not fit.
 fn write_cell(column: &Column, kind: Type, cell: Cell<'_>, out: &mut String) -> Option<()> {
     match (cell, &column.kind) {
+        (Cell::String(encoded), _) if column.has_bytes => {
+            let bytes = BASE64_STANDARD.decode(encoded).ok()?;
+            if kind == Type::Bytea {
+                write_text(out, &format!("\\x{}", base::hex::to_hex(&bytes)));
+            } else {
+                write_text(out, str::from_utf8(&bytes).ok()?);
+            }
+        }
         // Line breaks between the members must not end the row.
         (Cell::Json(json), _) if json.starts_with(['{', '[']) => {
             column.write(cell, &mut String::new())?;
