@@ -8,4 +8,4 @@ CREATE STREAM sales WITH (KAFKA_TOPIC='sales') AS
   FROM orders o JOIN cities c ON o.city = c.name;
 CREATE TABLE revenue AS
   SELECT country, COUNT(*) AS orders, SUM(price) AS total FROM sales
-  WHERE country IS NOT NULL GROUP BY country;
+  WHERE country IS NOT NULL GROUP BY country EMIT CHANGES;

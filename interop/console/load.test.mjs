@@ -223,7 +223,7 @@ test("a live result shows the error of its view until that is mended", async () 
   ui.assertQuiet(/query-stream/);
 });
 
-test("a result says what it leaves out, and which dialect answers", async () => {
+test("a result says what it leaves out, and the page shows its dialect", async () => {
   await drop("events.csv", SALES);
   await ui.dialog.getByLabel("Load into").selectOption("stream");
   await ui.press("day first");
@@ -235,12 +235,13 @@ test("a result says what it leaves out, and which dialect answers", async () => 
   await mainstem(["produce", "events", '{"Region":"West","Amount":0.25}', "-b", dev.kafka]);
   await mainstem(["produce", "events", "oops", "-b", dev.kafka]);
   await ui.seen(/^Warning: rows that the materialized view lacks/);
-  await follow("SELECT sold, region, amount FROM events OFFSET 0;", "line");
+  await follow("SELECT sold, region, amount FROM events;", "line");
   await drawn("2026-02-03 · East: 99.49");
-  for (const text of [/skipped 1 record/, /PostgreSQL's dialect answers/, /Rows left out: 1/])
+  for (const text of [/skipped 1 record/, /Rows left out: 1/])
     await ui.seen(text);
   await ui.look("load-lines");
 
+  assert.equal(await page.getByLabel("Dialect").inputValue(), "postgres");
   await page.getByLabel("Dialect").selectOption("ksql");
   await ui.visit("sql");
   assert.equal(await page.getByLabel("Dialect").inputValue(), "ksql");

@@ -93,7 +93,7 @@ def test_sessions_equal_a_batch_and_ksqldb_through_a_kill(dice):
     dev.query("""CREATE STREAM stream_of_visits (who STRING, `at` STRING) WITH (KAFKA_TOPIC='visits',
         VALUE_FORMAT='JSON', TIMESTAMP='`at`', TIMESTAMP_FORMAT='yyyy-MM-dd''T''HH:mm:ssXXX')""")
     dev.query(f"""CREATE TABLE judge AS SELECT who, COUNT(*) AS n FROM stream_of_visits
-        WINDOW SESSION ({GAP_S} SECONDS, GRACE PERIOD 1 DAY) WHERE who <> 'end' GROUP BY who""")
+        WINDOW SESSION ({GAP_S} SECONDS, GRACE PERIOD 1 DAY) WHERE who <> 'end' GROUP BY who EMIT CHANGES""")
 
     def of_ksqldb():
         found = dev.query(

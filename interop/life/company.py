@@ -84,7 +84,7 @@ class Company(contextlib.ExitStack):
         self.check("the first day")
 
     def sql(self, statement: str) -> str:
-        return self.admin.run("sql", "--dialect", "postgres", "-e", statement)
+        return self.admin.run("sql", "-e", statement)
 
     def each_machine(self, *sites: str) -> list[tuple[Machine, Path]]:
         """Returns the machines of these sites with their folders."""

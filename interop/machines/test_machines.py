@@ -155,7 +155,7 @@ def test_three_machines_run_a_pipeline_and_two_go_on_after_a_power_cut(tmp_path)
 
         site.run("topic", "create", "events")
         for statement in PIPELINE:
-            site.run("sql", "--dialect", "postgres", "-e", statement)
+            site.run("sql", "-e", statement)
         site.write_and_check()
         assert "shop" in site.run("connect", "status")
         site.run("schema", "list")

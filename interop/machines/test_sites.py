@@ -130,7 +130,7 @@ def test_a_pipeline_survives_a_power_cut_and_the_loss_of_its_site(tmp_path, host
     shop = Shop(admin, database)
     admin.run("topic", "create", "events")
     for statement in PIPELINE:
-        admin.run("sql", "--dialect", "postgres", "-e", statement)
+        admin.run("sql", "-e", statement)
     shop.write_and_check("the statements", time.time())
 
     for host in primary:

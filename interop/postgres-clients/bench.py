@@ -56,7 +56,7 @@ def measure_lookups(dev: Dev, seconds: int) -> None:
     )
     dev.create("STREAM", "counts", "id INT KEY, n INT", 4)
     dev.produce("counts", (f'{n}|{{"n":{n}}}' for n in range(KEYS)), "-K", "|")
-    dev.query("CREATE TABLE totals AS SELECT id, SUM(n) n FROM counts GROUP BY id")
+    dev.query("CREATE TABLE totals AS SELECT id, SUM(n) n FROM counts GROUP BY id EMIT CHANGES")
     dev.query(
         "CREATE TABLE plain (id INT PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='counts', FORMAT='JSON')"
     )

@@ -149,7 +149,8 @@ class DeletedTopics(Service):
         first = self.start(name)
         second = self.start(name)
         Table(f"{name}_rows", "id INT, n INT").declare(first, 2)
-        first.query(f"{creation} AS SELECT * FROM {name}_rows")
+        emit = " EMIT CHANGES" if creation.startswith("CREATE TABLE") else ""
+        first.query(f"{creation} AS SELECT * FROM {name}_rows{emit}")
         until(lambda: self.members(name) == 2)
         self.assertIn(name, self.admin.list_topics().topics)
 

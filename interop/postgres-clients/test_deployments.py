@@ -40,7 +40,7 @@ GRANT SELECT ON shop.report TO "Group:sales";
 COMMENT ON COLUMN shop.report.goal IS 'The year''s';
 CREATE SINK shop.delivery FROM shop.report INTO JDBC (url = SECRET 'env:REPORT_URL');
 CREATE STREAM visits (page STRING) WITH (KAFKA_TOPIC='visits', PARTITIONS=1, FORMAT='JSON');
-CREATE TABLE hits AS SELECT page, COUNT(*) AS n FROM visits GROUP BY page;
+CREATE TABLE hits AS SELECT page, COUNT(*) AS n FROM visits GROUP BY page EMIT CHANGES;
 """
 TEST = """
 --@test: totals meet their goals
@@ -207,7 +207,7 @@ def test_a_wrong_assertion_fails(tmp_path: Path, expected: str) -> None:
 def test_records_are_asserted_beside_views(tmp_path: Path) -> None:
     stream = "STREAM s (k STRING KEY, n INT) WITH (KAFKA_TOPIC='s', PARTITIONS=3, FORMAT='AVRO')"
     text = f"""CREATE {stream};
-        CREATE TABLE small AS SELECT k, SUM(n) AS total FROM s GROUP BY k HAVING SUM(n) < 9;
+        CREATE TABLE small AS SELECT k, SUM(n) AS total FROM s GROUP BY k HAVING SUM(n) < 9 EMIT CHANGES;
         CREATE MATERIALIZED VIEW sums AS SELECT k, sum(n) AS total FROM s GROUP BY k;
         INSERT INTO s VALUES ('a', 1); INSERT INTO s VALUES ('b', 5);
         INSERT INTO s VALUES ('a', 2); INSERT INTO s VALUES ('a', 7);
@@ -302,7 +302,8 @@ def test_ksqldb_statements_and_connectors(start_dev: Callable[..., Dev], tmp_pat
     file = Deployment(
         dev.addresses["sql"],
         tmp_path / "streams.sql",
-        f"""DEFINE least = '0';
+        f"""SET 'mainstem.sql.dialect' = 'ksql';
+        DEFINE least = '0';
         CREATE TYPE place AS STRUCT<city STRING>;
         CREATE FUNCTION twice(x INT) RETURNS INT RETURN x * 2;
         CREATE STREAM a (k STRING KEY, n INT, p place) WITH (KAFKA_TOPIC='a', PARTITIONS=1, FORMAT='JSON');
@@ -479,7 +480,8 @@ def test_a_headless_service_keeps_its_queries_when_it_gets_a_view(
     expire(dev, "pings")
     dev.produce("pings", ['{"host": "a"}'])
     view = "CREATE MATERIALIZED VIEW all_seen AS SELECT sum(n) FROM seen;"
-    path.write_text(f"CREATE SCHEMA first;\n{path.read_text()}\n{view}")
+    dialect = "SET 'mainstem.sql.dialect' = 'ksql';"
+    path.write_text(f"CREATE SCHEMA first;\n{dialect}\n{path.read_text()}\n{view}")
     server.start()
     server.query("FLUSH all_seen")
     assert server.query("TABLE all_seen") == [(4,)]

@@ -726,7 +726,9 @@ def test_every_client_is_warned_of_asof_as_an_alias(dev: Dev) -> None:
 
 
 def test_a_function_can_have_the_name_of_a_window(dev: Dev) -> None:
-    dev.query("CREATE FUNCTION hop(x INT) RETURNS INT RETURN x + 1")
+    dev.psql(
+        "SET mainstem.sql.dialect = ksql", "CREATE FUNCTION hop(x INT) RETURNS INT RETURN x + 1"
+    )
     windows = "HOP((SELECT date '2020-01-01' AS d), d, INTERVAL '1 day', INTERVAL '2 days')"
     assert dev.query(f"SELECT n FROM hop(1) n, {windows}") == [(2,), (2,)]
     dev.query("DROP FUNCTION hop")

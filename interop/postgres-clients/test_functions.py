@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from psycopg import Error, errors
+from psycopg import errors
 from subscriber import with_warnings
 from test_tables import outcome
 
@@ -82,15 +82,17 @@ def test_an_unused_argument_keeps_its_rows(dev: Dev, postgres: Server) -> None:
     assert dev.query(query) == postgres.query(query)
 
 
-def test_each_dialect_calls_a_function_by_its_own_rules(dev: Dev) -> None:
-    create = "CREATE OR REPLACE FUNCTION cut(x decimal(8, 2)) RETURNS int RETURN CAST(x AS int)"
+def test_a_function_keeps_the_dialect_of_the_entrance_that_creates_it(dev: Dev) -> None:
+    create = "CREATE OR REPLACE FUNCTION {}(x decimal(8, 2)) RETURNS int RETURN CAST(x AS int)"
     dev.create("STREAM", "prices", "x DECIMAL(8, 2)", partitions=1)
     dev.query("INSERT INTO prices VALUES (2.7)")
-    assert "differ in cast()" in with_warnings(dev, create)[1]
-    assert with_warnings(dev, "SELECT cut(x) FROM prices") == ([(3,)], "")
+    dev.query(create.format("rounded"))
+    assert with_warnings(dev, "SELECT rounded(x) FROM prices") == ([(3,)], "")
+
+    ksql(dev, "/ksql", create.format("cut") + ";")
     assert ksql(dev, "/query", "SELECT cut(x) FROM prices;")[1]["row"]["columns"] == [2]
 
-    ksql(dev, "/ksql", f"{create} + 10;")
+    dev.query(create.format("cut") + " + 10")
     rows, warning = with_warnings(dev, "SELECT cut(x) FROM prices")
     assert rows == [(12,)]
     assert "follows ksqlDB's rules" in warning
@@ -120,24 +122,14 @@ def test_what_cannot_be_put_in_its_place_is_refused(dev: Dev) -> None:
         dev.query("SELECT " + "zero(" * 40 + "1" + ")" * 40)
 
 
-def test_a_function_of_both_dialects_keeps_the_calls_of_ksqldb(dev: Dev) -> None:
-    dev.query("CREATE FUNCTION same_twice(n int) RETURNS int RETURN n - n + 1")
-    assert dev.query("SELECT same_twice((random() * 1000)::int)") == [(1,)]
-    assert dev.query("SELECT " + "same_twice(" * 30 + "1" + ")" * 30 + " + 1") == [(2,)]
-
-    create = "CREATE FUNCTION quoted(n int) RETURNS int RETURN `N`"
-    assert "only ksqlDB's dialect" in with_warnings(dev, create)[1]
-    assert dev.query("SELECT quoted(7)") == [(7,)]
-
-
-def test_a_function_of_both_dialects_stays_while_it_is_needed(dev: Dev) -> None:
+def test_a_function_stays_while_it_is_needed(dev: Dev) -> None:
     dev.query("CREATE FUNCTION small(n int) RETURNS boolean RETURN n < 9")
     for kind, rest in [
         ("TABLE", "(n int CHECK (public.small(n)))"),
         ("FUNCTION", "(s text) RETURNS bool RETURN small(length(s))"),
     ]:
         dev.query(f"CREATE {kind} caller {rest}")
-        with pytest.raises(Error, match=r"caller.* uses it"):
+        with pytest.raises(errors.DependentObjectsStillExist, match=r"used by .*caller"):
             dev.query("DROP FUNCTION small")
         dev.query(f"DROP {kind} caller")
     dev.query("DROP FUNCTION small")

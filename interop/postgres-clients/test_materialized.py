@@ -229,7 +229,9 @@ class Materialized(Case):
 
     def test_a_flush_waits_for_a_persistent_query_and_a_table_stays_as_it_was(self) -> None:
         stream("votes")
-        sql("CREATE TABLE tallies AS SELECT n, COUNT(*) AS cast_votes FROM votes GROUP BY n")
+        sql(
+            "CREATE TABLE tallies AS SELECT n, COUNT(*) AS cast_votes FROM votes GROUP BY n EMIT CHANGES"
+        )
         sql("CREATE MATERIALIZED VIEW turnout AS SELECT sum(cast_votes) FROM tallies")
         sql("CREATE TABLE public.early AS SELECT * FROM turnout")
         sql("INSERT INTO votes VALUES (3)")
@@ -268,9 +270,9 @@ class Materialized(Case):
         sql(view)
         self.assertEqual(flushed("scaled"), [(300,)])
 
-        self.fails("42000", "public.scaled", sql, "DROP FUNCTION scale_up")
+        self.fails("2BP01", "public.scaled", sql, "DROP FUNCTION scale_up")
         sql(factor("UNIX_TIMESTAMP()"))
-        self.fails("0A000", "reads the clock", sql, view)
+        self.fails("0A000", "changes from call to call", sql, view)
 
     def test_wrong_options_and_foreign_topics_are_refused(self) -> None:
         command("topic", "create", "taken")

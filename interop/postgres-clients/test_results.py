@@ -1,4 +1,4 @@
-"""Each entrance says what a result leaves out and which dialect answers, and topics are tables."""
+"""Each entrance says what a result leaves out and has one dialect, and topics are tables."""
 
 import base64
 import json
@@ -67,7 +67,7 @@ class Results(Case):
             "skipped 1 record that cannot be read",
             "cut off a fraction in 1 record.*4.99",
         ]:
-            for result in [port(query), prompt(query), prompt(query, "--dialect=postgres")]:
+            for result in [port(query), prompt(query), prompt(query, "--dialect=ksql")]:
                 self.check(result, [(4,)], warning)
             for path in ["/query", "/query?warnings=true", "/query-stream?warnings=true"]:
                 with post("sql", path, {"ksql": query}) as response:
@@ -90,7 +90,7 @@ class Results(Case):
         self.check(port(query), [(1,)])
 
         topic("keyless", [{"id": "b", "n": 2}])
-        for result in [port(query), prompt(query), prompt(query, "--dialect=postgres")]:
+        for result in [port(query), prompt(query), prompt(query, "--dialect=ksql")]:
             self.check(result, [(1,)], "KEYLESS leaves out 1 record without a key")
 
         dev().query("CREATE MATERIALIZED VIEW keyed AS SELECT id, n FROM keyless")
@@ -118,28 +118,29 @@ class Results(Case):
         topic("weeks", rows, "r STRING, t BIGINT", ", TIMESTAMP='t'")
         for window in ["TUMBLING (SIZE 1 DAY)", "SESSION (1 HOUR)"]:
             self.check(
-                prompt(f"SELECT r, count(*) FROM weeks WINDOW {window} GROUP BY r"),
-                [("a", 1), (None, 1)] * 3,
+                prompt(
+                    f"SELECT coalesce(r, ''), count(*) FROM weeks WINDOW {window} GROUP BY coalesce(r, '')",
+                    "--dialect=ksql",
+                ),
+                [("a", 1), ("", 1)] * 3,
             )
 
-    def test_the_dialect_is_chosen_or_reported(self) -> None:
+    def test_an_entrance_has_one_dialect(self) -> None:
         topic("paid", [{"c": 1, "n": 100}, {"n": 100}], "k INT KEY, c INT, n INT")
         groups = "SELECT c, count(*) FROM paid GROUP BY c"
-        note = "^note: ksqlDB's dialect answers.*$"
-        self.check(prompt(groups), [(1, 1), (None, 1)], note)
-        self.check(prompt("SELECT k, count(*) FROM paid GROUP BY k"), [(None, 2)], note)
-        self.check(prompt("SELECT n FROM paid WHERE NOT (c = 1)"), [(100,)], note)
-        self.check(prompt("SELECT `N` FROM paid WHERE NOT (c = 1)"), [(100,)])
-        self.check(prompt(groups, "--dialect=ksql"), [(1, 1)], "GROUP BY expression is NULL")
-
         query = "SELECT floor(log(n)) FROM paid LIMIT 1"
-        self.check(prompt(query), [(4,)], r"ksqlDB's dialect answers.*log\(\)")
-        self.check(prompt(query + " OFFSET 0"), [(2,)], "PostgreSQL's dialect answers")
-        self.check(prompt(query, "--dialect=postgres"), [(2,)])
+        for ask in [port, prompt]:
+            self.check(ask(groups), [(1, 1), (None, 1)])
+            self.check(ask("SELECT n FROM paid WHERE NOT (c = 1)"), [])
+            self.check(ask(query), [(2,)])
+            self.check(ask(query + " OFFSET 0"), [(2,)])
+
+        self.check(prompt(groups, "--dialect=ksql"), [(1, 1)], "GROUP BY expression is NULL")
+        self.check(prompt(query, "--dialect=ksql"), [(4,)])
         self.check(prompt(query + " OFFSET 0", "--dialect=ksql"), [], "OFFSET")
-        self.check(port(query), [(2,)])
         self.check(port("SET mainstem.sql.dialect = ksql", query), [(4,)])
-        self.check(port("SET 'mainstem.sql.dialect'='auto'", query), [(4,)], "ksqlDB's dialect")
+        self.check(prompt("SELECT `N` FROM paid"), [], "'mainstem.sql.dialect'='ksql'")
+        self.check(prompt("SET 'mainstem.sql.dialect'='auto'"), [], "expected postgres or ksql")
 
     def test_a_stored_table_has_the_names_and_types_of_its_dialect(self) -> None:
         port("CREATE TABLE rain (mm numeric(4, 1), place text)", "TABLE rain")
@@ -152,7 +153,7 @@ class Results(Case):
                 self.assertEqual(json.loads(response.readline()).get("postgresTypes"), types)
 
     def test_a_drivers_own_queries_work_in_every_dialect(self) -> None:
-        for dialect in ["ksql", "auto"]:
+        for dialect in ["ksql", "postgres"]:
             for query in [
                 "SELECT 1",
                 "SELECT * FROM generate_series(1, 1)",
@@ -165,7 +166,6 @@ class Results(Case):
         for statement, step in [
             ("DESCRIBE hits", "CREATE STREAM HITS .*STATUS"),
             ("CREATE STREAM c (a INT) WITH (KAFKA_TOPIC='hits', VALUE_FORMAT='CSV')", "DELIMITED"),
-            ("SELECT http->status, SUM(size) FROM hits GROUP BY http->status", "write `SIZE`"),
         ]:
             self.check(prompt(statement), [], step)
 
@@ -173,11 +173,12 @@ class Results(Case):
         port("CREATE SCHEMA clinic", "CREATE TABLE beds (n int)", "TABLE beds")
         dev().command("topic", "create", "unused")
         self.check(prompt("SELECT 1"), [(1,)])
+        port("CREATE TABLE spare AS SELECT count(*) FROM beds", "TABLE spare")
+        self.check(prompt("TABLE spare"), [(0,)])
 
         for statement, step in [
             ("SELECT * FROM misspelled", 'relation "misspelled" does not exist'),
             ("SELECT * FROM unused", "CREATE SOURCE, or ksqlDB's CREATE STREAM.$"),
-            ("CREATE TABLE spare AS SELECT * FROM beds", "CREATE TABLE public.NAME AS"),
             ("CREATE SINK s FROM clinic INTO JDBC (url = 'sqlite:s.db')", "FROM SCHEMA clinic"),
         ]:
             self.check(prompt(statement), [], step)
@@ -197,7 +198,7 @@ class Results(Case):
             "`@LEVEL`, userid AS `userId`, req->tookms",
         ]:
             self.check(prompt(f"SELECT {columns} FROM spelled", "--dialect=ksql"), [(1, 2, 3)])
-        self.check(prompt('SELECT "userId" FROM spelled'), [(2,)], "PostgreSQL's dialect answers")
+        self.check(prompt('SELECT "userId" FROM spelled'), [(2,)])
 
     def test_no_other_format_cuts_a_fraction(self) -> None:
         topic("cut_delimited", ["4.5"])
@@ -210,7 +211,7 @@ class Results(Case):
 
     def test_the_advised_declaration_keeps_the_cents(self) -> None:
         topic("pay", [{"who": "a", "amount": 10}])
-        total = "CREATE TABLE owed AS SELECT who, SUM(amount) AS total FROM pay GROUP BY who;"
+        total = "CREATE TABLE owed AS SELECT who, SUM(amount) AS total FROM pay GROUP BY who EMIT CHANGES;"
         dev().query(re.search("CREATE STREAM.*;", prompt(total)[1])[0] + total)
         topic("pay", [{"who": "a", "amount": 19.99}])
         until(lambda: dev().query("SELECT total FROM owed") == [(Decimal("29.99"),)])

@@ -284,10 +284,12 @@ class Security(Case):
         ]:
             self.fails("42501", "needs the right", ada, text)
         self.audited("User:ada", "Read on the topic `wages`")
+        ada("SET mainstem.sql.dialect = ksql")
         for source in ["hidden", "shop s JOIN hidden h WITHIN 1 HOUR ON s.n = h.n"]:
             self.fails(
                 "42501", "needs the right", ada, f"CREATE VIEW guess AS SELECT nn FROM {source}"
             )
+        ada("SET mainstem.sql.dialect = postgres")
         ada("DECLARE pull CURSOR WITH HOLD FOR SELECT pg_sleep(100) FROM shop")
         ada("DECLARE push CURSOR WITH HOLD FOR SELECT * FROM shop EMIT CHANGES")
         change("--remove", "Read", "shop")
@@ -331,7 +333,7 @@ class Security(Case):
             ("42501", "CREATE VIEW pay.mine AS SELECT 1"),
             ("42501", 'CREATE VIEW public."pay-slips" AS SELECT 1'),
             ("42000", f"CREATE STREAM pay.mine (n INT) {topic('eve-notes')}"),
-            ("42000", "DROP FUNCTION pay.twice"),
+            ("42501", "DROP FUNCTION pay.twice"),
         ]:
             self.fails(code, "", eve, text)
 

@@ -43,7 +43,7 @@ class Servers(Case):
         first.query("""
             CREATE STREAM counts (id INT KEY, n INT) WITH (KAFKA_TOPIC='counts', FORMAT='JSON', PARTITIONS=8);
             CREATE TABLE latest (id INT PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='counts', FORMAT='JSON');
-            CREATE TABLE totals AS SELECT id, SUM(n) n FROM counts GROUP BY id;
+            CREATE TABLE totals AS SELECT id, SUM(n) n FROM counts GROUP BY id EMIT CHANGES;
             CREATE VIEW large AS SELECT id, n FROM totals WHERE n >= 100""")
 
         def both_have_tasks() -> bool:

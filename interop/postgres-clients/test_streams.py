@@ -179,7 +179,7 @@ class Streams(Case):
             "INSERT INTO clicks (ROWTIME, k, n) VALUES (1000, 'a', 1), (2000, 'a', 2), (61000, 'a', 4)"
         )
         self.execute(
-            "CREATE TABLE recent AS SELECT k, SUM(n) n FROM clicks WINDOW TUMBLING (SIZE 1 MINUTE) GROUP BY k"
+            "CREATE TABLE recent AS SELECT k, SUM(n) n FROM clicks WINDOW TUMBLING (SIZE 1 MINUTE) GROUP BY k EMIT CHANGES"
         )
         self.assertEqual(self.rows("SELECT k, sum(n) FROM clicks GROUP BY k"), [("a", 7)])
         self.execute("CREATE VIEW doubled AS SELECT k, n * 2 AS m FROM clicks")
@@ -187,7 +187,7 @@ class Streams(Case):
             self.rows("SELECT array_agg(m ORDER BY m) FROM doubled JOIN clicks ON m = n"),
             [([2, 4],)],
         )
-        self.assertEqual([row[0] for row in self.rows("DESCRIBE doubled")], ["K", "M"])
+        self.assertEqual([row[0] for row in self.rows("DESCRIBE doubled")], ["k", "m"])
         self.assertRegex(
             self.dev.psql("\\dv", "SHOW VIEWS", "\\d+ doubled"),
             "(?s)doubled +. view.*DOUBLED.*View definition.*clicks",
@@ -228,8 +228,10 @@ class Streams(Case):
         )
         self.assertEqual(self.rows("SELECT count(*) FROM visits"), [(3002,)])
         self.assertIn("skipped 2 records", self.notices[-1])
-        # The backticks make it a view of ksqlDB's dialect, which a pull query reads.
+        # A pull query reads a view of ksqlDB's dialect.
+        self.execute("SET mainstem.sql.dialect = ksql")
         self.execute("CREATE VIEW long_visits AS SELECT `N` FROM visits WHERE n > 1")
+        self.execute("SET mainstem.sql.dialect = postgres")
         self.assertEqual(self.rows("SELECT n FROM long_visits"), [(1.5,)])
         self.assertRegex(self.notices[-1], "skipped 2 records.*long_visits")
         prompt = [
@@ -246,8 +248,7 @@ class Streams(Case):
         self.assertRaisesRegex(
             AssertionError, "Cast it to text", run, *prompt[:-1], "SELECT 'infinity'::timestamp;"
         )
-        # A missing semicolon does not change the dialect.
-        self.assertEqual(run(*prompt[:-1], "SELECT n FROM visits LIMIT 1").split(), ["N", "1.0"])
+        self.assertEqual(run(*prompt[:-1], "SELECT n FROM visits LIMIT 1").split(), ["n", "1.0"])
         self.dev.create("TABLE", "damaged", "k INT PRIMARY KEY, n INT")
         self.dev.produce("damaged", ['1|{"n":1}', "2|{"], "-K", "|")
         self.assertEqual(self.rows("TABLE damaged"), [(1, 1)])
@@ -373,7 +374,9 @@ class Streams(Case):
 
     def test_other_work_goes_on_beside_endless_queries_until_an_operator_ends_them(self) -> None:
         self.dev.create("STREAM", "pulses", "k INT KEY, n INT", 1)
-        self.execute("CREATE TABLE pulse_counts AS SELECT k, COUNT(*) n FROM pulses GROUP BY k")
+        self.execute(
+            "CREATE TABLE pulse_counts AS SELECT k, COUNT(*) n FROM pulses GROUP BY k EMIT CHANGES"
+        )
         clients = [self.enterContext(self.dev.connect(application_name="heavy")) for _ in range(8)]
         active = f"FROM pg_stat_activity WHERE state = 'active' AND query LIKE '{ENDLESS}%'"
         with ThreadPoolExecutor(9) as threads, ExitStack() as cleanup:

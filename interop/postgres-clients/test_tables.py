@@ -242,10 +242,10 @@ class OwnRules(TableCase):
         self.assertIn("[6,null]", fetch(f"{url}/query-stream", {"sql": "SELECT * FROM a;"}))
         self.assertNotIn("problem", fetch(f"{url}/console/check", {"ksql": script}))
 
-    def test_explain_shows_the_plan_of_the_chosen_dialect(self) -> None:
+    def test_explain_shows_the_same_plan_at_the_prompt(self) -> None:
         ours().create("STREAM", "takings", "items INT")
         for query in ["SELECT sum(items) FROM takings", "SELECT DISTINCT items FROM takings"]:
-            shown = self.prompt(f"EXPLAIN {query};", "--dialect", "postgres")
+            shown = self.prompt(f"EXPLAIN {query};")
             for (line,) in ours().query(f"EXPLAIN {query}"):
                 self.assertIn(line.strip(), shown)
 

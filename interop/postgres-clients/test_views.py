@@ -49,13 +49,12 @@ PLAIN = """
     DROP SCHEMA plain CASCADE
     TABLE plain.a
 """
-BOTH_DIALECTS = """
+WITHOUT_SCHEMA = """
     CREATE VIEW logs AS SELECT id, log(100.0 + ratio * 0) AS l, 'a' || label AS t FROM kinds
     TABLE logs ORDER BY 1
     CREATE VIEW few AS SELECT id, l FROM logs WHERE id < 3
     CREATE OR REPLACE VIEW logs AS SELECT id, log(10.0 + ratio * 0) AS l, label AS t FROM kinds
     TABLE few ORDER BY 1
-    SET mainstem.sql.rollback.views = true
     BEGIN
     CREATE VIEW brief AS SELECT id FROM kinds
     SAVEPOINT first
@@ -131,24 +130,20 @@ class Views(Case):
         return run(MAINSTEM, "sql", "--url", self.dev.addresses["sql"], "-e", statements)
 
     def test_scripts_end_as_in_postgres(self) -> None:
-        for script in [PLAIN, BOTH_DIALECTS, TRANSACTIONS]:
+        for script in [PLAIN, WITHOUT_SCHEMA, TRANSACTIONS]:
             self.same(play, script)
 
-    def test_a_view_that_the_dialects_read_differently_warns_or_is_ksqldbs(self) -> None:
+    def test_a_view_keeps_the_dialect_of_the_session_that_creates_it(self) -> None:
         self.dev.create("STREAM", "drinks", "name STRING", 1)
         self.execute("INSERT INTO drinks VALUES ('tea')")
         query = "SELECT SUBSTRING(name, -2) AS ending FROM drinks"
-        warnings: list[str] = []
-        with self.dev.connect() as connection:
-            connection.add_notice_handler(lambda it: warnings.append(it.message_primary or ""))
-            connection.execute(f"CREATE VIEW of_both AS {query}")
-            self.assertIn("They differ in substring()", " ".join(warnings))
-            connection.execute("SET mainstem.sql.views.prefer.ksql = true")
-            connection.execute(f"CREATE VIEW of_ksqldb AS {query}")
+        self.execute(f"CREATE VIEW of_postgres AS {query}")
+        self.dev.psql("SET mainstem.sql.dialect = ksql", f"CREATE VIEW of_ksqldb AS {query}")
+        self.execute(f"CREATE OR REPLACE VIEW of_ksqldb AS {query} WHERE name <> ''")
 
-        self.assertEqual(self.dev.query("TABLE of_both"), [("tea",)])
+        self.assertEqual(self.dev.query("TABLE of_postgres"), [("tea",)])
         self.assertEqual(self.dev.query("TABLE of_ksqldb"), [("ea",)])
-        self.execute("DROP VIEW of_both; DROP VIEW of_ksqldb")
+        self.execute("DROP VIEW of_postgres; DROP VIEW of_ksqldb")
 
     def test_the_second_of_two_conflicting_transactions_fails(self) -> None:
         self.execute("CREATE VIEW public.raced AS SELECT 1 AS n")

@@ -20,7 +20,7 @@ from suitekit.web import fetch, http
 TEXT = "org.apache.kafka.connect.storage.StringConverter"
 STATEMENTS = [
     "CREATE STREAM orders (k STRING, v INT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON')",
-    "CREATE TABLE totals AS SELECT k, SUM(v) AS total FROM orders GROUP BY k",
+    "CREATE TABLE totals AS SELECT k, SUM(v) AS total FROM orders GROUP BY k EMIT CHANGES",
     "CREATE STREAM copied WITH (KAFKA_TOPIC='copied') AS SELECT * FROM orders",
     "CREATE MATERIALIZED VIEW live AS SELECT sum(v) AS total FROM orders",
 ]

@@ -28,7 +28,7 @@ SERVERS = [
 QUERIES = """
     CREATE STREAM orders (id BIGINT, shop INT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');
     CREATE STREAM typed WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM orders;
-    CREATE TABLE totals AS SELECT shop, COUNT(*) AS n, SUM(id) AS total FROM typed GROUP BY shop;
+    CREATE TABLE totals AS SELECT shop, COUNT(*) AS n, SUM(id) AS total FROM typed GROUP BY shop EMIT CHANGES;
 """
 
 

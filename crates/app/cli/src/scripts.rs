@@ -106,10 +106,12 @@ pub(crate) fn requested(words: &[OsString]) -> Option<Script> {
     })
 }
 
-/// ksqlDB's prompt takes the server's address without an option.
+/// ksqlDB's prompt has its dialect, and takes the server's address without an option.
 fn ksql(arguments: &[OsString]) -> Vec<OsString> {
     let is_address = |word: &OsString| word.to_str().is_some_and(|word| word.starts_with("http"));
-    let words = ["mainstem", "sql"].map(OsString::from).into_iter();
+    let words = ["mainstem", "sql", "--dialect", "ksql"]
+        .map(OsString::from)
+        .into_iter();
     let rest = arguments.iter().flat_map(|word| {
         let option = is_address(word).then(|| OsString::from("--url"));
         option.into_iter().chain([word.clone()])
@@ -214,7 +216,7 @@ mod tests {
             (
                 "ksql -e a http://localhost:8088",
                 Some(Script::Server(words(
-                    "mainstem sql -e a --url http://localhost:8088",
+                    "mainstem sql --dialect ksql -e a --url http://localhost:8088",
                 ))),
             ),
             (

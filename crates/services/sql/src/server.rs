@@ -8,7 +8,7 @@
 mod background;
 mod command_topic;
 mod components;
-mod entrance;
+pub(crate) mod entrance;
 mod follower;
 pub(crate) mod grant_expiry;
 mod info;

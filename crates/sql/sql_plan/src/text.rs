@@ -53,14 +53,6 @@ pub fn parse(text: &str) -> Result<Vec<ParsedStatement>, Error> {
     parser::Parser::new(text, false)?.statements()
 }
 
-/// Whether [`parse`] fails at a name that needs backticks, such as a keyword or `my-topic`.
-pub fn lacks_backticks(text: &str) -> bool {
-    let Ok(mut parser) = parser::Parser::new(text, false) else {
-        return false;
-    };
-    parser.statements().is_err() && parser.lacks_backticks.get()
-}
-
 /// Reads the statements of a test script: the same, and ASSERT and RUN SCRIPT besides.
 pub fn parse_script(text: &str) -> Result<Vec<ParsedStatement>, Error> {
     parser::Parser::new(text, true)?.statements()

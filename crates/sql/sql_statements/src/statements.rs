@@ -30,7 +30,6 @@ pub mod load;
 pub(crate) mod naming;
 mod outdated_views;
 mod rejected_rows;
-pub mod rollback;
 pub mod routing;
 pub mod scope;
 pub mod script;

@@ -12,7 +12,6 @@ mod host;
 mod internal;
 mod join;
 mod layout;
-mod null_groups;
 mod operators;
 mod placement;
 mod plain_aggregates;
@@ -35,8 +34,7 @@ pub use failures::{RecordError, RowCounts, Tally, Target, TopicTallies};
 pub use host::{Host, registry_config};
 pub use internal::{ForeignState, SchemaId};
 pub use layout::{
-    AggregateOptions, Destination, FailedRows, Inventory, Layout, Naming, NullGroups, RowRules,
-    StateTopic,
+    AggregateOptions, Destination, FailedRows, Inventory, Layout, Naming, RowRules, StateTopic,
 };
 pub use placement::{MisplacedKey, PartitionCheck};
 pub use projection::Projection;
@@ -146,18 +144,6 @@ pub fn keyed_transient(
     layout: Layout,
     take: RowCallback,
 ) -> Result<Topology> {
-    keyed_transient_with(plan, functions, host, layout, NullGroups::Dropped, take)
-}
-
-/// The same with a choice for the group of NULL.
-pub fn keyed_transient_with(
-    plan: &TransientPlan,
-    functions: &Functions,
-    host: Arc<Host>,
-    layout: Layout,
-    null_groups: NullGroups,
-    take: RowCallback,
-) -> Result<Topology> {
     let takes_rows_back = |step: &Step| {
         matches!(step, Step::TableAggregate(_))
             || step.operator().is_some_and(|(it, _)| it.reads_table)
@@ -170,7 +156,6 @@ pub fn keyed_transient_with(
 
     let mut topology_builder =
         TopologyBuilder::new(functions, host, &plan.physical_plan, layout, rules);
-    topology_builder.null_groups = null_groups;
     let relation = topology_builder.build(&plan.physical_plan)?;
     let sink = RowSink {
         key_parts: plan.key_parts.clone(),
@@ -232,7 +217,6 @@ struct TopologyBuilder<'a> {
     joined_columns: Option<Vec<String>>,
     state: StatePlan,
     rules: RowRules,
-    null_groups: NullGroups,
 }
 
 impl<'a> TopologyBuilder<'a> {
@@ -265,7 +249,6 @@ impl<'a> TopologyBuilder<'a> {
             joined_columns: None,
             state,
             rules,
-            null_groups: NullGroups::Dropped,
         }
     }
 

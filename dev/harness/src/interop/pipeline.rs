@@ -52,7 +52,8 @@ const WORKERS: &[(&str, &str)] = &[
 
 const STATEMENTS: &str = "
     CREATE STREAM parts (id BIGINT, kind INT) WITH (KAFKA_TOPIC='parts', PARTITIONS=3, VALUE_FORMAT='JSON');
-    CREATE TABLE totals AS SELECT kind, COUNT(*) AS n, SUM(id) AS ids FROM parts GROUP BY kind;";
+    CREATE TABLE totals AS SELECT kind, COUNT(*) AS n, SUM(id) AS ids FROM parts GROUP BY kind
+        EMIT CHANGES;";
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let tools = session.tools;

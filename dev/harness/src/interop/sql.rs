@@ -185,11 +185,8 @@ impl Server {
 
     fn run(&self, arguments: &[&str]) -> Result<process::Outcome> {
         let mut command = process::command(broker::binary());
-        process::capture(
-            command.args(["sql", "--url", &self.url]).args(arguments),
-            b"",
-            CLIENT_TIMEOUT,
-        )
+        command.args(["sql", "--url", &self.url, "--dialect", "ksql"]);
+        process::capture(command.args(arguments), b"", CLIENT_TIMEOUT)
     }
 
     fn execute(&self, statements: &str) -> Result<String> {

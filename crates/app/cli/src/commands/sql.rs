@@ -3,7 +3,6 @@
 mod api;
 mod csv;
 mod deployment;
-mod dialect;
 mod output;
 mod prompt;
 mod server;
@@ -78,9 +77,9 @@ pub(crate) struct ClientArguments {
     /// Variable for the statements, which write it as `${NAME}`. Repeatable.
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = crate::text::key_value)]
     define: Vec<(String, String)>,
-    /// Dialect of a SELECT without EMIT. `auto` is ksqlDB's, and PostgreSQL's for what that refuses.
-    /// Default: `auto`, or at the prompt the last one that was SET there.
-    #[arg(long, value_name = "DIALECT", value_parser = dialect::NAMES)]
+    /// Dialect of the statements that both have, such as SELECT without EMIT and CREATE VIEW.
+    /// Default: `postgres`, unless the server sets another.
+    #[arg(long, value_name = "DIALECT", value_parser = ["postgres", "ksql"], overrides_with = "dialect")]
     dialect: Option<String>,
     /// URL of the server, with http:// or https://. Default: `$MAINSTEM_SQL_URL`, then
     /// the profile, then `http://localhost:8088`.
@@ -133,7 +132,7 @@ fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
     };
     let mut session = Session::new(Api::new(url, profile, login)?, format, define);
     session.csv.escapes_formulas = escape_formulas;
-    session.choose_dialect(dialect.or_else(|| statements.is_none().then(dialect::remembered)?));
+    session.choose_dialect(dialect);
     match statements {
         Some(statements) => crate::runtime::block_on(session.run_all(&statements, file.as_deref())),
         None => prompt::run(session),

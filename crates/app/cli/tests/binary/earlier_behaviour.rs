@@ -40,26 +40,3 @@ fn the_catalog_can_list_the_pseudocolumns_of_streams() {
         assert!(rows.contains(expected), "{rows}");
     }
 }
-
-#[test]
-fn the_group_of_null_is_a_choice() {
-    let dev = Dev::ephemeral();
-    sql(&dev, ORDERS);
-    dev.run_with("produce orders", b"{}\n{\"city\":\"Bern\"}\n")
-        .ok();
-    let query = "SELECT city, COUNT(*) FROM orders GROUP BY city;";
-
-    for (settings, has_group) in [
-        ("", true),
-        ("SET 'mainstem.sql.pull.null.groups'='false';", false),
-        ("SET 'mainstem.sql.dialect'='ksql';", false),
-        (
-            "SET 'mainstem.sql.dialect'='ksql'; SET 'mainstem.sql.pull.null.groups'='true';",
-            true,
-        ),
-    ] {
-        let rows = sql(&dev, &format!("{settings} {query}"));
-        assert!(rows.contains(r#"["Bern",1]"#), "{rows}");
-        assert_eq!(rows.contains("[null,1]"), has_group, "{settings} {rows}");
-    }
-}

@@ -33,9 +33,14 @@ pub(crate) fn transcript(page: &str) -> Vec<(&str, &str)> {
 
 /// Whether a command changes nothing, so that a reader would repeat it until its result is there.
 fn only_reads(command: &str) -> bool {
-    ["mainstem sql -e", "mainstem consume orders", "head "]
-        .iter()
-        .any(|start| command.starts_with(start))
+    [
+        "mainstem sql -e",
+        "mainstem sql --dialect ksql -e",
+        "mainstem consume orders",
+        "head ",
+    ]
+    .iter()
+    .any(|start| command.starts_with(start))
 }
 
 #[track_caller]

@@ -402,6 +402,7 @@ fn a_topic_with_a_schema_is_searched_queried_and_guarded() {
         "sql",
         "--url",
         &shop.dev.sql,
+        "--dialect=ksql",
         "-e",
         "SELECT item FROM orders WHERE rowkey = 'b';",
     ]);
@@ -443,7 +444,8 @@ fn a_query_of_a_topic_has_the_columns_of_its_message() {
     let shop = Shop::with(&[("two.proto", file)]);
     let query = || {
         let mut sql = binary();
-        sql.args(["sql", "--url", &shop.dev.sql, "-e", "SELECT * FROM events;"]);
+        sql.args(["sql", "--url", &shop.dev.sql, "--dialect=ksql"]);
+        sql.args(["-e", "SELECT * FROM events;"]);
         finish(sql, b"")
     };
     shop.run_with(

@@ -46,9 +46,11 @@ impl Sql {
         Self { child, url }
     }
 
+    /// Runs statements in ksqlDB's dialect.
     fn run(&self, statements: &str) -> CommandOutput {
         let mut command = binary();
-        command.args(["sql", "--url", &self.url, "-e", statements]);
+        command.args(["sql", "--url", &self.url, "--dialect", "ksql"]);
+        command.args(["-e", statements]);
         finish(command, b"")
     }
 }
@@ -335,9 +337,39 @@ fn the_default_json_of_connect_is_understood() {
 
 fn on_dev(dev: &Dev, format: &str, statements: &str) -> CommandOutput {
     let mut command = binary();
-    command.args(["sql", "--url", &dev.sql, "--dialect", "postgres"]);
+    command.args(["sql", "--url", &dev.sql]);
     command.args(["-o", format, "-e", statements]);
     finish(command, b"")
+}
+
+#[test]
+fn the_prompt_has_one_dialect_whatever_a_query_reads() {
+    let dev = Dev::ephemeral();
+    let csv = |statements: &str| on_dev(&dev, "csv", statements);
+    dev.run(r#"produce slow {"ms":900}"#).ok();
+    csv(&format!(
+        "{ORDERS} INSERT INTO orders VALUES (1, 'Bern', 20);"
+    ))
+    .ok();
+
+    let common = "cast(floor(log(100)) AS int) AS l, cast(2.7 AS int) AS c";
+    for query in [
+        format!("SELECT {common} FROM slow;"),
+        format!("SELECT {common} FROM orders;"),
+        format!("SELECT DISTINCT {common} FROM slow;"),
+        format!("CREATE VIEW v AS SELECT {common} FROM orders; SELECT * FROM v;"),
+        format!("CREATE TABLE copy AS SELECT {common} FROM slow; SELECT * FROM copy;"),
+    ] {
+        assert_eq!(csv(&query).text(), "l,c\n2,3\n", "{query}");
+    }
+
+    let in_ksql = format!("SET 'mainstem.sql.dialect'='ksql'; SELECT {common} FROM orders;");
+    assert_eq!(csv(&in_ksql).text(), "L,C\n4,2\n");
+
+    csv("SET 'mainstem.sql.dialect'='auto';").failed(2, &["postgres or ksql"]);
+    csv("SELECT `CITY` FROM orders;").failed(2, &["'mainstem.sql.dialect'='ksql'"]);
+    csv("CREATE TABLE totals AS SELECT city, count(*) FROM orders GROUP BY city;")
+        .failed(2, &["EMIT CHANGES", "public.totals"]);
 }
 
 #[test]

@@ -121,11 +121,11 @@ function tableView(table, link) {
 
 function remarksView(table) {
   const main = element("div", { class: "remarks", "aria-live": "polite" });
-  table.remarks.watch(({ dialectNote, warnings }) => {
+  table.remarks.watch(({ warnings }) => {
     const lines = warnings.map((message) =>
       element("p", { class: "omission" }, `Warning: ${message}`),
     );
-    main.replaceChildren(...lines, ...(dialectNote ? [element("p", {}, dialectNote)] : []));
+    main.replaceChildren(...lines);
   });
   return main;
 }

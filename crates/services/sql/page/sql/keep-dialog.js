@@ -18,9 +18,10 @@ export function keepDialog(query, page, kind) {
   const noun = /\bGROUP\s+BY\b|\b(COUNT|SUM|AVG|MIN|MAX)\s*\(/i.test(query) ? "TABLE" : "STREAM";
   const statement = element("textarea", { rows: 6, spellcheck: "false" });
   const isView = !KSQL_CLAUSES.test(query.replace(/'[^']*'/g, "''"));
+  const emit = /\bEMIT\s+FINAL\b/i.test(query) ? "" : " EMIT CHANGES";
   statement.value = isView
     ? `CREATE MATERIALIZED VIEW kept_result AS\n${query}`
-    : `CREATE ${noun} kept_result AS\n${query.replace(LAST_CLAUSES, "")};`;
+    : `CREATE ${noun} kept_result AS\n${query.replace(LAST_CLAUSES, "")}${emit};`;
   const problem = element("p", { class: "problem", role: "alert", hidden: true });
 
   const create = async () => {

@@ -1,6 +1,6 @@
 /** A link that restores the queries of a page, with their settings and their charts. */
 /** @import { Choice } from "./chart-data.js" */
-import { DIALECT, RESET } from "./session.js";
+import { DIALECT, RESET, knownDialect } from "./session.js";
 
 /** Anybody can send a link, so it has only these settings. */
 const SETTINGS = { dialect: DIALECT, from: RESET };
@@ -47,5 +47,6 @@ export function linked() {
   const properties = Object.fromEntries(
     Object.entries(SETTINGS).map(([name, setting]) => [setting, parameters.get(name)]),
   );
+  properties[DIALECT] = knownDialect(properties[DIALECT]);
   return { query: parameters.get("query"), properties, choices };
 }

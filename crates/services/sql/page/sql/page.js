@@ -15,7 +15,8 @@ import {
   DIALECT,
   RESET,
   chooseDialect,
-  learnOffsetReset,
+  dialect,
+  learnDefaults,
   offsetReset,
   remember,
   session,
@@ -115,7 +116,7 @@ export function sqlPage() {
   presence.watch((state) => {
     if (state !== "there") return;
     catalogue.renew();
-    learnOffsetReset();
+    learnDefaults();
   });
   catalogue.keepUp(() => main.isConnected && !isWall());
   // The console sends these when it shows the page, and when it shows another.
@@ -191,16 +192,15 @@ function startChoice(catalogue, draft) {
   return label;
 }
 
-/** The dialect of a SELECT without EMIT. */
+/** The dialect of the statements that both have. */
 function dialectChoice() {
   const select = element(
     "select",
     { onchange: () => chooseDialect(select.value) },
-    element("option", { value: "auto" }, "Automatic"),
     element("option", { value: "postgres" }, "PostgreSQL"),
     element("option", { value: "ksql" }, "ksqlDB"),
   );
-  session.watch(({ properties }) => (select.value = properties[DIALECT]?.toLowerCase() || "auto"));
+  session.watch(() => (select.value = dialect()));
   return element("label", { title: `The setting ${DIALECT}` }, "Dialect ", select);
 }
 

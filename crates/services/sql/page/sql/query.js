@@ -32,8 +32,8 @@ class Table {
   /** @type {Rows | LiveRows} */
   rows = new Rows();
   hasEnded = false;
-  /** Which dialect has answered, and what the rows leave out. */
-  remarks = new Watched({ dialectNote: "", warnings: [] });
+  /** What the rows leave out. */
+  remarks = new Watched({ warnings: [] });
   settings = session.value.properties;
   /** `state` is `running`, `waiting`, `done`, `stopped` or `failed`; `note` says more. */
   status = new Watched({ state: "running", note: "" });
@@ -174,7 +174,7 @@ export class Query {
   }
 
   #takeHeader(header) {
-    const { columnNames, columnTypes = [], postgresTypes, orderBy, dialectNote = "" } = header;
+    const { columnNames, columnTypes = [], postgresTypes, orderBy } = header;
     const all = columnNames.map((name, place) => ({
       name,
       type: columnTypes[place],
@@ -194,7 +194,7 @@ export class Query {
 
     const { rows, remarks } = this.#table;
     if (rows instanceof LiveRows) rows.expectSnapshot();
-    remarks.value = { dialectNote, warnings: [] };
+    remarks.value = { warnings: [] };
   }
 }
 

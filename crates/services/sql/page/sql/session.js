@@ -4,21 +4,35 @@ import { Watched } from "../watched.js";
 
 export const RESET = "auto.offset.reset";
 export const DIALECT = "mainstem.sql.dialect";
+const DIALECTS = ["postgres", "ksql"];
 
 export const session = new Watched({ properties: storedDialect(), variables: {} });
 
 let resetOfServer = "latest";
+let dialectOfServer = "postgres";
+
+/** The dialect of the statements that both have: `postgres` or `ksql`. */
+export function dialect() {
+  return (session.value.properties[DIALECT] || dialectOfServer).toLowerCase();
+}
+
+/** @param {string | null} name @returns {string | null} The name, if a dialect has it. */
+export function knownDialect(name) {
+  return DIALECTS.includes(name?.toLowerCase() ?? "") ? name : null;
+}
 
 /** Where queries begin to read: `latest` or `earliest`. */
 export function offsetReset() {
   return session.value.properties[RESET] ?? resetOfServer;
 }
 
-/** Asks the server where queries begin that say nothing about it. Without an answer, that is at new rows. */
-export async function learnOffsetReset() {
+/** Asks the server for its dialect, and where its queries begin. Without an answer, the usual defaults hold. */
+export async function learnDefaults() {
   try {
     const [{ properties }] = await (await ask("/ksql", { ksql: "LIST PROPERTIES;" })).json();
-    resetOfServer = properties.find(({ name }) => name === RESET)?.value ?? resetOfServer;
+    const valueOf = (setting) => properties.find(({ name }) => name === setting)?.value;
+    resetOfServer = valueOf(RESET) ?? resetOfServer;
+    dialectOfServer = knownDialect(valueOf(DIALECT)) ?? dialectOfServer;
     session.value = { ...session.value };
   } catch {
     // The page says elsewhere why the server does not answer.
@@ -47,11 +61,11 @@ export function askSql(path, sql, signal) {
   );
 }
 
-/** Sets the dialect as a person's own choice, which later visits keep. @param {string | null} dialect */
-export function chooseDialect(dialect) {
-  remember({ properties: { [DIALECT]: dialect } });
+/** Sets the dialect as a person's own choice, which later visits keep. @param {string | null} name */
+export function chooseDialect(name) {
+  remember({ properties: { [DIALECT]: name } });
   try {
-    localStorage.setItem(DIALECT, dialect ?? "");
+    localStorage.setItem(DIALECT, name ?? "");
   } catch {
     // Without storage, the choice holds for this tab.
   }
@@ -60,8 +74,8 @@ export function chooseDialect(dialect) {
 /** @returns {Record<string, string>} */
 function storedDialect() {
   try {
-    const dialect = localStorage.getItem(DIALECT);
-    return dialect ? { [DIALECT]: dialect } : {};
+    const name = knownDialect(localStorage.getItem(DIALECT));
+    return name ? { [DIALECT]: name } : {};
   } catch {
     return {};
   }

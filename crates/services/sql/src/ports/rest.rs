@@ -276,7 +276,7 @@ async fn ksql(
     }
 
     let dialect = if has_flag(&uri, "adhoc") {
-        Dialect::Auto
+        Dialect::Postgres
     } else {
         Dialect::Ksql
     };
@@ -340,7 +340,7 @@ async fn query_stream(
     // ksqlDB's clients get ksqlDB's refusals, and know no warnings among rows.
     let is_adhoc = has_flag(&uri, "adhoc") && !accepts_json(&headers);
     let options = SelectOptions {
-        dialect: is_adhoc.then_some(Dialect::Auto),
+        dialect: is_adhoc.then_some(Dialect::Postgres),
         wants_text: has_flag(&uri, "text"),
         follows_writes: has_flag(&uri, "written"),
         ..select_options(&headers)

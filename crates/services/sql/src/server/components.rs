@@ -298,7 +298,6 @@ impl Components {
 
         // What the ports call.
         let entrance = Entrance {
-            query_shapes: <_>::default(),
             relation_readers: Arc::default(),
             engine: Arc::clone(&engine),
             session_review: Arc::clone(&session_review),

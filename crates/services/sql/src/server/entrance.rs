@@ -3,18 +3,14 @@
 //! The statements of a script are parsed one at a time, because each can define variables for the
 //! next.
 mod changes;
-mod dialect_note;
-mod explanation;
 
 use changes::as_push_query;
-use dialect_note::QueryShapes;
-use explanation::explanation;
 use ksql::{
     planner::{KsqlPlanner, Planning},
     reading::transient::{SelectOptions, TransientQueries},
     statements::{executor::Executor, log_stream::LogStream},
 };
-use query::definition;
+use query::{SqlState, definition};
 use sql_catalog::engine::{Engine, Session};
 use sql_plan::text::Statement;
 use sql_runtime::{
@@ -22,9 +18,9 @@ use sql_runtime::{
     context::{session_review::SessionReview, shared_engine::SharedEngine},
     request::{
         dialect::{DIALECT_SETTING, Dialect},
-        failure::{ExecutionError, Failure, FailureKind},
+        failure::{ExecutionError, Failure},
         reply::{Reply, Rows, StatementResponse, Warnings, with_hint},
-        statement::{ClassifiedStatement, KsqlText, classify, split_script},
+        statement::{ClassifiedStatement, KsqlText, classify, parse_ksql, split_script},
     },
     rights::access::Access,
     runtime::selects::Selects,
@@ -60,7 +56,6 @@ pub(crate) struct Entrance {
     pub transient: Arc<TransientQueries>,
     pub adhoc: Arc<QueryRunner>,
     pub relation_readers: Arc<RelationReaders>,
-    pub query_shapes: QueryShapes,
 }
 
 impl Entrance {
@@ -121,13 +116,7 @@ impl Entrance {
         dialect: Dialect,
     ) -> (usize, Result<Vec<StatementResponse>, ExecutionError>) {
         let engine = self.engine.current();
-        let router = Router::for_http(
-            &Planning,
-            &engine,
-            session,
-            dialect,
-            access.caller.principal(),
-        );
+        let router = Router::for_http(&Planning, &engine, session, dialect);
         let outcome = match router.route_script(pieces) {
             Ok(ScriptRoute::Ksql(count)) => {
                 let responses = self.run_in_ksql(access, &pieces[..count], session).await;
@@ -140,8 +129,7 @@ impl Entrance {
         };
 
         match outcome {
-            Ok(Some(response)) => (1, Ok(vec![response])),
-            Ok(None) => (1, self.run_in_ksql(access, &pieces[..1], session).await),
+            Ok(response) => (1, Ok(vec![response])),
             Err(error) => (1, Err(script::failure(pieces[0].text, &error).into())),
         }
     }
@@ -328,13 +316,7 @@ impl Entrance {
 
         let engine = self.engine.current();
         let dialect = options.dialect.unwrap_or(Dialect::Ksql);
-        let router = Router::for_http(
-            &Planning,
-            &engine,
-            session,
-            dialect,
-            access.caller.principal(),
-        );
+        let router = Router::for_http(&Planning, &engine, session, dialect);
 
         match router.route(piece) {
             Ok(Route::Postgres(PostgresStatement::Definition(ViewRequest {
@@ -344,14 +326,13 @@ impl Entrance {
                 Box::pin(self.subscribe_over_http(access, &router, (text, statement), options))
                     .await
             }
-            Ok(Route::Query(Dialect::Auto, ksql)) => {
-                Box::pin(self.select_in_either(access, ksql, session, options)).await
-            }
             Ok(Route::Query(Dialect::Postgres, _)) => {
                 let started = self
                     .select_in_postgres(access, text, session, options)
                     .await;
-                started.map_err(|error| Failure::bad_request(with_hint(&error)).in_statement(text))
+                started.map_err(|error| {
+                    Failure::bad_request(message_of(&error, text)).in_statement(text)
+                })
             }
             Ok(Route::Ksql(ksql) | Route::Query(Dialect::Ksql, ksql)) => {
                 self.select_in_ksql(access, ksql, session, options).await
@@ -399,39 +380,6 @@ impl Entrance {
         }
     }
 
-    /// Runs a pull query that ksqlDB's dialect refuses in PostgreSQL's, and notes which one answers.
-    async fn select_in_either(
-        &self,
-        access: &Access,
-        ksql: KsqlText<'_>,
-        session: &Session,
-        options: &SelectOptions,
-    ) -> Result<Reply<Rows>, Failure> {
-        let text = ksql.text;
-        let (reply, dialect) = match self.select_in_ksql(access, ksql, session, options).await {
-            Err(refusal) if refusal.kind == FailureKind::BadStatement => {
-                let started = self
-                    .select_in_postgres(access, text, session, options)
-                    .await;
-                let reply = started.map_err(|error| {
-                    let engine = self.engine.current();
-                    match explanation(&engine, text, session, &refusal.message, &error) {
-                        Some(message) => Failure { message, ..refusal },
-                        None => refusal,
-                    }
-                })?;
-                (reply, Dialect::Postgres)
-            }
-            outcome => (outcome?, Dialect::Ksql),
-        };
-
-        let dialect_note = self.dialect_note(access, text, session, dialect).await;
-        Ok(Reply {
-            dialect_note,
-            ..reply
-        })
-    }
-
     async fn select_in_postgres(
         &self,
         access: &Access,
@@ -466,32 +414,17 @@ impl Entrance {
         Ok(Reply::new(content, warnings))
     }
 
-    /// Plans a query that the engine has refused with this message, or that is only PostgreSQL's.
-    ///
-    /// If that fails, it returns a better message with its offset in bytes, if there is one.
+    /// Plans a query of PostgreSQL's dialect with the streams and tables of `engine`.
     pub(crate) async fn check_adhoc(
         &self,
         access: &Access,
         statement: &str,
         session: &Session,
         engine: Arc<Engine>,
-        refusal: Option<&str>,
-    ) -> Result<(), Option<(String, usize)>> {
-        let planned = Box::pin(start_adhoc(
-            &self.adhoc,
-            access,
-            statement,
-            session,
-            AdHocPurpose::Check(Arc::clone(&engine)),
-        ))
-        .await;
-        planned.map(drop).map_err(|error| {
-            let message = match refusal {
-                Some(refusal) => explanation(&engine, statement, session, refusal, &error)?,
-                None => with_hint(&error),
-            };
-            Some((message, error.offset().unwrap_or(0)))
-        })
+    ) -> query::Result<()> {
+        let purpose = AdHocPurpose::Check(engine);
+        let planned = start_adhoc(&self.adhoc, access, statement, session, purpose);
+        Box::pin(planned).await.map(drop)
     }
 
     fn warn_of_dialect(&self, statement: &ClassifiedStatement<'_>, warnings: &Warnings) {
@@ -509,6 +442,18 @@ impl Entrance {
         self.session_review.review_session(session)?;
         self.commands.ready().await
     }
+}
+
+/// Returns the message for a query that PostgreSQL's dialect refuses, with its advice in further lines.
+pub(crate) fn message_of(error: &query::Error, statement: &str) -> String {
+    let message = with_hint(error);
+    if error.code() != SqlState::SYNTAX_ERROR || parse_ksql(statement).is_none() {
+        return message;
+    }
+
+    format!(
+        "{message}\nksqlDB's dialect has this syntax. To use it, SET '{DIALECT_SETTING}'='ksql'."
+    )
 }
 
 fn unsets_dialect(piece: &KsqlText<'_>, engine: &Engine, session: &Session) -> bool {

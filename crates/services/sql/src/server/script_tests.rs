@@ -203,7 +203,7 @@ impl TestRun<'_> {
     async fn execute(&mut self, statement: &str) -> Result<(), Failure> {
         Box::pin(
             self.server
-                .execute_in(Dialect::Auto, statement, &mut self.session),
+                .execute_in(Dialect::Postgres, statement, &mut self.session),
         )
         .await
         .map(drop)

@@ -101,7 +101,7 @@ and constraint is:
 
     CREATE_TABLE_AS in "create-table-as": ["CREATE TABLE ... AS"],
     "Stores the present result of a query.", "
-CREATE [ OR REPLACE ] TABLE [ IF NOT EXISTS ] schema.name [ ( column [, ...] ) ]
+CREATE [ OR REPLACE ] TABLE [ IF NOT EXISTS ] name [ ( column [, ...] ) ]
   [ WITH ( option = value [, ...] ) ]
   AS query [ WITH DATA ]
 ";

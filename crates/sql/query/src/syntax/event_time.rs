@@ -160,8 +160,8 @@ impl<'a> Parser<'a> {
         self.peek(0) != "session" && (1..self.closing_parenthesis(1)).any(is_interval)
     }
 
-    /// Fails at Flink's `TABLE(TUMBLE(TABLE ...))`. It must stay a syntax error, because statements
-    /// with that spelling run in ksqlDB's dialect.
+    /// Fails at Flink's `TABLE(TUMBLE(TABLE ...))`. It is a syntax error, because only ksqlDB's
+    /// dialect has that spelling.
     fn refuse_table_function(&self) -> Result<()> {
         let name = match [0, 1, 2, 3].map(|ahead| self.peek(ahead)) {
             ["table", "(", name, "("] | [name @ ("cumulate" | "session"), "(", "table", _] => name,

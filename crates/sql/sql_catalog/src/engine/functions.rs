@@ -219,15 +219,6 @@ impl Engine {
         }
     }
 
-    /// Lists the queries and materialized views that have a copy of a function, if there are any.
-    pub fn users_of_function(&self, name: &str) -> Option<String> {
-        let queries = self.queries_with(&|it| it.name == name);
-        queries
-            .into_iter()
-            .chain(self.materialized_views_calling(name))
-            .reduce(|queries, views| format!("{queries}, {views}"))
-    }
-
     /// Lists the materialized views whose plans have a copy of a function, if there are any.
     pub fn materialized_views_calling(&self, function: &str) -> Option<String> {
         let views = self.materialized_views().into_iter().filter(|it| {

@@ -180,7 +180,9 @@ impl Engine {
             "{name} is a plain view, which only PostgreSQL's dialect reads."
         ));
         Err(error.advise(
-            "To follow its changes, make it a materialized view, or create a sink FROM it.",
+            "To follow its changes, make it a materialized view, or create a sink FROM it. For a \
+             view that ksqlDB's statements read, SET 'mainstem.sql.dialect'='ksql' before you \
+             create it.",
         ))
     }
 

@@ -179,7 +179,7 @@ settings! {
     File "mainstem.wasm.instance.memory.bytes": Type::Integer(1 << 16, i64::MAX as u64), "67108864", "Maximum memory of one instance of a module.";
     File "mainstem.wasm.memory.bytes": Type::Integer(1 << 16, i64::MAX as u64), "536870912", "Memory budget of all instances in this process.";
     Session "mainstem.sql.dialect": Type::Dialect, "",
-        "The dialect of a SELECT without EMIT: `ksql`, `postgres` or `auto`. If empty, it is `ksql` over REST, `postgres` on the PostgreSQL port, and `auto` at the prompt and in the console.";
+        "The dialect of the statements that both have: `postgres` or `ksql`. If empty, it is `ksql` for ksqlDB's REST clients, and `postgres` everywhere else.";
     Session "mainstem.sql.fail.on.gap": Type::Boolean, "",
         "Whether a push query or PRINT fails if retention deletes records before it has read them. If empty, only on the PostgreSQL port.";
     Session "mainstem.sql.fail.on.late.record": Type::Boolean, "false", "Whether a query stops at a record whose window has closed.";
@@ -189,8 +189,6 @@ settings! {
         "Whether the consumer group of an ended persistent query stays, with its last offsets. Set it on all servers.";
     Session "mainstem.sql.pull.max.staleness.ms": Type::Integer(0, 60_000), "0",
         "How old the rows may be that a pull query reads from a table's topic. With 0, each query first asks the brokers for new records.";
-    Session "mainstem.sql.pull.null.groups": Type::Boolean, "",
-        "Whether GROUP BY without a window makes a group of NULL in a pull query of ksqlDB's dialect. If empty, only with the dialect `auto`.";
     File "mainstem.sql.protect.dead.letters": Type::Boolean, "false",
         "Whether a query is refused or stops if its dead letter queue has a reader who may not read its sources.";
     File "mainstem.sql.protect.grants": Type::Boolean, "false",
@@ -203,8 +201,6 @@ settings! {
         "Whether `KEY_SCHEMA_ID` and `VALUE_SCHEMA_ID` need Describe on a topic that has the schema.";
     Session "mainstem.sql.reopen.sessions": Type::Boolean, "false",
         "Whether a row is merged into a closed session that is still stored, as in ksqlDB.";
-    Session "mainstem.sql.rollback.views": Type::Boolean, "false",
-        "Whether ROLLBACK also reverses CREATE VIEW and DROP VIEW for a view that has ksqlDB's dialect.";
     File "mainstem.sql.secret.variables": Type::Text, "",
         "A pattern of the variables that a webhook can name as `SECRET 'env:NAME'`, beside those that begin with `SQL_SECRET_`.";
     File "mainstem.sql.secrets.dir": Type::Text, "",
@@ -234,8 +230,6 @@ settings! {
         "The default of a materialized view's option `history`: `keep` or `discard`. With `protect`, a loss of history is refused also after a DROP. As a setting of the server, `discard` counts only after a DROP.";
     Session "mainstem.sql.views.keep.history": Type::Boolean, "false",
         "With `true`, another spelling of `mainstem.sql.views.history=keep`.";
-    Session "mainstem.sql.views.prefer.ksql": Type::Boolean, "false",
-        "Whether a CREATE VIEW on the PostgreSQL port that ksqlDB's dialect accepts has only that dialect, as at the prompt.";
     Session "mainstem.sql.views.protect.history": Type::Boolean, "",
         "With `true`, another spelling of `mainstem.sql.views.history=protect`. With `false`, a view that was dropped starts from the records that are left.";
     File "mainstem.teams.own.work": Type::Boolean, "false",
@@ -597,8 +591,8 @@ impl Type {
                 "a format such as JSON or AVRO".to_owned(),
             ),
             Self::Dialect => (
-                is_one_of(["ksql", "postgres"]) || is_one_of(["auto", ""]),
-                "ksql, postgres or auto".to_owned(),
+                is_one_of(["ksql", "postgres"]),
+                "postgres or ksql".to_owned(),
             ),
             Self::History => (
                 is_one_of(["keep", "discard"]) || value.eq_ignore_ascii_case("protect"),

@@ -11,7 +11,7 @@ use super::{
     unsupported,
 };
 use base::ColdSort;
-use std::{cell::Cell, collections::HashSet};
+use std::collections::HashSet;
 
 /// How deep brackets, types and statements may be nested: each level takes room on the stack.
 const MAX_DEPTH: usize = 100;
@@ -50,8 +50,6 @@ pub(super) struct Parser<'a> {
     pub(super) relations: usize,
     /// How much text has replaced names from WITH.
     pub(super) replaced_bytes: usize,
-    /// Whether the syntax error is a name that must be written in backticks.
-    pub(super) lacks_backticks: Cell<bool>,
 }
 
 impl<'a> Parser<'a> {
@@ -119,7 +117,6 @@ impl<'a> Parser<'a> {
             named_queries: Vec::new(),
             relations: 0,
             replaced_bytes: 0,
-            lacks_backticks: Cell::new(false),
         }
     }
 
@@ -306,7 +303,6 @@ impl<'a> Parser<'a> {
             "\"{word}\" is a reserved keyword and it can't be used as an identifier. You can use \
              it as an identifier by escaping it as '{word}' "
         );
-        self.lacks_backticks.set(true);
         Err(self.syntax_error(&detail).advise(&format!(
             "Write `{}` in backticks.",
             word.to_ascii_uppercase()
@@ -476,7 +472,6 @@ impl<'a> Parser<'a> {
         if (token.text.starts_with(['-', '.']) && is_behind_source(2))
             || (token.text.starts_with('\'') && is_behind_source(1))
         {
-            self.lacks_backticks.set(true);
             return Some("Write the name in backticks, as in `my-topic`.".to_owned());
         }
 

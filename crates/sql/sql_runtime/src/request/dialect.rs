@@ -1,4 +1,4 @@
-//! The dialect of a SELECT without EMIT, and what a person is told when the server has chosen it.
+//! The two dialects, the setting that chooses one, and the constructs in which they differ.
 
 use sql_catalog::engine::{Engine, Session};
 
@@ -12,15 +12,13 @@ const DIFFERING_FUNCTIONS: &str = "abs array_length avg cast ceil concat concat_
 pub enum Dialect {
     Ksql,
     Postgres,
-    /// ksqlDB's dialect, and PostgreSQL's for what that refuses.
-    Auto,
 }
 
 impl Dialect {
-    /// Returns the dialect that the session or the server sets. Otherwise the port decides.
+    /// Returns the dialect that the session or the server sets. Otherwise the entrance decides.
     pub fn chosen(engine: &Engine, session: &Session) -> Option<Self> {
         let name = engine.setting(session, DIALECT_SETTING)?;
-        [Self::Ksql, Self::Postgres, Self::Auto]
+        [Self::Ksql, Self::Postgres]
             .into_iter()
             .find(|dialect| name.eq_ignore_ascii_case(dialect.name()))
     }
@@ -29,73 +27,8 @@ impl Dialect {
         match self {
             Self::Ksql => "ksql",
             Self::Postgres => "postgres",
-            Self::Auto => "auto",
         }
     }
-
-    /// Says that `auto` has chosen this dialect, and where the other is known to answer differently.
-    /// That list cannot be complete, so a query without such a construct gets a note too.
-    pub fn note(self, engine: &Engine, query: &str) -> Option<String> {
-        // ksqlDB's dialect has no query without FROM, so there was no choice.
-        if !words_of(query).iter().any(|word| word == "from") {
-            return None;
-        }
-
-        // Whoever queries the topic of a sink may never have heard of ksqlDB.
-        if self != Self::Postgres
-            && differing_constructs(query).is_empty()
-            && let Some(topic) = sink_topic_in(engine, query)
-        {
-            return Some(format!(
-                "this reads the topic {topic} in ksqlDB's dialect of SQL. For PostgreSQL's, write \
-                 topics.{topic}."
-            ));
-        }
-
-        let choice = match self {
-            Self::Postgres => "PostgreSQL's dialect answers, because ksqlDB's refuses this query",
-            Self::Ksql | Self::Auto => "ksqlDB's dialect answers",
-        };
-
-        match &differing_constructs(query)[..] {
-            [] if self == Self::Postgres => Some(format!("{choice}.")),
-            [] => Some(format!(
-                "{choice}. To choose, SET '{DIALECT_SETTING}'='postgres' or 'ksql'."
-            )),
-            constructs => Some(format!(
-                "{choice}. The dialects differ in {}. To choose, SET '{DIALECT_SETTING}'='postgres' or 'ksql'.",
-                constructs.join(", ")
-            )),
-        }
-    }
-}
-
-/// Returns the topic of a sink that a query reads without a declaration.
-fn sink_topic_in(engine: &Engine, query: &str) -> Option<String> {
-    let words = words_of(query);
-    let name = words.iter().skip_while(|word| *word != "from").nth(1)?;
-
-    let has_sink = engine
-        .objects()
-        .writers_of(name)
-        .any(|it| it.is_kafka_sink());
-    (has_sink && !engine.is_declared(&name.to_ascii_uppercase())).then(|| name.clone())
-}
-
-/// Whether a query names a relation of PostgreSQL's dialect. However it is worded, `auto` then has
-/// no choice to report.
-pub fn names_postgres_relation(engine: &Engine, query: &str) -> bool {
-    let is_relation = |name: &str| engine.postgres_view(&name.to_ascii_uppercase()).is_some();
-    let words = words_of(query);
-    let words = Vec::from_iter(words.iter().map(String::as_str));
-
-    (0..words.len()).any(|start| match words[start..] {
-        ["from" | "join", "topics", ".", ..] => true,
-        ["from" | "join", "public", ".", name, ..] => is_relation(name),
-        ["from" | "join", schema, ".", name, ..] => is_relation(&format!("{schema}.{name}")),
-        ["from" | "join" | "table", name, ..] => is_relation(name),
-        _ => false,
-    })
 }
 
 /// Warns a query in PostgreSQL's dialect of a user's function that would mean something else there.
@@ -151,7 +84,7 @@ pub fn reads_records(query: &str, is_declared: impl Fn(&str) -> bool) -> bool {
 }
 
 /// Names the parts of a query whose results can depend on the dialect.
-pub fn differing_constructs(query: &str) -> Vec<String> {
+fn differing_constructs(query: &str) -> Vec<String> {
     let mut found = Vec::new();
     for pair in words_of(query).windows(2) {
         let construct = match (pair[0].as_str(), pair[1].as_str()) {

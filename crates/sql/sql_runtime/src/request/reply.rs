@@ -20,8 +20,6 @@ pub struct Reply<T> {
     /// on the PostgreSQL port, it is the execution from which the port pulls rows.
     pub content: T,
     pub warnings: Warnings,
-    /// Says which dialect answers, if the server has chosen it.
-    pub dialect_note: Option<String>,
     /// The type of each column, if PostgreSQL's dialect answers. [`Rows`] has ksqlDB's nearest.
     pub postgres_types: Option<Vec<String>>,
     /// Set for a subscription with moments, whose client sorts its own copy.
@@ -58,7 +56,6 @@ impl<T> Reply<T> {
         Self {
             content,
             warnings,
-            dialect_note: None,
             postgres_types: None,
             order: None,
             failure: LateFailure::default(),

@@ -162,8 +162,7 @@ pub fn parse_statement(
     parsed.map(Arc::unwrap_or_clone)
 }
 
-/// Whether a statement that the engine refuses is tried as an ad-hoc query. A missing semicolon
-/// does not change the dialect.
+/// Whether a statement is one whole query without EMIT, which both dialects have.
 pub fn is_adhoc_query(statement: &str) -> bool {
     is_query(statement) && text::split(statement).unfinished.is_none()
 }

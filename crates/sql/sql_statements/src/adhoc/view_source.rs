@@ -45,7 +45,7 @@ pub(super) fn stored(table: &SourceTable) -> query::Result<ViewSource> {
                 "a materialized view cannot read {name}, which is a view in ksqlDB's dialect"
             );
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
-                .with_hint("Create that view again in PostgreSQL's dialect."));
+                .with_hint("Drop that view, and create it again in PostgreSQL's dialect."));
         }
     };
 

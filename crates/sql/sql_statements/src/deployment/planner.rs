@@ -17,15 +17,12 @@ use super::{
 };
 use crate::statements::{
     editor::Editor,
-    routing::{PostgresStatement, Route, Router, ViewRequest},
+    routing::{PostgresStatement, Route, Router},
     scope::{Client, Scope},
     upward_rebuilds::after_swaps,
 };
 use postgres_wire::{DATABASE, SessionState, codes};
-use query::{
-    Error, Result, SqlState,
-    definition::{Change, Statement},
-};
+use query::{Error, Result, SqlState, definition::Statement};
 use sql_catalog::{
     catalog::{
         deployments::{Deployment, Displaced, Member, Removal},
@@ -223,7 +220,6 @@ impl<'a> Planner<'a> {
         let earlier_steps = self.plan.steps.len();
         match self.route(piece)? {
             Route::Postgres(PostgresStatement::Definition(request)) => match &request.statement {
-                Statement::Change(change) if self.is_ksql(&request, change) => self.ksql(piece)?,
                 Statement::Change(change) => self.object(&request.text, change)?,
                 _ => return Err(no_declaration()),
             },
@@ -252,41 +248,9 @@ impl<'a> Planner<'a> {
             self.client.planning(),
             &self.engine,
             &self.client.session,
-            Dialect::Auto,
-            self.client.access.caller.principal(),
+            Dialect::Postgres,
         );
         router.route(piece)
-    }
-
-    /// A view or a function that both dialects can parse keeps the one that it has. A new one gets
-    /// the same as at the prompt.
-    fn is_ksql(&self, request: &ViewRequest, change: &Change) -> bool {
-        let Some(parsed) = &request.in_ksql else {
-            return false;
-        };
-        if let Change::CreateFunction(create) = change {
-            return !self
-                .engine
-                .ksql_definitions(&create.function.name)
-                .is_empty();
-        }
-
-        let exists = parsed
-            .statement
-            .as_view()
-            .is_some_and(|it| it.name().is_some_and(|name| self.engine.is_declared(name)));
-        exists
-            || self
-                .client
-                .planning()
-                .prepare(
-                    &self.engine,
-                    parsed,
-                    &mut Session::clone(&self.client.session),
-                    &self.topics,
-                    0,
-                )
-                .is_ok()
     }
 
     fn scope(&self) -> Result<Scope<'_>> {

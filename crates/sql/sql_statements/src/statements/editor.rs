@@ -77,7 +77,7 @@ impl<'a> Editor<'a> {
             Change::CreateSource(create) => self.create_or_replace_source(create),
             Change::CreateDatabaseSource(create) => self.create_database_source(create),
             Change::CreateSink(create) => self.create_sink(create),
-            Change::CreateFunction(create) => self.create_function(create, None),
+            Change::CreateFunction(create) => self.create_function(create),
             Change::DropFunction(drop) => self.drop_function(drop),
             Change::CreateIndex(create) => {
                 if create.is_unique {

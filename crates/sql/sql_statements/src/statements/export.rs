@@ -120,14 +120,14 @@ fn functions(scope: &Scope<'_>) -> Vec<Item> {
                 stored
                     .in_ksql
                     .as_ref()
-                    .is_none_or(|text| it.statements != [terminated(text)])
+                    .is_none_or(|text| !it.statements.contains(&terminated(text)))
             });
             items.push(Item::new(&name, vec![postgres::function(&stored.function)]));
         }
     }
 
     for item in &mut items {
-        item.needs = names::called(&item.statements[0]);
+        item.needs = names::called(&item.statements.concat());
     }
     items
 }

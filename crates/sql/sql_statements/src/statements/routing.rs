@@ -1,7 +1,8 @@
 //! Pure: parses a statement into a [`Route`], which has its dialect. All ports pass that on.
 //!
-//! What ksqlDB's dialect can parse stays there, unless it names or creates a relation of
-//! PostgreSQL's, or is a query of a session that has chosen that dialect.
+//! A statement that both dialects have gets that of its session, or else that of its entrance. One
+//! that only one dialect has is handed to it by its syntax, and one about an existing object has
+//! that object's dialect. No dialect is ever tried because the other has refused a statement.
 use super::subscription::ViewSubscription;
 use postgres_wire::{PUBLIC, TOPICS, WriteTarget, WriteVerb, explained_query, parse_definition};
 use query::{
@@ -12,15 +13,15 @@ use query::{
     },
 };
 use sql_catalog::{
-    catalog::relation::Relation,
+    catalog::{objects::ksql_name, relation::Relation},
     engine::{Engine, Session, Topics},
 };
-use sql_plan::text::{self, Description, ParsedStatement, ViewStatement};
+use sql_plan::text::{self, Description, ParsedStatement, SourceKind};
 use sql_runtime::{
     context::ksql_planning::KsqlPlanning,
     request::{
-        dialect::Dialect,
-        statement::{KsqlText, ParseCache, StatementKind, is_adhoc_query},
+        dialect::{DIALECT_SETTING, Dialect},
+        statement::{KsqlText, StatementKind, is_adhoc_query},
     },
 };
 use std::sync::Arc;
@@ -29,7 +30,7 @@ use std::sync::Arc;
 pub enum Route<'t> {
     /// A statement of ksqlDB's dialect, or one that only its parser can say more about.
     Ksql(KsqlText<'t>),
-    /// A SELECT without EMIT. With [`Dialect::Auto`], PostgreSQL's runs it if ksqlDB's refuses.
+    /// A SELECT without EMIT.
     Query(Dialect, KsqlText<'t>),
     /// Any other statement of PostgreSQL's dialect.
     Postgres(PostgresStatement),
@@ -64,21 +65,6 @@ pub struct ViewRequest {
     /// The text with the values of the session's variables.
     pub text: String,
     pub statement: Statement,
-    /// Set for a CREATE VIEW or CREATE FUNCTION that may still turn out to be ksqlDB's.
-    pub in_ksql: Option<Arc<ParsedStatement>>,
-    cache: ParseCache,
-    /// `None` on the PostgreSQL port, unless the session has chosen one.
-    pub(crate) dialect: Option<Dialect>,
-}
-
-impl ViewRequest {
-    /// Returns a statement that has turned out to be ksqlDB's. `text` is what the client has sent.
-    pub fn into_ksql(self, text: &str) -> KsqlText<'_> {
-        KsqlText {
-            text,
-            cache: self.cache,
-        }
-    }
 }
 
 /// What the meaning of a statement depends on.
@@ -87,9 +73,8 @@ pub struct Router<'a> {
     pub engine: &'a Engine,
     pub session: &'a Session,
     pub search_path: Vec<String>,
-    pub principal: Option<String>,
-    /// That of the entrance.
-    pub dialect: Option<Dialect>,
+    /// The dialect of the entrance, which counts unless the session chooses one.
+    pub entrance: Dialect,
 }
 
 impl<'a> Router<'a> {
@@ -97,17 +82,20 @@ impl<'a> Router<'a> {
         planning: &'a dyn KsqlPlanning,
         engine: &'a Engine,
         session: &'a Session,
-        dialect: Dialect,
-        principal: Option<String>,
+        entrance: Dialect,
     ) -> Self {
         Self {
             planning,
             engine,
             session,
             search_path: vec![PUBLIC.to_owned()],
-            principal,
-            dialect: Some(dialect),
+            entrance,
         }
+    }
+
+    /// Returns the dialect of the statements that both have.
+    pub fn dialect(&self) -> Dialect {
+        Dialect::chosen(self.engine, self.session).unwrap_or(self.entrance)
     }
 
     /// Fails for a statement that can only be PostgreSQL's, and has a mistake.
@@ -159,32 +147,25 @@ impl<'a> Router<'a> {
     }
 
     /// Returns the dialect of a SELECT without EMIT.
-    pub fn query_dialect(&self, query: &KsqlText<'_>) -> Dialect {
-        let chosen = Dialect::chosen(self.engine, self.session);
-        match chosen.or(self.dialect).unwrap_or(Dialect::Postgres) {
-            Dialect::Auto
-                if self
-                    .parse_in_ksql(query)
-                    .is_some_and(|it| self.would_misread(&it)) =>
-            {
-                Dialect::Postgres
+    fn query_dialect(&self, query: &KsqlText<'_>) -> Dialect {
+        match Dialect::chosen(self.engine, self.session) {
+            Some(chosen) => chosen,
+            // ksqlDB's dialect cannot read a stored table, but its clients can write one.
+            None if self.entrance == Dialect::Ksql && !self.reads_stored_table(query) => {
+                Dialect::Ksql
             }
-            // A client of ksqlDB that has made no choice can read the tables that it writes.
-            Dialect::Ksql if chosen.is_none() && self.reads_stored_table(query) => {
-                Dialect::Postgres
-            }
-            dialect => dialect,
+            None => Dialect::Postgres,
         }
     }
 
     /// Whether a statement that writes rows has PostgreSQL's dialect. Its table decides.
     pub fn takes_write(&self, target: &WriteTarget) -> bool {
-        // The other entrances leave it to ksqlDB's parser to say what its tables have instead.
+        // In ksqlDB's dialect, its parser says what its tables have instead.
         self.names_stored_table(&target.table)
             || self.deletes_from_webhook(target)
             || self.deletes_from_view(target)
             || (!target.may_be_ksql
-                && (self.dialect.is_none()
+                && (self.dialect() == Dialect::Postgres
                     || self
                         .engine
                         .schema_with(&target.table, &self.search_path)
@@ -201,22 +182,11 @@ impl<'a> Router<'a> {
         target.verb == WriteVerb::Delete && relation.is_some_and(|it| it.keyed_webhook().is_some())
     }
 
-    /// EXPLAIN has PostgreSQL's dialect if the session has chosen that, or if ksqlDB's has no plan.
+    /// EXPLAIN has the dialect of its query.
     fn explanation(&self, text: &str, query: &KsqlText<'_>) -> Option<ViewRequest> {
-        let is_postgres = match self.query_dialect(query) {
-            Dialect::Postgres => {
-                Dialect::chosen(self.engine, self.session) == Some(Dialect::Postgres)
-                    || self.reads_stored_table(query)
-            }
-            Dialect::Ksql => false,
-            Dialect::Auto => self.parse_in_ksql(query).is_none(),
-        };
-        is_postgres.then(|| ViewRequest {
+        (self.query_dialect(query) == Dialect::Postgres).then(|| ViewRequest {
             text: text.to_owned(),
             statement: Statement::Inspect(Inspection::QueryPlan(query.text.to_owned())),
-            in_ksql: None,
-            cache: ParseCache::default(),
-            dialect: Some(Dialect::Postgres),
         })
     }
 
@@ -239,30 +209,21 @@ impl<'a> Router<'a> {
             parsed => parsed?,
         };
 
-        let dialect = Dialect::chosen(self.engine, self.session).or(self.dialect);
-        let mut in_ksql = None;
-        let is_about_views = match &statement {
+        let is_postgres = match &statement {
             Statement::Change(change) => match &**change {
-                Change::CreateView(create) if self.may_be_ksql(create) => {
-                    in_ksql = ksql
-                        .filter(|it| dialect != Some(Dialect::Postgres) && !self.would_misread(it));
-                    dialect != Some(Dialect::Ksql)
+                Change::CreateView(create) if self.is_ksql_relation(create) => false,
+                Change::CreateView(create) => {
+                    self.refuse_persistent_query(create, ksql)?;
+                    true
                 }
-                Change::CreateFunction(_) => {
-                    in_ksql = ksql;
-                    ksql.is_none_or(|parsed| match dialect {
-                        Some(Dialect::Ksql) => false,
-                        Some(Dialect::Auto) => !self.is_valid_in_ksql(parsed),
-                        Some(Dialect::Postgres) | None => true,
-                    })
+                Change::CreateFunction(create) => {
+                    ksql.is_none() || !self.is_ksql_function(&create.function.name)
                 }
                 Change::DropFunction(drop) => {
+                    let is_declared = !self.engine.ksql_definitions(&drop.name).is_empty();
                     self.engine.is_postgres_function(&drop.name)
-                        || ksql.is_none_or(|it| {
-                            drop.if_exists
-                                && self.engine.ksql_definitions(&drop.name).is_empty()
-                                && !self.is_valid_in_ksql(it)
-                        })
+                        || ksql.is_none()
+                        || (self.dialect() == Dialect::Postgres && !is_declared)
                 }
                 Change::Alter {
                     name,
@@ -280,7 +241,7 @@ impl<'a> Router<'a> {
                 match ksql.map(|it| &it.statement) {
                     // To ksqlDB's clients, a materialized view is a table.
                     Some(text::Statement::Describe(Description::Source { name, .. }))
-                        if self.dialect == Some(Dialect::Ksql) && self.engine.is_declared(name) =>
+                        if self.entrance == Dialect::Ksql && self.engine.is_declared(name) =>
                     {
                         false
                     }
@@ -297,13 +258,7 @@ impl<'a> Router<'a> {
             }
             _ => true,
         };
-        Ok(is_about_views.then_some(ViewRequest {
-            text,
-            statement,
-            in_ksql: in_ksql.cloned(),
-            cache: piece.cache.clone(),
-            dialect,
-        }))
+        Ok(is_postgres.then_some(ViewRequest { text, statement }))
     }
 
     /// Returns what a script begins with. Fails only for a mistake in its first statement.
@@ -315,8 +270,7 @@ impl<'a> Router<'a> {
                 engine: self.engine,
                 session: &session,
                 search_path: self.search_path.clone(),
-                principal: self.principal.clone(),
-                dialect: self.dialect,
+                entrance: self.entrance,
             };
             let ksql = match router.route_text(piece.clone()) {
                 Ok(Route::Ksql(ksql) | Route::Query(_, ksql)) => ksql,
@@ -342,53 +296,76 @@ impl<'a> Router<'a> {
         Ok(ScriptRoute::Ksql(pieces.len()))
     }
 
+    /// Whether a `CREATE VIEW` or `CREATE TABLE ... AS` has ksqlDB's dialect.
+    fn is_ksql_relation(&self, create: &CreateView) -> bool {
+        if !self.may_be_ksql(create) {
+            return false;
+        }
+
+        // An object that exists keeps its dialect. A view of both gets that of the session.
+        let name = ksql_name(PUBLIC, &create.name.name);
+        let catalogue = self.engine.catalogue();
+        let exists = match create.kind {
+            Kind::View => catalogue.view(&name).is_some(),
+            _ => catalogue
+                .source(&name)
+                .is_some_and(|it| it.kind == SourceKind::Table),
+        };
+        let is_only_ksql = exists && self.engine.objects().by_ksql_name(&name).is_none();
+
+        is_only_ksql || self.dialect() == Dialect::Ksql
+    }
+
+    /// Whether ksqlDB's dialect has such a statement, for a name that is free for it.
     fn may_be_ksql(&self, create: &CreateView) -> bool {
         let schema = self
             .search_path
             .iter()
             .find(|it| self.engine.objects().has_schema(it));
-        create.kind == Kind::View
+        matches!(create.kind, Kind::View | Kind::Table)
             && create.name.schema.is_none()
             && schema.is_none_or(|it| it == PUBLIC)
             && !self.names_view(&create.name)
     }
 
+    /// Refuses a `CREATE TABLE name AS` that reads one of ksqlDB's streams or tables. Its author
+    /// probably expects a persistent query, and would get a table that never changes.
+    fn refuse_persistent_query(
+        &self,
+        create: &CreateView,
+        in_ksql: Option<&Arc<ParsedStatement>>,
+    ) -> Result<()> {
+        let Some(text::Statement::CreateAs(persistent)) = in_ksql.map(|it| &it.statement) else {
+            return Ok(());
+        };
+        let is_ksql = |name: &String| {
+            self.engine.is_declared(name) && self.engine.postgres_view(name).is_none()
+        };
+        if create.name.schema.is_some() || !persistent.query.sources().iter().any(is_ksql) {
+            return Ok(());
+        }
+
+        let name = &create.name;
+        let message =
+            format!("the table {name} would not follow its input, as it does in ksqlDB's dialect");
+        Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint(format!(
+            "For a persistent query, add EMIT CHANGES, or SET '{DIALECT_SETTING}'='ksql'. To copy \
+             the present rows once, name the schema: CREATE TABLE public.{name} AS ..."
+        )))
+    }
+
+    /// Whether a `CREATE FUNCTION` that both dialects can parse has ksqlDB's.
+    fn is_ksql_function(&self, name: &str) -> bool {
+        // A function that exists keeps its dialect. One of both gets that of the session.
+        let functions = &self.engine.objects().functions;
+        let is_only_ksql = !self.engine.ksql_definitions(name).is_empty()
+            && functions.values().all(|it| it.function.name != name);
+
+        is_only_ksql || self.dialect() == Dialect::Ksql
+    }
+
     fn parse_in_ksql(&self, piece: &KsqlText<'_>) -> Option<Arc<ParsedStatement>> {
         piece.parse(self.engine, self.session).ok()
-    }
-
-    fn is_valid_in_ksql(&self, parsed: &ParsedStatement) -> bool {
-        self.planning
-            .prepare(
-                self.engine,
-                parsed,
-                &mut self.session.clone(),
-                &Topics::new(),
-                0,
-            )
-            .is_ok()
-    }
-
-    /// Whether a query or a view would read something else in ksqlDB's dialect than in PostgreSQL's:
-    /// the topic of a materialized view, or a stranger's declaration in the place of a topic.
-    fn would_misread(&self, parsed: &ParsedStatement) -> bool {
-        let names = match (&parsed.statement, parsed.statement.as_view()) {
-            (_, Some(ViewStatement::Create { query, .. })) => query.sources(),
-            (text::Statement::Query(query), _) => query.sources(),
-            _ => return false,
-        };
-
-        let engine = self.engine;
-        names.iter().any(|name| {
-            let is_dropped = !engine.is_declared(name)
-                && engine
-                    .objects()
-                    .dropped
-                    .contains_key(&name.to_ascii_lowercase());
-            is_dropped
-                || engine.postgres_view(name).is_some()
-                || engine.prefers_topic(name, self.principal.as_deref())
-        })
     }
 
     fn reads_stored_table(&self, query: &KsqlText<'_>) -> bool {

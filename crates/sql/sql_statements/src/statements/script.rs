@@ -14,13 +14,12 @@ use sql_runtime::{
 use std::{cell::RefCell, sync::Arc};
 use tokio::sync::mpsc;
 
-/// Returns `None` if the statement is ksqlDB's after all.
 pub async fn run(
     runner: &Arc<QueryRunner>,
     access: &Access,
     session: &Session,
     statement: PostgresStatement,
-) -> Result<Option<StatementResponse>> {
+) -> Result<StatementResponse> {
     let text = match &statement {
         PostgresStatement::Definition(request) => request.text.clone(),
         PostgresStatement::Write { text, .. } => text.clone(),
@@ -30,7 +29,7 @@ pub async fn run(
         PostgresStatement::Definition(request) => views
             .run(request)
             .and_then(|response| views.commit().map(|()| response)),
-        PostgresStatement::Write { verb, text } => write(views, *verb, text).map(Some),
+        PostgresStatement::Write { verb, text } => write(views, *verb, text),
     };
     let (response, control) = in_session(runner, access, session, work).await?;
     if !control.temporary_views.lock().is_empty() {
@@ -39,10 +38,10 @@ pub async fn run(
             "a temporary view needs a session of the PostgreSQL port",
         ));
     }
-    Ok(response.map(|response| StatementResponse {
+    Ok(StatementResponse {
         risks: std::iter::from_fn(|| control.warnings.pop()).collect(),
         ..StatementResponse::new(&text, response)
-    }))
+    })
 }
 
 /// Does some work on a thread and in a session of its own, which end if the client leaves.

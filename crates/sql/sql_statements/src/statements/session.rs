@@ -1,7 +1,4 @@
 //! Runs the statements about schemas and views of one session, and keeps its uncommitted edits.
-mod dialects;
-mod functions;
-
 use super::{
     connectors,
     editor::Editor,
@@ -18,12 +15,12 @@ use query::{
 };
 use sql_catalog::{
     catalog::{relation::Relation, waiting_sinks::waiting_reason},
-    engine::{Response, object_changes::Edit},
+    engine::{Response, Session, object_changes::Edit},
 };
-use sql_runtime::cluster::brokers::NOT_READY;
+use sql_runtime::{cluster::brokers::NOT_READY, request::dialect::DIALECT_SETTING};
 
 /// The limits of one transaction. Its command must fit into one record anyway.
-pub const MAX_STATEMENTS: usize = 500;
+const MAX_STATEMENTS: usize = 500;
 const MAX_TEXT_BYTES: usize = 1 << 20;
 
 pub struct ViewSession<'a> {
@@ -32,18 +29,9 @@ pub struct ViewSession<'a> {
 }
 
 impl ViewSession<'_> {
-    /// Returns `None` if the statement is ksqlDB's after all.
-    pub fn run(&mut self, request: &ViewRequest) -> Result<Option<Response>> {
+    pub fn run(&mut self, request: &ViewRequest) -> Result<Response> {
         let response = match &request.statement {
-            Statement::Change(change) => match (&**change, &request.in_ksql) {
-                (Change::CreateView(create), Some(parsed)) => {
-                    return self.create_in_either(request, create, parsed);
-                }
-                (Change::CreateFunction(create), Some(parsed)) => {
-                    return self.create_function_in_either(request, create, parsed);
-                }
-                _ => self.change(&request.text, change)?,
-            },
+            Statement::Change(change) => self.change(&request.text, change)?,
             Statement::Inspect(asked) => Response::Rows {
                 columns: inspection::columns(asked),
                 rows: inspection::rows(&self.client.scope(self.edits)?, asked)?,
@@ -71,7 +59,30 @@ impl ViewSession<'_> {
                 ));
             }
         };
-        Ok(Some(response))
+        Ok(response)
+    }
+
+    /// Runs a statement of ksqlDB's dialect, which acts at once.
+    pub(crate) fn run_in_ksql(&self, statement: &str) -> Result<()> {
+        let client = &self.client;
+        // The text has the values of all variables already.
+        let mut session = Session {
+            properties: client.session.properties.clone(),
+            ..Session::default()
+        };
+        // Commands store the settings of their session, and earlier versions do not know this one.
+        session.properties.remove(DIALECT_SETTING);
+
+        let running = client
+            .runner
+            .ksql()
+            .run(&client.access, statement, &mut session);
+        for response in client.wait(running)? {
+            for warning in response.warning_messages() {
+                client.warn(warning);
+            }
+        }
+        Ok(())
     }
 
     /// Fails unless the caller may read a relation, and other sessions see it as this one does.

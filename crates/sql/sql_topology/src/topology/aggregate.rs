@@ -280,7 +280,6 @@ struct GroupBy {
     programs: Vec<Program>,
     /// Whether the parts are joined into one string, as ksqlDB did before 6.2.
     is_concatenated: bool,
-    keeps_nulls: bool,
     evaluator: Evaluator,
 }
 
@@ -326,7 +325,6 @@ impl GroupBy {
                 column,
                 programs,
                 is_concatenated,
-                keeps_nulls: false,
                 evaluator: Evaluator::new(host, expressions),
             },
             key,
@@ -336,7 +334,7 @@ impl GroupBy {
     /// Returns `None` if a part of the key is NULL, unless such groups are kept.
     fn key(&self, row: &Row) -> Option<Key> {
         if let Some(index) = self.column {
-            return (self.keeps_nulls || !row[index].is_null()).then(|| Key {
+            return (!row[index].is_null()).then(|| Key {
                 columns: build_row(&row[index..=index], assign),
                 window: None,
             });
@@ -349,7 +347,7 @@ impl GroupBy {
                 .map(|program| program.evaluate(row, scratch, &what))
                 .collect()
         });
-        if !self.keeps_nulls && columns.iter().any(Value::is_null) {
+        if columns.iter().any(Value::is_null) {
             return None;
         }
 
@@ -449,17 +447,10 @@ impl TopologyBuilder<'_> {
         let relation = self.build(source)?;
         let open = self.take_open(source);
         let scope = Scope::new(&relation.columns, self.functions);
-        let keeps_nulls = self.null_groups == super::NullGroups::Kept && relation.window.is_none();
         let (group_by, key) = match expressions {
             Some(expressions) => {
                 let (group_by, key) = GroupBy::new(&it.source, expressions, &scope, &self.host)?;
-                (
-                    Some(GroupBy {
-                        keeps_nulls,
-                        ..group_by
-                    }),
-                    key,
-                )
+                (Some(group_by), key)
             }
             None => (None, relation.key.clone()),
         };
@@ -487,11 +478,7 @@ impl TopologyBuilder<'_> {
             }
             _ => key.clone(),
         };
-        let keys = if keeps_nulls {
-            super::null_groups::key_serde(&stored_key)
-        } else {
-            self.keys(&it.source, (&stored_key, None), &changelog)
-        };
+        let keys = self.keys(&it.source, (&stored_key, None), &changelog);
         let states = self.converted_rows(&it.internal_formats, (&states, stored), &changelog);
         let suffix = match window.as_ref().map(|window| &window.shape) {
             None => 0,
@@ -562,11 +549,6 @@ impl TopologyBuilder<'_> {
                 stream
             }
             None => stream.filter(|_, _| true),
-        };
-        let stream = if keeps_nulls && expressions.is_none() {
-            super::null_groups::keyed(&stream, key.len())
-        } else {
-            stream
         };
         let stream = if packs_groups {
             self.routed_groups(step, &stream)

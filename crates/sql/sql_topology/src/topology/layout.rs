@@ -72,15 +72,6 @@ pub struct RowRules {
     pub stores_unrepeatable_rows: bool,
 }
 
-/// Whether NULL is a group of GROUP BY.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NullGroups {
-    /// Its rows are dropped, as in ksqlDB.
-    Dropped,
-    /// Only a result that no topic stores can have it.
-    Kept,
-}
-
 /// Where the results of a query go.
 #[derive(Clone, Debug, Default)]
 pub enum Destination {

@@ -106,7 +106,7 @@ pub(super) fn show_counts(name: &str, counts: Counts) -> Result<(), Failure> {
 
 pub(super) fn show_first_query(plan: &Plan) -> Result<(), Failure> {
     let query = shell_word(&plan.first_query());
-    output::say(&format!("Try: mainstem sql --dialect postgres -e {query}"))
+    output::say(&format!("Try: mainstem sql -e {query}"))
 }
 
 /// Lets a person answer a question. Any other error, and a question in a script, is a failure.

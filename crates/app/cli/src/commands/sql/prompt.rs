@@ -2,7 +2,7 @@
 use super::{
     Format,
     api::{Api, Response},
-    csv, dialect,
+    csv,
     output::{cell, entity},
     syntax,
     table::Table,
@@ -37,6 +37,7 @@ use std::{
 const SAMPLING_TIME: Duration = Duration::from_millis(200);
 /// Maximum number of rows that are measured.
 const MAX_SAMPLED_ROWS: usize = 500;
+const DIALECT_SETTING: &str = "mainstem.sql.dialect";
 /// How an error begins among the lines of PRINT.
 const PRINT_ERROR: &str = r#"{"@type":"generic_error""#;
 
@@ -52,7 +53,8 @@ Statements end with a semicolon and may have several lines.
   DESCRIBE revenue;                    the columns
   SHOW MATERIALIZED VIEWS;             also SOURCES, TABLES, SINKS, TOPICS
   \\h CREATE SOURCE                     the syntax of a statement; \\h lists them all
-ksqlDB's statements work too.
+This is PostgreSQL's dialect. ksqlDB's own statements, such as CREATE STREAM, work too.
+For all of its dialect, SET 'mainstem.sql.dialect'='ksql';
 Other commands: help, output table, output json, output csv, run script 'FILE', exit
 ";
 
@@ -86,7 +88,15 @@ impl Session {
 
     pub(super) fn choose_dialect(&mut self, name: Option<String>) {
         self.properties
-            .extend(name.map(|name| (dialect::SETTING.to_owned(), name)));
+            .extend(name.map(|name| (DIALECT_SETTING.to_owned(), name)));
+    }
+
+    /// Returns the text before the cursor, which shows a choice of ksqlDB's dialect.
+    fn prompt(&self) -> &'static str {
+        match self.properties.get(DIALECT_SETTING) {
+            Some(name) if name.eq_ignore_ascii_case("ksql") => "ksql> ",
+            _ => "sql> ",
+        }
     }
 
     /// Runs statements up to the first that fails. The failure says which one that is.
@@ -168,18 +178,7 @@ impl Session {
         }
 
         let response = self.send(statement).await?;
-
-        let sets_dialect = match &parsed {
-            Statement::SetProperty { name, .. } | Statement::UnsetProperty(name) => {
-                name == dialect::SETTING
-            }
-            _ => false,
-        };
         self.remember(parsed);
-        if sets_dialect && self.is_prompt {
-            dialect::remember(self.properties.get(dialect::SETTING));
-        }
-
         self.print(&response)
     }
 
@@ -259,9 +258,6 @@ impl Session {
             return Ok(());
         };
         let header: Value = serde_json::from_str(&first).unwrap_or_default();
-        if let Some(text) = header["dialectNote"].as_str() {
-            note!("note: {}", terminal::visible(text));
-        }
         let names = header["columnNames"].as_array();
         if names.is_some() && self.format == Format::Csv {
             return show_csv(self.csv, &header["columnNames"], response).await;
@@ -466,7 +462,7 @@ pub(super) fn run(mut session: Session) -> Result<(), Failure> {
         editor.set_helper(Some(EditorHelper {
             names: runtime.block_on(session.names()),
         }));
-        let line = match editor.readline("sql> ") {
+        let line = match editor.readline(session.prompt()) {
             Ok(line) => line,
             // Forgets what was typed, as a shell does.
             Err(ReadlineError::Interrupted) => continue,

@@ -331,9 +331,9 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
 /// The error of a mistaken statement names the columns only to those who may run it.
 async fn check_hidden_columns(fixture: &Fixture, server: SocketAddr) {
     let post = async |caller: &str, call: &str, statement: &str| {
-        fixture
-            .send(server, caller, call, &json!({ "ksql": statement }))
-            .await
+        let properties = json!({ "mainstem.sql.dialect": "ksql" });
+        let body = json!({ "ksql": statement, "streamsProperties": properties });
+        fixture.send(server, caller, call, &body).await
     };
     for statement in [
         "CREATE STREAM own_guess AS SELECT idd FROM wages;",

@@ -13,13 +13,10 @@ use query::{Error, Result, SqlState, Type, write::WriteResult};
 use sql_catalog::engine::{Session, object_changes::Edit};
 use sql_relations::relations::tables::transaction::TableTransaction;
 use sql_runtime::{request::failure::Failure, rights::access::Access};
-use sql_statements::{
-    adhoc::{
-        control::{Control, error_of},
-        limits::TIMEOUT,
-        sessions::SessionEntry,
-    },
-    statements::rollback::Undo,
+use sql_statements::adhoc::{
+    control::{Control, error_of},
+    limits::TIMEOUT,
+    sessions::SessionEntry,
 };
 use std::{
     io::{self, ErrorKind},
@@ -41,8 +38,6 @@ pub(super) struct ServerBackend {
     notices: Vec<Error>,
     /// The changes of schemas and views that wait for COMMIT.
     edits: Vec<Edit>,
-    /// For the changes of ksqlDB's views, which have taken effect already.
-    undos: Vec<Undo>,
     registration: Registration,
     principal: Option<String>,
     entry: Option<Arc<SessionEntry>>,
@@ -63,7 +58,6 @@ impl ServerBackend {
             session: Arc::default(),
             notices: Vec::default(),
             edits: Vec::new(),
-            undos: Vec::new(),
             registration,
             principal: None,
             entry: None,
@@ -149,7 +143,6 @@ impl ServerBackend {
                 notices: &mut self.notices,
             },
             edits: &mut self.edits,
-            undos: &mut self.undos,
         }
     }
 }
@@ -290,7 +283,7 @@ impl Backend for ServerBackend {
     }
 
     fn write(&mut self, request: &WriteRequest<'_, '_>) -> Result<WriteResult> {
-        let catalog_steps = self.edits.len() + self.undos.len();
+        let catalog_steps = self.edits.len();
         self.call().views().write(request, catalog_steps)
     }
 
@@ -303,35 +296,21 @@ impl Backend for ServerBackend {
     }
 
     fn pending_statements(&self) -> usize {
-        self.edits.len() + self.undos.len() + self.control.tables.lock().step_count()
+        self.edits.len() + self.control.tables.lock().step_count()
     }
 
     fn roll_back(&mut self, kept: usize) {
-        while let Some(undo) = self.undos.pop_if(|it| it.position >= kept) {
-            undo.run(&self.call().views());
-        }
-
         let mut tables = self.control.tables.lock();
         tables.roll_back(kept);
-        self.edits
-            .truncate(kept - self.undos.len() - tables.step_count());
+        self.edits.truncate(kept - tables.step_count());
     }
 
     fn commit(&mut self) -> Result<()> {
-        let undos = std::mem::take(&mut self.undos);
         if self.pending_statements() == 0 {
             return Ok(());
         }
 
-        // After other errors, the transaction may have taken effect.
-        let outcome = self.call().views().commit();
-        if outcome
-            .as_ref()
-            .is_err_and(|it| it.code() == codes::SERIALIZATION_FAILURE)
-        {
-            self.undos = undos;
-        }
-        outcome
+        self.call().views().commit()
     }
 
     fn has_variables(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Describes and runs the statements of ksqlDB's dialect, subscriptions among them.
 use super::results;
 use crate::server::Server;
-use ksql::planner::{KsqlPlanner, Planning};
+use ksql::planner::KsqlPlanner;
 use postgres_wire::{Description, Event, Rows, Subscription, codes};
 use query::{Column, Error, Result, SqlState, Type, Value};
 use sql_catalog::engine::{Response, Selection, Session, StatementError};
@@ -26,7 +26,6 @@ use sql_statements::{
         rights_watch::RightsWatch,
         tables::columns_of,
     },
-    statements::routing::Router,
     subscriptions::guard::Reader,
 };
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
@@ -65,43 +64,13 @@ impl EngineCall<'_> {
     }
 
     /// Whether the session wants ksqlDB's dialect for a query without EMIT.
-    pub(super) fn takes_query(&mut self, query: &str) -> bool {
+    pub(super) fn takes_query(&self, query: &str) -> bool {
         let engine = self.server.components.engine.current();
         let is_declared = |name: &str| engine.catalogue().source(&name.to_uppercase()).is_some();
 
-        let router = Router {
-            planning: &Planning,
-            engine: &engine,
-            session: self.session,
-            search_path: Vec::new(),
-            principal: self.server.access.caller.principal(),
-            dialect: None,
-        };
-
-        let text = with_semicolon(query);
-        let ksql = KsqlText::new(&text);
-        match router.query_dialect(&ksql) {
-            Dialect::Postgres => false,
-            // Drivers and tools send `SELECT 1` and queries on the catalog, whatever a person chose.
-            _ if !reads_records(query, is_declared) => false,
-            Dialect::Ksql => true,
-            Dialect::Auto => {
-                let dialect = self
-                    .describe(ksql)
-                    .map_or(Dialect::Postgres, |_| Dialect::Ksql);
-
-                // A cancelled statement fails at its next step.
-                let Server { components, access } = &self.server;
-                let note = components
-                    .entrance
-                    .dialect_note(access, query, self.session, dialect);
-                if let Ok(Some(note)) = self.control.wait(Box::pin(note)) {
-                    self.notices
-                        .push(Error::new(codes::SUCCESSFUL_COMPLETION, note));
-                }
-                dialect == Dialect::Ksql
-            }
-        }
+        // Drivers and tools send `SELECT 1` and queries on the catalog, whatever a person chose.
+        Dialect::chosen(&engine, self.session) == Some(Dialect::Ksql)
+            && reads_records(query, is_declared)
     }
 
     pub(super) fn run(&mut self, statement: &ClassifiedStatement<'_>) -> Result<Rows> {

@@ -11,15 +11,13 @@ use query::{
     definition::{Statement, Subscribe},
 };
 use sql_catalog::engine::{Engine, Response, object_changes::Edit};
-use sql_plan::text::ParsedStatement;
-use sql_runtime::request::statement::KsqlText;
+use sql_runtime::request::{dialect::Dialect, statement::KsqlText};
 use sql_statements::{
     statements::{
         inspection,
-        rollback::Undo,
         routing::{PostgresStatement, Route, Router, SubscriptionRoute, ViewRequest},
         scope::Client,
-        session::{MAX_STATEMENTS, ViewSession},
+        session::ViewSession,
         settlement,
     },
     subscriptions::start,
@@ -31,7 +29,6 @@ pub(super) struct StatementCall<'a> {
     pub ksql: EngineCall<'a>,
     pub state: Arc<SessionState>,
     pub edits: &'a mut Vec<Edit>,
-    pub undos: &'a mut Vec<Undo>,
 }
 
 impl StatementCall<'_> {
@@ -69,51 +66,24 @@ impl StatementCall<'_> {
     }
 
     pub(super) fn run(&mut self, text: &str) -> Result<Rows> {
-        let before = self.ksql.server.components.engine.current();
-        let edit_count = self.edits.len();
-
         let text = with_semicolon(text);
-        let changed;
-        let rows = match self.route(&text)? {
-            Route::Postgres(statement) => {
-                let request = definition(statement)?;
-                changed = request.in_ksql.as_deref().and_then(changed_view);
-                self.run_definition(request, &text)?
-            }
+        match self.route(&text)? {
+            Route::Postgres(statement) => self.run_definition(definition(statement)?),
             Route::Ksql(ksql) | Route::Query(_, ksql) => {
                 let statement = self.ksql.classify(ksql)?;
-                changed = changed_view(&statement.parsed);
-                self.ksql.run(&statement)?
+                self.ksql.run(&statement)
             }
-        };
-
-        // Beyond the limit, ROLLBACK warns as it does of any other write.
-        if let Some(name) = changed
-            && before.is_enabled(self.ksql.session, "mainstem.sql.rollback.views")
-            && self.edits.len() == edit_count
-            && self.undos.len() < MAX_STATEMENTS
-        {
-            let after = self.ksql.server.components.engine.current();
-            let position =
-                edit_count + self.undos.len() + self.ksql.control.tables.lock().step_count();
-            self.undos
-                .extend(Undo::new(name, [&*before, &*after], position));
         }
-        Ok(rows)
     }
 
-    fn run_definition(&mut self, request: ViewRequest, text: &str) -> Result<Rows> {
+    fn run_definition(&mut self, request: ViewRequest) -> Result<Rows> {
         if let Statement::Subscribe(statement) = request.statement {
             return self.subscribe(statement);
         }
 
         let rows = match self.views().run(&request)? {
-            None => {
-                let statement = self.ksql.classify(request.into_ksql(text))?;
-                return self.ksql.run(&statement);
-            }
-            Some(Response::Rows { rows, .. }) => rows,
-            Some(_) => Vec::new(),
+            Response::Rows { rows, .. } => rows,
+            _ => Vec::new(),
         };
         Ok(Rows::Complete(
             rows.iter()
@@ -237,8 +207,7 @@ impl StatementCall<'_> {
             engine,
             session: self.ksql.session,
             search_path: self.state.search_path(),
-            principal: self.ksql.server.access.caller.principal(),
-            dialect: None,
+            entrance: Dialect::Postgres,
         }
     }
 }
@@ -253,9 +222,4 @@ fn definition(statement: PostgresStatement) -> Result<ViewRequest> {
         )
         .with_hint("Prepare it again, with the table's name and not a variable.")),
     }
-}
-
-/// Returns the name of the view that a statement of ksqlDB's dialect creates or drops.
-fn changed_view(parsed: &ParsedStatement) -> Option<String> {
-    parsed.statement.as_view()?.name().map(str::to_owned)
 }

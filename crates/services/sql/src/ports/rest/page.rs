@@ -43,7 +43,6 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
             .validator
             .dry_run(&server.access, request.session())
             .await?;
-        let principal = server.access.caller.principal();
         let script = request.ksql.clone();
         let pieces = Vec::from_iter(
             text::split(&complete)
@@ -62,10 +61,7 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
             .components
             .user_limits
             .compute(&server.access, move || {
-                (
-                    check::check(&script, principal.as_deref(), &mut dry_run),
-                    dry_run.assumed,
-                )
+                (check::check(&script, &mut dry_run), dry_run.assumed)
             })
             .await?;
         let missing = server
@@ -88,38 +84,24 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
     ))
 }
 
-/// Plans the pull queries that the engine refuses as ad-hoc queries, and ends the list at its first
-/// mistake.
+/// Plans the queries of PostgreSQL's dialect, and ends the list at its first mistake.
 async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> Vec<CheckResult> {
     for (index, result) in checked.iter_mut().enumerate() {
-        let CheckResult { problem, adhoc, .. } = result;
-        let (Some(adhoc), Some(refusal)) = (adhoc, &problem) else {
-            continue;
-        };
-        let message = refusal
-            .advice
-            .iter()
-            .fold(refusal.message.clone(), |all, advice| all + "\n" + advice);
-
-        let Err(better) = server
-            .components
-            .entrance
-            .check_adhoc(
-                &server.access,
-                &adhoc.query,
-                &adhoc.session,
-                Arc::clone(&adhoc.engine),
-                adhoc.may_be_ksql.then_some(message.as_str()),
-            )
-            .await
-        else {
-            *problem = None;
+        let Some(adhoc) = &result.adhoc else {
             continue;
         };
 
-        if let Some((explanation, offset)) = better {
-            *problem = Some(adhoc.problem(&explanation, offset));
-        }
+        let planned = server.components.entrance.check_adhoc(
+            &server.access,
+            &adhoc.query,
+            &adhoc.session,
+            Arc::clone(&adhoc.engine),
+        );
+        let Err(error) = planned.await else {
+            continue;
+        };
+
+        result.problem = Some(adhoc.problem(&error));
         checked.truncate(index + 1);
         break;
     }

@@ -183,10 +183,6 @@ fn begin(text: &mut String, rows: &Rows, form: Form, notes: &str) {
 
 fn notes(reply: &Reply<Rows>, wants_warnings: bool) -> String {
     let mut text = String::new();
-    if let Some(note) = &reply.dialect_note {
-        text.push_str(",\"dialectNote\":");
-        write_text(&mut text, note);
-    }
 
     // A client that takes warnings is not one of ksqlDB's.
     if wants_warnings && let Some(types) = &reply.postgres_types {

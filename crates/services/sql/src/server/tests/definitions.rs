@@ -215,7 +215,6 @@ fn edit(session: &mut ViewSession<'_>, script: &str) -> Result<String> {
             &after,
             &session.client.session,
             Dialect::Postgres,
-            None,
         );
         let Route::Postgres(PostgresStatement::Definition(request)) = router.route(piece)? else {
             panic!("{piece} is not for the editor");

@@ -207,7 +207,6 @@ pub(super) fn run(session: &mut ViewSession<'_>, script: &str) -> Result<()> {
             &engine,
             &session.client.session,
             Dialect::Postgres,
-            None,
         );
         let Route::Postgres(PostgresStatement::Definition(request)) = router.route(piece)? else {
             panic!("{piece} is not for the editor");

@@ -28,7 +28,6 @@ use sql_runtime::{
     cluster::interface::{BoxFuture, StartAt},
     inference::{HOW_TO_SKIP, unknown_sources},
     request::{
-        dialect::Dialect,
         failure::{Failure, FailureKind},
         reply::{Item, PULL_QUERY, Rows},
     },
@@ -45,8 +44,7 @@ use sql_runtime::{
     },
 };
 use sql_topology::topology::{
-    Host, Layout, NullGroups, Projection, ResultRow, START_TOPIC, SourceReader,
-    keyed_transient_with,
+    Host, Layout, Projection, ResultRow, START_TOPIC, SourceReader, keyed_transient,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::{InputRecord, TaskOptions, TopicPartition, Topology};
@@ -72,7 +70,6 @@ struct PlannedQuery<'a> {
     limit: Option<u64>,
     selection: Selection,
     has_inferred_columns: bool,
-    keeps_null_groups: bool,
     /// The caller's share of the memory for rows.
     memory: Arc<RowMemory>,
 }
@@ -186,15 +183,7 @@ impl TransientQueries {
         access.require(required::of_selection(&selection)).await?;
         let memory = self.services.row_memory.of_caller(access).await?;
 
-        let dialect = Dialect::chosen(engine, session).or(options.dialect);
-        let wants_null_groups = match engine.setting(session, "mainstem.sql.pull.null.groups") {
-            None | Some("") => dialect == Some(Dialect::Auto),
-            Some(choice) => choice.eq_ignore_ascii_case("true"),
-        };
         let planned = PlannedQuery {
-            keeps_null_groups: query.emit.is_none()
-                && wants_null_groups
-                && options.inline.is_none(),
             engine,
             session,
             settings: engine.settings_for(session).0,
@@ -601,17 +590,11 @@ fn build_topology(
         aggregate_options: aggregate_options(&planned.settings),
         ..Layout::transient()
     };
-    let null_groups = if planned.keeps_null_groups {
-        NullGroups::Kept
-    } else {
-        NullGroups::Dropped
-    };
-    keyed_transient_with(
+    keyed_transient(
         &planned.selection.plan,
         Functions::built_in(),
         Arc::clone(host),
         layout,
-        null_groups,
         Arc::new(take_row),
     )
     .map_err(invalid)

@@ -166,14 +166,14 @@ impl Parser<'_> {
                 table.refuse_source_clauses()?;
                 Change::CreateTable(table)
             }
+            Kind::Table if self.has_later("emit changes") || self.has_later("emit final") => {
+                return Ok(None);
+            }
             Kind::Table
-                if self.peek(1) != "."
-                    || self.has_later("emit changes")
-                    || self.has_later("emit final") =>
+                if !self.has_later("as") && (self.peek(1) != "." || self.has_later("with (")) =>
             {
                 return Ok(None);
             }
-            Kind::Table if !self.has_later("as") && self.has_later("with (") => return Ok(None),
             Kind::Table if !self.has_later("as") => {
                 let error = error!(
                     FEATURE_NOT_SUPPORTED,

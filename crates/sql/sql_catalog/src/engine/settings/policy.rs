@@ -16,6 +16,7 @@ pub(super) static POLICY: LazyLock<Policy> = LazyLock::new(|| {
         .include("", &security())
         .include("", &semantics())
         .include("", &without_effect())
+        .include("", &removed())
         .obey(SETTINGS.iter().map(|setting| setting.name))
 });
 
@@ -195,6 +196,30 @@ fn semantics() -> Policy {
             "the command topic cannot be migrated; remove it",
         )
 }
+
+/// Our own settings that no longer exist. A stored command may still have them.
+fn removed() -> Policy {
+    REMOVED
+        .iter()
+        .fold(Policy::new(), |policy, (key, successor)| {
+            policy.refuse([*key], successor)
+        })
+}
+
+const REMOVED: &[(&str, &str)] = &[
+    (
+        "mainstem.sql.pull.null.groups",
+        "it was removed; a query in PostgreSQL's dialect makes a group of NULL",
+    ),
+    (
+        "mainstem.sql.rollback.views",
+        "it was removed; ROLLBACK always reverses the changes of views in PostgreSQL's dialect",
+    ),
+    (
+        "mainstem.sql.views.prefer.ksql",
+        "it was removed; set `mainstem.sql.dialect` to `ksql` instead",
+    ),
+];
 
 fn without_effect() -> Policy {
     WITHOUT_EFFECT

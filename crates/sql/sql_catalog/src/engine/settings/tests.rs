@@ -38,14 +38,9 @@ fn is_refused(file: &str, reason: &str) {
 fn every_obeyed_setting_is_read() {
     // The ports read these, or the command that gives them their statements and their socket.
     let is_of_ports = |name: &&str| {
-        [
-            "access.control.",
-            "ksql.queries.file",
-            "mainstem.postgres.",
-            "mainstem.sql.rollback.views",
-        ]
-        .iter()
-        .any(|start| name.starts_with(start))
+        ["access.control.", "ksql.queries.file", "mainstem.postgres."]
+            .iter()
+            .any(|start| name.starts_with(start))
     };
     let (of_ports, others): (Vec<_>, Vec<_>) = SETTINGS
         .iter()

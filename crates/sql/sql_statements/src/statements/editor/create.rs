@@ -127,7 +127,7 @@ impl Editor<'_> {
                 expiring_topic = self.expiring_topic(&compiled.sources)?;
             }
         }
-        // Without a schema, the same statement makes a table of ksqlDB's, which does follow.
+        // In ksqlDB's dialect, the same statement makes a table that does follow.
         let note = if view.is_frozen_table() {
             " It keeps its rows, and does not follow its input."
         } else if copies_events {

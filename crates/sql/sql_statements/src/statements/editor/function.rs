@@ -22,30 +22,21 @@ const INVALID_FUNCTION_DEFINITION: SqlState = SqlState("42P13");
 const MAX_OVERLOADS: usize = 2000;
 
 impl Editor<'_> {
-    /// `in_ksql` is the definition that the same statement has made in ksqlDB's dialect.
-    pub(crate) fn create_function(
-        &mut self,
-        create: &CreateFunction,
-        in_ksql: Option<String>,
-    ) -> Result<String> {
+    pub(super) fn create_function(&mut self, create: &CreateFunction) -> Result<String> {
         let function = &create.function;
         let name = &function.name;
         let signature = signature(function);
         self.require_function_right(name)?;
         self.check_function(function)?;
+        self.check_replacement(create)?;
 
-        if in_ksql.is_none() {
-            self.check_replacement(create)?;
-            if let Some(views) = self.views_calling(name) {
-                self.warnings.push(format!("these materialized views keep the earlier definition until they are replaced: {views}"));
-            }
-        } else {
-            self.check_body_alone(function)?;
+        if let Some(views) = self.views_calling(name) {
+            self.warnings.push(format!("these materialized views keep the earlier definition until they are replaced: {views}"));
         }
 
         let stored = StoredFunction {
             function: function.clone(),
-            in_ksql,
+            in_ksql: None,
         };
         self.objects
             .functions
@@ -147,24 +138,6 @@ impl Editor<'_> {
             ))),
             None => Ok(()),
         }
-    }
-
-    /// Plans a body under another name, because a call of its own would fall back to ksqlDB's dialect.
-    fn check_body_alone(&self, function: &SqlFunction) -> Result<()> {
-        let renamed = SqlFunction {
-            name: "new function".to_owned(),
-            ..function.clone()
-        };
-        let stored = StoredFunction {
-            function: renamed.clone(),
-            in_ksql: None,
-        };
-
-        let mut objects = self.objects.clone();
-        objects
-            .functions
-            .insert(signature(&renamed), Arc::new(stored));
-        try_call(&self.scope.with(&objects)?, &renamed)
     }
 
     fn check_replacement(&self, create: &CreateFunction) -> Result<()> {

@@ -1,10 +1,14 @@
 //! Pure: prints the objects of ksqlDB's dialect.
 use super::{Item, secrets::ExportedSecrets};
+use postgres_wire::parse_definition;
 use serde_json::Value;
-use sql_catalog::engine::{Engine, PersistentQuery, Topics, to_text};
+use sql_catalog::engine::{Engine, PersistentQuery, Topics, settings::check_setting, to_text};
 use sql_plan::text::{ColumnRole, Expression, Property, SourceKind, Statement, quoted};
 use sql_relations::connectors::clause::{literal, placeholder};
-use sql_runtime::request::statement::{parse_ksql, terminated};
+use sql_runtime::request::{
+    dialect::DIALECT_SETTING,
+    statement::{parse_ksql, terminated},
+};
 use std::collections::BTreeMap;
 
 pub(super) fn types(engine: &Engine) -> Vec<Item> {
@@ -22,7 +26,7 @@ pub(super) fn types(engine: &Engine) -> Vec<Item> {
 pub(super) fn functions(engine: &Engine) -> Vec<Item> {
     let definitions = engine.functions().iter().flat_map(|it| it.definitions());
     definitions
-        .map(|it| Item::new(&it.name, vec![terminated(it)]))
+        .map(|it| Item::new(&it.name, in_own_dialect(terminated(it))))
         .collect()
 }
 
@@ -39,7 +43,7 @@ pub(super) fn relations(engine: &Engine, visible: &[String], topics: &Topics) ->
             .iter()
             .all(|it| visible.contains(it))
         {
-            let statements = vec![format!("CREATE VIEW {} AS {query};", quoted(name))];
+            let statements = in_own_dialect(format!("CREATE VIEW {} AS {query};", quoted(name)));
             items.push(Item {
                 name: name.to_owned(),
                 needs: query.sources(),
@@ -53,7 +57,7 @@ pub(super) fn relations(engine: &Engine, visible: &[String], topics: &Topics) ->
 fn source(engine: &Engine, name: &str, topics: &Topics) -> Option<Item> {
     let source = engine.catalogue().source(name)?;
     let stored = engine.statement_of(name)?;
-    let mut item = Item::new(name, vec![terminated(&stored)]);
+    let mut item = Item::new(name, in_own_dialect(terminated(&stored)));
 
     match parse_ksql(stored) {
         Some(Statement::CreateSource(mut create)) => {
@@ -119,7 +123,10 @@ pub(super) fn insert_queries(engine: &Engine) -> Vec<Item> {
 
 fn with_settings(query: &PersistentQuery) -> Vec<String> {
     let mut settings = to_text(&query.properties);
-    settings.retain(|name, value| placeholder("", name, value).is_none());
+    // A query may have been created with a setting that no longer exists.
+    settings.retain(|name, value| {
+        placeholder("", name, value).is_none() && check_setting(name, value).is_ok()
+    });
 
     let before = settings
         .iter()
@@ -128,9 +135,22 @@ fn with_settings(query: &PersistentQuery) -> Vec<String> {
         .keys()
         .map(|name| format!("UNSET {};", literal(name)));
     before
-        .chain([terminated(&query.statement)])
+        .chain(in_own_dialect(terminated(&query.statement)))
         .chain(after)
         .collect()
+}
+
+/// Chooses ksqlDB's dialect around a statement whose syntax PostgreSQL's has too.
+fn in_own_dialect(statement: String) -> Vec<String> {
+    if !matches!(parse_definition(&statement), Ok(Some(_))) {
+        return vec![statement];
+    }
+
+    vec![
+        format!("SET '{DIALECT_SETTING}' = 'ksql';"),
+        statement,
+        format!("UNSET '{DIALECT_SETTING}';"),
+    ]
 }
 
 /// Takes Connect's list, and leaves out the connectors of sources and sinks.

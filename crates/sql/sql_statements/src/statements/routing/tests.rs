@@ -4,18 +4,24 @@ use sql_catalog::{
     catalog::{objects::Privileges, relation::RelationKind, stored_table::StoredTable},
     engine::{Outcome, object_changes::Edit},
 };
-use sql_runtime::request::dialect::DIALECT_SETTING;
 
-/// Returns an engine with ksqlDB's stream `clicks`, the table `orders` and the view `recent`.
+/// What the engine of the tests has in ksqlDB's dialect.
+const KSQL_OBJECTS: &str = "
+    CREATE STREAM clicks (id INT) WITH (kafka_topic='clicks', partitions=1, format='JSON');
+    CREATE TABLE users (id INT PRIMARY KEY, n INT)
+        WITH (kafka_topic='users', partitions=1, format='JSON');
+    CREATE VIEW seen AS SELECT id FROM clicks;
+    CREATE FUNCTION twice(n INT) RETURNS INT RETURN 2 * n;";
+
+/// Returns an engine with those objects, the table `orders` and the view `recent`.
 fn engine() -> Arc<Engine> {
     let mut engine = Engine::default();
-    let stream =
-        "CREATE STREAM clicks (id INT) WITH (kafka_topic='clicks', partitions=1, format='JSON');";
-    let parsed = text::parse(stream).unwrap().remove(0);
-    match Planning.prepare(&engine, &parsed, &mut Session::default(), &Topics::new(), 0) {
-        Ok(Outcome::Write(write)) => engine.apply_next(&write),
-        other => panic!("{other:?}"),
-    };
+    for parsed in text::parse(KSQL_OBJECTS).unwrap() {
+        match Planning.prepare(&engine, &parsed, &mut Session::default(), &Topics::new(), 0) {
+            Ok(Outcome::Write(write)) => engine.apply_next(&write),
+            other => panic!("{other:?}"),
+        };
+    }
 
     let table = RelationKind::Table(StoredTable {
         id: 1.into(),
@@ -36,20 +42,12 @@ fn engine() -> Arc<Engine> {
     Arc::new(engine).with_edits(&[edit]).unwrap()
 }
 
-/// Returns who gets a statement from ksqlDB's clients, from the prompt, and from psql.
+/// Returns who gets a statement from ksqlDB's clients, and from any other entrance.
 fn routes(session: &Session, statement: &str) -> String {
     let engine = engine();
-    let routes = [Some(Dialect::Ksql), Some(Dialect::Auto), None].map(|dialect| {
-        let router = Router {
-            dialect,
-            ..Router::for_http(&Planning, &engine, session, Dialect::Auto, None)
-        };
-        match router.route(statement) {
+    let routes = [Dialect::Ksql, Dialect::Postgres].map(|entrance| {
+        match Router::for_http(&Planning, &engine, session, entrance).route(statement) {
             Ok(Route::Ksql(_) | Route::Query(Dialect::Ksql, _)) => "ksql",
-            Ok(Route::Query(Dialect::Auto, _)) => "either",
-            Ok(Route::Postgres(PostgresStatement::Definition(it))) if it.in_ksql.is_some() => {
-                "either"
-            }
             Ok(Route::Postgres(_) | Route::Query(Dialect::Postgres, _)) => "pg",
             Err(_) => "error",
         }
@@ -57,50 +55,105 @@ fn routes(session: &Session, statement: &str) -> String {
     routes.join(" ")
 }
 
-#[test]
-fn the_syntax_the_relations_and_the_port_choose_the_dialect() {
-    for (statement, expected) in [
-        ("SELECT * FROM clicks;", "ksql either pg"),
-        ("SELECT * FROM clicks EMIT CHANGES;", "ksql ksql ksql"),
-        ("SELECT * FROM orders;", "pg pg pg"),
-        ("SELECT * FROM recent;", "ksql pg pg"),
-        ("EXPLAIN SELECT * FROM clicks;", "ksql ksql ksql"),
-        ("EXPLAIN SELECT * FROM orders;", "pg pg pg"),
-        ("INSERT INTO clicks VALUES (1);", "ksql ksql ksql"),
-        ("INSERT INTO orders VALUES (1);", "pg pg pg"),
-        ("UPDATE clicks SET id = 1;", "ksql ksql pg"),
-        ("CREATE TABLE a (id int PRIMARY KEY);", "pg pg pg"),
-        ("CREATE TABLE a WITH (kafka_topic='a');", "ksql ksql ksql"),
-        ("CREATE TABLE a AS SELECT * FROM clicks;", "ksql ksql ksql"),
-        ("CREATE TABLE public.a AS SELECT 1;", "pg pg pg"),
-        (
-            "CREATE VIEW a AS SELECT * FROM clicks;",
-            "ksql either either",
-        ),
-        ("CREATE VIEW a AS SELECT * FROM orders;", "ksql pg pg"),
-        ("CREATE MATERIALIZED VIEW a AS SELECT 1;", "pg pg pg"),
-        ("CREATE MATERIALIZED VIEW a;", "error error error"),
-        ("DROP TABLE orders;", "pg pg pg"),
-        ("DROP TABLE unknown;", "ksql ksql ksql"),
-        ("DESCRIBE clicks;", "ksql ksql ksql"),
-        ("DESCRIBE recent;", "pg pg pg"),
-        ("SUBSCRIBE orders;", "pg pg pg"),
-    ] {
-        assert_eq!(
-            routes(&Session::default(), statement),
-            expected,
-            "{statement}"
-        );
+#[track_caller]
+fn check(cases: &[(&str, &str)]) {
+    for (statement, expected) in cases {
+        let found = routes(&Session::default(), statement);
+        assert_eq!(found, *expected, "{statement}");
     }
 }
 
 #[test]
-fn the_choice_of_a_session_counts_on_every_port() {
+fn a_statement_of_both_dialects_gets_that_of_its_entrance() {
+    check(&[
+        ("SELECT log(100) FROM clicks;", "ksql pg"),
+        ("SELECT DISTINCT log(100) FROM clicks;", "ksql pg"),
+        ("SELECT * FROM some_topic;", "ksql pg"),
+        ("SELECT * FROM recent;", "ksql pg"),
+        ("EXPLAIN SELECT * FROM clicks;", "ksql pg"),
+        ("UPDATE clicks SET id = 1;", "ksql pg"),
+        ("CREATE TABLE a AS SELECT * FROM orders;", "ksql pg"),
+        ("CREATE TABLE a AS SELECT * FROM recent;", "ksql pg"),
+        ("CREATE VIEW a AS SELECT * FROM clicks;", "ksql pg"),
+        ("CREATE VIEW a AS SELECT * FROM orders;", "ksql pg"),
+        ("CREATE FUNCTION f(n INT) RETURNS INT RETURN n;", "ksql pg"),
+        ("DROP FUNCTION unknown;", "ksql pg"),
+    ]);
+}
+
+#[test]
+fn a_statement_of_one_dialect_is_handed_over_by_its_syntax() {
+    check(&[
+        ("SELECT * FROM clicks EMIT CHANGES;", "ksql ksql"),
+        ("CREATE STREAM a AS SELECT * FROM clicks;", "ksql ksql"),
+        ("CREATE TABLE a WITH (kafka_topic='a');", "ksql ksql"),
+        (
+            "CREATE TABLE a AS SELECT * FROM users EMIT CHANGES;",
+            "ksql ksql",
+        ),
+        ("CREATE TABLE a (id int PRIMARY KEY);", "pg pg"),
+        ("CREATE TABLE public.a AS SELECT * FROM clicks;", "pg pg"),
+        ("CREATE MATERIALIZED VIEW a AS SELECT 1;", "pg pg"),
+        ("CREATE MATERIALIZED VIEW a;", "error error"),
+        ("SUBSCRIBE orders;", "pg pg"),
+    ]);
+}
+
+#[test]
+fn an_object_keeps_its_dialect() {
+    check(&[
+        ("INSERT INTO clicks VALUES (1);", "ksql ksql"),
+        ("DESCRIBE clicks;", "ksql ksql"),
+        (
+            "CREATE OR REPLACE TABLE users AS SELECT * FROM clicks;",
+            "ksql ksql",
+        ),
+        (
+            "CREATE OR REPLACE VIEW seen AS SELECT * FROM clicks;",
+            "ksql ksql",
+        ),
+        (
+            "CREATE OR REPLACE FUNCTION twice(n INT) RETURNS INT RETURN n + n;",
+            "ksql ksql",
+        ),
+        ("DROP FUNCTION twice;", "ksql ksql"),
+        ("DROP TABLE unknown;", "ksql ksql"),
+        ("SELECT * FROM orders;", "pg pg"),
+        ("EXPLAIN SELECT * FROM orders;", "pg pg"),
+        ("INSERT INTO orders VALUES (1);", "pg pg"),
+        ("DROP TABLE orders;", "pg pg"),
+        ("DESCRIBE recent;", "pg pg"),
+        (
+            "CREATE OR REPLACE VIEW recent AS SELECT * FROM clicks;",
+            "pg pg",
+        ),
+    ]);
+}
+
+#[test]
+fn a_persistent_query_never_becomes_a_copy() {
+    check(&[
+        ("CREATE TABLE a AS SELECT * FROM users;", "ksql error"),
+        (
+            "CREATE TABLE a AS SELECT id, COUNT(*) FROM seen GROUP BY id;",
+            "ksql error",
+        ),
+    ]);
+}
+
+#[test]
+fn the_choice_of_a_session_counts_at_every_entrance() {
     for (dialect, statement, expected) in [
-        ("postgres", "SELECT * FROM clicks;", "pg pg pg"),
-        ("postgres", "EXPLAIN SELECT * FROM clicks;", "pg pg pg"),
-        ("postgres", "SHOW STREAMS;", "ksql ksql ksql"),
-        ("ksql", "SELECT * FROM orders;", "ksql ksql ksql"),
+        ("postgres", "SELECT * FROM clicks;", "pg pg"),
+        ("postgres", "EXPLAIN SELECT * FROM clicks;", "pg pg"),
+        ("postgres", "SHOW STREAMS;", "ksql ksql"),
+        ("ksql", "SELECT * FROM orders;", "ksql ksql"),
+        ("ksql", "CREATE VIEW a AS SELECT * FROM users;", "ksql ksql"),
+        (
+            "ksql",
+            "CREATE TABLE a AS SELECT * FROM users;",
+            "ksql ksql",
+        ),
     ] {
         let session = Session {
             properties: [(DIALECT_SETTING.to_owned(), dialect.to_owned())].into(),
@@ -114,7 +167,7 @@ fn the_choice_of_a_session_counts_on_every_port() {
 fn a_script_is_ksqldbs_up_to_its_first_other_statement() {
     let engine = engine();
     let session = Session::default();
-    let router = Router::for_http(&Planning, &engine, &session, Dialect::Auto, None);
+    let router = Router::for_http(&Planning, &engine, &session, Dialect::Postgres);
 
     for (script, expected) in [
         ("", Some(0)),

@@ -1,4 +1,5 @@
 //! Pure: says for each statement of a text how to run it, or what is wrong with it and where.
+use crate::server::entrance::message_of;
 use ksql::{planner::Planning, statements::dry_run::DryRun};
 use query::definition::{self, Change};
 use serde::Serialize;
@@ -27,7 +28,7 @@ pub(super) struct CheckResult {
     sets: Option<SessionChanges>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) problem: Option<Problem>,
-    /// Set if the problem does not count when the statement is a valid ad-hoc query.
+    /// Set if the statement has a query of PostgreSQL's dialect, which is still to be planned.
     #[serde(skip)]
     pub(super) adhoc: Option<AdHocCheck>,
 }
@@ -39,15 +40,15 @@ pub(super) struct AdHocCheck {
     pub(super) query: String,
     pub(super) engine: Arc<Engine>,
     pub(super) session: Session,
-    /// Whether ksqlDB's dialect is tried first, so that its refusal counts.
-    pub(super) may_be_ksql: bool,
     /// Where it begins in the whole text, in JavaScript's units.
     start: usize,
 }
 
 impl AdHocCheck {
-    pub(super) fn problem(&self, explanation: &str, offset: usize) -> Problem {
-        let mut parts = explanation.splitn(2, '\n').map(str::to_owned);
+    pub(super) fn problem(&self, error: &query::Error) -> Problem {
+        let message = message_of(error, &self.query);
+        let mut parts = message.splitn(2, '\n').map(str::to_owned);
+        let offset = error.offset().unwrap_or(0);
         let at = self.start + utf16_length(self.query.get(..offset).unwrap_or_default());
         Problem {
             message: parts.next().unwrap_or_default(),
@@ -73,7 +74,7 @@ pub(super) struct Problem {
 }
 
 /// Validates statements up to the first certain mistake. Each is tried with all before it.
-pub(super) fn check(text: &str, principal: Option<&str>, dry_run: &mut DryRun) -> Vec<CheckResult> {
+pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
     let script = text::split(text);
     // At an editor, the last semicolon may be missing. It must not become a part of a comment.
     let last = script.unfinished.map(|piece| {
@@ -100,78 +101,60 @@ pub(super) fn check(text: &str, principal: Option<&str>, dry_run: &mut DryRun) -
 
     for (piece, statement) in pieces {
         start += text[start..].find(piece).unwrap_or_default();
+        let at = utf16_length(&text[..start]);
 
-        let principal = principal.map(str::to_owned);
-        let routed = Router::for_http(
+        let router = Router::for_http(
             &Planning,
             &dry_run.engine,
             &dry_run.session,
-            Dialect::Auto,
-            principal,
-        )
-        .route(&statement);
-        let is_postgres = matches!(routed, Ok(Route::Query(Dialect::Postgres, _)));
-        let may_be_adhoc = is_postgres || matches!(routed, Ok(Route::Query(Dialect::Auto, _)));
+            Dialect::Postgres,
+        );
+        let routed = router.route(&statement);
 
-        let verdict = if is_postgres {
-            // The ad-hoc check replaces this error.
-            Err(Error::new("the query has not been checked"))
-        } else {
-            judge(&statement, dry_run)
-        };
-
-        match verdict {
-            Ok(parsed) => checked.push(described(statement, &parsed.statement)),
-            Err(_) if follows_view || (is_postgres && adhoc_queries >= MAX_ADHOC_QUERIES) => {
-                checked.push(unjudged(statement));
-            }
-            Err(error) if !matches!(routed, Ok(Route::Ksql(_) | Route::Query(..))) => {
-                follows_view = true;
-                let at = utf16_length(&text[..start]);
-                let adhoc = match routed {
-                    Ok(Route::Postgres(PostgresStatement::Definition(it))) => {
-                        view_check(&it, dry_run, at)
+        match routed {
+            Ok(Route::Ksql(_) | Route::Query(Dialect::Ksql, _)) => {
+                match judge(&statement, dry_run) {
+                    Ok(parsed) => checked.push(described(statement, &parsed.statement)),
+                    Err(_) if follows_view => checked.push(unjudged(statement)),
+                    Err(error) => {
+                        let problem = Problem {
+                            at: at + utf16_offset(piece, error.at),
+                            message: error.message,
+                            advice: error.hint,
+                        };
+                        checked.push(CheckResult {
+                            text: statement,
+                            problem: Some(problem),
+                            ..CheckResult::default()
+                        });
+                        break;
                     }
-                    _ => None,
-                };
-                let problem = Problem {
-                    at: at + utf16_offset(piece, error.at),
-                    message: error.message,
-                    advice: error.hint,
-                };
+                }
+            }
+            Ok(Route::Query(Dialect::Postgres, _)) => {
+                adhoc_queries += 1;
+                let is_checked = !follows_view && adhoc_queries <= MAX_ADHOC_QUERIES;
+                let adhoc = is_checked.then(|| AdHocCheck {
+                    query: statement.clone(),
+                    engine: Arc::new(dry_run.engine.clone()),
+                    session: dry_run.session.clone(),
+                    start: at,
+                });
                 checked.push(CheckResult {
-                    problem: adhoc.is_some().then_some(problem),
                     adhoc,
                     ..unjudged(statement)
                 });
             }
-            Err(error) => {
-                let at = utf16_length(&text[..start]) + utf16_offset(piece, error.at);
-                let problem = Problem {
-                    message: error.message,
-                    advice: error.hint,
-                    at,
-                };
-                let has_rows = may_be_adhoc && adhoc_queries < MAX_ADHOC_QUERIES;
-                let adhoc = has_rows.then(|| AdHocCheck {
-                    query: statement.clone(),
-                    engine: Arc::new(dry_run.engine.clone()),
-                    session: dry_run.session.clone(),
-                    may_be_ksql: !is_postgres,
-                    start: utf16_length(&text[..start]),
-                });
+            Ok(Route::Postgres(PostgresStatement::Definition(request))) if !follows_view => {
+                follows_view = true;
                 checked.push(CheckResult {
-                    has_rows,
-                    adhoc,
-                    text: statement,
-                    problem: Some(problem),
-                    ..CheckResult::default()
+                    adhoc: view_check(&request, dry_run, at),
+                    ..unjudged(statement)
                 });
-
-                if !has_rows {
-                    break;
-                }
-                adhoc_queries += 1;
+            }
+            Ok(Route::Postgres(_)) | Err(_) => {
+                follows_view = true;
+                checked.push(unjudged(statement));
             }
         }
         start += piece.len();
@@ -214,7 +197,6 @@ fn view_check(request: &ViewRequest, dry_run: &DryRun, start: usize) -> Option<A
         query: format!("{};", create.query),
         engine: Arc::new(dry_run.engine.clone()),
         session: dry_run.session.clone(),
-        may_be_ksql: request.in_ksql.is_some(),
         start: start + utf16_length(&request.text[..create.query_offset]),
     })
 }

@@ -36,7 +36,6 @@ async fn checked(text: &str) -> Vec<check::CheckResult> {
         &server,
         check::check(
             text,
-            None,
             &mut server
                 .components
                 .validator
