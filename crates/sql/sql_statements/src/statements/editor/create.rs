@@ -140,13 +140,8 @@ impl Editor<'_> {
         } else {
             ""
         };
-        // Only PostgreSQL's dialect has materialized views, so there was no choice to report.
-        let dialect = match create.kind {
-            Kind::MaterializedView => "",
-            _ => ", in PostgreSQL's dialect",
-        };
         Ok(format!(
-            "{verb} the {} {}{dialect}.{note}",
+            "{verb} the {} {}.{note}",
             view.noun(),
             view.full_name()
         ))

@@ -42,9 +42,7 @@ impl Editor<'_> {
             .functions
             .insert(signature.clone(), Arc::new(stored));
         try_call(&self.scope.with(&self.objects)?, function)?;
-        Ok(format!(
-            "Created the function {signature}, in PostgreSQL's dialect."
-        ))
+        Ok(format!("Created the function {signature}."))
     }
 
     pub(super) fn drop_function(&mut self, drop: &DropFunction) -> Result<String> {

@@ -61,10 +61,7 @@ impl Editor<'_> {
         let view = Relation::new(id, (schema, name), self.roles.new_privileges(), kind);
         self.validate_rules(&view)?;
 
-        let message = format!(
-            "Created the table {}, in PostgreSQL's dialect.",
-            view.full_name()
-        );
+        let message = format!("Created the table {}.", view.full_name());
         self.objects.put(self.for_team(view));
         Ok(message)
     }
