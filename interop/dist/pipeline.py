@@ -11,7 +11,7 @@ from engine import Container
 from suitekit.processes import run
 from suitekit.waiting import eventually
 
-FILE = "/var/lib/mainstem/lines.txt"
+FILE = "/tmp/lines.txt"
 CONNECTOR = {
     "connector.class": "FileStreamSource",
     "file": FILE,

@@ -45,6 +45,7 @@ mod distributed;
 mod herder;
 mod jvm;
 mod plugins;
+pub mod private_files;
 pub mod rest;
 mod runtime;
 mod settings;

@@ -22,6 +22,7 @@ pub(crate) mod messages;
 pub(crate) mod metrics;
 mod oauth_allowlist;
 pub(crate) mod offsets;
+mod open_worker;
 pub mod preview;
 pub(crate) mod requests;
 pub(crate) mod sink;

@@ -20,6 +20,8 @@ use transport::http::Url;
 pub enum Resource {
     /// A file, or a folder with all that is below it.
     Path(PathBuf),
+    /// The file of a SQLite database. A team needs the feature `sqlite` for it.
+    SqliteFile(PathBuf),
     /// A server, as `HOST:PORT`. An IPv6 address is in brackets.
     Address(String),
     /// A reference to a configuration provider, without `${` and `}`.

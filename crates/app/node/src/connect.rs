@@ -1,6 +1,7 @@
 //! The Connect role: a worker with all built-in connectors, and its REST API.
 mod pages;
 
+pub use connect::private_files;
 pub use pages::pages;
 
 use crate::{

@@ -125,6 +125,7 @@ impl Connect {
             defaults: validation::defaults(&catalogue, &config),
             authorizer: Authorizer::new(
                 &config,
+                &security,
                 clients
                     .connection_config()
                     .unwrap_or_else(|_| client::Config::new(Vec::new())),

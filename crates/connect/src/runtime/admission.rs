@@ -7,7 +7,7 @@ use super::{
     clients,
     context::WorkerContext,
     dead_letters::QueueProtection,
-    guard::{Guard, denial},
+    guard::{DENIAL, Guard, denial},
     java_worker::{JavaConnector, JavaWorker},
 };
 use crate::{
@@ -51,26 +51,31 @@ pub(crate) fn admit<'a>(
 
         let settings = shared.resolve_for(&guard, written).await?;
         require_own_topics(&guard, &settings)?;
-        if !guard.has_owner() {
+        if !guard.limits_resources() {
             return Ok(guard);
         }
 
-        let settings = shared.with_kept_defaults(settings).await?;
-        guard
-            .around(|| require_all(shared, &guard, &settings))
-            .map_err(|error| {
-                let secrets = Secrets::new(
-                    shared.definition(&settings).ok().as_ref(),
-                    written,
-                    &settings,
-                );
-                let text = secrets.hide(&error.trace());
-                if text == error.trace() {
-                    error
-                } else {
-                    Error::new(text)
-                }
-            })?;
+        let (settings, admitted) = if guard.has_owner() {
+            let settings = shared.with_kept_defaults(settings).await?;
+            let admitted = guard.around(|| require_all(shared, &guard, &settings));
+            (settings, admitted)
+        } else {
+            let admitted = require_files(shared, &settings);
+            (settings, admitted)
+        };
+        admitted.map_err(|error| {
+            let secrets = Secrets::new(
+                shared.definition(&settings).ok().as_ref(),
+                written,
+                &settings,
+            );
+            let text = secrets.hide(&error.trace());
+            if text == error.trace() {
+                error
+            } else {
+                Error::new(text)
+            }
+        })?;
 
         for topic in guard.output_topics() {
             guard
@@ -171,6 +176,15 @@ fn require_own_topics(guard: &Guard, settings: &Settings) -> Result<()> {
         guard.require(Operation::Write.on_topic(topic))?;
     }
     Ok(())
+}
+
+/// Judges a connector without an owner. Whoever runs it reports all errors but a denial.
+fn require_files(shared: &WorkerContext, settings: &Settings) -> Result<()> {
+    match shared.connector(settings) {
+        // Constructors pass a denial on as text.
+        Err(error) if error.trace().contains(DENIAL) => Err(error),
+        _ => Ok(()),
+    }
 }
 
 fn require_all(shared: &WorkerContext, guard: &Guard, settings: &Settings) -> Result<()> {

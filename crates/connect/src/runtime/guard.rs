@@ -2,8 +2,10 @@
 //!
 //! Tasks use the worker's login. A [`Guard`] judges each topic, group and resource as the owner's
 //! before its first use, remembers it, and judges all of them again every few seconds. A connector
-//! without an owner has a guard that allows all but writing the audit topic.
+//! without an owner has a guard that allows all but writing the audit topic, and the files that an
+//! [`OpenWorker`] keeps from it.
 
+use super::open_worker::OpenWorker;
 use crate::{
     Error, Result,
     config_def::{Config, Settings},
@@ -48,6 +50,7 @@ pub(crate) fn owner_of(settings: &Settings) -> Option<Owner> {
 pub(crate) struct Authorizer {
     pub(crate) owners: Owners,
     teams: Teams,
+    open_worker: Option<Arc<OpenWorker>>,
     checks_administrators: bool,
     /// The topics of the manifests whose grants count.
     trusted_manifests: Vec<String>,
@@ -62,10 +65,15 @@ impl std::fmt::Debug for Authorizer {
 }
 
 impl Authorizer {
-    pub(crate) fn new(worker: &Config, client: client::Config) -> Arc<Self> {
+    pub(crate) fn new(
+        worker: &Config,
+        security: &web::Security,
+        client: client::Config,
+    ) -> Arc<Self> {
         Arc::new(Self {
             owners: Owners::new(client.bootstrap, client.tls, client.sasl),
             teams: Teams::new(worker.settings()),
+            open_worker: OpenWorker::new(worker, security).map(Arc::new),
             checks_administrators: worker.boolean("mainstem.connector.check.administrators"),
             trusted_manifests: worker
                 .list("mainstem.sql.trusted.services")
@@ -108,24 +116,36 @@ impl Authorizer {
 
     /// Returns a new guard for the connector with this configuration.
     pub(crate) fn guard(self: &Arc<Self>, settings: &Settings) -> Result<Guard> {
+        let open_worker = self.open_worker.clone();
         if !settings.contains_key(OWNER) {
-            return Ok(Guard(None));
+            return Ok(Guard {
+                ownership: None,
+                open_worker,
+            });
         }
+
         let owner = owner_of(settings)
             .ok_or_else(|| denial("the stored owner is damaged; hand the connector over"))?;
-        Ok(Guard(Some(Arc::new(Ownership {
+        let ownership = Ownership {
             authorizer: self.clone(),
             owner,
             is_team: settings.contains_key(TEAM_MARK),
             usage: Mutex::default(),
             is_revoked: AtomicBool::new(false),
-        }))))
+        };
+        Ok(Guard {
+            ownership: Some(Arc::new(ownership)),
+            open_worker,
+        })
     }
 }
 
 /// The judge of one run of a connector or a task. Clones share what it has allowed.
 #[derive(Clone, Default)]
-pub(crate) struct Guard(Option<Arc<Ownership>>);
+pub(crate) struct Guard {
+    ownership: Option<Arc<Ownership>>,
+    open_worker: Option<Arc<OpenWorker>>,
+}
 
 struct Ownership {
     authorizer: Arc<Authorizer>,
@@ -144,12 +164,17 @@ struct Usage {
 
 impl Guard {
     pub(crate) fn has_owner(&self) -> bool {
-        self.0.is_some()
+        self.ownership.is_some()
+    }
+
+    /// Whether the connector may be refused a file or another resource.
+    pub(crate) fn limits_resources(&self) -> bool {
+        self.has_owner() || self.open_worker.is_some()
     }
 
     /// Reads the ACLs and the owner's groups, unless that was just done.
     pub(crate) async fn refresh(&self) -> Result<()> {
-        let Some(ownership) = &self.0 else {
+        let Some(ownership) = &self.ownership else {
             return Ok(());
         };
         ownership.authorizer.refresh().await?;
@@ -160,7 +185,7 @@ impl Guard {
     /// Whoever writes a manifest can name any owner in a grant, so the operator lists those topics.
     pub(crate) fn trusts_grants_in(&self, manifest_topic: &str) -> bool {
         let mut trusted = self
-            .0
+            .ownership
             .iter()
             .flat_map(|it| &it.authorizer.trusted_manifests);
         trusted.any(|it| it == manifest_topic)
@@ -169,7 +194,7 @@ impl Guard {
     /// Returns since when a grant lets the owner read the table that has this topic, if one does.
     /// That is 0 for a grant without a time.
     pub(crate) async fn granted_since_ms(&self, topic: &str, stored: &TableGrant) -> Option<i64> {
-        let ownership = self.0.as_ref()?;
+        let ownership = self.ownership.as_ref()?;
         let lender = Owner::parse(&stored.owner)?;
         let rules = lock(&ownership.authorizer.rules).clone()?;
 
@@ -196,7 +221,7 @@ impl Guard {
 
     /// Whether the owner has a right that is needed only now.
     pub(crate) fn has(&self, right: Right) -> bool {
-        self.0
+        self.ownership
             .as_ref()
             .is_none_or(|ownership| ownership.check_rights(&[right]).is_ok())
     }
@@ -208,7 +233,7 @@ impl Guard {
         if right == Operation::Write.on_topic(telemetry::audit::TOPIC) {
             return Err(denial("only servers write the audit topic"));
         }
-        let Some(ownership) = &self.0 else {
+        let Some(ownership) = &self.ownership else {
             return Ok(());
         };
         ownership.check_rights(std::slice::from_ref(&right))?;
@@ -233,7 +258,12 @@ impl Guard {
             Resource::InputTopic(topic) => self.require(Operation::Read.on_topic(topic)),
             Resource::OutputTopic(topic) => self.require(Operation::Write.on_topic(topic)),
             resource => {
-                let Some(ownership) = &self.0 else {
+                // Whoever can write the worker's topics can name any owner, so that lifts no limit.
+                if let Some(worker) = &self.open_worker {
+                    worker.check(&resource)?;
+                }
+
+                let Some(ownership) = &self.ownership else {
                     return Ok(());
                 };
                 ownership.check_resource(&resource)?;
@@ -255,7 +285,7 @@ impl Guard {
 
     /// Returns the topics for which Write was required.
     pub(crate) fn output_topics(&self) -> Vec<String> {
-        let Some(ownership) = &self.0 else {
+        let Some(ownership) = &self.ownership else {
             return Vec::new();
         };
         let topic = |right: &Right| match (right.operation, &right.resource) {
@@ -272,7 +302,7 @@ impl Guard {
     /// Fails if a topic is missing and the owner may not create it. The broker would do that for
     /// the worker's producer.
     pub(crate) async fn require_topic(&self, admin: &Admin, topic: &str) -> Result<()> {
-        let Some(ownership) = &self.0 else {
+        let Some(ownership) = &self.ownership else {
             return Ok(());
         };
         let Err(refusal) = ownership.check_rights(&[Operation::Create.on_topic(topic)]) else {
@@ -291,7 +321,7 @@ impl Guard {
 
     /// Waits until the owner has lost something that was required.
     pub(crate) async fn revoked(&self) -> Error {
-        let Some(ownership) = &self.0 else {
+        let Some(ownership) = &self.ownership else {
             return pending().await;
         };
         loop {
@@ -308,14 +338,14 @@ impl Guard {
 
     /// Tells the loop of a task to commit what it has moved, and to end.
     pub(crate) fn revoke(&self) {
-        if let Some(ownership) = &self.0 {
+        if let Some(ownership) = &self.ownership {
             ownership.is_revoked.store(true, Relaxed);
         }
     }
 
     /// Whether the task must end.
     pub(crate) fn is_revoked(&self) -> bool {
-        self.0
+        self.ownership
             .as_ref()
             .is_some_and(|ownership| ownership.is_revoked.load(Relaxed))
     }
@@ -383,7 +413,7 @@ impl Ownership {
     }
 }
 
-fn is_below(path: &Path, folder: &Path) -> bool {
+pub(super) fn is_below(path: &Path, folder: &Path) -> bool {
     let climbs = path
         .components()
         .any(|component| component == Component::ParentDir);
@@ -394,7 +424,7 @@ fn is_below(path: &Path, folder: &Path) -> bool {
 }
 
 /// Follows the links in the part of a path that exists. `None` if one leads nowhere.
-fn real_path(path: &Path) -> Option<PathBuf> {
+pub(super) fn real_path(path: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(path).ok()?;
     let existing = path
         .ancestors()

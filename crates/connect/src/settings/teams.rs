@@ -53,6 +53,7 @@ impl Teams {
 pub(crate) fn entry_for(resource: &Resource) -> (&'static str, String) {
     match resource {
         Resource::Path(path) => ("paths", path.display().to_string()),
+        Resource::SqliteFile(_) => ("features", "sqlite".to_owned()),
         Resource::Address(address) => ("addresses", address.clone()),
         Resource::Secret(reference) => ("secrets", reference.clone()),
         Resource::CloudRole(role) => ("cloud.roles", role.clone()),

@@ -3,7 +3,10 @@ mod memory;
 
 pub use memory::{mapping_limit, memory};
 
-use std::{env, path::PathBuf};
+use std::{
+    env,
+    path::{Path, PathBuf},
+};
 
 /// The environment variable with the user's home folder.
 pub const HOME_VARIABLE: &str = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
@@ -32,6 +35,43 @@ pub fn mount_points() -> Vec<String> {
         .filter_map(|line| line.split(' ').nth(1))
         .map(str::to_owned)
         .collect()
+}
+
+/// Returns the volumes of the container in which this process runs. Outside a container, file
+/// systems are mounted for other reasons, so there are none.
+pub fn volumes() -> Vec<PathBuf> {
+    let has_mark = ["/.dockerenv", "/run/.containerenv"]
+        .iter()
+        .any(|mark| Path::new(mark).exists());
+    if !has_mark && env::var_os("KUBERNETES_SERVICE_HOST").is_none() {
+        return Vec::new();
+    }
+
+    mount_points()
+        .into_iter()
+        .map(|path| PathBuf::from(path.replace("\\040", " ")))
+        .filter(|path| path.parent().is_some() && !is_of_system(path))
+        .collect()
+}
+
+/// Whether a path without links shows processes, devices or the kernel's state.
+pub fn is_of_kernel(path: &Path) -> bool {
+    ["/dev", "/proc", "/sys"]
+        .iter()
+        .any(|folder| path.starts_with(folder))
+}
+
+/// Whether a path without links is the kernel's, or has the settings or sockets of the system.
+pub fn is_of_system(path: &Path) -> bool {
+    is_of_kernel(path)
+        || ["/etc", "/run", "/var/run"]
+            .iter()
+            .any(|folder| path.starts_with(folder))
+}
+
+/// Whether a path is the device that discards what is written to it.
+pub fn is_null_device(path: &Path) -> bool {
+    path == Path::new(if cfg!(windows) { "NUL" } else { "/dev/null" })
 }
 
 /// Returns the folder that a shell means by `~`. Windows' `cmd` has none.

@@ -117,18 +117,23 @@ impl Security {
         }
     }
 
-    /// Logs what a port lacks that other machines can reach.
-    pub fn report(&self, port: &str, address: SocketAddr) {
-        let has_certificates = self
+    /// Whether anybody on a network can use a port with this address.
+    pub fn is_open(&self, address: SocketAddr) -> bool {
+        let requires_certificate = self
             .tls
             .as_ref()
             .is_some_and(ServerTls::requires_certificate);
+        is_on_network(address) && self.login.is_none() && !requires_certificate
+    }
+
+    /// Logs what a port lacks that other machines can reach.
+    pub fn report(&self, port: &str, address: SocketAddr) {
         match (&self.login, &self.tls) {
             _ if !is_on_network(address) => {}
             (Some(_), None) => {
                 tracing::info!(port, %address, "this port takes passwords without TLS");
             }
-            (None, _) if self.has_cluster_users && !has_certificates => {
+            (None, _) if self.has_cluster_users && self.is_open(address) => {
                 tracing::warn!(port, %address, "the cluster has users, but this port has no login; set \
                      `{AUTHENTICATION}=cluster`");
             }

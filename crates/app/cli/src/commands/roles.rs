@@ -6,7 +6,7 @@ use crate::{
 };
 use broker::StartError;
 use config::Properties;
-use node::{Error, Listener, Node};
+use node::{Error, Listener, Node, connect::private_files};
 use std::{
     env,
     fmt::Display,
@@ -129,6 +129,8 @@ pub(super) fn review_sql(
     properties: Properties,
     queries_file: Option<PathBuf>,
 ) -> Result<(node::sql::Settings, node::sql::Mode), Failure> {
+    private_files::add_named_in(&properties);
+
     let file = queries_file.or_else(|| properties.get("ksql.queries.file").map(PathBuf::from));
     let mode = file
         .as_deref()
@@ -240,6 +242,8 @@ pub(super) fn server_aborted() -> Failure {
 
 /// Reads a `.properties` file with the settings of a role.
 pub(super) fn read_settings(path: &Path) -> Result<Properties, Failure> {
+    private_files::add(path);
+
     let failed = |error: &dyn Display| {
         Failure::new(
             Exit::Usage,

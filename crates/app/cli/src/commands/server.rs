@@ -182,6 +182,8 @@ pub(super) fn serve(
     report: impl FnOnce(Started) -> String,
 ) -> Result<(), Failure> {
     let parts = std::mem::take(&mut options.parts);
+    keep_from_connectors(&config, &parts);
+
     let starts: Vec<_> = parts
         .iter()
         .map(PartSettings::review)
@@ -366,6 +368,19 @@ pub(super) fn server_config(
     let mut settings = merge(file, environment, overrides)?;
     parts::take(&mut settings)?;
     parse(settings)
+}
+
+/// Tells a worker in this process which files belong to the broker and to the other parts.
+fn keep_from_connectors(config: &ServerConfig, parts: &[PartSettings]) {
+    use node::connect::private_files;
+
+    for folder in config.log_dirs() {
+        private_files::add(&folder);
+    }
+    private_files::add_named_in(&config.properties);
+    for part in parts {
+        private_files::add_named_in(&part.properties);
+    }
 }
 
 pub(super) fn parse(properties: Properties) -> Result<ServerConfig, Failure> {

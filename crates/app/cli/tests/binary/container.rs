@@ -175,6 +175,33 @@ fn the_platform_runs_with_listeners_that_its_parts_cannot_use() {
 }
 
 #[test]
+fn connectors_of_an_open_platform_get_no_file_of_the_server() {
+    let folder = tempfile::Builder::new().prefix("open").tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name).display().to_string();
+    std::fs::write(path("lines.txt"), "hello\n").unwrap();
+    let platform = Platform::start(&format!(
+        "KAFKA_LOG_DIRS={} MAINSTEM_KAFKA_PORT={} MAINSTEM_ADVERTISE=127.0.0.1",
+        path("data"),
+        free_port()
+    ));
+
+    let create = |name: &str, file: &str| {
+        let config = serde_json::json!({
+            "connector.class": "FileStreamSource", "topic": "lines", "file": path(file),
+        });
+        let url = web::Url::parse(&platform.connect).unwrap();
+        let path = format!("/connectors/{name}/config");
+        let request = web::Client::new().request(web::Method::PUT, &url, &path);
+        request.json(config.to_string()).send_blocking().unwrap()
+    };
+
+    assert_eq!(create("lines", "lines.txt").status, 201);
+    let refused = create("state", "data/connect.connectors.json");
+    assert_eq!(refused.status, 403);
+    assert!(refused.text().contains("mainstem.team.open.paths"));
+}
+
+#[test]
 fn the_parts_of_several_containers_are_one_platform() {
     let folder = tempfile::tempdir().unwrap();
     let [controller, first, second] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));

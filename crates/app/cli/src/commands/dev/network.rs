@@ -145,7 +145,7 @@ impl Network<'_> {
         if !self.listen.to_canonical().is_loopback() {
             warnings.push(format!(
                 "the ports on {} have no login: everybody who reaches them can read and delete \
-                 all data, and use this user's files through connectors; expose them only on a \
+                 all data, and the files of the working and the temporary folder; expose them only on a \
                  trusted network",
                 self.listen
             ));

@@ -25,6 +25,7 @@ use std::{
 
 /// The group of Connect's workers. Their topics have it as a prefix.
 const CONNECT_GROUP: &str = "_connect";
+const DEMO_DATABASE: &str = "demo.db";
 /// The parts of a folder with this file keep their state in topics.
 const CLUSTERED_FILE: &str = ".mainstem-clustered-parts";
 
@@ -255,7 +256,7 @@ impl EmbeddedParts {
                 postgres_address,
                 public_host: self.public_host.clone(),
                 lone_registry_broker: is_lone.then(|| neighbours.kafka.clone()),
-                demo_database: has_all_parts.then(|| self.folder.join("demo.db")),
+                demo_database: has_all_parts.then(|| self.folder.join(DEMO_DATABASE)),
             }),
         }
     }
@@ -287,7 +288,14 @@ impl EmbeddedParts {
         let mut settings = properties([
             ("bootstrap.servers", Some(neighbours.kafka.clone())),
             ("schema.registry.url", neighbours.registry.map(url)),
+            ("listeners", Some(url(address))),
             ("mainstem.java.dir", file("connect.plugins")),
+            // Of the data folder, callers from other machines may use only the demo's database.
+            (
+                "mainstem.team.demo.members",
+                Some("User:ANONYMOUS".to_owned()),
+            ),
+            ("mainstem.team.demo.paths", file(DEMO_DATABASE)),
             ("mainstem.sql.secret.variables", variables),
             // After a kill, connectors repeat what they did since the last commit.
             ("offset.flush.interval.ms", Some("1000".to_owned())),
@@ -304,7 +312,6 @@ impl EmbeddedParts {
             Layout::Clustered { replicas } => {
                 settings.extend(properties([
                     ("group.id", Some(CONNECT_GROUP.to_owned())),
-                    ("listeners", Some(url(address))),
                     ("rest.advertised.host.name", self.public_host.clone()),
                     // A container that is created again may have another name. The group must not
                     // wait five minutes for the old one.

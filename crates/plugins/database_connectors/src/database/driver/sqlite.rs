@@ -15,7 +15,9 @@ use crate::database::{
     table::Table,
 };
 use rusqlite::{
-    ErrorCode, OpenFlags, ToSql, ffi, params_from_iter,
+    ErrorCode, OpenFlags, ToSql, ffi,
+    limits::Limit,
+    params_from_iter,
     types::{Assign, ValueRef},
 };
 use std::{
@@ -59,6 +61,8 @@ impl Connection {
         let work = move || {
             let open = || {
                 let connection = rusqlite::Connection::open_with_flags(&file, flags)?;
+                // ATTACH and VACUUM INTO would let a query open other files than the checked one.
+                connection.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
                 connection.busy_timeout(Duration::from_millis(busy_timeout))?;
                 for (name, is_on) in pragmas.into_iter().flatten() {
                     connection.pragma_update(None, name, is_on)?;
