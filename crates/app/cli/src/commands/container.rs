@@ -255,7 +255,7 @@ fn run_broker_with_parts(platform: PlatformSettings) -> Result<(), Failure> {
 
         options.embedded = Some(EmbeddedParts {
             parts: platform.parts,
-            listen: Ipv4Addr::UNSPECIFIED.into(),
+            listen: access.listen,
             ports: platform.ports,
             route: access.route,
             layout,

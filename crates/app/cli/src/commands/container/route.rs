@@ -10,13 +10,14 @@
 //! 3. A new listener on the loopback address. It leads only to this broker.
 //!
 //! The parts never borrow the brokers' login. Their ports have none, so anybody would get its rights.
+//! For the same reason, they stay on loopback if all listeners of the broker ask for a login.
 use crate::{
     commands::server::{self, embedded::Route},
     failure::Failure,
     output::joined,
 };
 use config::{Listener, ProtocolMap, SecurityProtocol, ServerConfig, Value};
-use std::net::ToSocketAddrs;
+use std::net::{IpAddr, Ipv4Addr, ToSocketAddrs};
 
 /// The name of the listener that is added for the parts.
 const OWN_LISTENER: &str = "MAINSTEM_PARTS";
@@ -26,6 +27,8 @@ const PROTOCOLS: &str = "listener.security.protocol.map";
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Access {
     pub(super) route: Route,
+    /// The address of the parts' ports.
+    pub(super) listen: IpAddr,
     pub(super) public_host: Option<String>,
 }
 
@@ -55,7 +58,13 @@ pub(super) fn connect_parts(config: &mut ServerConfig) -> Result<Option<Access>,
         return Ok(None);
     };
 
-    warn_of_access(config);
+    if access.listen.is_loopback() {
+        note!(
+            "the parts listen only inside this container, because they have no login and all \
+             listeners of the broker ask for one; to publish them, run them in containers of their \
+             own, with `mainstem.http.authentication=cluster`"
+        );
+    }
     if access.route == Route::Listener(OWN_LISTENER.to_owned()) {
         note!(
             "the parts reach only this broker, through a listener of their own, because no \
@@ -93,9 +102,15 @@ fn choose(config: &ServerConfig, locate: impl Fn(&str) -> Place) -> Option<Acces
         .iter()
         .find(|(listener, place)| *place == Place::Container && !listener.host.is_empty())
         .map(|(listener, _)| url_host(&listener.host));
+    let (listen, public_host) = if requires_login(config, &locate) {
+        (Ipv4Addr::LOCALHOST, None)
+    } else {
+        (Ipv4Addr::UNSPECIFIED, public_host)
+    };
     let access = |route| {
         Some(Access {
             route,
+            listen: listen.into(),
             public_host: public_host.clone(),
         })
     };
@@ -146,6 +161,26 @@ fn choose(config: &ServerConfig, locate: impl Fn(&str) -> Place) -> Option<Acces
         return None;
     }
     access(Route::Listener(OWN_LISTENER.to_owned()))
+}
+
+/// Whether clients log in, and no listener lets them in from the network without that.
+fn requires_login(config: &ServerConfig, locate: impl Fn(&str) -> Place) -> bool {
+    let has_login = |listener: &Listener| match listener.protocol {
+        SecurityProtocol::Plaintext => false,
+        SecurityProtocol::Ssl => config.ssl(&listener.name).ssl_client_auth == "required",
+        SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => true,
+    };
+    let is_local = |listener: &Listener| {
+        !listener.host.is_empty() && locate(&listener.host) == Place::Loopback
+    };
+
+    let for_clients: Vec<&Listener> = config
+        .listeners
+        .iter()
+        .filter(|listener| !config.is_controller_listener(&listener.name))
+        .collect();
+    for_clients.iter().any(|it| has_login(it))
+        && for_clients.iter().all(|it| has_login(it) || is_local(it))
 }
 
 /// Whether the settings suggest that the cluster has several brokers. It may have them without.
@@ -210,29 +245,6 @@ fn with_own_listener(config: &ServerConfig) -> Result<ServerConfig, Failure> {
     server::parse(settings)
 }
 
-fn warn_of_access(config: &ServerConfig) {
-    let is_protected = |listener: &Listener| listener.protocol != SecurityProtocol::Plaintext;
-    let despite = if config.advertised_listeners.iter().any(is_protected) {
-        ", although the broker has listeners with SASL or TLS"
-    } else {
-        ""
-    };
-    note!(
-        "warning: the ports of the parts have no login{despite}: everybody who reaches them can \
-         use the cluster as User:ANONYMOUS, and this container's files through connectors; expose \
-         them only on a trusted network"
-    );
-
-    let authorizer = config.properties.get("authorizer.class.name");
-    if authorizer.is_some_and(|class| !class.trim().is_empty()) {
-        note!(
-            "warning: the parts can do only what the ACLs allow User:ANONYMOUS, and keep failing \
-             without rights; add that user to `super.users` if every client without a login may do \
-             everything, or run the parts in containers of their own, with a login"
-        );
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -244,16 +256,44 @@ mod tests {
         ServerConfig::from_properties(settings).unwrap()
     }
 
-    /// Returns the listener or the address that the parts use.
-    fn route(settings: &str) -> Option<String> {
-        let access = choose(&config(settings), |host| match host {
+    fn access(settings: &str) -> Option<Access> {
+        choose(&config(settings), |host| match host {
             "localhost" => Place::Loopback,
             "" | "kafka" => Place::Container,
             "laptop" => Place::Elsewhere,
             _ => Place::Nowhere,
-        })?;
-        let (Route::Listener(route) | Route::Address(route)) = access.route;
+        })
+    }
+
+    /// Returns the listener or the address that the parts use.
+    fn route(settings: &str) -> Option<String> {
+        let (Route::Listener(route) | Route::Address(route)) = access(settings)?.route;
         Some(route)
+    }
+
+    #[test]
+    fn the_parts_stay_on_loopback_beside_a_broker_that_asks_all_for_a_login() {
+        let sasl = "security.inter.broker.protocol=SASL_PLAINTEXT";
+        let tls = "security.inter.broker.protocol=SSL";
+        for (listeners, more, is_on_loopback) in [
+            ("PLAINTEXT://localhost:1", "", false),
+            ("SASL_PLAINTEXT://kafka:1", sasl, true),
+            ("SASL_PLAINTEXT://kafka:1,PLAINTEXT://localhost:2", "", true),
+            ("SASL_PLAINTEXT://kafka:1,PLAINTEXT://kafka:2", "", false),
+            ("SSL://kafka:1", tls, false),
+            (
+                "SSL://kafka:1",
+                &format!("{tls} ssl.client.auth=required"),
+                true,
+            ),
+        ] {
+            let access = access(&format!("listeners={listeners} {more}")).unwrap();
+            assert_eq!(
+                access.listen.is_loopback(),
+                is_on_loopback,
+                "{listeners} {more}"
+            );
+        }
     }
 
     #[test]
