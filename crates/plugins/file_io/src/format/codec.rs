@@ -8,7 +8,7 @@ pub(super) use blocks::BlockCodec;
 use super::{Fault, Input};
 use blocks::Blocks;
 use flate2::{bufread::ZlibDecoder, read::MultiGzDecoder};
-use lz4_flex::frame::FrameDecoder;
+use lz4_flex::frame::{self, FrameDecoder};
 use std::io::{self, BufRead, Read};
 
 /// Maximum size of a block, before and after decompression.
@@ -17,11 +17,9 @@ pub(super) const MAX_BLOCK_SIZE: usize = 64 << 20;
 const MAX_XZ_MEMORY_KIB: u32 = 80 << 10;
 const HEAD_SIZE: u64 = 4 << 10;
 
-const MAGIC: [(&[u8], Codec); 7] = [
+const MAGIC: [(&[u8], Codec); 6] = [
     (b"\x1f\x8b", Codec::Gzip),
     (b"\x28\xb5\x2f\xfd", Codec::Zstandard),
-    // A skippable frame, which pzstd begins with.
-    (b"\x50\x2a\x4d\x18", Codec::Zstandard),
     (b"\xfd7zXZ\0", Codec::Xz),
     (b"\x04\x22\x4d\x18", Codec::Lz4Frames),
     (b"\xff\x06\0\0sNaPpY", Codec::SnappyFrames),
@@ -77,6 +75,11 @@ impl Codec {
                 .is_ok_and(|it| it > 0)
         };
         let found = match (&head[..], named) {
+            // A skippable frame, which pzstd begins with. LZ4 and Zstandard share its format.
+            ([0x50..=0x5f, 0x2a, 0x4d, 0x18, ..], Some(Self::Hadoop(BlockCodec::Lz4))) => {
+                Some(Self::Lz4Frames)
+            }
+            ([0x50..=0x5f, 0x2a, 0x4d, 0x18, ..], _) => Some(Self::Zstandard),
             ([b'B', b'Z', b'h', b'1'..=b'9', 0x31, 0x41, 0x59, ..], _)
             | ([b'B', b'Z', b'h', b'1'..=b'9', 0x17, 0x72, 0x45, ..], _) => Some(Self::Bzip2),
             ([b'x', ..], Some(Self::Zlib)) | ([0..4, ..], Some(Self::Hadoop(_))) => named,
@@ -118,9 +121,7 @@ impl Codec {
                 MAX_XZ_MEMORY_KIB,
             )),
             Self::Brotli => Box::new(brotli_decompressor::Decompressor::new(packed, 16 << 10)),
-            Self::Lz4Frames => Box::new(Lz4Frames(FrameDecoder::new(StrictEnd(
-                io::BufReader::new(packed),
-            )))),
+            Self::Lz4Frames => Box::new(Lz4Frames(FrameDecoder::new(io::BufReader::new(packed)))),
             Self::SnappyFrames => Box::new(snap::read::FrameDecoder::new(packed)),
             Self::Lzop => Box::new(Blocks::lzop(packed)),
             Self::Hadoop(codec) => Box::new(Blocks::hadoop(packed, codec)),
@@ -212,32 +213,77 @@ impl Read for ZlibStreams<'_> {
     }
 }
 
-/// The library reports the end of each frame as the end of the file.
-struct Lz4Frames<'a>(FrameDecoder<StrictEnd<'a>>);
+/// Frames that follow each other. The library reports the end of each as the end of the file, and a
+/// skippable one as an error.
+struct Lz4Frames<'a>(FrameDecoder<io::BufReader<Source<'a>>>);
+
+impl Lz4Frames<'_> {
+    /// Passes over the content of a skippable frame, or returns any other error.
+    fn skip_frame(&mut self, error: io::Error) -> io::Result<()> {
+        let length = match frame::Error::from(error) {
+            frame::Error::SkippableFrame(length) => u64::from(length),
+            other => return Err(other.into()),
+        };
+
+        let mut content = self.0.get_mut().take(length);
+        if io::copy(&mut content, &mut io::sink())? < length {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        Ok(())
+    }
+}
 
 impl Read for Lz4Frames<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         loop {
-            let length = self.0.read(out).map_err(|error| match error.kind() {
-                io::ErrorKind::BrokenPipe => io::ErrorKind::UnexpectedEof.into(),
-                _ => error,
-            })?;
-            if length > 0 || out.is_empty() || self.0.get_mut().0.fill_buf()?.is_empty() {
-                return Ok(length);
+            match self.0.read(out) {
+                Ok(0) if !out.is_empty() && !self.0.get_mut().fill_buf()?.is_empty() => {}
+                Ok(length) => return Ok(length),
+                Err(error) => self.skip_frame(error)?,
             }
         }
     }
 }
 
-/// Fails at its end, since the library takes a frame that is cut between two blocks for a whole
-/// one.
-struct StrictEnd<'a>(io::BufReader<Source<'a>>);
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Write;
 
-impl Read for StrictEnd<'_> {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        match self.0.read(out)? {
-            0 if !out.is_empty() => Err(io::ErrorKind::BrokenPipe.into()),
-            length => Ok(length),
+    const SKIPPABLE: &[u8] = b"\x5a\x2a\x4d\x18\x04\0\0\0meta";
+
+    fn lz4_frame(text: &str) -> Vec<u8> {
+        let mut encoder = frame::FrameEncoder::new(Vec::new());
+        encoder.write_all(text.as_bytes()).unwrap();
+        encoder.finish().unwrap()
+    }
+
+    /// Reads to the end twice, as a reader does whose first look has covered the whole file.
+    fn read_lz4(packed: &[u8]) -> io::Result<String> {
+        let mut decoder = Codec::Lz4Frames.decoder(Box::new(packed))?;
+        let mut text = String::new();
+        decoder.read_to_string(&mut text)?;
+        decoder.read_to_string(&mut text)?;
+        Ok(text)
+    }
+
+    #[test]
+    fn all_frames_of_lz4_are_read_and_skippable_ones_are_skipped() {
+        let first = lz4_frame("a\n");
+        let second = lz4_frame("b\n");
+        let frames = [SKIPPABLE, &first[..], SKIPPABLE, &second[..], SKIPPABLE];
+
+        assert_eq!(read_lz4(&first).unwrap(), "a\n");
+        assert_eq!(read_lz4(&frames.concat()).unwrap(), "a\nb\n");
+    }
+
+    #[test]
+    fn a_truncated_frame_of_lz4_is_an_error() {
+        for whole in [lz4_frame("a\n"), SKIPPABLE.to_vec()] {
+            for length in 1..whole.len() {
+                let error = read_lz4(&whole[..length]).unwrap_err();
+                assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof, "{length}");
+            }
         }
     }
 }
