@@ -1,7 +1,7 @@
 //! The names of character sets, with the meanings that they have in Java.
 //!
 //! `encoding_rs` knows the labels of the Encoding Standard, which browsers use. Some of those mean
-//! something else in Java, and Java has more spellings.
+//! something else in Java, and Java, PostgreSQL and Python have more spellings.
 
 use super::{Charset, Form};
 use encoding_rs::Encoding;
@@ -30,7 +30,7 @@ fn form_of(name: &str) -> Option<Form> {
         .to_ascii_lowercase()
         .trim_start_matches("x-")
         .replace(['-', '_'], "");
-    let code_page: Option<u16> = ["cp", "ibm", "ms", "windows"]
+    let code_page: Option<u16> = ["cp", "ibm", "ms", "win", "windows"]
         .iter()
         .find_map(|prefix| short.strip_prefix(prefix)?.parse().ok());
 
@@ -45,6 +45,8 @@ fn form_of(name: &str) -> Option<Form> {
         // Without a mark, the high byte comes first. The Encoding Standard has the low one first.
         ("utf16" | "utf16be" | "unicode" | "ucs2" | "iso10646ucs2", _) => "utf-16be",
         ("utf16le", _) => "utf-16le",
+        // Python's name for UTF-8 with a mark.
+        ("utf8sig", _) => "utf-8",
         ("macroman", _) => "macintosh",
         ("maccyrillic", _) => "x-mac-cyrillic",
         ("euckr", _) | (_, Some(949)) => "euc-kr",

@@ -33,6 +33,8 @@ fn check_error(charset: Charset, bytes: &[u8], expected: &str) {
 fn names_mean_what_they_mean_in_java() {
     check("windows-1251", b"\xcf\xf0\xe8\xe2\xe5\xf2", "Привет");
     check("Cp1250", b"\xa3\xf3d\x9f", "Łódź");
+    check("WIN1250", b"\xa3\xf3d\x9f", "Łódź");
+    check("utf-8-sig", b"\xef\xbb\xbfa", "a");
     check("windows-1252", b"\x80\xe9", "€é");
     check("ISO-8859-1", b"\x80\xe9", "\u{80}é");
     check("ISO8859_15", b"\xa4", "€");
