@@ -38,6 +38,7 @@ impl UrlError {
 const WRONG_SCHEME: UrlError = UrlError("expected an `http://` or `https://` URL");
 const INVALID_HOST: UrlError = UrlError("it has no valid host");
 const INVALID_PORT: UrlError = UrlError("it has no valid port");
+const SLASH_IN_LOGIN: UrlError = UrlError("its user or password has a `/`, which must be `%2F`");
 
 impl Url {
     /// Parses a URL with a scheme. The default ports are 80 and 443.
@@ -82,7 +83,11 @@ impl Url {
             None => (None, authority),
         };
 
-        let server = parse_server(scheme, authority)?;
+        // A slash in a password ends the authority early, and the real host is then in the path.
+        let server = match parse_server(scheme, authority) {
+            Err(_) if path.contains('@') => return Err(SLASH_IN_LOGIN),
+            server => server?,
+        };
         let host = server.host_str().ok_or(INVALID_HOST)?;
         // `url` forgets a port that is the default of the scheme.
         let has_port = split_port(authority).1.is_some();
@@ -209,6 +214,13 @@ pub fn percent_decode(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_slash_in_a_password_is_named() {
+        assert_eq!(Url::parse("http://me:a/b@host:1"), Err(SLASH_IN_LOGIN));
+        let url = Url::parse("http://me:a%2Fb@host:1").unwrap();
+        assert_eq!(url.credentials(), Some("me:a/b"));
+    }
 
     #[test]
     fn urls_are_parsed_as_people_write_them() {

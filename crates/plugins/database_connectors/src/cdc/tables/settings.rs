@@ -171,7 +171,10 @@ fn address(config: &Config, flavor: Flavor) -> Result<Address, Finding> {
         .ok_or_else(|| {
             Finding::new(
                 URL,
-                format!("must have the form {scheme}://USER:PASSWORD@HOST:PORT/DATABASE"),
+                format!(
+                    "must have the form {scheme}://USER:PASSWORD@HOST:PORT/DATABASE; in a \
+                     password, write `/` as %2F and `?` as %3F"
+                ),
             )
         })?;
 
