@@ -68,7 +68,6 @@ services:
       - registry
       - server
       - --override=kafkastore.bootstrap.servers=node-1:9092,node-2:9092,node-3:9092
-      - --override=kafkastore.topic.replication.factor=-1
       - --override=listeners=http://0.0.0.0:8081
       - --override=host.name=registry
     ports: ["127.0.0.1:8081:8081"]
@@ -95,8 +94,6 @@ services:
       - --override=listeners=http://0.0.0.0:8088
       - --override=ksql.connect.url=http://connect:8083
       - --override=ksql.schema.registry.url=http://registry:8081
-      - --override=ksql.internal.topic.replicas=3
-      - --override=ksql.internal.topic.min.insync.replicas=2
       - --override=mainstem.postgres.listeners=0.0.0.0:15432
     ports: ["127.0.0.1:8088:8088", "127.0.0.1:15432:15432"]
   console:

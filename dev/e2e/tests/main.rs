@@ -34,6 +34,7 @@ mod metrics;
 mod monitored;
 mod offsets;
 mod old_data;
+mod part_topics;
 mod probes;
 mod produce;
 mod quorum;

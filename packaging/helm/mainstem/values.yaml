@@ -88,9 +88,7 @@ registry:
   replicas: 1
   resources:
     requests: {cpu: 50m, memory: 128Mi}
-  settings:
-    # The cluster's default. The registry waits for that many brokers.
-    kafkastore.topic.replication.factor: -1
+  settings: {}
 
 connect:
   replicas: 1

@@ -1,5 +1,8 @@
-//! Protects a service's topic of definitions, such as schemas, from a power cut on all brokers.
-use super::{Admin, ConfigChange, ConfigSource, DescribeConfigsOptions, Resource};
+//! Protects a service's topic of definitions, such as schemas, from a power cut on all brokers,
+//! and from the loss of one.
+use super::{
+    Admin, ConfigChange, ConfigSource, CreateOptions, DescribeConfigsOptions, NewTopic, Resource,
+};
 use crate::{Error, ErrorCode, OnUnknownTopic};
 use std::time::Duration;
 
@@ -7,11 +10,40 @@ const DURABILITY: &str = "mainstem.durability";
 /// Apache Kafka knows this setting too, so the topic can still be moved there.
 const FLUSH_MESSAGES: &str = "flush.messages";
 
+const SAFE_REPLICAS: i16 = 3;
+
 /// Brokers learn of a new topic a moment after its creator.
 const MAX_RETRIES: u32 = 50;
 const BACKOFF: Duration = Duration::from_millis(100);
 
 impl Admin {
+    /// Returns the replication factor that gives a new topic three replicas, as far as there are
+    /// brokers. It is `None` if the cluster's own choice is as good, because Mainstem's brokers add
+    /// replicas later only to a topic whose number was left to them.
+    #[doc(hidden)]
+    pub async fn safe_replication_factor(&self, topic: &str) -> Option<i16> {
+        let brokers = self.cluster().metadata().brokers.len();
+        let wanted = i16::try_from(brokers).map_or(SAFE_REPLICAS, |it| it.min(SAFE_REPLICAS));
+        if wanted <= 1 {
+            return None;
+        }
+
+        let open = NewTopic {
+            name: topic.to_owned(),
+            partitions: Some(1),
+            ..NewTopic::default()
+        };
+        let options = CreateOptions {
+            validate_only: true,
+        };
+        match Box::pin(self.create_topic(&open, options)).await {
+            Ok(validated) if validated.replication_factor >= Some(wanted) => None,
+            // The cluster asks for more replicas than it has brokers so far.
+            Err(error) if error.code() == Some(ErrorCode::INVALID_REPLICATION_FACTOR) => None,
+            _ => Some(wanted),
+        }
+    }
+
     /// Has Mainstem's brokers flush each record of a replicated topic before they acknowledge it.
     /// A failure is only logged, because the service can run without the right to change settings.
     #[doc(hidden)]

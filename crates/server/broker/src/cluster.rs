@@ -27,6 +27,7 @@ pub(crate) mod metadata_source;
 pub(crate) mod offsets_replicas;
 pub(crate) mod old_disk;
 pub(crate) mod other_brokers;
+pub(crate) mod part_replicas;
 pub(crate) mod producer_ids;
 pub(crate) mod rolling_upgrade;
 pub(crate) mod silence;

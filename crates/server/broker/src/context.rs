@@ -15,6 +15,7 @@ pub(crate) mod live_settings;
 pub(crate) mod marks;
 pub(crate) mod metrics;
 pub(crate) mod part_states;
+pub(crate) mod part_topics;
 pub(crate) mod principal;
 pub(crate) mod progress;
 pub(crate) mod quotas;

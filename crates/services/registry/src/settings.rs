@@ -235,7 +235,7 @@ pub struct Settings {
 #[derive(Clone, Debug)]
 pub(crate) struct TopicSettings {
     pub(crate) name: String,
-    /// `None` is the default of the cluster.
+    /// `None` is three as far as there are brokers, or the default of the cluster if that is more.
     pub(crate) replication_factor: Option<i16>,
     pub(crate) configs: Vec<(String, String)>,
     pub(crate) skips_validation: bool,
@@ -594,10 +594,9 @@ impl<'a> Reader<'a> {
 
     fn topic(self) -> Result<TopicSettings, Refusal> {
         let key = "kafkastore.topic.replication.factor";
-        let factor = if self.text(key) == Some("-1") {
-            None
-        } else {
-            Some(self.number(key, 3)?)
+        let factor = match self.text(key) {
+            None | Some("-1") => None,
+            Some(_) => Some(self.number(key, 3)?),
         };
         let configs = self
             .0

@@ -10,7 +10,7 @@ use client::{
     Admin, Cluster, ErrorCode,
     admin::{ConfigChange, CreateOptions, NewTopic, Resource},
 };
-use copies::WRITER;
+pub use copies::WRITER;
 
 /// Creates a topic, which is reserved if the brokers can do that.
 pub async fn create(admin: &Admin, topic: &NewTopic, journal: &str) -> Result<(), client::Error> {

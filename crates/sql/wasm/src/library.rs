@@ -23,7 +23,6 @@ pub const TOPIC: &str = "_mainstem-modules";
 
 const PIECE_BYTES: usize = 512 << 10;
 const MAX_NAME_BYTES: usize = 100;
-const MAX_REPLICAS: i16 = 3;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// One version of a module.
@@ -233,19 +232,10 @@ async fn create_topic(cluster: &Cluster) -> Result<(), client::Error> {
         ("max.message.bytes", "1048588"),
         ("segment.bytes", "67108864"),
     ];
-    let brokers = admin
-        .describe_cluster(Default::default())
-        .await?
-        .brokers
-        .len();
     let topic = NewTopic {
         name: TOPIC.to_owned(),
         partitions: Some(1),
-        replication_factor: Some(
-            i16::try_from(brokers)
-                .unwrap_or(MAX_REPLICAS)
-                .min(MAX_REPLICAS),
-        ),
+        replication_factor: admin.safe_replication_factor(TOPIC).await,
         assignment: Vec::new(),
         configs: configs
             .into_iter()

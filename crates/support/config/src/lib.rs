@@ -55,7 +55,7 @@ pub use layers::{Entry, Layers, Source, Synonym, describe_client_metrics};
 pub use listener::{
     ConnectionOverrides, Listener, ProcessRoles, ProtocolMap, SecurityProtocol, Voter, Voters,
 };
-pub use names::{is_definition_topic, matches_name};
+pub use names::{is_definition_topic, is_part_topic, matches_name};
 pub use properties::{from_environment, parse_properties, read_properties};
 pub use reference::reference_markdown;
 pub use setting::{Bound, Effect, Importance, Scope, Setting, Type, Update};

@@ -10,6 +10,24 @@ const DEFINITION_TOPICS: [&str; 6] = [
     "_mainstem-modules",
 ];
 
+/// The other topics in which Connect and SQL keep their state, under their usual names.
+const STATE_TOPICS: [&str; 6] = [
+    "*connect-offsets",
+    "*connect-status",
+    "*connect-statuses",
+    "_connect-config",
+    "_connect-offset",
+    "_confluent-ksql-*",
+];
+
+/// Whether the name of a topic says that the registry, Connect or SQL keeps its state there.
+pub fn is_part_topic(name: &str) -> bool {
+    is_definition_topic(name)
+        || STATE_TOPICS
+            .iter()
+            .any(|pattern| matches_name(pattern, name))
+}
+
 /// Whether brokers flush each record of this topic, because its name says that it has definitions.
 pub fn is_definition_topic(name: &str) -> bool {
     DEFINITION_TOPICS

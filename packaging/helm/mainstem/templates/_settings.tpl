@@ -93,7 +93,7 @@ mainstem.{{ eq .component "console" | ternary "console" "http" }}.ssl.truststore
 {{- end }}
 {{- if eq .component "connect" }}
 {{- range list "config" "offset" "status" }}
-{{ . }}.storage.replication.factor={{ min $.root.Values.nodes 3 }}
+{{ . }}.storage.replication.factor=-1
 {{- end }}
 {{- /* A new pod can have another address, so its tasks must not wait for the old one. */}}
 scheduled.rebalance.max.delay.ms=3000
@@ -105,8 +105,6 @@ consumer.session.timeout.ms=10000
 {{- end }}
 {{- end }}
 {{- if eq .component "sql" }}
-ksql.internal.topic.replicas={{ min .root.Values.nodes 3 }}
-ksql.internal.topic.min.insync.replicas={{ min .root.Values.nodes 2 }}
 ksql.streams.state.dir=/var/lib/mainstem
 {{- if .root.Values.psql }}
 mainstem.postgres.listeners=0.0.0.0:15432

@@ -250,8 +250,7 @@ fn run_broker_with_parts(platform: PlatformSettings) -> Result<(), Failure> {
         && let Some(access) = route::connect_parts(&mut config)?
     {
         let folder = config.log_dirs().swap_remove(0);
-        let replicas = route::replicas(&config);
-        let layout = Layout::of_folder(&folder, replicas, Layout::Clustered { replicas });
+        let layout = Layout::of_folder(&folder, Layout::Clustered);
 
         options.embedded = Some(EmbeddedParts {
             parts: platform.parts,

@@ -305,7 +305,7 @@ impl Platform<'_> {
             listen: network.listen,
             ports: self.part_ports,
             route: Route::Listener(config.inter_broker_listener.clone()),
-            layout: Layout::of_folder(data_dir.path(), None, Layout::Standalone),
+            layout: Layout::of_folder(data_dir.path(), Layout::Standalone),
             public_host: network.public_host(),
             folder: data_dir.path().to_owned(),
             connect_settings: self.overrides.connect,

@@ -174,7 +174,6 @@ fn init(arguments: &Init) -> Result<(), Failure> {
             machine: &machine,
             folder: &parent.join(server.name()),
             password_file: PASSWORD_FILE,
-            replicas: nodes.len().min(3),
         };
         let text = format!(
             "# This server.\n{}\n# Its own login to the cluster.\n{}",

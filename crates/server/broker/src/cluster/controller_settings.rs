@@ -6,6 +6,7 @@ use crate::context::{
     config_view::{self, to_properties},
     internal_topics, live_settings,
     marks::store_of,
+    part_topics,
     principal::Principal,
 };
 use ::metadata::{
@@ -220,6 +221,7 @@ impl Settings for ControllerSettings {
 
     fn complete_topic(&self, topic: &mut NewTopic, brokers: usize) {
         internal_topics::complete(topic, &self.node.config, brokers);
+        part_topics::complete(topic, &self.node, brokers);
     }
 
     fn describe_topic(&self, own: &ConfigValues) -> Vec<CreatableTopicConfigs> {

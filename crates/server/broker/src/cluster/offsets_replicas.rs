@@ -99,7 +99,7 @@ async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str,
 }
 
 /// Returns the moves that add replicas to the partitions that this broker leads.
-fn missing_replicas(
+pub(super) fn missing_replicas(
     node: &NodeContext,
     image: &MetadataImage,
     topic: &Arc<Topic>,
@@ -123,7 +123,8 @@ fn missing_replicas(
     moves
 }
 
-async fn request(controller: &ControllerClient, name: &str, moves: &[Move]) {
+/// Returns whether the controller has accepted the moves, and logs why not.
+pub(super) async fn request(controller: &ControllerClient, name: &str, moves: &[Move]) -> bool {
     let request = view::reassignments(
         moves
             .iter()
@@ -131,7 +132,10 @@ async fn request(controller: &ControllerClient, name: &str, moves: &[Move]) {
     );
     let response = match controller.send_and_apply(request).await {
         Ok(response) => response,
-        Err(error) => return tracing::warn!(%error, "cannot add replicas to {name}"),
+        Err(error) => {
+            tracing::warn!(%error, "cannot add replicas to {name}");
+            return false;
+        }
     };
     let partitions = response
         .responses
@@ -143,13 +147,17 @@ async fn request(controller: &ControllerClient, name: &str, moves: &[Move]) {
         .find(|(code, _)| *code != 0)
         .unwrap_or((response.error_code, &response.error_message))
     {
-        (0, _) => tracing::info!(partitions = moves.len(), "{name} gets more replicas"),
+        (0, _) => {
+            tracing::info!(partitions = moves.len(), "{name} gets more replicas");
+            true
+        }
         (code, message) => {
             tracing::warn!(
                 code,
                 reason = message.as_deref(),
                 "cannot add replicas to {name}"
             );
+            false
         }
     }
 }

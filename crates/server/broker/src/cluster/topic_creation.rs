@@ -165,7 +165,14 @@ impl TopicCreator {
         if topic.num_partitions == -1 && is_set("num.partitions") {
             topic.num_partitions = config.node.num_partitions;
         }
-        if topic.replication_factor == -1 && is_set("default.replication.factor") {
+
+        // The controller would take a number for the choice of the part.
+        let belongs_to_part = config::is_part_topic(&topic.name)
+            || topic.configs.iter().any(|it| *it.name == *copies::WRITER);
+        if topic.replication_factor == -1
+            && is_set("default.replication.factor")
+            && !belongs_to_part
+        {
             topic.replication_factor =
                 i16::try_from(config.node.default_replication_factor).unwrap_or(i16::MAX);
         }

@@ -104,7 +104,7 @@ pub(crate) fn complete(topic: &mut NewTopic, config: &ServerConfig, registered_b
 /// Kafka's default of 3 would keep a smaller cluster waiting for ever, and so would any setting
 /// above 1 on a node that is alone. There the topic starts with fewer replicas, and
 /// `offsets_replicas` adds the others when brokers join.
-fn first_replicas(key: &str, config: &ServerConfig, registered_brokers: usize) -> i64 {
+pub(super) fn first_replicas(key: &str, config: &ServerConfig, registered_brokers: usize) -> i64 {
     let configured = config
         .number(key)
         .expect("the key is known, and its value was checked at the start");

@@ -21,6 +21,7 @@ use crate::{
         metadata_source::{MetadataSource, cluster_of_controllers},
         offsets_replicas,
         other_brokers::OtherBrokers,
+        part_replicas,
         producer_ids::ProducerIds,
         rolling_upgrade,
         silence::SilenceWatch,
@@ -589,6 +590,10 @@ impl Broker {
                 storage.clone(),
             )));
             self.tasks.push(tasks::spawn(offsets_replicas::run(
+                node.clone(),
+                controller.clone(),
+            )));
+            self.tasks.push(tasks::spawn(part_replicas::run(
                 node.clone(),
                 controller.clone(),
             )));

@@ -69,8 +69,8 @@ pub trait Settings: ConfigSchema {
     /// Returns what a new topic gets if its request leaves it open.
     fn topic_defaults(&self) -> TopicDefaults;
 
-    /// Sets what the request leaves open, if the brokers keep their own state in this topic.
-    /// `brokers` are registered.
+    /// Sets what the request leaves open, if the brokers or the parts keep their state in this
+    /// topic. `brokers` are registered.
     fn complete_topic(&self, topic: &mut NewTopic, brokers: usize);
 
     /// Returns all settings of a topic on which these are set.

@@ -22,19 +22,26 @@ pub(super) async fn find(cluster: &Cluster, name: &str) -> Result<Option<Arc<Top
     }
 }
 
-/// As in Confluent's registry, the topic gets fewer replicas if the cluster has fewer brokers. With
-/// the cluster's default, it waits for enough brokers instead.
+/// As in Confluent's registry, the topic gets fewer replicas if the cluster has fewer brokers. If
+/// the cluster's default is higher, it waits for enough brokers instead.
 pub(super) async fn create(
     cluster: &Cluster,
     settings: &TopicSettings,
 ) -> Result<Arc<Topic>, Error> {
     let brokers = i16::try_from(cluster.metadata().brokers.len()).unwrap_or(i16::MAX);
+    let replication_factor = match settings.replication_factor {
+        Some(wanted) if wanted.min(3) <= brokers => Some(wanted.min(brokers)),
+        // A lower number than was set would keep the brokers from adding replicas later.
+        _ => {
+            Admin::new(cluster)
+                .safe_replication_factor(&settings.name)
+                .await
+        }
+    };
     let new = NewTopic {
         name: settings.name.clone(),
         partitions: Some(1),
-        replication_factor: settings
-            .replication_factor
-            .map(|wanted| wanted.min(brokers.max(1))),
+        replication_factor,
         configs: settings.configs.clone(),
         ..NewTopic::default()
     };

@@ -106,7 +106,8 @@ settings! {
     Session "ksql.internal.topic.min.insync.replicas": REPLICAS, "",
         "`min.insync.replicas` of a new command topic, and of new changelog and repartition topics.";
     Session "ksql.internal.topic.replicas": REPLICAS, "",
-        "Replication factor of a new command topic, and of new changelog and repartition topics.";
+        "Replication factor of new topics for statements, tables, views and state. Without it, \
+         Mainstem's brokers give them up to three replicas.";
     File "ksql.logging.processing.rows.include": Type::Boolean, "false",
         "Whether the processing log has the bytes of the records that have failed.";
     File "ksql.logging.processing.stream.auto.create": Type::Boolean, "",

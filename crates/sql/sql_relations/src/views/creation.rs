@@ -238,6 +238,12 @@ impl<'a> ViewCreator<'a> {
         let id = previous.map_or_else(|| format!("{:016x}", random_seed()), |it| it.id.clone());
         let [mut public, log] = self.topics(new, &id);
         public.partitions = topic_partitions(new, &extents);
+        if new.options.sink.is_none() {
+            // The mark tells the brokers that this is no application's topic, which gets one
+            // replica.
+            let mark = table::reservation::WRITER.to_owned();
+            public.configs.insert(mark, String::new());
+        }
         let topic_id = self.create(&public).await?;
         let result_log_id = self.create(&log).await?;
 

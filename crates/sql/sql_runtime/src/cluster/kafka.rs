@@ -16,6 +16,7 @@ use client::{
 use sql_catalog::engine::{Insertion, NewTopic, TopicInfo, Topics};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::{Headers, InputRecord};
+use table::reservation::{self, WRITER};
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep},
@@ -54,6 +55,21 @@ fn for_admin(topic: &NewTopic) -> client::admin::NewTopic {
         replication_factor: topic.replicas,
         assignment: Vec::new(),
         configs: topic.configs.clone().into_iter().collect(),
+    }
+}
+
+/// Creates a topic. Only Mainstem's brokers take the setting that names its writer.
+async fn create(admin: &Admin, topic: &NewTopic) -> Result<(), client::Error> {
+    let mut new = for_admin(topic);
+    match topic.configs.get(WRITER) {
+        Some(writer) => {
+            new.configs.retain(|(name, _)| name != WRITER);
+            Box::pin(reservation::create(admin, &new, writer)).await
+        }
+        None => admin
+            .create_topic(&new, CreateOptions::default())
+            .await
+            .map(drop),
     }
 }
 
@@ -174,11 +190,7 @@ impl Cluster for KafkaCluster {
 
     fn create_topic<'a>(&'a self, topic: &'a NewTopic) -> BoxFuture<'a, Result<(), ClusterError>> {
         Box::pin(async move {
-            match self
-                .admin
-                .create_topic(&for_admin(topic), CreateOptions::default())
-                .await
-            {
+            match create(&self.admin, topic).await {
                 Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
                     Err(error.into())
                 }
@@ -186,7 +198,7 @@ impl Cluster for KafkaCluster {
                     warn_about_missing_replicas(&self.admin, topic).await;
                     Ok(())
                 }
-                Ok(_) => Ok(()),
+                Ok(()) => Ok(()),
             }
         })
     }

@@ -75,22 +75,6 @@ pub(super) fn connect_parts(config: &mut ServerConfig) -> Result<Option<Access>,
     Ok(Some(access))
 }
 
-/// Returns the replication factor of the brokers' own topics, if the settings show that it is more
-/// than one.
-pub(super) fn replicas(config: &ServerConfig) -> Option<i16> {
-    let factor = match config.properties.get("offsets.topic.replication.factor") {
-        Some(factor) => factor.trim().parse().ok(),
-        None => default_replicas(config),
-    };
-    factor.filter(|factor| *factor > 1)
-}
-
-/// Beside a broker that is a controller, the other controllers are taken for brokers too.
-fn default_replicas(config: &ServerConfig) -> Option<i16> {
-    let brokers = config.controller_addresses().len();
-    (config.node.process_roles.controller && brokers >= 3).then_some(3)
-}
-
 fn choose(config: &ServerConfig, locate: impl Fn(&str) -> Place) -> Option<Access> {
     let for_clients: Vec<(&Listener, Place)> = config
         .advertised_listeners
@@ -185,8 +169,13 @@ fn requires_login(config: &ServerConfig, locate: impl Fn(&str) -> Place) -> bool
 
 /// Whether the settings suggest that the cluster has several brokers. It may have them without.
 fn has_other_brokers(config: &ServerConfig) -> bool {
+    let offsets_replicas: Option<i16> = config
+        .properties
+        .get("offsets.topic.replication.factor")
+        .and_then(|factor| factor.trim().parse().ok());
+
     config.controller_addresses().len() > 1
-        || replicas(config).is_some()
+        || offsets_replicas.is_some_and(|factor| factor > 1)
         || config.node.default_replication_factor > 1
 }
 
@@ -380,23 +369,6 @@ mod tests {
             let settings =
                 format!("listeners={listeners} advertised.listeners={advertised} {more}");
             assert_eq!(route(&settings).as_deref(), expected, "{settings}");
-        }
-    }
-
-    #[test]
-    fn the_parts_have_as_many_replicas_as_the_offsets() {
-        let quorum = "node.id=1 controller.listener.names=C controller.quorum.voters=1@a:2,2@b:2,3@c:2 \
-                      process.roles=broker,controller listeners=PLAINTEXT://:1,C://:2";
-        for (settings, expected) in [
-            ("", None),
-            ("offsets.topic.replication.factor=2", Some(2)),
-            (quorum, Some(3)),
-            (
-                &format!("{quorum} offsets.topic.replication.factor=1"),
-                None,
-            ),
-        ] {
-            assert_eq!(replicas(&config(settings)), expected, "{settings}");
         }
     }
 

@@ -40,7 +40,6 @@ pub(super) struct Placement<'a> {
     pub(super) folder: &'a Path,
     /// The name of the file with its password, in that folder.
     pub(super) password_file: &'a str,
-    pub(super) replicas: usize,
 }
 
 impl Server {
@@ -130,12 +129,10 @@ impl Server {
             machine,
             folder,
             password_file,
-            replicas,
         } = *placement;
         let path = |name: &str| folder.join(name).display().to_string();
         let trusted = path(CA_CERTIFICATE);
         let user = self.user();
-        let factor = replicas.to_string();
         let [registry, connect, sql, _] = Self::ALL.map(|server| server.url(machine));
         let mut settings = Properties::new();
         let mut set =
@@ -182,7 +179,6 @@ impl Server {
             Self::Registry => {
                 set("mainstem.registry.user.max.id", "0");
                 set("host.name", &machine.host);
-                set("kafkastore.topic.replication.factor", &factor);
             }
             Self::Connect => {
                 set("rest.advertised.host.name", &machine.host);
@@ -192,7 +188,8 @@ impl Server {
                         &format!("{kind}.storage.topic"),
                         &format!("_connect-{kind}"),
                     );
-                    set(&format!("{kind}.storage.replication.factor"), &factor);
+                    // The brokers choose it. Connect's default fails with fewer than three.
+                    set(&format!("{kind}.storage.replication.factor"), "-1");
                 }
                 set(
                     "schema.registry.url",
@@ -211,11 +208,6 @@ impl Server {
             Self::Sql => {
                 set("ksql.advertised.listener", &sql);
                 set("ksql.streams.state.dir", &path("state"));
-                set("ksql.internal.topic.replicas", &factor);
-                set(
-                    "ksql.internal.topic.min.insync.replicas",
-                    if replicas == 3 { "2" } else { "1" },
-                );
                 set("ksql.connect.url", &connect);
                 set("ksql.schema.registry.url", &registry);
                 set("ksql.schema.registry.ssl.truststore.location", &trusted);

@@ -62,18 +62,15 @@ pub(crate) enum Layout {
     Standalone,
     /// The parts keep their state in topics, and form groups. The start does not wait for them,
     /// because they may need brokers that are only started once this one is ready.
-    Clustered {
-        /// The replication factor of those topics. `None` is the brokers' default.
-        replicas: Option<i16>,
-    },
+    Clustered,
 }
 
 impl Layout {
     /// Returns the layout with which parts have run in this folder, or else `default`. With the
     /// other one, they would not find their connectors and queries.
-    pub(crate) fn of_folder(folder: &Path, replicas: Option<i16>, default: Self) -> Self {
+    pub(crate) fn of_folder(folder: &Path, default: Self) -> Self {
         if folder.join(CLUSTERED_FILE).exists() {
-            Self::Clustered { replicas }
+            Self::Clustered
         } else if schema_registry::has_announcements(folder) {
             Self::Standalone
         } else {
@@ -105,7 +102,7 @@ impl EmbeddedParts {
         let kafka = self.bootstrap_address(listeners);
         match self.layout {
             Layout::Standalone => turn_on_new_features(&kafka).await,
-            Layout::Clustered { .. } => self.mark_as_clustered()?,
+            Layout::Clustered => self.mark_as_clustered()?,
         }
         self.warn_of_unused_settings();
 
@@ -262,18 +259,11 @@ impl EmbeddedParts {
     }
 
     fn settings_of_registry(&self, address: SocketAddr, neighbours: &Neighbours) -> Properties {
-        let (replicas, listeners) = match self.layout {
-            Layout::Standalone => (1, None),
-            Layout::Clustered { replicas } => (replicas.unwrap_or(-1), Some(url(address))),
-        };
+        let listeners = (self.layout == Layout::Clustered).then(|| url(address));
         properties([
             (
                 "kafkastore.bootstrap.servers",
                 Some(neighbours.kafka.clone()),
-            ),
-            (
-                "kafkastore.topic.replication.factor",
-                Some(replicas.to_string()),
             ),
             ("host.name", self.public_host.clone()),
             ("listeners", listeners),
@@ -309,7 +299,7 @@ impl EmbeddedParts {
                     file("connect.connectors.json"),
                 ),
             ])),
-            Layout::Clustered { replicas } => {
+            Layout::Clustered => {
                 settings.extend(properties([
                     ("group.id", Some(CONNECT_GROUP.to_owned())),
                     ("rest.advertised.host.name", self.public_host.clone()),
@@ -322,9 +312,10 @@ impl EmbeddedParts {
                         format!("{kind}.storage.topic"),
                         format!("{CONNECT_GROUP}-{kind}"),
                     );
+                    // The brokers choose it. Connect's default fails with fewer than three.
                     settings.insert(
                         format!("{kind}.storage.replication.factor"),
-                        replicas.unwrap_or(-1).to_string(),
+                        "-1".to_owned(),
                     );
                 }
             }
@@ -336,7 +327,7 @@ impl EmbeddedParts {
 
     fn settings_of_sql(&self, address: SocketAddr, neighbours: &Neighbours) -> Properties {
         let mut settings = neighbours.settings_of_sql(&self.folder);
-        if let Layout::Clustered { replicas } = self.layout {
+        if self.layout == Layout::Clustered {
             let advertised = self
                 .public_host
                 .as_ref()
@@ -345,10 +336,6 @@ impl EmbeddedParts {
                 ("ksql.service.id", Some(SQL_SERVICE_ID.to_owned())),
                 ("listeners", Some(url(address))),
                 ("ksql.advertised.listener", advertised),
-                (
-                    "ksql.internal.topic.replicas",
-                    replicas.map(|it| it.to_string()),
-                ),
             ]));
         }
 
@@ -420,8 +407,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         crate::image::storage::mark_for_platform(folder.path()).unwrap();
 
-        let clustered = Layout::Clustered { replicas: None };
-        assert_eq!(Layout::of_folder(folder.path(), None, clustered), clustered);
+        let clustered = Layout::Clustered;
+        assert_eq!(Layout::of_folder(folder.path(), clustered), clustered);
     }
 
     #[test]
@@ -434,11 +421,7 @@ mod tests {
             sql: Some(address),
         };
 
-        for layout in [
-            Layout::Standalone,
-            Layout::Clustered { replicas: None },
-            Layout::Clustered { replicas: Some(3) },
-        ] {
+        for layout in [Layout::Standalone, Layout::Clustered] {
             let parts = EmbeddedParts {
                 parts: Part::ALL.into(),
                 listen: address.ip(),

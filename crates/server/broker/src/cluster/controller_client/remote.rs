@@ -8,8 +8,8 @@ use protocol::{
     AddRaftVoterResponse, AllocateProducerIdsResponse, AlterPartitionReassignmentsResponse,
     AlterPartitionResponse, ApiKey, AssignReplicasToDirsResponse, BrokerHeartbeatResponse,
     BrokerRegistrationResponse, ControllerRegistrationResponse, CreateTopicsResponse,
-    EnvelopeRequest, EnvelopeResponse, ErrorCode, RemoveRaftVoterResponse, Request,
-    decode_response, encode_request,
+    EnvelopeRequest, EnvelopeResponse, ErrorCode, IncrementalAlterConfigsResponse,
+    RemoveRaftVoterResponse, Request, decode_response, encode_request,
 };
 use quorum::{ControllerAt, Error, MetadataFeed};
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
@@ -58,6 +58,15 @@ top_level_errors!(
 impl TopLevelError for CreateTopicsResponse {
     fn error_code(&self) -> ErrorCode {
         let code = self.topics.first().map(|topic| ErrorCode(topic.error_code));
+        code.filter(|code| *code == ErrorCode::NOT_CONTROLLER)
+            .unwrap_or(ErrorCode::NONE)
+    }
+}
+
+/// A controller that does not lead says so for each resource.
+impl TopLevelError for IncrementalAlterConfigsResponse {
+    fn error_code(&self) -> ErrorCode {
+        let code = self.responses.first().map(|it| ErrorCode(it.error_code));
         code.filter(|code| *code == ErrorCode::NOT_CONTROLLER)
             .unwrap_or(ErrorCode::NONE)
     }

@@ -5,7 +5,7 @@ use super::{
     webhook::refusals::Refusals,
 };
 use client::{
-    Cluster, Producer,
+    Admin, Cluster, Producer,
     admin::OffsetSpec,
     producer::{Config, Header, Record},
 };
@@ -261,11 +261,22 @@ impl Sources {
         } else {
             ("retention.ms", "-1")
         };
-        let replicas = find_setting(&self.environment.settings, "ksql.internal.topic.replicas");
+        let cluster = self.cluster()?;
+        let configured: Option<i16> =
+            find_setting(&self.environment.settings, "ksql.internal.topic.replicas")
+                .and_then(|it| it.parse().ok());
+        let replicas = match configured {
+            Some(_) => configured,
+            None => {
+                Admin::new(cluster)
+                    .safe_replication_factor(&source.topic)
+                    .await
+            }
+        };
         let topic = NewTopic {
             name: source.topic.clone(),
             partitions: 1,
-            replicas: replicas.and_then(|it| it.parse().ok()),
+            replicas,
             configs: [(name.to_owned(), value.to_owned())].into(),
         };
 
@@ -275,7 +286,6 @@ impl Sources {
             .await
             .map_err(system_error)?;
 
-        let cluster = self.cluster()?;
         let id = until_known(cluster, &topic.name).await?;
         self.flushed
             .ensure(cluster, &topic.name, &id)

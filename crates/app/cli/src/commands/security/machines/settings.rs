@@ -83,8 +83,7 @@ impl Machine {
         settings.remove("mainstem.audit.topic.enable");
 
         settings.extend(match server {
-            // With a number, it would make do with the brokers that have started so far.
-            Server::Registry => properties(&[("kafkastore.topic.replication.factor", "-1")]),
+            Server::Registry => Properties::new(),
             Server::Connect => properties(&[
                 ("mainstem.sql.secret.variables", ".*_URL"),
                 (
@@ -159,7 +158,6 @@ pub(super) fn of_parts(
             machine: &machine.console,
             folder,
             password_file: &password_file(server),
-            replicas: plan.replicas(),
         };
         let mut settings = machine.settings(server, &placement);
         settings.extend(login_of(plan, server, &placement));
