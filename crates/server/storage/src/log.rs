@@ -129,6 +129,8 @@ pub struct Log {
     known_damage: Mutex<known_damage::KnownDamage>,
     /// Changes under the writer's lock.
     abandoned: Mutex<Vec<AbandonedOffsets>>,
+    /// Whether this replica leads, and no other is in sync.
+    is_only_copy: AtomicBool,
     /// Deleted or shut down. Set under the first two locks.
     closed: AtomicBool,
     /// A copy of it grows in another directory. Set under the first lock.
@@ -199,8 +201,8 @@ struct Offsets {
     flushed: AtomicI64,
     /// Everything below is durable in the segments themselves.
     synced: AtomicI64,
-    /// No batch of a transaction from here on needs a flush. [`NO_TRANSACTION`] if none has come
-    /// since the log was opened.
+    /// No batch from here on needs a flush, be it one of a transaction or one that a leader has
+    /// appended alone. [`NO_TRANSACTION`] if none has come since the log was opened.
     transactions_end: AtomicI64,
     recovery_point: AtomicI64,
     high_watermark: AtomicI64,
@@ -296,6 +298,19 @@ impl Log {
         if self.durable_end_offset() < self.log_end_offset() {
             self.request_flush(self.log_end_offset(), Box::new(|_| {}));
         }
+    }
+
+    /// Says whether this replica leads, and no other is in sync. Its further appends then wait for
+    /// the disk, unless the durability is `os`.
+    ///
+    /// That is no change of the settings: earlier records may be unflushed, so the log does not
+    /// count as flushed after a power cut.
+    pub fn set_only_copy(&self, is_only_copy: bool) {
+        self.is_only_copy.store(is_only_copy, Release);
+    }
+
+    fn is_only_copy(&self) -> bool {
+        self.is_only_copy.load(Acquire)
     }
 
     /// Bytes appended since the recovery point was last to move.

@@ -3,7 +3,7 @@
 use super::{offsets::stable_offset, producer::*, settled};
 use crate::monitored::{ENDLESS_SESSION, Node, cluster};
 use host::files::MemoryFileSystem;
-use testkit::Wire;
+use testkit::{Wire, eventually};
 
 const SETTINGS: &[(&str, &str)] = &[
     ("log.dirs", "/data,/second"),
@@ -115,6 +115,27 @@ fn segment(disk: &MemoryFileSystem, topic: &str) -> Vec<u8> {
         .into_iter()
         .find(|(path, _)| path.ends_with(&name));
     found.map(|(_, content)| content).unwrap_or_default()
+}
+
+#[test]
+fn records_survive_on_a_leader_that_is_alone_in_sync() {
+    let mut nodes = cluster(3, 1, &[ENDLESS_SESSION]);
+    nodes[&2].create("t", &[&[2, 3]], &[]);
+    nodes[&2].wait_until_writable("t");
+    drop(nodes.remove(&3));
+
+    let leader = nodes.get_mut(&2).unwrap();
+    eventually("the follower is out of sync", || {
+        leader.partition("t").filter(|found| found.isr_nodes == [2])
+    });
+    for _ in 0..20 {
+        leader.wait_until_writable("t");
+    }
+
+    let written = segment(&leader.disk.kill(), "t");
+    let disk = leader.disk.crash(1);
+    restart_on(leader, disk);
+    assert!(!written.is_empty() && segment(&leader.disk, "t").starts_with(&written));
 }
 
 #[test]

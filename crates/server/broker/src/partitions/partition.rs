@@ -221,6 +221,7 @@ impl Partition {
             .store(leader.partition().replicas.len() > 1, Release);
         self.has_enough_replicas
             .store(leader.has_enough_replicas(), Release);
+        self.log.set_only_copy(leader.partition().isr.len() == 1);
     }
 
     /// Fails if the leader epoch that a client has sent is not the current one (KIP-320).

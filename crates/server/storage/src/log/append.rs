@@ -8,7 +8,7 @@
 //!    readers see it.
 use super::{Log, Writer};
 use crate::{
-    AbortedTransaction, Append, AppendInfo, AppendOrigin, Error, LogConfig,
+    AbortedTransaction, Append, AppendInfo, AppendOrigin, Durability, Error, LogConfig,
     fs::{self, LogFile},
     names::suffix,
     open_files::FileKind,
@@ -132,9 +132,19 @@ impl Log {
         Ok(self.log_end_offset())
     }
 
+    /// Returns the settings for one append of the leader. Without another replica in sync, the
+    /// default durability is that of a topic with one replica.
+    fn config_for_leader(&self) -> LogConfig {
+        let mut config = self.config();
+        if config.durability == Durability::FlushTransactions && self.is_only_copy() {
+            config.durability = Durability::Flush;
+        }
+        config
+    }
+
     fn append_all(&self, appends: Vec<Append>) -> Vec<Result<AppendInfo, Error>> {
         let mut writer = self.writer.lock();
-        let config = self.config();
+        let config = self.config_for_leader();
         let mut group = WriteGroup::default();
         let mut results: Vec<Result<AppendInfo, Error>> = Vec::with_capacity(appends.len());
 
@@ -557,7 +567,7 @@ impl Log {
                 view.active.add(header, config.index_interval_bytes.0);
                 let epoch = header.partition_leader_epoch;
                 view.epochs_unwritten |= view.epochs.observe(epoch, header.base_offset);
-                if header.is_transactional() {
+                if header.is_transactional() || config.durability == Durability::Flush {
                     self.offsets
                         .transactions_end
                         .store(header.next_offset().0, Release);

@@ -265,6 +265,7 @@ impl Log {
             checked: Default::default(),
             known_damage: Mutex::default(),
             verifications: Mutex::default(),
+            is_only_copy: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             next_delete_horizon_ms: AtomicI64::new(0),
             is_moving: AtomicBool::new(false),
