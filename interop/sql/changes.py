@@ -523,22 +523,6 @@ def numbers_widen_and_other_meanings_warn(it: Service) -> None:
     it.refused(missing.format("LATENESS='-1 SECONDS'"), "LATENESS cannot be")
 
 
-@case
-def a_setting_keeps_the_group_of_an_ended_query(it: Service) -> None:
-    it.server.command_line.append("--override=mainstem.sql.keep.ended.groups=true")
-    it.restart()
-    it.source("s")
-    it.send("s", ticks(0, 5))
-    it.sql("CREATE TABLE t AS SELECT k, COUNT(*) AS n FROM s GROUP BY k")
-    it.expect("SELECT n FROM t", [5])
-
-    it.sql("DROP TABLE t")
-    time.sleep(PAUSE_S + 2)
-    group = f"_confluent-ksql-{it.prefix}query_CTAS_T_1"
-    offsets = it.tool("kafka-consumer-groups", "--describe", "--group", group)
-    assert re.search(rf" {it.prefix}s +0 +5 +5 ", offsets), offsets
-
-
 def passes(options: argparse.Namespace, run: Callable[[Service], None]) -> bool:
     service, began = Service(options, run.__name__), time.monotonic()
     try:

@@ -16,7 +16,7 @@ use std::ffi::OsString;
 
 /// A Kafka-compatible streaming platform in one binary.
 #[derive(Debug, Parser)]
-#[command(name = "mainstem", version = crate::version::printed(), arg_required_else_help = false)]
+#[command(name = "mainstem", version = crate::version::text(), arg_required_else_help = false)]
 #[command(
     before_help = "Examples:
   mainstem                                    # starts all parts on this machine

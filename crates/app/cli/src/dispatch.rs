@@ -57,6 +57,6 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::Profile(command) => profile::run(command),
         Command::Completion(arguments) => completion::run(&arguments),
         Command::LinkKafkaTools(arguments) => link::run(&arguments),
-        Command::Version => output::say(&format!("mainstem {}", version::printed())),
+        Command::Version => output::say(&format!("mainstem {}", version::text())),
     }
 }

@@ -1,5 +1,5 @@
 //! The version that the program prints.
-use std::{env, sync::OnceLock};
+use std::sync::OnceLock;
 
 const NUMBER: &str = env!("CARGO_PKG_VERSION");
 
@@ -17,10 +17,4 @@ pub fn set_commit(commit: &str) {
 /// Returns the version number, and the commit if it is known.
 pub(crate) fn text() -> &'static str {
     WITH_COMMIT.get().map_or(NUMBER, String::as_str)
-}
-
-/// Returns what `--version` prints after the program's name. Scripts can ask for the number alone.
-pub(crate) fn printed() -> &'static str {
-    let is_short = env::var_os("MAINSTEM_VERSION_FORMAT").is_some_and(|format| format == "short");
-    if is_short { NUMBER } else { text() }
 }

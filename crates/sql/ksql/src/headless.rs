@@ -129,9 +129,7 @@ impl HeadlessScript {
 
         let engine = self.engine.current();
         let mut identity = known.identify(&engine, &parsed, &mut write, &topics);
-        if let Some(identity) = identity.as_mut()
-            && engine.is_enabled(session, "mainstem.sql.check.edits")
-        {
+        if let Some(identity) = identity.as_mut() {
             Box::pin(known.rebuild_if_needed(&self.guarantees, identity, &mut write)).await?;
         }
 

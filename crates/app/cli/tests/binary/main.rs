@@ -15,7 +15,6 @@ mod container;
 mod coordinators;
 mod crash;
 mod dev;
-mod earlier_behaviour;
 mod fake;
 mod groups;
 mod hostile;

@@ -379,7 +379,7 @@ impl Shared {
         }
 
         let admin = Admin::new(&self.cluster);
-        if !self.keeps_groups_of(id) {
+        if !cleanup::keeps_groups_of(id) {
             self.delete_groups(id);
         }
         let topics = match admin.list_topics().await {

@@ -167,9 +167,6 @@ settings! {
         "Number of long ad-hoc queries that compute at a time. If empty, half of the processors.";
     File "mainstem.sql.adhoc.timeout.ms": Type::Integer(1, i64::MAX as u64), "300000",
         "Maximum time of an ad-hoc query, or of one FETCH from its cursor.";
-    Session "mainstem.sql.catalog.pseudocolumns": Type::Boolean, "false",
-        "Whether PostgreSQL's catalog lists `rowtime`, `rowpartition` and `rowoffset` as columns of streams. `*` still leaves them out.";
-    Session "mainstem.sql.check.edits": Type::Boolean, "true", "Whether a headless server rebuilds an edited query that does not fit its state. With `false`, it warns and keeps the state.";
     File "mainstem.sql.connect.checks.rights": Type::Boolean, "false",
         "Whether Connect has the cluster's users and ACLs, so that CREATE CONNECTOR needs no right on the cluster here.";
     File "mainstem.sql.erasure.ms": Type::Integer(30_000, 1 << 52), "",
@@ -186,8 +183,6 @@ settings! {
     Session "mainstem.sql.fail.on.late.record": Type::Boolean, "false", "Whether a query stops at a record whose window has closed.";
     Session "mainstem.sql.grace.period.ms": Type::Integer(0, 1 << 52), "",
         "How long OVER, window table functions, and joins without WITHIN wait for rows that are out of order. If empty, they do not.";
-    File "mainstem.sql.keep.ended.groups": Type::Boolean, "false",
-        "Whether the consumer group of an ended persistent query stays, with its last offsets. Set it on all servers.";
     Session "mainstem.sql.pull.max.staleness.ms": Type::Integer(0, 60_000), "0",
         "How old the rows may be that a pull query reads from a table's topic. With 0, each query first asks the brokers for new records.";
     File "mainstem.sql.protect.dead.letters": Type::Boolean, "false",

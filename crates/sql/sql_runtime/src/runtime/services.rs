@@ -19,7 +19,6 @@ pub struct Services {
     pub source_findings: RunningFindings,
     /// Where the other servers reach this one.
     pub address: Option<streams::Host>,
-    pub keeps_ended_groups: bool,
 }
 
 impl Services {
@@ -55,8 +54,6 @@ impl Services {
             )),
             source_findings: RunningFindings::default(),
             address: listener.and_then(address),
-            keeps_ended_groups: engine
-                .is_enabled(&Session::default(), "mainstem.sql.keep.ended.groups"),
         }
     }
 

@@ -550,9 +550,6 @@ impl Database for Execution {
             .values()
             .flat_map(|table| [Describe, Read, Write].map(|it| table.rights(it)).concat());
         let mut granted = self.has(&Vec::from_iter(rights))?.into_iter();
-        let lists_pseudocolumns = self
-            .engine
-            .is_enabled(&self.session, "mainstem.sql.catalog.pseudocolumns");
         let relation = |found: &Arc<SourceTable>| {
             let SourceTable {
                 source,
@@ -576,11 +573,7 @@ impl Database for Execution {
                 (_, SourceKind::Stream) => "Stream",
                 (_, SourceKind::Table) => "Table",
             };
-            let listed_columns = if lists_pseudocolumns && source.kind == SourceKind::Stream {
-                table.columns.len()
-            } else {
-                table.columns.iter().filter(|it| !it.is_hidden).count()
-            };
+            let listed_columns = table.columns.iter().filter(|it| !it.is_hidden).count();
             let is_listed =
                 may_describe && self.engine.objects().by_ksql_name(&source.name).is_none();
             is_listed.then(|| postgres_wire::Relation {

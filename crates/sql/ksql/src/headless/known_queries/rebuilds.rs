@@ -242,9 +242,7 @@ impl KnownQueries {
 fn refusal(statement: &str, reason: &str) -> Failure {
     let message =
         format!("The edited query does not fit its state, and cannot be rebuilt: {reason}.");
-    let error = Error::new(message).advise(
-        "Restore its text, or give it a new name and a new topic. If you know that the state \
-         fits, SET 'mainstem.sql.check.edits'='false' before it.",
-    );
+    let error =
+        Error::new(message).advise("Restore its text, or give it a new name and a new topic.");
     Failure::statement(statement, &error)
 }

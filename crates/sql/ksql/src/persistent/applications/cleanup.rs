@@ -9,12 +9,12 @@ use std::time::Duration;
 const GROUP_ATTEMPTS: u32 = 8;
 const FIRST_BACKOFF: Duration = Duration::from_millis(500);
 
-impl Shared {
-    /// Whether the groups stay when a query ends. A later query with its QUERY_ID goes on there.
-    pub(super) fn keeps_groups_of(&self, id: &str) -> bool {
-        !is_generated_id(id) || self.services.get().is_some_and(|it| it.keeps_ended_groups)
-    }
+/// Whether the groups stay when a query ends. A later query with its QUERY_ID goes on there.
+pub(super) fn keeps_groups_of(id: &str) -> bool {
+    !is_generated_id(id)
+}
 
+impl Shared {
     /// Deletes the consumer groups of a query in the background. Their lag would grow for ever.
     pub(super) fn delete_groups(&self, id: &str) {
         for suffix in ["", REBUILT] {
@@ -27,7 +27,7 @@ impl Shared {
 
     /// Deletes all of a query that was replaced or cancelled, also the offsets of a QUERY_ID.
     pub(super) async fn discard(&self, id: &str) {
-        if self.keeps_groups_of(id) {
+        if keeps_groups_of(id) {
             self.delete_groups(id);
         }
         self.forget(id).await;

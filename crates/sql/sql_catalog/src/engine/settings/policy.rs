@@ -208,6 +208,18 @@ fn removed() -> Policy {
 
 const REMOVED: &[(&str, &str)] = &[
     (
+        "mainstem.sql.catalog.pseudocolumns",
+        "it was removed; a view that selects `rowtime` has it among its columns",
+    ),
+    (
+        "mainstem.sql.check.edits",
+        "it was removed; an edited query that does not fit its state is always rebuilt",
+    ),
+    (
+        "mainstem.sql.keep.ended.groups",
+        "it was removed; the consumer group of a query with its own QUERY_ID always stays",
+    ),
+    (
         "mainstem.sql.pull.null.groups",
         "it was removed; a query in PostgreSQL's dialect makes a group of NULL",
     ),

@@ -53,6 +53,17 @@ fn every_obeyed_setting_is_read() {
 }
 
 #[test]
+fn a_removed_setting_is_refused_with_what_replaces_it() {
+    for (name, successor) in [
+        ("mainstem.sql.check.edits", "always rebuilt"),
+        ("mainstem.sql.views.prefer.ksql", "`mainstem.sql.dialect`"),
+    ] {
+        let error = check_setting(name, "true").expect_err(name);
+        assert!(error.message.contains(successor), "{error}");
+    }
+}
+
+#[test]
 fn the_manual_has_every_setting() {
     let page =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/sql-settings.md");
