@@ -245,7 +245,7 @@ def test_a_member_takes_the_edits_of_a_view_that_runs_alone(dev: Dev, family: st
     source = f"parts{next(NUMBERS)}"
     dev.command("topic", "create", source, "--partitions", 1, "--config=cleanup.policy=compact")
     declare = f"CREATE OR REPLACE SOURCE {source} (id int PRIMARY KEY, {{}}) FROM KAFKA"
-    define = f"""CREATE OR REPLACE MATERIALIZED VIEW {source}_view WITH (keep_history = true, {{}})
+    define = f"""CREATE OR REPLACE MATERIALIZED VIEW {source}_view WITH (history = 'keep', {{}})
         AS SELECT {{}} FROM {source}"""
     stays = f"family = {family}"
 
@@ -265,7 +265,7 @@ def test_a_member_takes_the_edits_of_a_view_that_runs_alone(dev: Dev, family: st
     write(2, 30)
     assert with_warnings(dev, f"TABLE {source}_view ORDER BY 1")[0] == [(1, 20), (2, 60)]
 
-    with pytest.raises(psycopg.Error, match="keep_history cannot apply"):
+    with pytest.raises(psycopg.Error, match="'keep' cannot apply"):
         dev.query(define.format(stays, "id, m"))
     if family == "true":
         dev.query(declare.format("m int, n int"))
@@ -511,11 +511,11 @@ def test_a_warning_tells_what_becomes_of_the_history(sales: Sales) -> None:
         assert "keeps the history of the dropped one" in str(notices)
 
         session.execute("CREATE TABLE other_sales (city text, amount int)")
-        session.execute("SET mainstem.sql.views.protect.history = true")
+        session.execute("SET mainstem.sql.views.history = protect")
         with pytest.raises(psycopg.Error, match="earlier result is discarded"):
             session.execute(create + TOTALS.format("other_sales"))
 
-        session.execute("SET mainstem.sql.views.protect.history = false")
+        session.execute("SET mainstem.sql.views.history = discard")
         session.execute(create + TOTALS.format("other_sales"))
         assert "earlier result is discarded" in str(notices)
 

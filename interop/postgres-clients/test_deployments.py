@@ -318,7 +318,7 @@ def test_ksqldb_statements_and_connectors(start_dev: Callable[..., Dev], tmp_pat
         """,
     )
     assert len(file.apply()) == 9
-    assert file.run("plan", "--keep-history") == []
+    assert file.run("plan", "--history=keep") == []
     dev.query("INSERT INTO a (k, n) VALUES ('x', 1), ('x', 4)")
     until_matches(lambda: dev.query("SELECT total FROM sums"), [(10,)])
     until_matches(lambda: rows(dev, "SELECT n FROM b"), [(2,), (5,)])

@@ -20,7 +20,7 @@ from suitekit.servers import Dev, Server, SqlServer, start_postgres, until
 from suitekit.web import fetch
 
 NUMBERS = count()
-KEEP = "WITH (keep_history = true)"
+KEEP = "WITH (history = 'keep')"
 TOTALS = "SELECT shop, sum(amount) FROM sales GROUP BY 1"
 COUNTED = "SELECT shop, sum(amount), count(*) FROM sales GROUP BY 1"
 JOINED = "sales JOIN shops ON id = shop"
@@ -87,7 +87,7 @@ class TestFromNowOn:
     def test_an_aggregate_begins_empty_and_a_filter_spares_the_past(self, shop: Shop) -> None:
         shop.age(TOTALS)
         query = "SELECT count(*), shop, sum(amount) FROM sales WHERE amount < 9 GROUP BY 2"
-        with pytest.raises(psycopg.Error, match="add WITH .keep_history"):
+        with pytest.raises(psycopg.Error, match="add WITH .history = 'keep'"):
             shop.define(query)
 
         shop.define(query, KEEP)
@@ -208,11 +208,13 @@ class TestFromNowOn:
 
     def test_a_source_gets_decimals_and_a_watermark(self, shop: Shop) -> None:
         shop.age("SELECT date_trunc('day', t), sum(amount) FROM sales GROUP BY 1")
-        with pytest.raises(psycopg.Error, match="keep_history"):
+        with pytest.raises(psycopg.Error, match="history = 'keep'"):
             shop.sql(f"CREATE OR REPLACE SOURCE sales ({TIMED}) FROM KAFKA")
         assert "revenue cannot be rebuilt; the error says why" in shop.warnings
+        with pytest.raises(psycopg.Error, match="history = 'discard'"):
+            shop.sql(f"CREATE OR REPLACE SOURCE sales ({TIMED}) FROM KAFKA (accept_loss = true)")
 
-        replace = "CREATE OR REPLACE SOURCE sales ({}) FROM KAFKA (keep_history = true)"
+        replace = "CREATE OR REPLACE SOURCE sales ({}) FROM KAFKA (history = 'keep')"
         shop.sql(replace.format(TIMED))
         shop.sell(1, 1)
         shop.sell(1, 2, day=2)
@@ -233,7 +235,7 @@ class TestFromNowOn:
             (TOTALS.replace("shop", "shop % 2"), KEEP, "other joins, groups"),
             (TOTALS.replace("sum(amount)", "max(amount) AS sum"), KEEP, "another name"),
             (COUNTED, KEEP.replace(")", ", partitions = 2)"), "number of partitions"),
-            (COUNTED, KEEP.replace(")", ", accept_loss = true)"), "exclude each other"),
+            (COUNTED, "WITH (keep_history = true, history = 'discard')", "exclude each other"),
         ]:
             with pytest.raises(psycopg.Error, match=reason):
                 shop.define(query, options)
@@ -255,8 +257,8 @@ class TestFromNowOn:
 
     def test_a_session_chooses_for_the_views_that_it_drops(self, shop: Shop) -> None:
         shop.age(TOTALS)
-        shop.sql("SET mainstem.sql.views.keep.history = true; DROP MATERIALIZED VIEW revenue")
-        with pytest.raises(psycopg.Error, match="keep_history cannot apply"):
+        shop.sql("SET mainstem.sql.views.history = keep; DROP MATERIALIZED VIEW revenue")
+        with pytest.raises(psycopg.Error, match="'keep' cannot apply"):
             shop.define("SELECT count(*) FROM sales")
         shop.define(COUNTED)
         assert shop.read() == [(1, 1000, 0), (2, 50, 0)]
@@ -268,9 +270,9 @@ class TestFromNowOn:
         file = Deployment(shop.dev.addresses["sql"], tmp_path / "kept.sql", text)
 
         file.edit(" FROM", ", count(*) FROM")
-        with pytest.raises(CommandError, match="--keep-history"):
+        with pytest.raises(CommandError, match="--history keep"):
             file.run("apply")
-        assert file.apply("--keep-history") == [f"change materialized view {shop.schema}.revenue"]
+        assert file.apply("--history=keep") == [f"change materialized view {shop.schema}.revenue"]
 
         file.edit(" FROM", ", max(amount) FROM")
         file.edit(" AS ", f" {KEEP} AS ")
@@ -312,7 +314,7 @@ class TestLosses:
         assert "lost its history" in shop.warnings
 
         expire(shop.dev, shop.topic)
-        shop.sql("ALTER MATERIALIZED VIEW revenue SET (accept_loss = true)")
+        shop.sql("ALTER MATERIALIZED VIEW revenue SET (history = 'discard')")
         assert (shop.read(), shop.warnings) == ([(1, 1, 1)], "")
 
     def test_compaction_is_a_loss_only_of_what_was_read(
@@ -598,7 +600,7 @@ class TestWiderColumns:
         database.query("UPDATE shops SET size = 8")
         assert (shop.read(), shop.warnings) == ([(9, 1000)], "")
         assert "a larger value will be a failing row" in shop.status()
-        assert "keep_history" not in shop.status()
+        assert "'keep'" not in shop.status()
 
     @pytest.mark.parametrize("wider", ["text", "varchar(9)", "varchar"])
     def test_a_cast_to_the_old_type_still_cuts(

@@ -597,7 +597,7 @@ def test_late_rows_outlast_a_rebuild(dev: Dev, declare: Declare) -> None:
     prefix = dict(dev.query("DESCRIBE tardies EXTENDED"))["late rows"].rpartition(".")[0]
 
     def late_offsets_after_rebuild(aggregate: str) -> list[str]:
-        dev.query(f"""CREATE OR REPLACE MATERIALIZED VIEW tardies WITH (accept_loss = true)
+        dev.query(f"""CREATE OR REPLACE MATERIALIZED VIEW tardies WITH (history = 'discard')
             AS SELECT {aggregate} FROM tardy""")
         return [it[2] for it in dev.query("SHOW LATE ROWS FROM tardies")]
 

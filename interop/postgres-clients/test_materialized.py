@@ -126,8 +126,8 @@ class Materialized(Case):
         self.assertEqual(flushed("clicked"), [(4,)])
 
         replace = "CREATE OR REPLACE MATERIALIZED VIEW clicked {} AS SELECT count(n) FROM clicks"
-        self.fails("55000", "accept_loss", sql, replace.format(""))
-        sql(replace.format("WITH (accept_loss = true)"))
+        self.fails("55000", "history = 'discard'", sql, replace.format(""))
+        sql(replace.format("WITH (history = 'discard')"))
         self.assertEqual(flushed("clicked"), [(1,)])
 
     def test_a_tool_that_repeats_its_statements_never_discards_a_history(self) -> None:
@@ -145,13 +145,13 @@ class Materialized(Case):
         deploy("")
         self.assertEqual(flushed("earned"), [(15,)])
 
-        protection = "SET mainstem.sql.views.protect.history = {};"
+        protection = "SET mainstem.sql.views.history = {};"
         self.fails("55000", "cannot resume", deploy, "WHERE n > 0")
-        self.fails("55000", "cannot resume", deploy, "", "max(n)", protection.format("true"))
+        self.fails("55000", "cannot resume", deploy, "", "max(n)", protection.format("protect"))
         deploy("")
         self.assertEqual(flushed("earned"), [(15,)])
 
-        deploy("WHERE n > 0", settings=protection.format("false"))
+        deploy("WHERE n > 0", settings=protection.format("discard"))
         self.assertEqual(flushed("earned"), [(10,)])
 
         # Another statement after a DROP asks for other rows.
@@ -186,7 +186,7 @@ class Materialized(Case):
             metric(server().http, 'mainstem_sql_materialized_view_up{view="public.lost"'), 0
         )
         sql(
-            "CREATE OR REPLACE MATERIALIZED VIEW lost WITH (accept_loss = true) AS SELECT count(*) FROM lossy"
+            "CREATE OR REPLACE MATERIALIZED VIEW lost WITH (history = 'discard') AS SELECT count(*) FROM lossy"
         )
         self.assertEqual(flushed("lost"), [(0,)])
         self.assertEqual(

@@ -139,7 +139,7 @@ def test_each_record_counts_by_the_query_of_its_time(
     server.query(f"CREATE SOURCE {source} ({columns}) FROM KAFKA")
 
     model = Model(shape, dice)
-    options = f"keep_history = true, partitions = {partitions}"
+    options = f"history = 'keep', partitions = {partitions}"
     define = f"CREATE OR REPLACE MATERIALIZED VIEW {shape} WITH ({options}) AS "
 
     def check() -> None:

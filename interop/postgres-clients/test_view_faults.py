@@ -189,7 +189,7 @@ class Faults(Case):
                 )
                 query = f"SELECT count(*) FROM {name}_rows"
                 server.query(
-                    f"CREATE OR REPLACE MATERIALIZED VIEW no_{name} WITH (accept_loss = true) AS {query}"
+                    f"CREATE OR REPLACE MATERIALIZED VIEW no_{name} WITH (history = 'discard') AS {query}"
                 )
                 self.assertEqual(
                     [(it["count"],) for it in compacted(f"no_{name}")], server.query(query)

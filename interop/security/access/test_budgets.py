@@ -207,7 +207,7 @@ def test_late_rows_count_while_they_are_kept(
 
     # A rebuild keeps them, so this would fit only if they were forgotten.
     company.command("topic empty desk-visits --yes")
-    replace = "CREATE OR REPLACE MATERIALIZED VIEW desk.days WITH (accept_loss = true)"
+    replace = "CREATE OR REPLACE MATERIALIZED VIEW desk.days WITH (history = 'discard')"
     desk(f"{replace} AS SELECT max(seen) FROM {windows}")
     send(2, 1)
     desk("FLUSH desk.days")

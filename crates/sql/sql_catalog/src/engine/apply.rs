@@ -386,7 +386,7 @@ impl Engine {
                 Action::Resume,
             ),
             Statement::AlterSystem { name, value } => {
-                let setting = [(name.clone(), value.clone())].into();
+                let setting = stored_settings::system_setting(name, value, &self.settings.0);
                 if stored_settings::alters_system(command, &setting) {
                     settings::override_with(&mut self.settings.0, &setting);
                 }

@@ -224,10 +224,6 @@ settings! {
         "The `num.stream.threads` that a user's new query gets if its session asks for more. If empty, 16 or two for each processor, whichever is more.";
     Session "mainstem.sql.views.history": Type::History, "",
         "The default of a materialized view's option `history`: `keep` or `discard`. With `protect`, a loss of history is refused also after a DROP. As a setting of the server, `discard` counts only after a DROP.";
-    Session "mainstem.sql.views.keep.history": Type::Boolean, "false",
-        "With `true`, another spelling of `mainstem.sql.views.history=keep`.";
-    Session "mainstem.sql.views.protect.history": Type::Boolean, "",
-        "With `true`, another spelling of `mainstem.sql.views.history=protect`. With `false`, a view that was dropped starts from the records that are left.";
     File "mainstem.teams.own.work": Type::Boolean, "false",
         "Whether a new query, schema or view belongs to its creator's group, if that has Alter on its topic.";
     File "state.dir": Type::Text, "",

@@ -8,6 +8,7 @@ use super::{
     settings::{Origin, SETTINGS, canonical, find, is_query_setting, review_overrides},
     to_text,
 };
+use crate::views::new_view::HISTORY;
 use config::policy::Notice;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -128,6 +129,30 @@ pub(super) fn query_overrides(
     overrides
 }
 
+/// Returns the setting of a stored ALTER SYSTEM in its present spelling. `present` is what applies before it.
+pub(super) fn system_setting(
+    name: &str,
+    value: &str,
+    present: &BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
+    const KEEP: &str = "mainstem.sql.views.keep.history";
+    const PROTECT: &str = "mainstem.sql.views.protect.history";
+    const DIALECT: &str = "mainstem.sql.dialect";
+
+    let keeps = find(present, HISTORY).is_some_and(|it| it.trim().eq_ignore_ascii_case("keep"));
+    let (name, value) = match (name, value.trim().to_ascii_lowercase().as_str(), keeps) {
+        (KEEP, "true", _) => (HISTORY, "keep"),
+        (KEEP, "false", true) => (HISTORY, ""),
+        (PROTECT, "true", false) => (HISTORY, "protect"),
+        (PROTECT, "false", false) => (HISTORY, "discard"),
+        // These two were independent, so neither takes back what the other has chosen.
+        (KEEP | PROTECT, _, _) => return BTreeMap::new(),
+        (DIALECT, "auto", _) => (DIALECT, ""),
+        _ => (name, value),
+    };
+    [(name.to_owned(), value.to_owned())].into()
+}
+
 /// Whether the ALTER SYSTEM of a command takes effect. An old one must not lift a limit of the server's file.
 pub(super) fn alters_system(command: &Command, setting: &BTreeMap<String, String>) -> bool {
     let was_obeyed = |key: &String| {
@@ -139,4 +164,30 @@ pub(super) fn alters_system(command: &Command, setting: &BTreeMap<String, String
         || command.is_from_ksqldb()
         || setting.keys().all(was_obeyed))
         && review_overrides(Origin::AlterSystem, setting, "").is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{HISTORY, system_setting};
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn an_old_setting_of_the_history_leaves_the_other_in_force() {
+        for (changes, expected) in [
+            ("keep=true", "keep"),
+            ("keep=true keep=false", ""),
+            ("protect=true keep=false", "protect"),
+            ("keep=true protect=false", "keep"),
+            ("protect=true protect=false", "discard"),
+        ] {
+            let mut settings = BTreeMap::new();
+            for change in changes.split(' ') {
+                let (word, value) = change.split_once('=').unwrap();
+                let name = format!("mainstem.sql.views.{word}.history");
+                let setting = system_setting(&name, value, &settings);
+                settings.extend(setting);
+            }
+            assert_eq!(settings[HISTORY], expected, "{changes}");
+        }
+    }
 }

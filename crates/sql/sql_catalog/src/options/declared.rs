@@ -213,7 +213,7 @@ options! {
     ]), "history";
     /// With `true`, another spelling of `history = 'keep'`.
     KEEP_HISTORY: Choice<bool> = BOOLEAN, "keep_history";
-    /// With `true`, another spelling of `history = 'discard'`. It also lets a sink go on after a loss.
+    /// Whether a replaced sink goes on after a loss, with the records that are left.
     ACCEPT_LOSS: Choice<bool> = BOOLEAN, "accept_loss", default "false";
     /// Whether the view shares its tables with other views. By default the server decides.
     FAMILY: Choice<bool> = BOOLEAN, "family";

@@ -49,7 +49,7 @@ statements! {
     /// A materialized view, or the table of `CREATE TABLE ... AS`.
     VIEW: View = [
         VIEW_TOPIC, VIEW_WORKERS, REPLICAS, VIEW_FORMAT, VIEW_KEY_FORMAT, VIEW_VALUE_FORMAT,
-        VIEW_ON_ERROR, DEAD_LETTER_TOPIC, SKIP_RECORDS, HISTORY, KEEP_HISTORY, ACCEPT_LOSS, FAMILY,
+        VIEW_ON_ERROR, DEAD_LETTER_TOPIC, SKIP_RECORDS, HISTORY, KEEP_HISTORY, FAMILY,
         RETENTION, CLOCK_INTERVAL, LOOKUP_TIMEOUT, MAX_STATE_BYTES, LATE_AFTER,
     ];
     KAFKA_SINK: KafkaSink = [
@@ -116,6 +116,10 @@ impl Statement {
             StatementKind::Source => (
                 format!("unrecognized parameter \"{name}\""),
                 format!("This source has: {}.", names.join(", ")),
+            ),
+            StatementKind::View if self.is_same_name(declared::ACCEPT_LOSS.name, name) => (
+                format!("only a sink has the option {name}"),
+                "Write history = 'discard'.".to_owned(),
             ),
             StatementKind::View => (
                 format!("unrecognized parameter \"{}\"", name.to_ascii_lowercase()),

@@ -19,12 +19,13 @@ const STORED: &[(Statement, &str, &str)] = &[
     (VIEW, "workers=65", r#"invalid value for parameter "workers": 65; Give a number from 1 to 64."#),
     (VIEW, "replicas=0 partitions=0", r#"invalid value for parameter "replicas": 0; Give a number from 1 to 32767."#),
     (VIEW, "format=protobuf", r#"invalid value for parameter "format": protobuf; The values are: json, json_sr (or json_schema), avro."#),
+    (VIEW, "accept_loss=true", "only a sink has the option accept_loss; Write history = 'discard'."),
     (VIEW, "family=yes", r#"invalid value for parameter "family": yes; The values are: false, true."#),
     (VIEW, "retention=10ms", r#"invalid value for parameter "retention": 10ms; Give at least one second."#),
     (VIEW, "clock_interval=1month", "invalid value for clock_interval: 1month; Give an interval from 0 to 100000 days, without months or years."),
     (VIEW, "Worker=1", "unrecognized parameter \"worker\"; A materialized view has kafka_topic (or topic), \
         partitions (or workers), replicas, format, key_format, value_format, on_error, dead_letter_topic, skip_records, \
-        history, keep_history, accept_loss, family, retention, clock_interval, lookup_timeout, max_state_bytes and late_after."),
+        history, keep_history, family, retention, clock_interval, lookup_timeout, max_state_bytes and late_after."),
     (KAFKA_SINK, "kafka_topic=t partitions=100 workers=2", "topic=t partitions=100 workers=2"),
     (KAFKA_SINK, "topic=t kafka_topic=u", r#"parameters "topic" and "kafka_topic" are two names of the same option; Remove one of them."#),
     (KAFKA_SINK, "format=json_sr", r#"invalid value for parameter "format": json_sr; The values are: json, avro, text, protobuf, original."#),

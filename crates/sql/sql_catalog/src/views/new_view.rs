@@ -13,8 +13,6 @@ use std::sync::Arc;
 
 /// The default of the option `history`.
 pub const HISTORY: &str = "mainstem.sql.views.history";
-const PROTECT_HISTORY: &str = "mainstem.sql.views.protect.history";
-pub const KEEP_HISTORY: &str = "mainstem.sql.views.keep.history";
 
 /// What the settings choose for an edit whose statement does not.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,23 +26,18 @@ pub struct HistorySettings {
 }
 
 impl HistorySettings {
-    /// A session overrides the server in either spelling.
+    /// A session overrides the server.
     pub fn of(engine: &Engine, session: &Session) -> Self {
-        let no_session = Session::default();
         let mut settings = Self::default();
-        settings.read(|name| engine.setting(&no_session, name));
+        let no_session = Session::default();
+        settings.choose(engine.setting(&no_session, HISTORY));
         settings.allows_loss = false;
-        settings.read(|name| session.properties.get(name).map(String::as_str));
+        settings.choose(session.properties.get(HISTORY).map(String::as_str));
         settings
     }
 
-    fn read<'a>(&mut self, setting: impl Fn(&str) -> Option<&'a str>) {
-        let word = |name| Some(setting(name)?.trim().to_ascii_lowercase());
-        let truth = |name| word(name)?.parse::<bool>().ok();
-        self.keeps = truth(KEEP_HISTORY).unwrap_or(self.keeps);
-        self.protects = truth(PROTECT_HISTORY).or(self.protects);
-
-        match word(HISTORY).as_deref() {
+    fn choose(&mut self, choice: Option<&str>) {
+        match choice.map(|it| it.trim().to_ascii_lowercase()).as_deref() {
             Some("keep") => self.keeps = true,
             Some(word @ ("protect" | "discard")) => {
                 self.keeps = false;

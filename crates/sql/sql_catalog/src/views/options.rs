@@ -145,7 +145,7 @@ impl ViewOptions {
             skips_errors: given.get_or_default(&declared::VIEW_ON_ERROR)?,
             skipped_records: given.get(&declared::SKIP_RECORDS)?.unwrap_or_default(),
             keeps_history,
-            accepts_loss: shared.accepts_loss || history == Some(HistoryChoice::Discard),
+            accepts_loss: history == Some(HistoryChoice::Discard),
             accepts_history: history == Some(HistoryChoice::Accept),
             family: given.get(&declared::FAMILY)?,
             retention_ms: given.get(&declared::RETENTION)?.map(|micros| micros / 1000),
@@ -201,8 +201,6 @@ pub fn is_history_choice(name: &str) -> bool {
 
 /// Whether an option of a view lets an edit start from the records that are left.
 pub fn discards_history(name: &str, value: &str) -> bool {
-    if name.eq_ignore_ascii_case(declared::HISTORY.name) {
-        return matches!(declared::HISTORY.parse(value), Ok(HistoryChoice::Discard));
-    }
-    name.eq_ignore_ascii_case(declared::ACCEPT_LOSS.name) && value.eq_ignore_ascii_case("true")
+    name.eq_ignore_ascii_case(declared::HISTORY.name)
+        && matches!(declared::HISTORY.parse(value), Ok(HistoryChoice::Discard))
 }

@@ -29,7 +29,7 @@ use sql_catalog::{
         relation::{Relation, RelationId},
     },
     engine::{Engine, Session, Topics},
-    views::new_view::KEEP_HISTORY,
+    views::new_view::HISTORY,
 };
 use sql_plan::text;
 
@@ -181,7 +181,7 @@ impl<'a> Planner<'a> {
             .wait(client.service.environment.cluster.topics())?;
         let keeps_history = request
             .keep_history
-            .then(|| (KEEP_HISTORY.to_owned(), true.to_string()));
+            .then(|| (HISTORY.to_owned(), "keep".to_owned()));
         let settings = Session {
             variables: request.variables.clone(),
             properties: keeps_history.into_iter().collect(),

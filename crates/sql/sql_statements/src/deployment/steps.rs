@@ -167,9 +167,15 @@ fn commit(session: &mut ViewSession<'_>, report: &mut Report) -> Result<()> {
             .values_mut()
             .filter(|it| it.is_inlined() && may_lose(it))
         {
+            let (name, value) = if view.is_kafka_sink() || view.feeds_connector() {
+                ("accept_loss", "true")
+            } else {
+                ("history", "discard")
+            };
+
             let options = &mut Arc::make_mut(view).query.options;
             options.retain(|(name, _)| !is_history_choice(name));
-            options.push(("accept_loss".to_owned(), "true".to_owned()));
+            options.push((name.to_owned(), value.to_owned()));
         }
     })?;
 

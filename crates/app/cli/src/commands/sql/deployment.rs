@@ -68,8 +68,8 @@ struct FileArguments {
     /// start from the records that are left.
     #[arg(long, value_name = "CHOICE", value_parser = ["keep", "discard"])]
     history: Option<String>,
-    /// Another spelling of `--history keep`.
-    #[arg(long, hide_short_help = true, conflicts_with = "history")]
+    /// It was removed, and is refused with its successor.
+    #[arg(long, hide = true)]
     keep_history: bool,
     /// Variable for the statements, which write it as `${NAME}`. Repeatable.
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = crate::text::key_value)]
@@ -120,6 +120,11 @@ pub(super) fn export(arguments: ExportArguments) -> Result<(), Failure> {
 
 impl FileArguments {
     fn request(&self) -> Result<Value, Failure> {
+        if self.keep_history {
+            let failure = Failure::new(Exit::Usage, "--keep-history was removed");
+            return Err(failure.next_step("write --history keep"));
+        }
+
         let stem = self.path.file_stem().unwrap_or_default().to_string_lossy();
         let mut request = json!({
             "name": self.name.as_deref().unwrap_or(&stem),
@@ -132,7 +137,7 @@ impl FileArguments {
         if let Some(owner) = &self.owner {
             request["owner"] = owner.as_str().into();
         }
-        if self.keep_history || self.history.as_deref() == Some("keep") {
+        if self.history.as_deref() == Some("keep") {
             request["keepHistory"] = true.into();
         }
         if self.history.as_deref() == Some("discard") {

@@ -228,6 +228,14 @@ const REMOVED: &[(&str, &str)] = &[
         "it was removed; ROLLBACK always reverses the changes of views in PostgreSQL's dialect",
     ),
     (
+        "mainstem.sql.views.keep.history",
+        "it was removed; set `mainstem.sql.views.history` to `keep` instead",
+    ),
+    (
+        "mainstem.sql.views.protect.history",
+        "it was removed; set `mainstem.sql.views.history` to `protect` or `discard` instead",
+    ),
+    (
         "mainstem.sql.views.prefer.ksql",
         "it was removed; set `mainstem.sql.dialect` to `ksql` instead",
     ),

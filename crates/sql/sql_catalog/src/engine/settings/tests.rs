@@ -57,6 +57,7 @@ fn a_removed_setting_is_refused_with_what_replaces_it() {
     for (name, successor) in [
         ("mainstem.sql.check.edits", "always rebuilt"),
         ("mainstem.sql.views.prefer.ksql", "`mainstem.sql.dialect`"),
+        ("mainstem.sql.views.keep.history", "views.history`"),
     ] {
         let error = check_setting(name, "true").expect_err(name);
         assert!(error.message.contains(successor), "{error}");

@@ -48,16 +48,14 @@ impl WayToKeep {
                 how_to_choose(new, "keep")
             ),
             Self::Closed(reason) => format!(
-                "The option history = 'keep' or keep_history cannot apply, because {reason}. A second \
-                 view would leave this one its history."
+                "The option history = 'keep' cannot apply, because {reason}. A second view \
+                 would leave this one its history."
             ),
         };
         hint += &format!(
             " To build it from the records that are left, {}.",
             how_to_choose(new, "discard")
         );
-
-        hint += self.earlier_spellings(new);
 
         let mut earlier_zone = new.previous.iter().map(|it| it.plan.zone());
         if let Some(zone) = earlier_zone.find(|it| !it.has_rules_of(new.plan.zone())) {
@@ -69,33 +67,13 @@ impl WayToKeep {
         hint
     }
 
-    /// Whoever knows only the options of release 0.4.0 learns that they still work.
-    fn earlier_spellings(&self, new: &NewView) -> &'static str {
-        match self {
-            _ if is_sink(new) => "",
-            // The statement of a source or a plain view, and ALTER, have no place for them.
-            Self::Closed(_) if new.has_same_text => {
-                " Older scripts add WITH (accept_loss = true) to CREATE OR REPLACE MATERIALIZED VIEW."
-            }
-            Self::Open | Self::Conversion if new.has_same_text => {
-                " Older scripts add WITH (keep_history = true) or (accept_loss = true) to CREATE OR \
-                 REPLACE MATERIALIZED VIEW."
-            }
-            Self::Closed(_) => " Older scripts add WITH (accept_loss = true), which still works.",
-            Self::Open | Self::Conversion => {
-                " Older scripts add WITH (keep_history = true) or (accept_loss = true), which still \
-                 work."
-            }
-        }
-    }
-
     /// Returns a loss as the plan of a file reports it.
     pub(super) fn for_plan(&self, loss: &Loss) -> String {
         match (loss, self) {
             (Loss::AbandonedSource(text), _) => text.clone(),
-            (Loss::Records(text), Self::Open | Self::Conversion) => format!(
-                "{text}; with --history keep (or --keep-history), the edit applies from now on instead"
-            ),
+            (Loss::Records(text), Self::Open | Self::Conversion) => {
+                format!("{text}; with --history keep, the edit applies from now on instead")
+            }
             (Loss::Records(text), Self::Closed(reason)) => {
                 format!("{text}; the history cannot be kept, because {reason}")
             }

@@ -6,7 +6,7 @@ use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::deployments::Removal,
     engine::{Outcome, PersistentQuery, Response, Session, TopicInfo, Write},
-    views::new_view::{HISTORY, KEEP_HISTORY},
+    views::new_view::HISTORY,
 };
 use sql_plan::text::{
     self, CreateAs, CreateSource, FunctionStatement, ParsedStatement, Property, Query,
@@ -254,7 +254,7 @@ impl Planner<'_> {
         let mut settings = self.client.session.properties.iter().filter(|(name, _)| {
             !name.ends_with("auto.offset.reset")
                 && !name.ends_with(".dialect")
-                && ![HISTORY, KEEP_HISTORY].contains(&name.as_str())
+                && name.as_str() != HISTORY
         });
         settings.all(|(name, value)| running.properties.get(name).is_some_and(|it| it == value))
     }

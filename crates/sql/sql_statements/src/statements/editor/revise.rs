@@ -160,6 +160,10 @@ fn without_history_choices(create: &CreateSource) -> Result<(CreateSource, Vec<(
         .options
         .extract_if(.., |(name, _)| is_history_choice(name))
     {
+        if name.eq_ignore_ascii_case(declared::ACCEPT_LOSS.name) {
+            return Err(statements::VIEW.unknown(&name));
+        }
+
         match value {
             OptionValue::Plain(text) if name.eq_ignore_ascii_case(declared::HISTORY.name) => {
                 declared::HISTORY.parse(&text)?;

@@ -352,7 +352,7 @@ impl NewView {
         self
     }
 
-    /// Sets `mainstem.sql.views.protect.history`.
+    /// Sets `mainstem.sql.views.history` to `protect` or `discard`, as a server's file does.
     pub(super) fn protect(mut self, protects_history: bool) -> Self {
         self.settings.protects = Some(protects_history);
         self
