@@ -38,13 +38,11 @@ FLAGS = {
     "AVRO": [
         "enhanced.avro.schema.support",
         "connect.meta.data",
-        "ignore.default.for.nullables",
         "scrub.invalid.names",
     ],
     "JSON": [
         "use.optional.for.nonrequired",
         "object.additional.properties",
-        "ignore.default.for.nullables",
     ],
     "PROTOBUF": [
         "wrapper.for.raw.primitives",
@@ -383,9 +381,8 @@ def case(language: str) -> Json:
     settings = {flag: random.choice(["true", "false"]) for flag in FLAGS[language] if chance(40)}
     if language == "JSON" and chance(30):
         settings["decimal.format"] = "NUMERIC"
-    if language == "PROTOBUF" or settings.get("connect.meta.data") == "false":
-        # Without this setting, our converters keep more nulls.
-        settings["ignore.default.for.nullables"] = random.choice(["true", "false"])
+    # Without this setting, our converters keep more nulls.
+    settings["ignore.default.for.nullables"] = random.choice(["true", "false"])
     if language == "PROTOBUF":
         settings[random.choice(["optional.for.nullables", "wrapper.for.nullables"])] = (
             random.choice(["true", "false"])

@@ -92,7 +92,6 @@ def source(database: psycopg.Connection, prefix: str) -> Settings:
         # With its schema, a key would move to another partition when its type is widened.
         "key.converter.schemas.enable": "false",
         "value.converter": "JsonConverter",
-        "value.converter.replace.null.with.default": "false",
     }
 
 

@@ -233,9 +233,8 @@ const REPLACE_NULL: &str = "replace.null.with.default";
 fn replace_null() -> Key {
     keys::flag(
         REPLACE_NULL,
-        true,
-        "Whether a field that is null and has a default value gets that value. With `false` it \
-         stays null.",
+        false,
+        "Whether a field that is null and has a default value gets that value.",
     )
 }
 

@@ -209,6 +209,9 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
         let plugin = find(&converters, &format!("org.apache.kafka.connect.{class}"));
         let mut all = settings.clone();
         all.insert("converter.type".to_owned(), "header".to_owned());
+        if class == "json.JsonConverter" {
+            all = with_kafkas_nulls(all);
+        }
 
         let converter = || {
             plugin
@@ -280,9 +283,17 @@ pub(crate) fn settings(json: &Json) -> Settings {
         .collect()
 }
 
+/// Adds Kafka's default for nulls, with which its answers were recorded. `nulls.rs` tests ours.
+fn with_kafkas_nulls(mut settings: Settings) -> Settings {
+    settings
+        .entry("replace.null.with.default".to_owned())
+        .or_insert_with(|| "true".to_owned());
+    settings
+}
+
 fn create_json() -> Box<dyn Converter> {
     let converters = convert::all();
-    let settings = [("converter.type".to_owned(), "value".to_owned())].into();
+    let settings = with_kafkas_nulls([("converter.type".to_owned(), "value".to_owned())].into());
     find(&converters, "org.apache.kafka.connect.json.JsonConverter")
         .create(&settings)
         .unwrap()

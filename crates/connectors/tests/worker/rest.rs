@@ -40,6 +40,12 @@ fn is_absent(name: &str) -> bool {
     name.ends_with(".plugin.version")
 }
 
+/// Whether a place has the default of a setting that differs from Kafka's on purpose, and ours is
+/// the expected one.
+fn is_safer_default(place: &str, ours: &Value) -> bool {
+    place.contains(".replace.null.with.default]") && ours == "false"
+}
+
 struct Answer {
     status: u64,
     head: String,
@@ -124,7 +130,7 @@ fn differences(place: &str, theirs: &Value, ours: &Value, found: &mut Vec<String
                 );
             }
         }
-        _ if theirs == ours => {}
+        _ if theirs == ours || is_safer_default(place, ours) => {}
         _ => found.push(format!("{place}: {ours} instead of {theirs}")),
     }
 }

@@ -212,12 +212,14 @@ pub fn crc32(bytes: &[u8]) -> u32 {
     crc.sum()
 }
 
-/// Returns the value that is written for a null: the default of its schema, as the converters do.
+/// Returns the value to write. A null becomes the default of its schema only where it must, which
+/// is in a required field.
 pub fn or_default<'a>(schema: Option<&'a Schema>, value: &'a Value) -> &'a Value {
-    if value.is_null() {
-        schema.and_then(Schema::default).unwrap_or(value)
-    } else {
-        value
+    match schema {
+        Some(schema) if value.is_null() && !schema.is_optional() => {
+            schema.default().unwrap_or(value)
+        }
+        _ => value,
     }
 }
 

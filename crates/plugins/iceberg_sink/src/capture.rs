@@ -121,20 +121,6 @@ impl CaptureChecks {
         }
     }
 
-    pub(super) fn warning(&self, plan: &Plan) -> Option<String> {
-        let column = self
-            .sources
-            .values()
-            .find_map(SourceColumns::nullable_with_default)?;
-        (!plan.has_null_setting).then(|| {
-            format!(
-                "the converter can turn nulls in {column} into its default; give this connector \
-                 value.converter.replace.null.with.default=false, or \
-                 value.converter.ignore.default.for.nullables=true"
-            )
-        })
-    }
-
     pub(super) fn add_properties(&self, table: &Table, properties: &mut Settings) {
         properties.extend(
             self.sources

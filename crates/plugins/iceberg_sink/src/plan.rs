@@ -43,8 +43,6 @@ pub(super) struct Plan {
     /// S3 Tables expires snapshots itself, and stops doing so in a table with rules of its own.
     pub(super) catalog_expires_snapshots: bool,
     pub(super) tolerates_errors: bool,
-    /// Whether the connector tells its converter what to do with nulls.
-    pub(super) has_null_setting: bool,
     pub(super) commit_interval: Duration,
     pub(super) max_tables: usize,
     pub(super) max_open_files: usize,
@@ -89,9 +87,7 @@ impl Plan {
                     "drop" => TimeOffsets::Drop,
                     _ => TimeOffsets::Warn,
                 },
-                // A null in a captured row is a null, whatever the default of its column.
-                replaces_null: config.boolean(REPLACE_NULL)
-                    && (!has_upserts || config.settings().contains_key(REPLACE_NULL)),
+                replaces_null: config.boolean(REPLACE_NULL),
             },
             column_types: column_types(config)?,
             creates_tables: config.boolean("iceberg.tables.auto-create-enabled"),
@@ -108,13 +104,6 @@ impl Plan {
             catalog_expires_snapshots: config.non_empty_string("iceberg.catalog.rest.signing-name")
                 == Some("s3tables"),
             tolerates_errors: tolerates_errors(config.settings()),
-            has_null_setting: ["replace.null.with.default", "ignore.default.for.nullables"]
-                .iter()
-                .any(|key| {
-                    config
-                        .settings()
-                        .contains_key(&format!("value.converter.{key}"))
-                }),
             commit_interval: config
                 .millis("iceberg.control.commit.interval-ms")
                 .unwrap_or_default(),

@@ -68,8 +68,8 @@ fn table_keys() -> Vec<Key> {
         ),
         flag(
             "iceberg.tables.replace-null-with-default",
-            true,
-            "Whether a null becomes the default of its field. With upserts, only if this is set.",
+            false,
+            "Whether a null in an optional field becomes the default of that field.",
         ),
         choice(
             "iceberg.tables.timestamp-unit",

@@ -358,7 +358,7 @@ impl Sink {
         progress.last_contact = self.last_commit;
         progress.contact_interval = plan.commit_interval.max(MIN_IDLE_INTERVAL);
         progress.dropped_records = self.dropped + self.unrouted;
-        progress.warnings = self.writers.warnings(plan);
+        progress.warnings = self.writers.warnings();
         if plan.has_upserts
             && plan.tombstones != TombstoneMode::Drop
             && self.dropped > 0

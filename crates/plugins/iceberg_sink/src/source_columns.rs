@@ -62,15 +62,6 @@ impl SourceColumns {
             .then(|| format!("{} and {}", a.as_str().min(&b), a.as_str().max(&b)))
     }
 
-    /// Returns a column in which a converter can replace nulls.
-    pub(super) fn nullable_with_default(&self) -> Option<&str> {
-        let fields = self.last_schema.as_ref()?.fields()?;
-        fields
-            .iter()
-            .find(|it| it.schema.is_optional() && it.schema.default().is_some())
-            .map(|it| it.name.as_str())
-    }
-
     /// Takes the schema of a row. Calls `report` with each column that is wrong in earlier rows,
     /// and with the cause.
     pub(super) fn observe(

@@ -404,7 +404,7 @@ async fn a_repeated_update_of_a_deleted_row_is_no_loss() {
 }
 
 #[tokio::test]
-async fn keys_that_move_to_other_partitions_are_a_loss_and_replaced_nulls_a_warning() {
+async fn keys_that_move_to_other_partitions_are_a_loss() {
     let typed = |kind: Schema, id: Value| {
         let fields = || Schema::structure().field("id", kind.clone());
         let row = fields()
@@ -425,7 +425,6 @@ async fn keys_that_move_to_other_partitions_are_a_loss_and_replaced_nulls_a_warn
     lake.write(typed(Schema::int32(), 1_i32.into()))
         .await
         .unwrap();
-    assert!(lake.task.progress().warnings[0].contains("nulls in n"));
     lake.task
         .assigned(&[TopicPartition::new("t", 1)])
         .await

@@ -174,12 +174,11 @@ impl Writers {
             || files().any(OpenFile::is_full)
     }
 
-    pub(super) fn warnings(&self, plan: &Plan) -> Vec<String> {
+    pub(super) fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.regression.clone());
         for (name, writer) in &self.open {
             warnings.extend(writer.upkeep.failure.clone());
             warnings.extend(writer.tombstone_warning.clone());
-            warnings.extend(writer.checks.warning(plan));
             warnings.extend(writer.checks.new_column.clone());
             if writer.has_missed_nested_change {
                 warnings.push(format!(

@@ -33,6 +33,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
+const REPLACE_NULL: &str = "replace.null.with.default";
 const SIZE_MARGIN: usize = 64;
 /// A small record after a large one wastes no more than this.
 const MAX_EXPECTED_SIZE: usize = 8 << 10;
@@ -75,11 +76,44 @@ pub(super) fn definition() -> ConfigDef {
                 .one_of_any_case(&["BASE64", "NUMERIC"]),
         )
         .define(
-            key("replace.null.with.default", Type::Boolean, "true")
+            key("replace.null.with.default", Type::Boolean, "false")
                 .importance(Importance::Low)
                 .group("Serialization", 1)
-                .doc("Whether a field that is null and has a default value gets that value."),
+                .doc(
+                    "Whether a field that is null and has a default value gets that value. If this \
+                     is not set, only a field that is absent or required gets it.",
+                ),
         )
+}
+
+/// Which fields without a value get the default of their schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Defaults {
+    Always,
+    /// A null in an optional field is a value, which stays.
+    AbsentOrRequired,
+    Never,
+}
+
+impl Defaults {
+    fn new(config: &Config) -> Self {
+        if config.boolean(REPLACE_NULL) {
+            Self::Always
+        } else if config.settings().contains_key(REPLACE_NULL) {
+            Self::Never
+        } else {
+            Self::AbsentOrRequired
+        }
+    }
+
+    fn for_null(self, schema: &Schema) -> Option<&Value> {
+        let is_kept = self == Self::AbsentOrRequired && schema.is_optional();
+        self.for_absent(schema).filter(|_| !is_kept)
+    }
+
+    fn for_absent(self, schema: &Schema) -> Option<&Value> {
+        schema.default().filter(|_| self != Self::Never)
+    }
 }
 
 pub(super) struct Json {
@@ -98,7 +132,7 @@ impl Json {
             numeric_decimals: config
                 .string("decimal.format")
                 .eq_ignore_ascii_case("NUMERIC"),
-            defaults: config.boolean("replace.null.with.default"),
+            defaults: Defaults::new(config),
         };
         let schemas =
             SchemaCache::new(usize::try_from(config.int("schemas.cache.size")).unwrap_or(0));
@@ -233,21 +267,21 @@ impl Converter for Json {
 }
 
 /// Reads a value of this schema.
-fn decode(reader: &mut Reader<'_>, schema: Option<&Schema>, defaults: bool) -> Result<Value> {
+fn decode(reader: &mut Reader<'_>, schema: Option<&Schema>, defaults: Defaults) -> Result<Value> {
     let token = reader.token()?;
     match schema {
         None => decode_plain(reader, token),
         Some(schema) => match token {
-            Token::Null => absent(schema, defaults),
+            Token::Null => without_value(schema, defaults.for_null(schema)),
             token => decode_as(reader, schema, token, defaults),
         },
     }
 }
 
 /// What a null, or a field that is not there, means.
-fn absent(schema: &Schema, defaults: bool) -> Result<Value> {
-    match schema.default() {
-        Some(default) if defaults => Ok(default.clone()),
+fn without_value(schema: &Schema, default: Option<&Value>) -> Result<Value> {
+    match default {
+        Some(default) => Ok(default.clone()),
         _ if schema.is_optional() => Ok(Value::Null),
         _ => Err(Error::new(format!(
             "Invalid null value for required {} field",
@@ -315,7 +349,7 @@ fn decode_as(
     reader: &mut Reader<'_>,
     schema: &Schema,
     token: Token<'_>,
-    defaults: bool,
+    defaults: Defaults,
 ) -> Result<Value> {
     if let Some(logical) = schema.logical() {
         return decode_logical(logical, &token);
@@ -378,7 +412,8 @@ fn decode_as(
 
             let mut values = Vec::with_capacity(row.len());
             for (field, value) in fields.iter().zip(row) {
-                values.push(value.map_or_else(|| absent(&field.schema, defaults), Ok)?);
+                let absent = || without_value(&field.schema, defaults.for_absent(&field.schema));
+                values.push(value.map_or_else(absent, Ok)?);
             }
             Value::Struct(values.into())
         }
@@ -403,7 +438,7 @@ fn decode_map(
     keys: &Schema,
     values: &Schema,
     token: &Token<'_>,
-    defaults: bool,
+    defaults: Defaults,
 ) -> Result<Value> {
     let mut entries = Vec::new();
     let mut first = true;
@@ -443,7 +478,7 @@ fn decode_pair(
     reader: &mut Reader<'_>,
     keys: &Schema,
     values: &Schema,
-    defaults: bool,
+    defaults: Defaults,
 ) -> Result<(Value, Value)> {
     match reader.token()? {
         Token::Array => {}

@@ -91,7 +91,7 @@ fn write(out: &mut String, data: View<'_>, embedded: bool) {
                 true,
             );
             out.push(':');
-            write(out, value.or_default(), true);
+            write(out, value, true);
         }),
         plain => write!(out, "{plain}").expect("a string takes everything"),
     }

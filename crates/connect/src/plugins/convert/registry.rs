@@ -162,7 +162,7 @@ fn scrub_invalid_names() -> Key {
 fn ignore_default_for_nullables() -> Key {
     let doc =
         "Whether a null in an optional field is written as null, even if the field has a default.";
-    flag("ignore.default.for.nullables", false, doc)
+    flag("ignore.default.for.nullables", true, doc)
 }
 
 pub(super) fn avro_definition() -> ConfigDef {
@@ -582,7 +582,6 @@ mod tests {
             converter.decode("t", converter.encode("t", &data)?.as_ref())
         };
         let scrub = "scrub.invalid.names";
-        let keep_null = "ignore.default.for.nullables";
         assert!(
             round_trip("AvroConverter", &[])
                 .unwrap_err()
@@ -591,14 +590,17 @@ mod tests {
         );
         assert_eq!(
             round_trip("AvroConverter", &[scrub]).unwrap().to_string(),
-            "Struct{unit_price=5,id=1}"
-        );
-        assert_eq!(
-            round_trip("AvroConverter", &[scrub, keep_null])
-                .unwrap()
-                .to_string(),
             "Struct{id=1}"
         );
+
+        let as_confluent = [(scrub, "true"), ("ignore.default.for.nullables", "false")];
+        let replacing = converter("AvroConverter", &registry(), &as_confluent).unwrap();
+        let bytes = replacing.encode("t", &data).unwrap();
+        assert_eq!(
+            replacing.decode("t", bytes.as_ref()).unwrap().to_string(),
+            "Struct{unit_price=5,id=1}"
+        );
+
         assert!(
             round_trip("ProtobufConverter", &[scrub])
                 .unwrap()

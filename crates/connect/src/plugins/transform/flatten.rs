@@ -124,7 +124,9 @@ fn flatten_struct(fields: &Fields, values: Option<Vec<Value>>, flat: &mut Vec<Va
     for field in fields {
         let value = values.as_mut().and_then(Iterator::next);
         let value = match value {
-            Some(Value::Null) => field.schema.default().cloned().unwrap_or_default(),
+            Some(Value::Null) if !field.schema.is_optional() => {
+                field.schema.default().cloned().unwrap_or_default()
+            }
             Some(value) => value,
             None => Value::Null,
         };

@@ -5,10 +5,12 @@ mod events;
 mod fields;
 mod json_to_map;
 
-use super::{PerSchema, REPLACE_NULL, boxed, put, take_map, take_struct, with_common_policy};
+use super::{
+    PerSchema, REPLACE_NULL, boxed, put, replace_null, take_map, take_struct, with_common_policy,
+};
 use crate::{
     Result,
-    config_def::{Config, ConfigDef, Key, keys},
+    config_def::{Config, ConfigDef, Key},
     connector::Transformation,
 };
 use connect_api::plugin::Plugin;
@@ -39,15 +41,6 @@ pub(super) fn all() -> [Plugin<dyn Transformation>; 5] {
             |config| boxed(fields::Metadata::new(config)?),
         ),
     ]
-}
-
-/// Apache's classes always replace nulls, which falsifies captured rows.
-fn replace_null() -> Key {
-    keys::flag(
-        REPLACE_NULL,
-        false,
-        "Whether a field that is null and has a default value gets that value.",
-    )
 }
 
 /// Adds fields to structs and maps.

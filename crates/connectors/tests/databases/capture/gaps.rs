@@ -168,11 +168,7 @@ async fn a_promoted_standby_that_lagged_is_a_loss() {
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn the_status_names_columns_whose_copy_would_differ() {
     let database = database(Which::Postgres).await;
-    let (mut capture, _) = started(
-        &database,
-        &[("value.converter", "io.confluent.connect.avro.AvroConverter")],
-    )
-    .await;
+    let (mut capture, _) = started(&database, &[]).await;
     database
         .run(
             "ALTER TABLE t ADD n int DEFAULT 5, ADD twice int GENERATED ALWAYS AS (2 * id) STORED; \
@@ -182,11 +178,7 @@ async fn the_status_names_columns_whose_copy_would_differ() {
     capture
         .until_warning("the generated column `public.t.twice`")
         .await;
-    capture
-        .until_warning(
-            "`public.t.n` becomes the column's default, unless value.converter.ignore.default",
-        )
-        .await;
+    capture.until_line("t c 2,null").await;
 
     let progress = capture.task.progress();
     assert!(

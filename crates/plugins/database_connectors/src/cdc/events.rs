@@ -120,7 +120,7 @@ impl Events {
             .chain(after)
             .try_for_each(|row| table.admit(row))?;
 
-        let source = self.source(database.origin(table.id(), false), Value::Null);
+        let source = self.source_of_change(database, table.id());
         let converted = || {
             let value = |row: Option<&Row>| row.map_or(Ok(Value::Null), |row| table.value(row));
             let key = after
@@ -212,7 +212,7 @@ impl Events {
 
     pub(super) fn truncate(&mut self, database: &mut dyn Database, table: &Table) {
         if !self.settings.skipped.contains(&Operation::Truncate) {
-            let source = self.source(database.origin(table.id(), false), Value::Null);
+            let source = self.source_of_change(database, table.id());
             let transaction = self.count(database, Some(table.id()));
             self.push_row(
                 table,
@@ -305,6 +305,11 @@ impl Events {
             },
             None,
         );
+    }
+
+    /// Debezium leaves `snapshot` null, and relies on the converter to write its default.
+    fn source_of_change(&self, database: &mut dyn Database, table: &TableId) -> Value {
+        self.source(database.origin(table, false), Value::string("false"))
     }
 
     fn source(&self, origin: Origin, snapshot: Value) -> Value {
@@ -422,7 +427,7 @@ impl Events {
     }
 
     pub(super) fn message(&mut self, database: &mut dyn Database, prefix: &str, content: &[u8]) {
-        let source = self.source(database.origin(&TableId::default(), false), Value::Null);
+        let source = self.source_of_change(database, &TableId::default());
         let content = Kind::Bytes.value(content, &self.settings.modes);
         let message = Value::Struct([prefix.into(), content.into()].into());
         let fields = vec![
@@ -445,7 +450,7 @@ impl Events {
         table: &TableId,
         ddl: &str,
     ) {
-        let source = self.source(database.origin(table, false), Value::Null);
+        let source = self.source_of_change(database, table);
         let name = Value::String(Text::clone(&table.namespace));
         let fields = vec![source, (now() / 1000).into(), name, Value::Null, ddl.into()];
         let topic = self.settings.prefix.clone();

@@ -295,32 +295,6 @@ impl Settings {
             .is_some_and(|it| it.except_tables.contains(id) || it.is_sink_table(id))
     }
 
-    /// Returns the converter's setting without which a null becomes the default of its field,
-    /// unless the connector has it.
-    pub(super) fn missing_null_setting(&self) -> Option<&'static str> {
-        let given = |key: &str| {
-            self.config
-                .settings()
-                .get(key)
-                .map_or("", |value| value.trim())
-        };
-        let setting = match given("value.converter") {
-            "" => {
-                return Some(
-                    "the converter has replace.null.with.default=false or \
-                     ignore.default.for.nullables=true",
-                );
-            }
-            class if class.ends_with("JsonConverter") => {
-                "value.converter.replace.null.with.default=false"
-            }
-            _ => "value.converter.ignore.default.for.nullables=true",
-        };
-
-        let (key, value) = setting.split_once('=')?;
-        (!given(key).eq_ignore_ascii_case(value)).then_some(setting)
-    }
-
     /// Whether the first snapshot reads a captured table.
     pub(super) fn snapshots(&self, id: &TableId) -> bool {
         self.snapshot_tables.is_empty() || self.snapshot_tables.matches(&id.to_string())

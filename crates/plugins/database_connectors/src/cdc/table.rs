@@ -76,8 +76,6 @@ pub(super) struct Table {
     key_schema: Option<Arc<Schema>>,
     key: Vec<Field>,
     fields: Vec<Field>,
-    /// The optional columns with a default that have not been null so far.
-    defaulted: Vec<usize>,
     settings: Arc<Settings>,
 }
 
@@ -138,14 +136,7 @@ impl Table {
                 all.field(name, Schema::int64().optional())
             })
             .build()?;
-        let has_default =
-            |index: &usize| columns[*index].optional && columns[*index].default.is_some();
         Ok(Self {
-            defaulted: fields
-                .iter()
-                .map(|field| field.column)
-                .filter(has_default)
-                .collect(),
             envelope: envelope.with_name(name("Envelope")).with_version(2).into(),
             key_schema: (!key.is_empty()).then(|| key_schema.with_name(name("Key")).into()),
             topic: topic.into(),
@@ -176,19 +167,6 @@ impl Table {
     /// and then says `NOT NULL` too early.
     pub(super) fn admit(&mut self, row: &Row) -> Result<()> {
         let columns = &self.description.columns;
-        for index in self
-            .defaulted
-            .extract_if(.., |index| row[*index] == Raw::Null)
-        {
-            if let Some(setting) = self.settings.missing_null_setting() {
-                let id = &self.description.id;
-                let name = &columns[index].name;
-                self.settings.report.warn(format!(
-                    "a null in `{id}.{name}` becomes the column's default, unless {setting}"
-                ));
-            }
-        }
-
         let is_lenient = self.settings.on_bad_value != OnFailure::Fail;
         let is_null = |index: &usize| {
             !columns[*index].optional

@@ -62,7 +62,7 @@ pub(crate) struct Rules {
     pub(crate) key_fields: Vec<String>,
     /// `fields.whitelist`; empty for all.
     pub(crate) fields: Vec<String>,
-    /// Whether a null becomes the default of its field.
+    /// Whether a null in an optional field becomes the default of that field.
     pub(crate) replace_null: bool,
     /// The column for values without fields.
     pub(crate) plain_column: Option<String>,
@@ -505,15 +505,11 @@ impl Rules {
         }
 
         let mut fields = fields(value, "value")?;
-        for field in fields
-            .iter_mut()
-            .filter(|field| self.replace_null && field.value.value.is_null())
-        {
-            field.value.value = field
-                .value
-                .schema
-                .and_then(|schema| schema.default())
-                .unwrap_or(field.value.value);
+        for field in &mut fields {
+            let is_required = field.value.schema.is_some_and(|it| !it.is_optional());
+            if self.replace_null || is_required {
+                field.value = field.value.or_default();
+            }
         }
         Ok(fields)
     }

@@ -134,6 +134,8 @@ impl Converter {
 
     fn value(&mut self, column: &Column, mut view: View<'_>) -> Result<Value, String> {
         if self.rules.replaces_null {
+            view = view.or_default();
+        } else {
             view.value = or_default(view.schema.map(|schema| &**schema), view.value);
         }
 

@@ -240,13 +240,11 @@ impl Events {
             "mongodb".into(),
             self.prefix.as_str().into(),
             millis,
-            is_snapshot
-                .then_some(if self.is_incremental {
-                    "incremental"
-                } else {
-                    "true"
-                })
-                .into(),
+            match (is_snapshot, self.is_incremental) {
+                (false, _) => "false".into(),
+                (true, false) => "true".into(),
+                (true, true) => "incremental".into(),
+            },
             namespace.database.as_str().into(),
             Value::Null,
             micros,

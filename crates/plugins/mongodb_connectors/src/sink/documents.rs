@@ -119,7 +119,7 @@ fn bson(value: &Value, schema: Option<&Schema>) -> Result<Bson> {
                 let item = field
                     .schema
                     .default()
-                    .filter(|_| item.is_null())
+                    .filter(|_| item.is_null() && !field.schema.is_optional())
                     .unwrap_or(item);
                 fields.push((field.name.clone(), bson(item, Some(&*field.schema))?));
             }

@@ -5,24 +5,19 @@ import { ask } from "../ui/dialog.js";
 import { checkbox, field, input, select, textArea } from "../ui/form.js";
 import { pairs } from "../ui/format.js";
 
-/** For each format its title, its converter, and a setting of that with its value. @type {Record<string, string[]>} */
+/** For each format its title and its converter. @type {Record<string, string[]>} */
 const FORMATS = {
-  json: ["Plain JSON", "JsonConverter", "schemas.enable", "false"],
-  "connect-json": [
-    "JSON with schema and payload",
-    "JsonConverter",
-    "replace.null.with.default",
-    "false",
-  ],
-  avro: ["Avro", "AvroConverter", "ignore.default.for.nullables", "true"],
-  protobuf: ["Protobuf", "ProtobufConverter", "ignore.default.for.nullables", "true"],
-  "json-schema": ["JSON Schema", "JsonSchemaConverter", "ignore.default.for.nullables", "true"],
+  json: ["Plain JSON", "JsonConverter"],
+  "connect-json": ["JSON with schema and payload", "JsonConverter"],
+  avro: ["Avro", "AvroConverter"],
+  protobuf: ["Protobuf", "ProtobufConverter"],
+  "json-schema": ["JSON Schema", "JsonSchemaConverter"],
 };
 
 /** @param {string} key @param {string} format */
 function converter(key, format) {
-  const [, name, setting, value] = FORMATS[format];
-  return { [key]: name, [`${key}.${setting}`]: value };
+  const [, name] = FORMATS[format];
+  return format === "json" ? { [key]: name, [`${key}.schemas.enable`]: "false" } : { [key]: name };
 }
 
 /** @param {string} topic */
@@ -45,7 +40,6 @@ export function createIcebergTable(topic) {
     "iceberg.tables": table.value.trim(),
     "iceberg.tables.auto-create-enabled": "true",
     "iceberg.tables.evolve-schema-enabled": "true",
-    "iceberg.tables.replace-null-with-default": "false",
     "iceberg.tables.upsert-mode-enabled": String(upsert.control.checked),
     "iceberg.control.commit.interval-ms": "30000",
     ...(upsert.control.checked

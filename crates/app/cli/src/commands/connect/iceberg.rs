@@ -93,7 +93,6 @@ fn config(arguments: &Arguments) -> Value {
         "iceberg.tables": table,
         "iceberg.tables.auto-create-enabled": "true",
         "iceberg.tables.evolve-schema-enabled": "true",
-        "iceberg.tables.replace-null-with-default": "false",
         "iceberg.tables.upsert-mode-enabled": upsert.to_string(),
         "iceberg.control.commit.interval-ms": "30000",
         "key.converter": "StringConverter",
@@ -128,20 +127,16 @@ fn config(arguments: &Arguments) -> Value {
 }
 
 impl Format {
-    /// Sets a converter that keeps nulls, also in fields with a default.
     fn configure(self, converter: &str, config: &mut Value) {
-        let (class, setting, value) = match self {
-            Self::Json => ("JsonConverter", "schemas.enable", "false"),
-            Self::ConnectJson => ("JsonConverter", "replace.null.with.default", "false"),
-            Self::Avro => ("AvroConverter", "ignore.default.for.nullables", "true"),
-            Self::Protobuf => ("ProtobufConverter", "ignore.default.for.nullables", "true"),
-            Self::JsonSchema => (
-                "JsonSchemaConverter",
-                "ignore.default.for.nullables",
-                "true",
-            ),
+        let class = match self {
+            Self::Json | Self::ConnectJson => "JsonConverter",
+            Self::Avro => "AvroConverter",
+            Self::Protobuf => "ProtobufConverter",
+            Self::JsonSchema => "JsonSchemaConverter",
         };
         config[converter] = class.into();
-        config[format!("{converter}.{setting}")] = value.into();
+        if matches!(self, Self::Json) {
+            config[format!("{converter}.schemas.enable")] = "false".into();
+        }
     }
 }

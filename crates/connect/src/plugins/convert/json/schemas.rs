@@ -1,7 +1,7 @@
 //! Schemas as JSON: `{"type": "struct", "fields": [...], "optional": false}`.
 
 use super::{
-    decode,
+    Defaults, decode,
     reader::Reader,
     write::{Encoder, Writer},
 };
@@ -46,7 +46,7 @@ impl SchemaCache {
     pub(super) fn read_next(
         &self,
         reader: &mut Reader<'_>,
-        defaults: bool,
+        defaults: Defaults,
     ) -> Result<Option<Arc<Schema>>> {
         let buffer = reader.buffer();
         let start = reader.position();
@@ -73,7 +73,7 @@ impl SchemaCache {
         &self,
         buffer: &Arc<Bytes>,
         range: Range<usize>,
-        defaults: bool,
+        defaults: Defaults,
     ) -> Result<Option<Arc<Schema>>> {
         let text = &buffer[range];
         if let Some(known) = lock(&self.by_text).get(text) {
@@ -232,7 +232,7 @@ impl Members<'_> {
     }
 
     /// The schema in this member. `missing` is the error if there is none.
-    fn schema(&self, name: &str, missing: &str, defaults: bool) -> Result<Schema> {
+    fn schema(&self, name: &str, missing: &str, defaults: Defaults) -> Result<Schema> {
         let schema = self
             .reader(name)
             .map(|reader| read(&reader, defaults))
@@ -242,7 +242,7 @@ impl Members<'_> {
     }
 }
 
-fn read(reader: &Reader<'_>, defaults: bool) -> Result<Option<Schema>> {
+fn read(reader: &Reader<'_>, defaults: Defaults) -> Result<Option<Schema>> {
     let no_type = || Error::new("Schema must contain 'type' field");
     let mut inside = reader.at(reader.position());
     match inside.token()? {
@@ -289,7 +289,7 @@ fn read(reader: &Reader<'_>, defaults: bool) -> Result<Option<Schema>> {
     with_details(schema, &members, defaults).map(Some)
 }
 
-fn read_struct(members: &Members<'_>, defaults: bool) -> Result<Schema> {
+fn read_struct(members: &Members<'_>, defaults: Defaults) -> Result<Schema> {
     let no_fields = || Error::new("Struct schema's \"fields\" argument is not an array.");
     let mut list = members.reader("fields").ok_or_else(no_fields)?;
     let Token::Array = list.token()? else {
@@ -324,7 +324,7 @@ fn read_struct(members: &Members<'_>, defaults: bool) -> Result<Schema> {
     Ok(all.build()?)
 }
 
-fn with_details(mut schema: Schema, members: &Members<'_>, defaults: bool) -> Result<Schema> {
+fn with_details(mut schema: Schema, members: &Members<'_>, defaults: Defaults) -> Result<Schema> {
     schema = schema.with_optional(members.token("optional") == Some(Token::Boolean(true)));
     if let Some(Token::Number(version)) = members.token("version") {
         schema = schema.with_version(version.parse::<i32>().ok());

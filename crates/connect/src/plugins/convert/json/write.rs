@@ -1,5 +1,6 @@
 //! Writes values as JSON, with the bytes that Java's converter writes.
 
+use super::Defaults;
 use crate::{Error, Result};
 use schema::{
     data::{Decimal, Kind, Logical, Schema, Value},
@@ -11,8 +12,7 @@ pub(super) type Writer<'a> = json::Writer<'a, Vec<u8>>;
 /// The settings that decide how values are written.
 pub(super) struct Encoder {
     pub(super) numeric_decimals: bool,
-    /// Whether a null becomes the default of its field.
-    pub(super) defaults: bool,
+    pub(super) defaults: Defaults,
 }
 
 impl Encoder {
@@ -26,8 +26,8 @@ impl Encoder {
             return self.write_plain(out, value);
         };
         if value.is_null() {
-            return match schema.default() {
-                Some(default) if self.defaults => self.write(out, Some(schema), default),
+            return match self.defaults.for_null(schema) {
+                Some(default) => self.write(out, Some(schema), default),
                 _ if schema.is_optional() => self.write_plain(out, value),
                 _ => Err(Error::new(
                     "Conversion error: null value for field that is required and has no default \

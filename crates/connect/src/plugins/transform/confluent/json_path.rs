@@ -124,7 +124,7 @@ fn children(node: View<'_>) -> Vec<View<'_>> {
             .iter()
             .map(|(_, value)| element(node, value))
             .collect(),
-        _ => node.fields().map(|(_, field)| field.or_default()).collect(),
+        _ => node.fields().map(|(_, field)| field).collect(),
     }
 }
 
@@ -145,7 +145,7 @@ fn element<'a>(parent: View<'a>, value: &'a Value) -> View<'a> {
 impl Selector {
     fn select<'a>(&self, node: View<'a>) -> Option<View<'a>> {
         match self {
-            Self::Name(name) => node.get(name).map(View::or_default),
+            Self::Name(name) => node.get(name),
             Self::Index(index) => {
                 let items = node.value.as_array()?;
                 let start = if *index < 0 { items.len() } else { 0 };

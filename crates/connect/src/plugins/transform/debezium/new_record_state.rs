@@ -69,7 +69,7 @@ pub(super) fn definition() -> ConfigDef {
         ),
         flag(
             REPLACE_NULL,
-            true,
+            false,
             "Whether a null field that has a default value gets that value when deletes are \
              rewritten.",
         ),

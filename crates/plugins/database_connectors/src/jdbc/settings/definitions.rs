@@ -407,8 +407,8 @@ pub(super) fn sink_keys() -> ConfigDef {
         list("fields.whitelist", "", "Fields of the value to write. Empty for all."),
         flag(
             "replace.null.with.default",
-            true,
-            "Writes the default of a field's schema where a record has null.",
+            false,
+            "Writes the default of a field's schema where an optional field has null.",
         ),
         optional(
             "string.output.value.column.name",

@@ -124,14 +124,10 @@ fn translate_debezium(config: &Config, settings: &mut Settings) {
 
     set_quoting(settings, config.boolean("quote.identifiers"));
     let evolves = config.string("schema.evolution") == "basic";
-    for (key, value) in [
-        ("auto.create", evolves),
-        ("auto.evolve", evolves),
-        ("replace.null.with.default", false),
-    ] {
+    for key in ["auto.create", "auto.evolve"] {
         settings
             .entry(key.to_owned())
-            .or_insert_with(|| value.to_string());
+            .or_insert_with(|| evolves.to_string());
     }
 }
 
@@ -179,11 +175,6 @@ fn debezium_definition() -> ConfigDef {
             "quote.identifiers",
             false,
             "Puts all names into quotes, so that their case counts.",
-        ),
-        flag(
-            "replace.null.with.default",
-            false,
-            "Writes the default of a field's schema where a flattened row has null.",
         ),
         list(
             "field.include.list",
