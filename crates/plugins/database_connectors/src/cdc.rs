@@ -62,7 +62,7 @@ pub use self::{
     events::{context_headers, times},
     field::{named, structure},
     flavor::common_source_fields,
-    settings::{adjustment, common_policy},
+    settings::{adjustment, common_policy, tolerates_divergence},
     table::transaction_block,
 };
 

@@ -59,6 +59,8 @@ pub(super) enum Effect {
     None,
     /// Count it as dropped, and show this reason.
     Dropped(String),
+    /// Documents have come or gone without events. Stop until somebody accepts that.
+    Diverged(String),
     /// Make the copy that this signal asks for.
     Copy(String),
 }

@@ -189,7 +189,7 @@ async fn check(
             which == Which::Postgres
                 && (reason.contains("is active for PID") || reason.contains("silent"))
         }
-        (Connector::Capture, Recreate | Silence) | (Connector::Sink, Restore | Recreate) => {
+        (Connector::Capture, Silence) | (Connector::Sink, Restore | Recreate) => {
             outcome == Outcome::Complete
         }
         (Connector::Sink, _) | (Connector::Source, Silence) => {

@@ -17,6 +17,8 @@ use std::time::Instant;
 
 const TABLE: &str = "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1);";
 const FILTERED: (&str, &str) = ("publication.autocreate.mode", "filtered");
+/// With this, it is only a warning if rows come or go without events.
+const LENIENT: (&str, &str) = ("skipped.operations", "t");
 
 /// Returns a task that has read the snapshot of [`TABLE`].
 async fn started(database: &Database, more: &[(&str, &str)]) -> (Capture, Settings) {
@@ -70,7 +72,7 @@ async fn a_table_that_drops_out_of_the_publication_is_a_loss() {
             checks.push(async move {
                 let database = database(Which::Postgres).await;
                 let (mut capture, settings) =
-                    started(&database, &[FILTERED, ("table.include.list", "public.t")]).await;
+                    started(&database, &[FILTERED, LENIENT, ("table.include.list", "public.t")]).await;
                 for sql in [before, "INSERT INTO t VALUES (2)", after] {
                     database.run(sql).await;
                 }
@@ -371,7 +373,7 @@ async fn a_table_that_is_swapped_during_the_snapshot_has_its_rows_on_mariadb() {
             .run(&format!("{TABLE} CREATE TABLE ghost LIKE t"))
             .await;
         let mut capture =
-            Capture::new(&settings(&database, &[("table.include.list", "NS.t")])).await;
+            Capture::new(&settings(&database, &[LENIENT, ("table.include.list", "NS.t")])).await;
         database
             .run(&format!(
                 "INSERT INTO ghost SELECT * FROM t; FLUSH BINARY LOGS; {swap}"
@@ -458,7 +460,7 @@ async fn incremental_snapshots_take_keys_of_each_type_on_mariadb() {
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn a_publication_of_all_tables_hides_no_replaced_or_unlogged_table() {
     let database = database(Which::Postgres).await;
-    let (mut capture, _) = started(&database, &[]).await;
+    let (mut capture, _) = started(&database, &[LENIENT]).await;
     database
         .run("DROP TABLE t; CREATE UNLOGGED TABLE t (id int PRIMARY KEY)")
         .await;
@@ -468,14 +470,11 @@ async fn a_publication_of_all_tables_hides_no_replaced_or_unlogged_table() {
     capture.until_warning("unlogged tables").await;
 }
 
-/// Runs statements while the task is stopped. It then warns, or fails if the settings ask for that.
+/// Runs statements while the task is stopped. It then fails, or warns if the settings ask for that.
 /// Without a `reason`, it does neither.
 async fn check_divergence(database: &Database, more: &[(&str, &str)], cases: &[(&[&str], &str)]) {
-    let (mut capture, lenient) = started(database, more).await;
-    let strict = settings(
-        database,
-        &[more, &[("mainstem.fail.on.divergence", "true")]].concat(),
-    );
+    let (mut capture, lenient) = started(database, &[more, &[LENIENT]].concat()).await;
+    let strict = settings(database, more);
     for ((statements, reason), id) in cases.iter().zip(2..) {
         let offsets = std::mem::take(&mut capture.offsets);
         drop(capture);
@@ -522,6 +521,19 @@ async fn swaps_and_skipped_truncates_are_noticed(which: Which) {
     .await;
 }
 on_each_server!(swaps_and_skipped_truncates_are_noticed);
+
+async fn a_truncate_stops_a_task_that_takes_snapshots_when_needed(which: Which) {
+    let database = database(which).await;
+    let (mut capture, _) = started(&database, &[("snapshot.mode", "when_needed")]).await;
+    database.run("TRUNCATE t").await;
+
+    let error = capture.failure().await;
+    assert!(
+        error.loss_id().is_some() && error.to_string().contains("was truncated"),
+        "{error}"
+    );
+}
+on_each_server!(a_truncate_stops_a_task_that_takes_snapshots_when_needed);
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
@@ -575,7 +587,7 @@ async fn only_a_dropped_database_with_captured_tables_is_noticed_on_mariadb() {
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn a_new_table_whose_rows_cannot_be_checked_is_named_and_watched() {
     let database = database(Which::Postgres).await;
-    let (mut capture, _) = started(&database, &[]).await;
+    let (mut capture, _) = started(&database, &[LENIENT]).await;
     database
         .run(
             "ALTER FUNCTION pg_catalog.age(xid) RENAME TO gone; CREATE TABLE new (id int PRIMARY \
@@ -603,7 +615,7 @@ async fn a_swap_among_more_tables_than_an_offset_lists_is_noticed() {
 
     let (mut capture, settings) = started(
         &database,
-        &[("snapshot.include.collection.list", "public.t")],
+        &[LENIENT, ("snapshot.include.collection.list", "public.t")],
     )
     .await;
     let swap =

@@ -93,7 +93,8 @@ const CHANGES: [(&str, &str); 3] = [
     ("max.batch.size", "1"),
 ];
 
-const FILTERS: [(&str, &str); 12] = [
+const FILTERS: [(&str, &str); 13] = [
+    ("skipped.operations", "t"),
     ("table.exclude.list", "NS.documents,NS.later"),
     (
         "column.exclude.list",

@@ -212,7 +212,7 @@ on_each_server!(a_signal_starts_a_snapshot_that_survives_restarts_under_changes)
 async fn old_changes_keep_the_columns_of_their_time(which: Which) {
     let database = database(which).await;
     database.run(NOTES).await;
-    let settings = settings(&database, &[("snapshot.mode", "never")]);
+    let settings = settings(&database, &[("snapshot.mode", "never"), ("skipped.operations", "t")]);
     let from = Capture::new(&settings).await.offsets;
     let required = if which == Which::Postgres {
         "ALTER note SET NOT NULL"

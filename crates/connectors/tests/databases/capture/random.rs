@@ -275,6 +275,7 @@ async fn the_copy_equals_the_source_or_the_task_says_why(which: Which) {
         ("incremental.snapshot.chunk.size", "7"),
         ("max.batch.size", "3"),
         ("heartbeat.interval.ms", "100"),
+        ("skipped.operations", "t"),
     ];
     more.extend((which == Which::Postgres).then_some(("publication.autocreate.mode", "filtered")));
     let settings = settings(&database, &more);

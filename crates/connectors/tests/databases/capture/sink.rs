@@ -186,6 +186,26 @@ async fn each_class_takes_events_without_schemas() {
     }
 }
 
+#[tokio::test]
+async fn debeziums_class_skips_a_delete_only_if_it_is_told_to() {
+    let target = Database::new(Which::Sqlite).await;
+    target.run("CREATE TABLE t (id int PRIMARY KEY)").await;
+    let key = Data::schemaless(Value::map([("id", 1)]));
+    let tombstone = [record("t", 0, key, Data::null())];
+
+    let more = [
+        ("primary.key.mode", "record_key"),
+        ("delete.enabled", "false"),
+    ];
+    let mut settings = sink_settings(&target, DEBEZIUM, &more);
+    let skipped = put(&mut *sink(&settings), &tombstone).await.unwrap();
+    assert!(skipped.rejected.is_empty());
+
+    settings.remove("delete.enabled");
+    let refused = put(&mut *sink(&settings), &tombstone).await.unwrap();
+    assert_eq!(refused.rejected.len(), 1);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn the_manuals_example_keeps_a_copy_equal() {

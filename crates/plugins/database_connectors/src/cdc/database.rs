@@ -111,6 +111,9 @@ pub(super) struct Origin {
 pub(super) const GAP: &str = "gap";
 /// The log cannot be read past the gap; see [`Database::skip_log`].
 pub(super) const IMPASSABLE_GAP: &str = "impassable-gap";
+/// Rows have come or gone without events. The log is skipped too, because it would bring the same
+/// statement again.
+pub(super) const DIVERGENCE: &str = "divergence";
 
 /// What a look at the database has found while its log is read.
 #[derive(Debug, Default)]

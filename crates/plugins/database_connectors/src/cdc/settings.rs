@@ -57,7 +57,8 @@ pub(super) struct Settings {
     pub(super) report: Arc<Report>,
     /// Set if it writes the tables of `CREATE SOURCE`.
     pub(super) source: Option<Source>,
-    pub(super) fails_on_divergence: bool,
+    /// Whether rows may come or go without events, because somebody has chosen to skip truncates.
+    pub(super) tolerates_divergence: bool,
     pub(super) address: Address,
     pub(super) initial_statements: Vec<String>,
     pub(super) max_retries: Option<u64>,
@@ -177,7 +178,7 @@ impl Settings {
             flavor,
             report: Arc::new(Report::new(name.clone())),
             source: None,
-            fails_on_divergence: config.boolean("mainstem.fail.on.divergence"),
+            tolerates_divergence: tolerates_divergence(config),
             name,
             address: address(config, flavor),
             initial_statements: statements.collect(),
@@ -313,6 +314,13 @@ impl Settings {
 
         self.signal_table.as_ref() == Some(id) || self.captures(id)
     }
+}
+
+/// Whether `skipped.operations` is set, and has truncates. Its default has them too, but nobody has
+/// chosen that.
+pub fn tolerates_divergence(config: &Config) -> bool {
+    const KEY: &str = "skipped.operations";
+    config.settings().contains_key(KEY) && config.list(KEY).iter().any(|code| code == "t")
 }
 
 pub(super) fn optional(config: &Config, key: &str) -> Option<String> {

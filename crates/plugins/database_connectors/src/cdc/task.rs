@@ -6,7 +6,7 @@
 //! commit was, and covers no later loss.
 
 use super::{
-    database::{self, GAP, IMPASSABLE_GAP},
+    database::{self, DIVERGENCE, GAP, IMPASSABLE_GAP},
     events::Events,
     flavor::Flavor,
     migrated::Migrated,
@@ -132,11 +132,13 @@ impl Task {
 
     async fn connect(&mut self, occasion: Occasion) -> Result<()> {
         let mut reader = Reader::open(&self.settings, self.offset.as_ref(), occasion).await?;
-        check_divergence(&self.settings)?;
         if matches!(occasion, Occasion::Recovery { .. }) {
+            // The new snapshot covers what was found so far.
+            self.settings.report.take_divergence();
             (self.generation, self.offset, self.reported, self.committed) =
                 (new_generation(), None, None, None);
         }
+        check_divergence(&self.settings)?;
 
         reader.generation.clone_from(&self.generation);
         // A new connection does not end the silence, because the server can still refuse its log.
@@ -168,23 +170,21 @@ impl Task {
     fn recover(&mut self, kind: &str) {
         self.settings.report.take_divergence();
         self.phase = Phase::Connecting(Occasion::Recovery {
-            skips_log: kind == IMPASSABLE_GAP,
+            skips_log: kind != GAP,
         });
     }
 
-    /// Fails for good, unless the settings ask for a new snapshot.
+    /// Fails for good, unless the settings ask for a new snapshot after a gap.
     fn handle_loss(&mut self, kind: &str, reason: &Error) -> Error {
         let sequel = match self.settings.snapshot_mode {
-            SnapshotMode::WhenNeeded | SnapshotMode::Always => {
+            SnapshotMode::WhenNeeded | SnapshotMode::Always if kind != DIVERGENCE => {
                 let message = format!("a new snapshot follows, and deletes are lost: {reason}");
                 self.settings.report.warn(message.clone());
                 self.recover(kind);
                 return Error::retriable(message);
             }
             SnapshotMode::NoData => "the task goes on without them",
-            SnapshotMode::Initial | SnapshotMode::InitialOnly => {
-                "a new snapshot follows, which deletes no rows from the topics"
-            }
+            _ => "a new snapshot follows, which deletes no rows from the topics",
         };
         self.phase = Phase::Connecting(Occasion::Reconnect);
         Error::loss(
@@ -229,13 +229,17 @@ impl Task {
     }
 }
 
-/// The loss is impassable, because the log would bring the same statement again.
 fn check_divergence(settings: &Settings) -> Result<()> {
-    let reason = settings
-        .report
-        .take_divergence()
-        .filter(|_| settings.fails_on_divergence);
-    reason.map_or(Ok(()), |reason| Err(Error::loss(IMPASSABLE_GAP, reason)))
+    match settings.report.take_divergence() {
+        Some(reason) if !settings.tolerates_divergence => Err(Error::loss(
+            DIVERGENCE,
+            format!(
+                "{reason} (for sinks that apply truncates, set skipped.operations=none; with `t`, \
+                 the task goes on in such cases, and copies keep their rows)"
+            ),
+        )),
+        _ => Ok(()),
+    }
 }
 
 fn new_generation() -> String {
@@ -281,7 +285,7 @@ impl SourceTask for Task {
             .offset
             .as_ref()
             .map_or_else(new_generation, generation_of);
-        if let Some(kind) = [IMPASSABLE_GAP, GAP]
+        if let Some(kind) = [DIVERGENCE, IMPASSABLE_GAP, GAP]
             .into_iter()
             .find(|kind| self.accepted.contains(&self.loss_id(kind)))
         {

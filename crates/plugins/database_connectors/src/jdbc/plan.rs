@@ -75,6 +75,10 @@ pub(crate) struct Rules {
     /// Whether all schemas name their types as in change events, which those of SQL's events do.
     pub(crate) has_named_types: bool,
     pub(crate) truncate: bool,
+    /// Whether Debezium's class is told to skip these events. Otherwise they are bad records,
+    /// unless they are enabled.
+    pub(crate) skips_deletes: bool,
+    pub(crate) skips_truncates: bool,
     /// `field.include.list` and `field.exclude.list`. A field without a topic counts for all.
     pub(crate) included: Vec<(Option<String>, String)>,
     pub(crate) excluded: Vec<(Option<String>, String)>,
@@ -353,9 +357,8 @@ impl Rules {
         let operation = event.map(|event| event.operation);
         let is_delete = operation == Some(Operation::Delete) || record.record.value.value.is_null();
         match operation {
-            _ if !self.is_debezium => None,
-            Some(Operation::Truncate) => (!self.truncate).then_some("truncate.enabled"),
-            _ => (is_delete && !self.delete).then_some("delete.enabled"),
+            Some(Operation::Truncate) => self.skips_truncates.then_some("truncate.enabled"),
+            _ => (is_delete && self.skips_deletes).then_some("delete.enabled"),
         }
     }
 
@@ -397,7 +400,7 @@ impl Rules {
 
         if operation == Some(Operation::Truncate) {
             let advice = "the record is a truncate event; use Debezium's sink class with \
-                 truncate.enabled=true";
+                 truncate.enabled=true to delete all rows, or with false to skip it";
             return self
                 .truncate
                 .then(|| row(Change::Delete, Vec::new(), Vec::new()))

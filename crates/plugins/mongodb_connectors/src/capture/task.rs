@@ -349,6 +349,10 @@ impl Task {
                 .convert(&mut document, part.map(|it| &it.from), &mut records)
             {
                 Ok(effect) => {
+                    if let Err(loss) = self.check_divergence(&effect, &document) {
+                        self.failure = Some(loss);
+                        return Ok(self.with_position(records));
+                    }
                     if records.len() > before {
                         self.position.copied = reached;
                     }
@@ -374,10 +378,22 @@ impl Task {
         Ok(self.with_position(records))
     }
 
+    /// The loss is named after the event's resume token, so that accepting it passes only this one.
+    fn check_divergence(&self, effect: &Effect, event: &Document) -> Result<()> {
+        let Effect::Diverged(reason) = effect else {
+            return Ok(());
+        };
+        let id = format!("event {}", event.text("_id._data").unwrap_or_default());
+        let message = format!("{reason} (skipped.operations=t goes on in such cases)");
+        self.accepted.check(&id, &message)
+    }
+
     fn apply(&mut self, effect: Effect) {
         match effect {
             Effect::None => {}
-            Effect::Dropped(reason) => report::count_dropped(&mut self.progress, reason),
+            Effect::Dropped(reason) | Effect::Diverged(reason) => {
+                report::count_dropped(&mut self.progress, reason);
+            }
             Effect::Copy(signal) => {
                 self.position.copied = None;
                 (self.position.copy, self.phase, self.cursor) =

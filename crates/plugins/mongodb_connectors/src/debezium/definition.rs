@@ -120,7 +120,8 @@ pub(crate) fn definition() -> ConfigDef {
         list(
             "skipped.operations",
             "t",
-            "Operations without events: `c`, `u` or `d`.",
+            "Operations without events: `c`, `u` or `d`. Unless this is set and has `t`, it is a \
+             loss if a captured collection is dropped, renamed or replaced.",
         ),
         optional(
             "cursor.pipeline",

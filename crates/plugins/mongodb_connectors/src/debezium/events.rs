@@ -20,7 +20,7 @@ use connect_api::{
 };
 use database_connectors::cdc::{
     adjustment, common_source_fields, context_headers, named, names, now, structure, times,
-    transaction_block,
+    tolerates_divergence, transaction_block,
 };
 use schema::data::{Data, Schema, Value};
 use std::{collections::BTreeMap, sync::Arc};
@@ -225,6 +225,14 @@ impl Events {
         })
     }
 
+    fn divergence(&self, reason: String) -> Effect {
+        if tolerates_divergence(&self.config) {
+            Effect::Dropped(reason)
+        } else {
+            Effect::Diverged(reason)
+        }
+    }
+
     fn source(&self, namespace: &Namespace, event: &Document, is_snapshot: bool) -> Value {
         let time = event.timestamp("clusterTime");
         let wall_time = if let Some(Bson::Date(millis)) = event.get("wallTime") {
@@ -301,7 +309,7 @@ impl Format for Events {
                 ["to.db", "to.coll"].map(|path| event.text(path).unwrap_or_default());
             let target = Namespace::new(database, name);
             if self.selection.allows(&target) {
-                return Ok(Effect::Dropped(format!(
+                return Ok(self.divergence(format!(
                     "`{target}` was replaced by `$out` or a `rename`, which gives no event, so its \
                      topic differs from it; take a snapshot with a signal"
                 )));
@@ -322,7 +330,7 @@ impl Format for Events {
                 )));
             }
             other => {
-                return Ok(Effect::Dropped(format!(
+                return Ok(self.divergence(format!(
                     "the operation `{other}` on `{namespace}` gives no event, so its topic \
                      differs from it"
                 )));

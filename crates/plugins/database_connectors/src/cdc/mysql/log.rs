@@ -7,7 +7,6 @@ use super::{
     super::{
         database::{Change, Entry, Operation},
         names::TableId,
-        report::Report,
         settings::{OnFailure, Settings},
         table::{Column, Description},
     },
@@ -400,18 +399,10 @@ impl Log {
                 format!("on `{table}`")
             });
             // Tools write such statements every second, which is too often for a new snapshot.
-            let note = if self.settings.source.is_some() {
-                Report::warn
-            } else {
-                Report::note_divergence
-            };
-            note(
-                &self.settings.report,
-                format!(
-                    "the log has a statement {subject} in place of its rows, and lacks what that has \
+            self.settings.report.warn(format!(
+                "the log has a statement {subject} in place of its rows, and lacks what that has \
                  changed in captured tables; keep binlog_format at ROW in all sessions"
-                ),
-            );
+            ));
         }
     }
 

@@ -403,15 +403,10 @@ fn events() -> Vec<Key> {
             "skipped.operations",
             "t",
             "Operations without events: `c` (insert), `u` (update), `d` (delete), `t` \
-             (truncate), or `none`.",
+             (truncate), or `none`. Unless this is set and has `t`, it is a loss if rows come or \
+             go without events, as by a skipped truncate or a dropped partition.",
         )
         .one_of(&["c", "u", "d", "t", "none"]),
-        flag(
-            "mainstem.fail.on.divergence",
-            false,
-            "Whether the task fails with a loss if rows may have changed without events, as by a \
-             skipped truncate or a swap of tables. Otherwise it warns.",
-        ),
         flag(
             "skip.messages.without.change",
             false,

@@ -67,6 +67,11 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
 /// Each with the values that ask for what happens anyway, and the reason.
 const REFUSED: &[(&str, &[&str], &str)] = &[
     ("converters", &[], NO_CLASSES),
+    (
+        "mainstem.fail.on.divergence",
+        &["true"],
+        "set skipped.operations=t in its place",
+    ),
     ("post.processors", &[], NO_CLASSES),
     ("sourceinfo.struct.maker", &[], NO_CLASSES),
     (

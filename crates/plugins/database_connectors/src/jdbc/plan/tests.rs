@@ -24,6 +24,8 @@ fn rules() -> Rules {
         is_debezium: false,
         has_named_types: false,
         truncate: false,
+        skips_deletes: false,
+        skips_truncates: false,
         included: Vec::new(),
         excluded: Vec::new(),
         tables_of_topics: Vec::new(),

@@ -91,6 +91,8 @@ impl Sink {
                 is_debezium: false,
                 has_named_types: config.settings().contains_key(EVENT_TARGET),
                 truncate: false,
+                skips_deletes: false,
+                skips_truncates: false,
                 included: Vec::new(),
                 excluded: Vec::new(),
                 tables_of_topics: Vec::new(),

@@ -81,7 +81,12 @@ impl Vendor {
             let fields = |key| config.list(key).iter().map(|entry| scoped(entry)).collect();
             (rules.included, rules.excluded) =
                 (fields("field.include.list"), fields("field.exclude.list"));
-            (rules.is_debezium, rules.truncate) = (true, config.boolean("truncate.enabled"));
+            rules.is_debezium = true;
+            rules.truncate = config.boolean("truncate.enabled");
+
+            let is_turned_off = |key| config.settings().contains_key(key) && !config.boolean(key);
+            rules.skips_deletes = is_turned_off("delete.enabled");
+            rules.skips_truncates = is_turned_off("truncate.enabled");
         } else {
             for entry in config.list("topics.to.tables.mapping") {
                 let wrong = || {
@@ -169,7 +174,8 @@ fn debezium_definition() -> ConfigDef {
         flag(
             "truncate.enabled",
             false,
-            "Deletes all rows of a table at a truncate event. Otherwise the event is skipped.",
+            "Deletes all rows of a table at a truncate event. `false` skips the event. If this is \
+             not set, it is a bad record.",
         ),
         flag(
             "quote.identifiers",
