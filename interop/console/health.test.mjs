@@ -216,7 +216,7 @@ fault("a sink whose service is down", async (t) => {
 
 fault("a sink whose records were deleted", async () => {
   await run("produce gap a");
-  await sink("gap", { "errors.deleted.records": "fail" });
+  await sink("gap", {});
   await eventually("it has begun", () => lines("gap") === "a\n");
   await run("connect stop gap");
   await eventually("it has left", async () =>

@@ -368,9 +368,9 @@ fn sink(definition: ConfigDef) -> ConfigDef {
         )
         .define(crate::config_def::keys::choice(
             "errors.deleted.records",
-            &["warn", "fail"],
-            "What a task does if Kafka has deleted records before it wrote them. `warn` shows \
-             that in its status. `fail` makes it a loss.",
+            &["fail", "warn"],
+            "What a task does if Kafka has deleted records before it wrote them. `fail` makes it a \
+             loss. `warn` only shows that in its status.",
         ))
 }
 

@@ -232,7 +232,9 @@ async fn a_sink_reads_a_new_topic_of_the_same_name_from_its_beginning() {
     place
         .commit(3, json!({"topic_id": "of an earlier topic"}).to_string())
         .await;
-    place.collect("t", &[]).await;
+    place
+        .collect("t", &[("errors.deleted.records", "warn")])
+        .await;
     place.has_taken(0..5).await;
     Admin::new(&place.cluster().await)
         .delete_topic("t")
@@ -245,7 +247,7 @@ async fn a_sink_reads_a_new_topic_of_the_same_name_from_its_beginning() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn records_that_were_deleted_unread_are_a_warning_or_a_loss() {
-    for behavior in ["warn", "fail"] {
+    for settings in [&[("errors.deleted.records", "warn")][..], &[]] {
         let place = Fixture::new();
         place.produce(0..9).await;
         place.commit(2, String::new()).await;
@@ -255,11 +257,9 @@ async fn records_that_were_deleted_unread_are_a_warning_or_a_loss() {
             .await
             .all::<Vec<_>>()
             .unwrap();
-        place
-            .collect("t", &[("errors.deleted.records", behavior)])
-            .await;
+        place.collect("t", settings).await;
 
-        if behavior == "fail" {
+        if settings.is_empty() {
             assert!(
                 place
                     .state("collect", State::Failed)
@@ -276,7 +276,7 @@ async fn records_that_were_deleted_unread_are_a_warning_or_a_loss() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_topic_that_was_created_again_under_a_stopped_sink_is_a_warning_or_a_loss() {
-    for behavior in ["warn", "fail"] {
+    for settings in [&[("errors.deleted.records", "warn")][..], &[]] {
         let mut place = Fixture::new();
         place.produce(0..5).await;
         place.collect("t", &[]).await;
@@ -287,11 +287,9 @@ async fn a_topic_that_was_created_again_under_a_stopped_sink_is_a_warning_or_a_l
             .await
             .unwrap();
         place.produce(5..20).await;
-        place
-            .collect("t", &[("errors.deleted.records", behavior)])
-            .await;
+        place.collect("t", settings).await;
 
-        if behavior == "fail" {
+        if settings.is_empty() {
             assert!(
                 place
                     .state("collect", State::Failed)
