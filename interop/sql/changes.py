@@ -283,8 +283,11 @@ def a_file_of_queries_is_edited(it: Service) -> None:
 @case
 def deleted_input_is_reported_until_it_is_accepted(it: Service) -> None:
     it.source("s")
-    it.sql("CREATE TABLE t AS SELECT k, COUNT(*) AS n FROM s GROUP BY k")
-    it.sql("SET 'mainstem.fail.on.lost.input'='true'; CREATE STREAM c AS SELECT * FROM s")
+    it.sql("CREATE STREAM c AS SELECT * FROM s")
+    it.sql(
+        "SET 'mainstem.fail.on.lost.input'='false';"
+        " CREATE TABLE t AS SELECT k, COUNT(*) AS n FROM s GROUP BY k"
+    )
     it.send("s", ticks(0, 100))
     it.expect("SELECT n FROM t", [100])
     it.expect("SELECT COUNT(*) FROM c", [100])
@@ -297,7 +300,9 @@ def deleted_input_is_reported_until_it_is_accepted(it: Service) -> None:
     it.tool("kafka-delete-records", "--offset-json-file", str(file))
     it.server.start()
     it.expect("SELECT n FROM t", [150])
-    until_matches(lambda: it.sql("SHOW QUERIES"), "mainstem.fail.on.lost.input=false")
+    until_matches(lambda: it.sql("SHOW QUERIES"), "were deleted before they were read")
+    it.sql("ALTER QUERY c ACCEPT LOSS")
+    it.expect("SELECT COUNT(*) FROM c", [150])
     it.sql("DROP STREAM c")
 
     it.restart()

@@ -3,7 +3,7 @@
 
 use super::logs::offsets;
 use crate::{
-    instance::shared::Shared,
+    instance::{settings::OnLoss, shared::Shared},
     model::{error::Error, ids::TaskId, log_fingerprint::LogFingerprint},
     planning::restore,
     processing::task::Task,
@@ -16,7 +16,7 @@ use client::{
 /// Logs a loss, or returns it as an error if the application must stop at one.
 pub(crate) fn report_loss(shared: &Shared, loss: &str) -> Result<(), Error> {
     let application = &shared.config.application_id;
-    if shared.tuning.fails_on_loss {
+    if shared.tuning.on_loss == OnLoss::Stop {
         return Err(Error::Group {
             application: application.clone(),
             reason: format!(

@@ -99,6 +99,29 @@ async fn a_strict_application_stops_before_it_counts_twice_and_runs_after_a_rese
     application.stop().await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn deleted_input_stops_the_application_until_it_is_accepted() {
+    let (place, admin) = after_first_run().await;
+    place.send("in", [("a".into(), "x".into())]).await;
+    admin
+        .delete_records(&[(TopicPartition::new("in", 0), 2)].into())
+        .await
+        .only()
+        .unwrap();
+
+    let error = start(&place, &[])
+        .await
+        .run_until(tokio::time::sleep(LIMIT))
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("were deleted before"), "{error}");
+
+    let now = testkit::now_ms().to_string();
+    let application = start(&place, &[("mainstem.accept.lost.input.until.ms", &now)]).await;
+    assert_eq!(count_after(&place, "b").await, "1");
+    application.stop().await.unwrap();
+}
+
 /// A power cut leaves this, because it keeps transactions and can lose plain records.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_input_that_has_lost_its_end_is_not_counted_again() {

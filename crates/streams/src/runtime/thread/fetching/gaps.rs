@@ -2,7 +2,11 @@
 use super::{Inputs, TaskSet};
 use crate::{
     cluster::positions::report_loss,
-    instance::{failures::has_lost_position, shared::now_ms},
+    instance::{
+        failures::has_lost_position,
+        settings::OnLoss,
+        shared::{Shared, now_ms},
+    },
     model::{drops::DropReason, error::Error},
 };
 use client::{
@@ -11,6 +15,31 @@ use client::{
     consumer::Start,
 };
 use std::time::SystemTime;
+
+/// An application that has stopped at a gap finds it again at its next start, which comes after the
+/// time that a person has accepted losses until. So that time counts for this much longer.
+const RESTART_ALLOWANCE_MS: i64 = 10 * 60 * 1000;
+
+/// Returns whether somebody has accepted that input was deleted unread. Otherwise it fails, unless
+/// the settings ask for a report only.
+fn check_deleted_input(shared: &Shared, loss: &str) -> Result<bool, Error> {
+    if shared.tuning.on_loss == OnLoss::Report {
+        return Ok(false);
+    }
+
+    let now = now_ms();
+    if shared.tuning.losses_accepted_until >= now - RESTART_ALLOWANCE_MS {
+        return Ok(true);
+    }
+    Err(Error::Group {
+        application: shared.config.application_id.clone(),
+        reason: format!(
+            "{loss}; to go on without them, start it within ten minutes with \
+             `mainstem.accept.lost.input.until.ms` at the present time, which is {now}, or in SQL \
+             run `ALTER QUERY ... ACCEPT LOSS`. That covers all gaps of those ten minutes"
+        ),
+    })
+}
 
 impl Inputs {
     pub(super) fn pass_gap(
@@ -40,10 +69,11 @@ impl Inputs {
                 let loss = format!(
                     "{count} offsets of {at}, from {offset} on, were deleted before they were read"
                 );
-                report_loss(shared, &format!("{loss}; the results lack them"))?;
+                let is_accepted = check_deleted_input(shared, &loss)?;
+                tracing::error!("{application}: {loss}; the results lack them");
 
                 shared.metrics.count_drops(vec![(DropReason::Lost, count)]);
-                if let Some(running) = tasks.active.get_mut(id) {
+                if !is_accepted && let Some(running) = tasks.active.get_mut(id) {
                     running.task.note_loss(count, now_ms());
                     running.has_worked = true;
                 }
