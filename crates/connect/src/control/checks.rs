@@ -279,7 +279,7 @@ impl Connect {
             let masks = Box::pin(async move { preview::misspelled_masks(&shared, &tried).await });
             // A system that is unavailable now is tried again by the task.
             for Finding { key, message } in isolated(masks).await.unwrap_or_default() {
-                let advice = "Otherwise it goes out in clear. If only some records have it, choose them \
+                let advice = "Otherwise the task stops. If only some records have it, choose them \
                      with a predicate";
                 infos.add_error(&key, secrets.hide(&format!("{message} {advice}")));
             }

@@ -243,7 +243,7 @@ impl Sender {
                     Some(record) => {
                         let letters = self.dead_letters.as_ref();
                         self.refused.extend(preparation::unreadable(
-                            &self.context,
+                            &mut self.context,
                             letters,
                             &record,
                             error,

@@ -1,16 +1,13 @@
 //! Pure: finds fields that a transformation names and that records do not have.
 //!
-//! Kafka's transformations ignore such fields. So a field would go out in clear if somebody
-//! misspelled its name in the settings of `MaskField`. The worker logs a warning at the first
-//! record, and a check of the configuration is an error. A source is not even created if the schema
-//! of its records has a similar name.
+//! Kafka's transformations ignore such fields. The worker logs a warning at the first record, and a
+//! check of the configuration is an error.
 //!
-//! A field can also disappear later, as when somebody renames a column. Its values then go out in
-//! clear, and [`HiddenFields`] notices that.
+//! That is not enough for a field that must be hidden, which would go out in clear if somebody
+//! misspelled its name or renamed its column. So [`HiddenFields`] lets no such record pass.
 
-use crate::{config_def::nearest, connector::Finding, record::Record};
+use crate::{Error, Result, config_def::nearest, connector::Finding};
 use schema::data::{Data, Schema, Value};
-use std::{collections::VecDeque, sync::Arc};
 
 /// Maximum number of records that are searched for a name.
 pub(crate) const MAX_SEARCHED_RECORDS: usize = 100;
@@ -95,17 +92,7 @@ impl NamedFields {
     /// Returns the names that no record had. There are none before the first record.
     pub(crate) fn missing(&self) -> Vec<Finding> {
         let finding = |(key, name): &(String, String)| {
-            let meant = nearest(name, self.known.iter().map(String::as_str));
-            let advice = match meant {
-                Some(meant) => format!("did you mean {meant}?"),
-                None => {
-                    format!(
-                        "known are {}",
-                        self.known[..self.known.len().min(MAX_LISTED_FIELDS)].join(", ")
-                    )
-                }
-            };
-
+            let advice = advice(name, self.known.iter().map(String::as_str));
             let records = if self.searched == 1 {
                 "the first record has"
             } else {
@@ -124,129 +111,93 @@ impl NamedFields {
     }
 }
 
-/// Notices when records no longer have a field that a transformation hides.
-///
-/// Only schemas tell that. A record without one can leave out any field.
+/// Refuses records in which a transformation cannot find a field that it should hide.
 #[derive(Debug)]
-pub(crate) struct HiddenFields {
-    /// What the settings of the transformation begin with.
-    prefix: String,
-    /// Settings, and the fields in them.
-    names: Vec<(String, String)>,
-    /// The last schema of each kind of record. Those of the last record are in front.
-    kinds: VecDeque<KindOfRecord>,
-}
+pub(crate) struct HiddenFields(Vec<HiddenField>);
 
-/// Records of one topic whose schemas have the same name, such as those of a table.
 #[derive(Debug)]
-struct KindOfRecord {
-    topic: Arc<str>,
-    schema: Arc<Schema>,
-    /// One for each hidden name.
-    fields: Vec<Presence>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Presence {
-    Never,
-    Present,
-    /// The field has disappeared, which is reported once.
-    Gone,
+struct HiddenField {
+    setting: String,
+    name: String,
+    has_matched: bool,
 }
 
 impl HiddenFields {
-    /// Maximum number of kinds of records that are tracked.
-    const MAX_KINDS: usize = 1000;
-
+    /// `prefix` is what the settings of the transformation begin with.
     pub(crate) fn new<'a>(
-        prefix: String,
+        prefix: &str,
         named: impl IntoIterator<Item = (&'static str, &'a str)>,
     ) -> Self {
-        let names = named
-            .into_iter()
-            .map(|(key, field)| (key.to_owned(), field.to_owned()))
-            .collect();
-        Self {
-            prefix,
-            names,
-            kinds: VecDeque::new(),
-        }
+        let field = |(key, name): (&str, &str)| HiddenField {
+            setting: format!("{prefix}{key}"),
+            name: name.to_owned(),
+            has_matched: false,
+        };
+        Self(named.into_iter().map(field).collect())
     }
 
-    /// Returns the fields that earlier records of this kind had.
-    pub(crate) fn lost(&mut self, record: &Record, data: &Data) -> Vec<Finding> {
-        let (Some(schema), Value::Struct(_), false) =
-            (&data.schema, &data.value, self.names.is_empty())
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether the data has all of the fields.
+    pub(crate) fn are_in(&self, data: &Data) -> bool {
+        self.0.iter().all(|field| data.get(&field.name).is_some())
+    }
+
+    /// Fails if a schema lacks one of the fields. A map can leave out any field,
+    /// so it is bad only until some record has had that one.
+    pub(crate) fn check(&mut self, data: &Data) -> Result<()> {
+        let schema = data.schema.as_deref();
+        let has_fields = matches!(data.value, Value::Struct(_) | Value::Map(_));
+        if !has_fields || schema.is_some_and(is_about_capture) {
+            return Ok(());
+        }
+
+        // The schema of a map says nothing about its keys.
+        let schema = schema.filter(|_| matches!(data.value, Value::Struct(_)));
+        for field in &mut self.0 {
+            let is_present = data.get(&field.name).is_some();
+            field.has_matched = is_present || field.has_matched && schema.is_none();
+        }
+        let Some(HiddenField { setting, name, .. }) = self.0.iter().find(|it| !it.has_matched)
         else {
-            return Vec::new();
+            return Ok(());
         };
 
-        let is_same =
-            |kind: &KindOfRecord| kind.topic == record.topic && kind.schema.name() == schema.name();
-        match self.kinds.iter().position(is_same) {
-            Some(index) => self.kinds.swap(0, index),
-            None => {
-                self.kinds.truncate(Self::MAX_KINDS - 1);
-                let topic = Arc::clone(&record.topic);
-                let schema = Arc::clone(schema);
-                let presence = |name| {
-                    schema
-                        .field(name)
-                        .map_or(Presence::Never, |_| Presence::Present)
-                };
-                let fields = self
-                    .names
-                    .iter()
-                    .map(|(_, name)| presence(name.as_str()))
-                    .collect();
-                self.kinds.push_front(KindOfRecord {
-                    topic,
-                    schema,
-                    fields,
-                });
-            }
-        }
+        let known = fields(data).unwrap_or_default();
+        let error = Error::new(format!(
+            "{setting}: the record has no field {name}, which could go out in clear under another \
+             name. If only some records have it, choose them with a predicate, or set \
+             {MISSING_FIELDS}=ignore; {}",
+            advice(name, known.iter().copied())
+        ));
+        // All records with this schema would fail, so skipping them is no help.
+        Err(match schema {
+            Some(_) => error.unrelated_to_record(),
+            None => error,
+        })
+    }
+}
 
-        let kind = &mut self.kinds[0];
-        if Arc::ptr_eq(&kind.schema, schema) {
-            return Vec::new();
-        }
+/// The setting of a connector that turns [`HiddenFields::check`] off.
+pub(crate) const MISSING_FIELDS: &str = "errors.missing.hidden.fields";
 
-        let mut lost = Vec::new();
-        for ((key, name), presence) in self.names.iter().zip(&mut kind.fields) {
-            let has_field = schema.field(name).is_some();
-            if has_field && *presence == Presence::Never {
-                *presence = Presence::Present;
-            } else if !has_field && *presence == Presence::Present {
-                *presence = Presence::Gone;
-                let fields = schema
-                    .fields()
-                    .into_iter()
-                    .flatten()
-                    .map(|field| field.name.as_str());
-                let new: Vec<_> = fields
-                    .filter(|field| kind.schema.field(field).is_none())
-                    .take(MAX_LISTED_FIELDS)
-                    .collect();
-                let new = if new.is_empty() {
-                    "none".to_owned()
-                } else {
-                    new.join(", ")
-                };
-                let message = format!(
-                    "the records of {} no longer have the field {name}. If it has another name \
-                     now, it goes out in clear. New fields: {new}",
-                    kind.topic
-                );
-                lost.push(Finding {
-                    key: format!("{}{key}", self.prefix),
-                    message,
-                });
-            }
-        }
+/// Whether it is one of Debezium's records without a row, such as a heartbeat.
+fn is_about_capture(schema: &Schema) -> bool {
+    schema
+        .name()
+        .is_some_and(|name| name.starts_with("io.debezium.connector."))
+}
 
-        kind.schema = Arc::clone(schema);
-        lost
+fn advice<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
+    let known = Vec::from_iter(known);
+    match nearest(name, known.iter().copied()) {
+        Some(meant) => format!("did you mean {meant}?"),
+        None => format!(
+            "known are {}",
+            known[..known.len().min(MAX_LISTED_FIELDS)].join(", ")
+        ),
     }
 }
 
@@ -323,51 +274,37 @@ mod tests {
         assert!(named.missing().is_empty() && named.is_done());
     }
 
+    fn hidden() -> HiddenFields {
+        HiddenFields::new("transforms.mask.", [("fields", "email")])
+    }
+
     #[test]
-    fn a_hidden_field_that_disappears_is_noticed() {
-        let mut hidden = HiddenFields::new(
-            "transforms.mask.".to_owned(),
-            [("fields", "email"), ("fields", "ssn")],
-        );
-        let mut lost = |table: &str, fields: &[&str]| {
-            let schema = fields.iter().fold(Schema::structure(), |all, field| {
-                all.field(*field, Schema::string())
-            });
-            let schema = schema.build().expect("the names differ").with_name(table);
-            let value = Value::Struct(fields.iter().map(|_| Value::Null).collect());
-            let record = Record::new(
-                "people",
-                Data {
-                    schema: Some(schema.into()),
-                    value,
-                },
-            );
-            texts(hidden.lost(&record, &record.value))
+    fn a_schema_must_have_each_hidden_field() {
+        let row = |name: &'static str, field: &'static str| {
+            let schema = Schema::structure().field(field, Schema::string());
+            let schema = schema.build().expect("it is one").with_name(name);
+            Data::new(schema, Value::Struct([Value::from("a")].into()))
         };
 
-        let none = [""; 0];
-        assert_eq!(lost("users", &["id", "email"]), none);
-        assert_eq!(lost("orders", &["id"]), none, "another table never had it");
-        assert_eq!(
-            lost("users", &["id", "mail"]),
-            [
-                "transforms.mask.fields: the records of people no longer have the field email. \
-              If it has another name now, it goes out in clear. New fields: mail"
-            ]
-        );
-        assert_eq!(lost("users", &["id", "email"]), none);
-        assert_eq!(
-            lost("users", &["id", "mail"]),
-            none,
-            "one message is enough"
-        );
-        assert_eq!(lost("orders", &["id", "ssn"]), none);
-        assert_eq!(lost("orders", &["id"]).len(), 1);
-        assert!(
-            hidden
-                .lost(&Record::new("people", Data::null()), &Data::null())
-                .is_empty()
-        );
+        let mut hidden = hidden();
+        assert!(hidden.check(&row("users", "email")).is_ok());
+        assert!(hidden.check(&Data::null()).is_ok());
+        let heartbeat = row("io.debezium.connector.common.Heartbeat", "ts_ms");
+        assert!(hidden.check(&heartbeat).is_ok());
+
+        let error = hidden.check(&row("users", "address")).unwrap_err();
+        assert!(error.is_unrelated_to_record());
+        assert!(error.to_string().contains("has no field email"), "{error}");
+    }
+
+    #[test]
+    fn records_without_a_schema_are_bad_until_one_has_the_hidden_field() {
+        let mut hidden = hidden();
+        let error = hidden.check(&record(&["id"])).unwrap_err();
+        assert!(!error.is_unrelated_to_record());
+
+        assert!(hidden.check(&record(&["id", "email"])).is_ok());
+        assert!(hidden.check(&record(&["id"])).is_ok());
     }
 
     #[test]

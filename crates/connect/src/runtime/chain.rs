@@ -11,7 +11,7 @@ use crate::{
     config_def::{Config, Settings, with_prefix},
     connector::{Converter, Finding, HeaderConverter, Predicate, Transformation},
     payload::{self, Parts},
-    plugins::named_fields::{HiddenFields, NamedFields},
+    plugins::named_fields::{HiddenFields, MISSING_FIELDS, NamedFields},
     record::{Header, Record},
     settings::connector,
 };
@@ -41,8 +41,8 @@ pub(crate) struct Chain {
     events: Option<EventConverter>,
     /// Fields that the first records do not have, until somebody asks for them.
     warnings: Vec<Finding>,
-    /// Fields to hide that records no longer have, until somebody asks for them.
-    lost: Vec<Finding>,
+    /// Whether a record passes although it lacks a field that should be hidden.
+    ignores_missing_fields: bool,
 }
 
 struct Step {
@@ -56,7 +56,7 @@ struct Step {
 /// Whether a setting of a transformation names fields that nobody may see.
 fn hides(class: &str, setting: &str) -> bool {
     class.contains(".MaskField")
-        || class.contains(".ReplaceField") && setting == "exclude"
+        || class.contains(".ReplaceField") && matches!(setting, "exclude" | "blacklist")
         || class.ends_with(".Sql") && setting == "drop"
 }
 
@@ -249,7 +249,7 @@ impl Chain {
                 .iter()
                 .copied()
                 .filter(|(setting, _)| hides(&named.class, setting));
-            let hidden = HiddenFields::new(prefix.clone(), hidden);
+            let hidden = HiddenFields::new(&prefix, hidden);
             let names = NamedFields::new(prefix, fields);
             Ok(Step {
                 transformation: named,
@@ -303,7 +303,9 @@ impl Chain {
             events: EventConverter::of(settings),
             has_exact_numbers: false,
             warnings: Vec::new(),
-            lost: Vec::new(),
+            ignores_missing_fields: settings
+                .get(MISSING_FIELDS)
+                .is_some_and(|it| it.trim().eq_ignore_ascii_case("ignore")),
         })
     }
 
@@ -312,10 +314,21 @@ impl Chain {
         std::mem::take(&mut self.warnings)
     }
 
-    /// Returns fields that `MaskField` or `ReplaceField` should hide and that records no longer
-    /// have, each once.
-    pub(crate) fn take_lost(&mut self) -> Vec<Finding> {
-        std::mem::take(&mut self.lost)
+    /// Whether a transformation hides fields.
+    pub(crate) fn hides_fields(&self) -> bool {
+        self.steps.iter().any(|step| !step.hidden.is_empty())
+    }
+
+    /// Applies only the transformations that hide fields, for the dead letter of a record that has
+    /// not passed them. `None` if they cannot hide all their fields in it.
+    pub(crate) fn hide_fields(&mut self, mut record: Record) -> Option<Record> {
+        for step in self.steps.iter_mut().filter(|it| !it.hidden.is_empty()) {
+            if !step.hidden.are_in(step.named_part(&record)) {
+                return None;
+            }
+            record = step.transformation.plugin.apply(record).ok().flatten()?;
+        }
+        Some(record)
     }
 
     /// Whether every field that a transformation names was found, or searched for in enough
@@ -369,8 +382,12 @@ impl Chain {
             }
 
             self.warnings.extend(step.search(&record));
-            let part = step.named_part(&record);
-            self.lost.extend(step.hidden.lost(&record, part));
+            if !self.ignores_missing_fields {
+                let part = step.named_part(&record);
+                let checked = step.hidden.check(part);
+                checked.map_err(step.transformation.failed(Stage::Transformation))?;
+            }
+
             let transformation = &mut step.transformation;
             let applied = transformation.plugin.apply(record);
             let applied = applied.and_then(|record| within_limit(record, limit));
@@ -656,6 +673,27 @@ mod tests {
             assert_eq!(chain.missing_fields(), found);
             assert!(chain.take_warnings().is_empty());
         }
+    }
+
+    #[test]
+    fn a_dead_letter_has_no_hidden_field() {
+        let mut chain = chain(&[
+            ("transforms", "cast,mask"),
+            ("transforms.cast.type", "Cast$Value"),
+            ("transforms.cast.spec", "id:int32"),
+            ("transforms.mask.type", "MaskField$Value"),
+            ("transforms.mask.fields", "card"),
+        ]);
+        let record = |secret: &str| {
+            let value = schema::data::Value::map([("id", "x"), (secret, "4111")]);
+            Record::new("t", Data::schemaless(value))
+        };
+        assert!(chain.transform(record("card")).is_err());
+
+        let hidden = chain.hide_fields(record("card")).unwrap();
+        assert!(hidden.value.get("id").is_some());
+        assert!(!hidden.value.to_string().contains("4111"));
+        assert!(chain.hide_fields(record("number")).is_none());
     }
 
     #[test]

@@ -7,7 +7,7 @@
 //! - [`SOURCE_PARTITION`] and [`SOURCE_OFFSET`] tell where the record came from.
 //! - The dead letter is the finished record only if it failed at the stage `KAFKA_PRODUCE`. At
 //!   another stage, it has what the connector read. A key or value that cannot be converted is
-//!   there as text.
+//!   there as text. Fields that transformations hide are hidden, or else the record is left out.
 //!
 //! A dead letter that is too large for its topic is shortened: first it loses its value, then its
 //! key, and then the record's own headers. [`LEFT_OUT`] says so.

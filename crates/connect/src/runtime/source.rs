@@ -284,7 +284,7 @@ impl Sender {
 
     async fn pass_over(&mut self, record: SourceRecord, error: Error) -> Result<()> {
         self.refused.extend(preparation::unreadable(
-            &self.context,
+            &mut self.context,
             self.dead_letters.as_ref(),
             &record,
             error,

@@ -143,15 +143,11 @@ impl Context {
         }
     }
 
-    /// Applies the transformations. Logs names of fields that the first records do not have, or
-    /// that later ones have lost.
+    /// Applies the transformations. Logs names of fields that the first records do not have.
     pub(crate) fn transform(&mut self, record: Record) -> Result<Option<Record>, Failure> {
         let done = self.chain.transform(record);
         for Finding { key, message } in self.chain.take_warnings() {
             tracing::warn!(task = %self.id, "{key}: {message}");
-        }
-        for Finding { key, message } in self.chain.take_lost() {
-            tracing::error!(connector = self.id.connector, task = %self.id, "{key}: {message}");
         }
         done
     }

@@ -318,6 +318,12 @@ fn errors(definition: ConfigDef) -> ConfigDef {
             )
             .width(Short),
         )
+        .define(crate::config_def::keys::choice(
+            "errors.missing.hidden.fields",
+            &["fail", "ignore"],
+            "What a task does if a record lacks a field that `MaskField`, `ReplaceField` or `Sql` \
+             should hide. With `ignore`, a misspelled or renamed field goes out in clear.",
+        ))
         .define(key(
             "errors.restart.delay.ms",
             Type::Long,

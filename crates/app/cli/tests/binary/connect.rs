@@ -284,7 +284,7 @@ fn the_log_names_what_is_wrong() {
 
     let preview = run(&["preview", &cut, "-n", "1"]);
     assert!(
-        preview.code == Some(0) && preview.errors.contains("did you mean userid?"),
+        preview.code != Some(0) && preview.errors.contains("did you mean userid?"),
         "{}",
         preview.errors
     );

@@ -12,6 +12,7 @@ use crate::{
     },
 };
 use client::producer::{self, Header};
+use schema::data::Data;
 use std::sync::Arc;
 
 /// Where a record is in its source.
@@ -93,17 +94,21 @@ pub(crate) async fn prepare(
             .require(&context.guard, &record.topic)?;
     }
 
-    let (record, failure) = match transformed {
+    let (letter, failure) = match transformed {
         Ok(Some(record)) => match context.repeat(|chain| chain.encode(&record)).await {
             Ok(encoded) => return Ok(Preparation::Ready(PreparedRecord::new(&record, encoded))),
-            Err(failure) => (Some(record), failure),
+            Err(failure) => (
+                letter_of(context, dead_letters, &record, from, &failure),
+                failure,
+            ),
         },
         Ok(None) => return Ok(Preparation::Dropped),
-        Err(failure) => (original, failure),
+        Err(failure) => (
+            original.and_then(|it| letter_of_original(context, dead_letters, &it, from, &failure)),
+            failure,
+        ),
     };
 
-    let letter =
-        record.and_then(|record| letter_of(context, dead_letters, &record, from, &failure));
     context.skip(failure, &place(from.0, from.1))?;
     Ok(Preparation::Refused(letter))
 }
@@ -111,7 +116,7 @@ pub(crate) async fn prepare(
 /// Treats a record that the task cannot read as the connector's settings say. Returns its dead
 /// letter.
 pub(crate) fn unreadable(
-    context: &Context,
+    context: &mut Context,
     dead_letters: Option<&DeadLetters>,
     record: &SourceRecord,
     error: Error,
@@ -122,9 +127,40 @@ pub(crate) fn unreadable(
         class: "the task".to_owned(),
         error,
     };
-    let letter = letter_of(context, dead_letters, &record.record, from, &failure);
+    let letter = letter_of_original(context, dead_letters, &record.record, from, &failure);
     context.skip(failure, &place(from.0, from.1))?;
     Ok(letter)
+}
+
+/// Makes a dead letter of a record as its task has returned it, without the fields that
+/// transformations hide.
+fn letter_of_original(
+    context: &mut Context,
+    dead_letters: Option<&DeadLetters>,
+    record: &Record,
+    from: Origin<'_>,
+    failure: &Failure,
+) -> Option<DeadLetter> {
+    if !context.chain.hides_fields() {
+        return letter_of(context, dead_letters, record, from, failure);
+    }
+
+    let (hidden, left_out) = match context.chain.hide_fields(record.clone()) {
+        Some(hidden) => (hidden, "the reason is"),
+        None => (
+            Record::new(Arc::clone(&record.topic), Data::null()),
+            "the record and the reason are",
+        ),
+    };
+    let failure = Failure {
+        stage: failure.stage,
+        class: failure.class.clone(),
+        error: Error::new(format!(
+            "{left_out} left out, so that no hidden field shows; with errors.log.enable=true, the \
+             worker logs the reason"
+        )),
+    };
+    letter_of(context, dead_letters, &hidden, from, &failure)
 }
 
 /// Makes a dead letter of a record that is not finished, if records may be skipped.
