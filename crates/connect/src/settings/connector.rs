@@ -322,7 +322,8 @@ fn errors(definition: ConfigDef) -> ConfigDef {
             "errors.missing.hidden.fields",
             &["fail", "ignore"],
             "What a task does if a record lacks a field that `MaskField`, `ReplaceField` or `Sql` \
-             should hide. With `ignore`, a misspelled or renamed field goes out in clear.",
+             should hide, or a capture lacks a column that it should exclude or mask. With `ignore`, \
+             a misspelled or renamed field goes out in clear.",
         ))
         .define(key(
             "errors.restart.delay.ms",

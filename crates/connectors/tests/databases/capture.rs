@@ -2,6 +2,7 @@
 
 mod disruptions;
 mod gaps;
+mod hiding;
 mod judge;
 mod long;
 mod mysql;

@@ -22,6 +22,7 @@ mod flavor;
 mod form;
 #[doc(hidden)]
 pub mod fuzz;
+mod hiding;
 mod incremental;
 mod mask;
 mod migrated;

@@ -5,6 +5,7 @@ use super::{
     database::{self, Change, Database, Entry, GAP, Operation, Review, rows},
     drift,
     events::Events,
+    hiding,
     incremental::{Incremental, is_watermark},
     migrated::Migrated,
     settings::{Settings, SnapshotMode},
@@ -110,6 +111,7 @@ impl Reader {
             drift::begin(&mut *database, settings).await?;
         }
         database.start(offset, progress.is_some()).await?;
+        hiding::check_rules(settings).await?;
 
         let tables = database.tables().await?;
         if tables.is_empty() {

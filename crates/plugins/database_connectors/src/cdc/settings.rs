@@ -8,6 +8,7 @@ use super::{
     database::Operation,
     field::{BinaryMode, DecimalMode, Modes, TimeMode},
     flavor::Flavor,
+    hiding::KnownColumns,
     mask::{self, Mask},
     names::{self, Adjustment, Filter, Patterns, TableId},
     report::Report,
@@ -59,6 +60,8 @@ pub(super) struct Settings {
     pub(super) source: Option<Source>,
     /// Whether rows may come or go without events, because somebody has chosen to skip truncates.
     pub(super) tolerates_divergence: bool,
+    /// Whether a pattern that hides columns may match none.
+    pub(super) ignores_missing_columns: bool,
     pub(super) address: Address,
     pub(super) initial_statements: Vec<String>,
     pub(super) max_retries: Option<u64>,
@@ -70,6 +73,7 @@ pub(super) struct Settings {
     /// Tables, with a key column as text and as pattern.
     pub(super) key_columns: Vec<(Patterns, String, Patterns)>,
     pub(super) masks: Vec<(Patterns, Mask)>,
+    pub(super) known_columns: Arc<KnownColumns>,
     pub(super) propagated_columns: Patterns,
     pub(super) propagated_types: Patterns,
     pub(super) modes: Modes,
@@ -179,6 +183,10 @@ impl Settings {
             report: Arc::new(Report::new(name.clone())),
             source: None,
             tolerates_divergence: tolerates_divergence(config),
+            ignores_missing_columns: config
+                .settings()
+                .get("errors.missing.hidden.fields")
+                .is_some_and(|it| it.trim().eq_ignore_ascii_case("ignore")),
             name,
             address: address(config, flavor),
             initial_statements: statements.collect(),
@@ -204,6 +212,7 @@ impl Settings {
             )?,
             key_columns: key_columns(config.string("message.key.columns"))?,
             masks: mask::parse(config.settings())?,
+            known_columns: Arc::default(),
             propagated_columns: patterns("column.propagate.source.type")?,
             propagated_types: patterns("datatype.propagate.source.type")?,
             modes: modes(config, flavor)?,

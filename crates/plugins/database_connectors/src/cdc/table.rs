@@ -3,6 +3,7 @@
 use super::{
     field::{Kind, structure},
     flavor::Flavor,
+    hiding,
     mask::Mask,
     names::{self, TableId},
     settings::{OnFailure, Settings},
@@ -91,6 +92,8 @@ pub fn transaction_block() -> Schema {
 
 impl Table {
     pub(super) fn new(description: Description, settings: &Arc<Settings>) -> Result<Self> {
+        hiding::check_table(&description, settings)?;
+
         let Description { id, columns, .. } = &description;
         let topic = names::topic(
             &[&settings.prefix, &id.namespace, &id.name],
@@ -105,7 +108,7 @@ impl Table {
             let mut builder = Schema::structure();
             let mut fields = Vec::new();
             for index in indexes {
-                let (field, schema) = field(&description, *index, is_key, settings);
+                let (field, schema) = field(&description, *index, is_key, settings)?;
                 builder = builder.field(
                     settings.field_names.field_name(&columns[*index].name),
                     schema,
@@ -338,7 +341,7 @@ fn field(
     index: usize,
     is_key: bool,
     settings: &Settings,
-) -> (Field, Schema) {
+) -> Result<(Field, Schema)> {
     let column = &description.columns[index];
     let modes = &settings.modes;
     let name = format!("{}.{}", description.id, column.name);
@@ -348,29 +351,7 @@ fn field(
         .as_ref()
         .and_then(|text| column.kind.value(text, modes));
     let default = default.filter(|value| !value.is_null() && schema.kind().is_primitive());
-    let mask = settings
-        .masks
-        .iter()
-        .find(|(columns, _)| columns.matches(&name))
-        .map(|(_, mask)| mask);
-    let mask = mask.filter(|mask| {
-        let is_text = matches!(
-            column.kind,
-            Kind::Text | Kind::Named(_) | Kind::Enum(_) | Kind::Set(_)
-        );
-        let is_bytes = matches!(column.kind, Kind::Bytes | Kind::HexBytes | Kind::Unknown);
-        let applies = !is_key && (is_text || is_bytes && matches!(mask, Mask::Truncate(_)));
-        if !applies {
-            let what = if is_key {
-                "in the key of events"
-            } else {
-                "since it is no text"
-            };
-            tracing::warn!("the column `{name}` is not masked or truncated {what}");
-        }
-        applies
-    });
-
+    let mask = mask_of(column, &name, is_key, settings)?;
     if let Some(mask) = mask {
         schema = mask.mark(schema);
     }
@@ -391,14 +372,44 @@ fn field(
     let fallback = default
         .or_else(|| column.kind.value(column.kind.zero(), modes))
         .filter(|_| !column.optional);
-    (
-        Field {
-            column: index,
-            mask: mask.cloned(),
-            fallback: fallback.unwrap_or_default(),
-        },
-        schema,
-    )
+    let field = Field {
+        column: index,
+        mask: mask.cloned(),
+        fallback: fallback.unwrap_or_default(),
+    };
+    Ok((field, schema))
+}
+
+/// Returns the mask of a column with this full name. Fails if that could not hide its values.
+fn mask_of<'a>(
+    column: &Column,
+    name: &str,
+    is_key: bool,
+    settings: &'a Settings,
+) -> Result<Option<&'a Mask>> {
+    let Some((_, mask)) = settings.masks.iter().find(|(it, _)| it.matches(name)) else {
+        return Ok(None);
+    };
+    let is_text = matches!(
+        column.kind,
+        Kind::Text | Kind::Named(_) | Kind::Enum(_) | Kind::Set(_)
+    );
+    let is_bytes = matches!(column.kind, Kind::Bytes | Kind::HexBytes | Kind::Unknown);
+
+    match mask {
+        // It only limits the size of values.
+        Mask::Truncate(_) => Ok((!is_key && (is_text || is_bytes)).then_some(mask)),
+        _ if is_key => Err(Error::new(format!(
+            "`{name}` cannot be masked, because it is in the key of events; choose another key \
+             with message.key.columns, or remove the mask"
+        ))),
+        _ if !is_text => Err(Error::new(format!(
+            "`{name}` cannot be masked, because its type {} is no text; name it in \
+             column.exclude.list in place of the mask",
+            column.type_name
+        ))),
+        _ => Ok(Some(mask)),
+    }
 }
 
 fn with_source_type(schema: Schema, column: &Column) -> Schema {

@@ -1,0 +1,61 @@
+//! A column that the settings exclude or mask reaches no event.
+
+use super::{Capture, Which, database, lines, on_each_server, settings};
+use connect::record::SourceOffsets;
+
+const PEOPLE: &str = "CREATE TABLE p (id varchar(9) PRIMARY KEY, ssn varchar(20), card bigint); \
+     INSERT INTO p VALUES ('a', 'secret', 4111)";
+
+async fn a_rule_that_hides_nothing_stops_the_task(which: Which) {
+    let database = database(which).await;
+    database.run(PEOPLE).await;
+    for (rule, reason) in [
+        (("column.exclude.list", "p.ssn"), "matches no column"),
+        (("column.mask.with.4.chars", "NS.p.sn"), "matches no column"),
+        (("column.mask.with.4.chars", "NS.p.id"), "in the key"),
+        (("column.mask.with.4.chars", "NS.p.card"), "is no text"),
+    ] {
+        let settings = settings(&database, &[rule]);
+        let mut capture = Capture::start(&settings, &SourceOffsets::new()).await;
+        let error = capture.failure().await;
+        assert!(error.to_string().contains(reason), "{rule:?}: {error}");
+        assert!(capture.ahead.is_empty(), "{:?}", lines(&capture.ahead));
+    }
+}
+on_each_server!(a_rule_that_hides_nothing_stops_the_task);
+
+async fn a_renamed_column_stays_hidden(which: Which) {
+    let database = database(which).await;
+    database.run(PEOPLE).await;
+    let old = settings(&database, &[("column.exclude.list", "NS.p.ssn")]);
+    let mut capture = Capture::new(&old).await;
+    capture.until_line("p r a,4111").await;
+
+    database.run("ALTER TABLE p RENAME COLUMN ssn TO tax").await;
+    database
+        .run("INSERT INTO p VALUES ('b', 'secret', 1)")
+        .await;
+    let error = capture.failure().await;
+    assert!(error.to_string().contains("(ssn|tax)"), "{error}");
+
+    capture = Capture::start(&old, &capture.offsets).await;
+    let error = capture.failure().await;
+    assert!(error.to_string().contains("matches no column"), "{error}");
+
+    let both = settings(&database, &[("column.exclude.list", "NS.p.(ssn|tax)")]);
+    capture = Capture::start(&both, &capture.offsets).await;
+    assert_eq!(capture.until_line("p c b,1").await, ["p c b,1"]);
+}
+on_each_server!(a_renamed_column_stays_hidden);
+
+async fn a_rule_may_match_nothing_if_that_is_written(which: Which) {
+    let database = database(which).await;
+    database.run(PEOPLE).await;
+    let rules = [
+        ("column.exclude.list", "NS.p.ssn,NS.p.password"),
+        ("errors.missing.hidden.fields", "ignore"),
+    ];
+    let mut capture = Capture::new(&settings(&database, &rules)).await;
+    capture.until_line("p r a,4111").await;
+}
+on_each_server!(a_rule_may_match_nothing_if_that_is_written);

@@ -1,0 +1,108 @@
+//! Stops a task before its events show a column that the settings exclude or mask.
+//!
+//! These settings name columns, so they miss one that is misspelled or renamed. Hence each of their
+//! patterns must match when the task connects, and no hidden column may give way to a similar one
+//! afterwards.
+
+use super::{
+    database,
+    field::Kind,
+    mask::Mask,
+    names::{Patterns, TableId},
+    settings::Settings,
+    table::{Column, Description},
+};
+use connect_api::{Error, Result};
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+/// The columns that each table has had last, in the catalog or in the log.
+#[derive(Debug, Default)]
+pub(super) struct KnownColumns(Mutex<HashMap<TableId, Vec<Column>>>);
+
+/// Returns the patterns of the columns that nobody may see, each with the name of its settings.
+fn rules(settings: &Settings) -> impl Iterator<Item = (&'static str, &Patterns)> {
+    let masks = settings
+        .masks
+        .iter()
+        .filter(|(_, mask)| !matches!(mask, Mask::Truncate(_)))
+        .map(|(columns, _)| ("column.mask.*", columns));
+    masks
+        .chain([("column.exclude.list", &settings.columns.exclude)])
+        .filter(|(_, columns)| !columns.is_empty())
+}
+
+/// Fails if a pattern matches no column of a captured table.
+pub(super) async fn check_rules(settings: &Arc<Settings>) -> Result<()> {
+    if settings.ignores_missing_columns || rules(settings).next().is_none() {
+        return Ok(());
+    }
+
+    // The reader's connection can be in a snapshot, which locks each table that it describes.
+    let mut database = database::connect(settings).await?;
+    let mut tables = HashMap::new();
+    let mut names = Vec::new();
+    for id in database.tables().await? {
+        if let Some(Description { columns, .. }) = database.describe(&id).await? {
+            names.extend(columns.iter().map(|it| format!("{id}.{}", it.name)));
+            tables.insert(id, columns);
+        }
+    }
+
+    for (setting, patterns) in rules(settings) {
+        if let Some(pattern) = patterns.unmatched(&names).next() {
+            return Err(Error::new(format!(
+                "`{pattern}` in {setting} matches no column of a captured table, so it hides \
+                 nothing; write it as SCHEMA.TABLE.COLUMN, or remove it. For a renamed column, \
+                 write SCHEMA.TABLE.(OLD|NEW), because the log can still have the old name"
+            )));
+        }
+    }
+
+    let known = &settings.known_columns.0;
+    *known.lock().unwrap_or_else(PoisonError::into_inner) = tables;
+    Ok(())
+}
+
+/// Fails if a table may have a hidden column under another name.
+pub(super) fn check_table(description: &Description, settings: &Settings) -> Result<()> {
+    if settings.ignores_missing_columns || rules(settings).next().is_none() {
+        return Ok(());
+    }
+
+    let Description { id, columns, .. } = description;
+    let is_hidden = |column: &Column| {
+        let name = format!("{id}.{}", column.name);
+        !settings.columns.allows(&name) || rules(settings).any(|(_, it)| it.matches(&name))
+    };
+    let lacks = |all: &[Column], column: &Column| all.iter().all(|it| it.name != column.name);
+
+    let known = &settings.known_columns.0;
+    let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);
+    let earlier = known.get(id).map_or(&[][..], Vec::as_slice);
+    let gone = earlier
+        .iter()
+        .filter(|&old| lacks(columns, old) && is_hidden(old));
+
+    for old in gone {
+        // The log does not tell a rename from a column that is dropped while another is added.
+        let is_successor = |new: &&Column| {
+            (new.kind == Kind::Text) == (old.kind == Kind::Text)
+                && lacks(earlier, new)
+                && !is_hidden(new)
+        };
+        if let Some(new) = columns.iter().find(is_successor) {
+            let (old, new) = (&old.name, &new.name);
+            let message = format!(
+                "`{id}` has the column `{new}` in place of the hidden `{old}`; if it was renamed, \
+                 hide both with `{id}.({old}|{new})`, and otherwise remove the rule for `{old}`"
+            );
+            return Err(Error::new(message).without_restart());
+        }
+    }
+
+    known.insert(id.clone(), columns.clone());
+    Ok(())
+}
