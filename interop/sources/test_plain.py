@@ -78,7 +78,7 @@ def test_a_migration_warns_the_readers_of_its_table(source: Source) -> None:
 
 def test_a_publication_that_blocks_writes_is_urgent(pg: Source) -> None:
     pg.run(ITEMS)
-    with plain_connector(pg):
+    with plain_connector(pg, more={"publication.autocreate.mode": "all_tables"}):
         pg.run(
             "CREATE TABLE visits (n int); ALTER TABLE items ALTER price TYPE int USING price * 100"
         )

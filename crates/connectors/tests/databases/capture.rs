@@ -161,6 +161,14 @@ fn settings(database: &Database, more: &[(&str, &str)]) -> Settings {
     settings
 }
 
+/// Returns the setting with which the log has each table from its creation on.
+fn all_tables(which: Which) -> &'static [(&'static str, &'static str)] {
+    match which {
+        Which::Postgres => &[("publication.autocreate.mode", "all_tables")],
+        _ => &[],
+    }
+}
+
 fn plugin(settings: &Settings) -> &'static ConnectorPlugin {
     CATALOGUE.connector(&settings["connector.class"]).unwrap()
 }

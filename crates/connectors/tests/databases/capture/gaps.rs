@@ -2,8 +2,8 @@
 //! the log.
 
 use super::{
-    Capture, TIMEOUT, Which, check, database, line, lines, namespace, on_each_server, own_database,
-    parts, settings,
+    Capture, TIMEOUT, Which, all_tables, check, database, line, lines, namespace, on_each_server,
+    own_database, parts, settings,
 };
 use crate::{
     database::Database,
@@ -17,6 +17,7 @@ use std::time::Instant;
 
 const TABLE: &str = "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1);";
 const FILTERED: (&str, &str) = ("publication.autocreate.mode", "filtered");
+const ALL_TABLES: (&str, &str) = ("publication.autocreate.mode", "all_tables");
 /// With this, it is only a warning if rows come or go without events.
 const LENIENT: (&str, &str) = ("skipped.operations", "t");
 
@@ -31,21 +32,47 @@ async fn started(database: &Database, more: &[(&str, &str)]) -> (Capture, Settin
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
-async fn new_partitions_are_captured_and_other_new_tables_are_named() {
+async fn new_tables_are_captured_with_their_rows_unless_that_blocks_their_updates() {
     let database = database(Which::Postgres).await;
     database
         .run("CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY LIST (id)")
         .await;
-    let (mut capture, _) = started(&database, &[FILTERED]).await;
+    let (mut capture, settings) = started(&database, &[]).await;
     database
         .run(
             "CREATE TABLE parts_2 PARTITION OF parts FOR VALUES IN (2); INSERT INTO parts VALUES \
-         (2); CREATE TABLE new (id int PRIMARY KEY)",
+         (2); CREATE TABLE new (id int PRIMARY KEY); INSERT INTO new VALUES (1); CREATE TABLE \
+         keyless (n int)",
         )
         .await;
     capture.until_line("parts_2 c 2").await;
-    capture.until_warning("lacks `public.new`").await;
-    assert_eq!(capture.task.progress().warnings.len(), 1);
+    capture.until_line("new r 1").await;
+    capture.until_warning("lacks `public.keyless`").await;
+
+    database
+        .run("DELETE FROM keyless; INSERT INTO new VALUES (2)")
+        .await;
+    capture.until_line("new c 2").await;
+
+    let offsets = std::mem::take(&mut capture.offsets);
+    drop(capture);
+    database
+        .run("DROP TABLE keyless; CREATE TABLE later AS TABLE t; ALTER TABLE later ADD PRIMARY KEY (id)")
+        .await;
+    let mut capture = Capture::start(&settings, &offsets).await;
+    capture.until_line("later r 1").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn a_publication_has_only_the_captured_tables() {
+    let database = database(Which::Postgres).await;
+    database.run("CREATE TABLE visits (n int)").await;
+    let _running = started(&database, &[("table.include.list", "public.t")]).await;
+
+    let published = "SELECT tablename::text FROM pg_publication_tables";
+    assert_eq!(database.rows(published).await, ["t"]);
+    database.run("DELETE FROM visits").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -71,8 +98,11 @@ async fn a_table_that_drops_out_of_the_publication_is_a_loss() {
         for restarts in [false, true] {
             checks.push(async move {
                 let database = database(Which::Postgres).await;
-                let (mut capture, settings) =
-                    started(&database, &[FILTERED, LENIENT, ("table.include.list", "public.t")]).await;
+                let (mut capture, settings) = started(
+                    &database,
+                    &[FILTERED, LENIENT, ("table.include.list", "public.t")],
+                )
+                .await;
                 for sql in [before, "INSERT INTO t VALUES (2)", after] {
                     database.run(sql).await;
                 }
@@ -372,8 +402,11 @@ async fn a_table_that_is_swapped_during_the_snapshot_has_its_rows_on_mariadb() {
         database
             .run(&format!("{TABLE} CREATE TABLE ghost LIKE t"))
             .await;
-        let mut capture =
-            Capture::new(&settings(&database, &[LENIENT, ("table.include.list", "NS.t")])).await;
+        let mut capture = Capture::new(&settings(
+            &database,
+            &[LENIENT, ("table.include.list", "NS.t")],
+        ))
+        .await;
         database
             .run(&format!(
                 "INSERT INTO ghost SELECT * FROM t; FLUSH BINARY LOGS; {swap}"
@@ -460,7 +493,7 @@ async fn incremental_snapshots_take_keys_of_each_type_on_mariadb() {
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn a_publication_of_all_tables_hides_no_replaced_or_unlogged_table() {
     let database = database(Which::Postgres).await;
-    let (mut capture, _) = started(&database, &[LENIENT]).await;
+    let (mut capture, _) = started(&database, &[ALL_TABLES, LENIENT]).await;
     database
         .run("DROP TABLE t; CREATE UNLOGGED TABLE t (id int PRIMARY KEY)")
         .await;
@@ -515,7 +548,7 @@ async fn swaps_and_skipped_truncates_are_noticed(which: Which) {
     ];
     check_divergence(
         &database(which).await,
-        &[("table.include.list", "NS.t")],
+        &[all_tables(which), &[("table.include.list", "NS.t")]].concat(),
         &cases,
     )
     .await;
@@ -587,7 +620,7 @@ async fn only_a_dropped_database_with_captured_tables_is_noticed_on_mariadb() {
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn a_new_table_whose_rows_cannot_be_checked_is_named_and_watched() {
     let database = database(Which::Postgres).await;
-    let (mut capture, _) = started(&database, &[LENIENT]).await;
+    let (mut capture, _) = started(&database, &[ALL_TABLES, LENIENT]).await;
     database
         .run(
             "ALTER FUNCTION pg_catalog.age(xid) RENAME TO gone; CREATE TABLE new (id int PRIMARY \
@@ -615,7 +648,11 @@ async fn a_swap_among_more_tables_than_an_offset_lists_is_noticed() {
 
     let (mut capture, settings) = started(
         &database,
-        &[LENIENT, ("snapshot.include.collection.list", "public.t")],
+        &[
+            ALL_TABLES,
+            LENIENT,
+            ("snapshot.include.collection.list", "public.t"),
+        ],
     )
     .await;
     let swap =

@@ -4,7 +4,7 @@
 //! time. Positions and times are then compared, too, offsets are handed over in both directions,
 //! and its events are recorded again.
 
-use super::{CATALOGUE, Capture, Which, database, pairs, parts, settings};
+use super::{CATALOGUE, Capture, Which, all_tables, database, pairs, parts, settings};
 use connect::{
     config_def::{Settings, with_prefix},
     record::{Record, SourceOffsets, SourceRecord},
@@ -197,7 +197,7 @@ async fn judge(case: &str, which: Which, script: &str, more: &[(&str, &str)]) {
         ))
         .await;
 
-    let settings = settings(&database, more);
+    let settings = settings(&database, &[all_tables(which), more].concat());
     let name = parts(&database).1;
     let mut debezium = Debezium::start(&settings, None);
     let mut capture = Capture::new(&settings).await;

@@ -1,6 +1,8 @@
 //! A task goes on exactly behind each offset, and snapshots fit between the changes.
 
-use super::{Capture, TIMEOUT, Which, database, line, lines, namespace, on_each_server, settings};
+use super::{
+    Capture, TIMEOUT, Which, all_tables, database, line, lines, namespace, on_each_server, settings,
+};
 use crate::runner::offsets;
 use connect::record::SourceOffsets;
 use std::{collections::BTreeMap, time::Instant};
@@ -212,7 +214,8 @@ on_each_server!(a_signal_starts_a_snapshot_that_survives_restarts_under_changes)
 async fn old_changes_keep_the_columns_of_their_time(which: Which) {
     let database = database(which).await;
     database.run(NOTES).await;
-    let settings = settings(&database, &[("snapshot.mode", "never"), ("skipped.operations", "t")]);
+    let more = [("snapshot.mode", "never"), ("skipped.operations", "t")];
+    let settings = settings(&database, &[all_tables(which), &more].concat());
     let from = Capture::new(&settings).await.offsets;
     let required = if which == Which::Postgres {
         "ALTER note SET NOT NULL"

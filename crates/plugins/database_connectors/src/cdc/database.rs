@@ -124,6 +124,8 @@ pub(super) struct Review {
     pub(super) lag_bytes: Option<u64>,
     /// The size of the log that the server keeps.
     pub(super) retained_bytes: Option<u64>,
+    /// The tables that the log has only from now on, so that their rows must be read.
+    pub(super) new_tables: Vec<TableId>,
 }
 
 /// A transaction of PostgreSQL that has not ended.

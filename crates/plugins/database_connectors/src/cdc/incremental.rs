@@ -223,6 +223,15 @@ impl Incremental {
         Ok(())
     }
 
+    /// Asks for all rows of these tables.
+    pub(super) fn add_tables(&mut self, tables: &[TableId]) {
+        self.requests.extend(tables.iter().map(|id| Request {
+            table: id.to_string(),
+            condition: None,
+            surrogate_key: None,
+        }));
+    }
+
     pub(super) fn remaining_tables(&self) -> usize {
         self.requests.len()
     }

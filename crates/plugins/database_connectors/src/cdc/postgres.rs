@@ -14,6 +14,8 @@ mod failover;
 mod history;
 #[cfg(feature = "postgres")]
 mod inventory;
+#[cfg(feature = "postgres")]
+mod new_tables;
 pub(super) mod pgoutput;
 pub(super) mod position;
 #[cfg(feature = "postgres")]

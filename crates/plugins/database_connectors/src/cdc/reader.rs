@@ -198,6 +198,7 @@ impl Reader {
         if self.snapshot.is_none() && self.review_at <= began {
             self.review = self.database.review().await?;
             self.settings.report.set_findings(&self.review.findings);
+            self.incremental.add_tables(&self.review.new_tables);
             drift::note_migrations(&mut *self.database, &self.settings).await?;
             self.review_at =
                 Instant::now() + REVIEW_INTERVAL.max(began.elapsed() * REVIEW_PAUSE_FACTOR);

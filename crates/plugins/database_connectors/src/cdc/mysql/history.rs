@@ -160,6 +160,7 @@ impl Mysql {
             blocked_writes: None,
             lag_bytes: unread.map(|bytes| bytes.saturating_sub(position.pos)),
             retained_bytes: (!files.is_empty()).then(|| bytes_from(0)),
+            new_tables: Vec::new(),
         })
     }
 }

@@ -9,7 +9,7 @@ use super::{
         flavor::Flavor,
         names::{Filter, Patterns, TableId},
         order::Index,
-        settings::Settings,
+        settings::{Settings, SnapshotMode},
         shape::Shape,
         table::Description,
         watermark::{Commits, Inclusion, Seen, SnapshotBounds, Watermark},
@@ -263,6 +263,11 @@ impl Postgres {
     /// Completes the publication of a plain connector, and compares it with that of the offset.
     async fn prepare_plain(&mut self, offset: Option<&Document>, only_follows: bool) -> Result<()> {
         self.coverage = offset.and_then(Coverage::of).unwrap_or_default();
+        // A table that is new at a start can be an old one that the settings name now. So they
+        // decide whether its rows are read.
+        self.coverage.finds_new_tables &= only_follows
+            && self.settings.snapshot_mode != SnapshotMode::NoData
+            && self.settings.snapshots_all();
 
         let missing = self.compare_publication().await?;
         self.prepare().await?;
@@ -270,9 +275,10 @@ impl Postgres {
         self.inventory = offset.and_then(Inventory::of).unwrap_or_default();
         self.compare_inventory().await?;
 
+        let reads_new_tables = std::mem::replace(&mut self.coverage.finds_new_tables, true);
         for id in missing
             .iter()
-            .filter(|id| only_follows && !still_missing.contains(id))
+            .filter(|id| only_follows && !reads_new_tables && !still_missing.contains(id))
         {
             self.settings.report.warn(format!(
                 "`{id}` is captured from now on; its earlier rows come only with an incremental \

@@ -12,9 +12,10 @@ use super::{
     },
     catalog::Candidate,
     connection::Postgres,
+    new_tables::NewTable,
 };
 use connect_api::{Error, Result, connector::Finding, record::Document};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 const SQL: Flavor = Flavor::Postgres;
 const KEY: &str = "mainstem_published";
@@ -25,6 +26,9 @@ pub(super) struct Coverage {
     tables: TableSet,
     /// The greatest object id of their entries. 0 if there is none.
     newest_entry: u32,
+    /// Whether a table that is published and not among `tables` has rows that no snapshot reads.
+    pub(super) finds_new_tables: bool,
+    pub(super) new_tables: BTreeMap<TableId, NewTable>,
 }
 
 impl Coverage {
@@ -33,7 +37,18 @@ impl Coverage {
         Some(Self {
             tables: TableSet::parse(tables)?,
             newest_entry: newest_entry.parse().ok()?,
+            finds_new_tables: true,
+            new_tables: BTreeMap::new(),
         })
+    }
+
+    pub(super) fn has_listed(&self, id: &TableId) -> bool {
+        self.tables.contains(id)
+    }
+
+    pub(super) fn list(&mut self, id: &TableId, entry: u32) {
+        self.tables.insert(id);
+        self.newest_entry = self.newest_entry.max(entry);
     }
 
     pub(super) fn store(&self, offset: &mut Document) {
@@ -47,13 +62,6 @@ impl Coverage {
 }
 
 impl Postgres {
-    fn is_filtered(&self) -> bool {
-        self.settings
-            .config
-            .lowercase("publication.autocreate.mode")
-            == "filtered"
-    }
-
     /// Fails if a table has dropped out of the publication. Returns the others that the settings
     /// ask for and the publication lacks.
     pub(super) async fn compare_publication(&mut self) -> Result<Vec<TableId>> {
@@ -64,10 +72,10 @@ impl Postgres {
         let newest_entry = self.coverage.newest_entry;
 
         // Without an include list, a publication of the user's own chooses the tables.
-        let is_demanded = self.is_filtered() || !settings.tables.include.is_empty();
+        let is_demanded = self.is_filtered().await? || !settings.tables.include.is_empty();
         for table @ Candidate { id, .. } in tables.iter().filter(|table| settings.reads(&table.id))
         {
-            let was_listed = self.coverage.tables.contains(id);
+            let was_listed = self.coverage.has_listed(id);
             if let Some(entry) = table.entry {
                 if was_listed && entry > newest_entry {
                     settings.report.note_divergence(format!(
@@ -75,8 +83,17 @@ impl Postgres {
                          lacks any changes in between"
                     ));
                 }
-                self.coverage.tables.insert(id);
-                self.coverage.newest_entry = self.coverage.newest_entry.max(entry);
+
+                let is_new = !was_listed && self.coverage.finds_new_tables;
+                if is_new && table.is_published && settings.captures(id) {
+                    let new = NewTable {
+                        entry,
+                        writers: None,
+                    };
+                    self.coverage.new_tables.entry(id.clone()).or_insert(new);
+                } else {
+                    self.coverage.list(id, entry);
+                }
             } else if is_demanded && !table.is_covered {
                 if was_listed {
                     let kind = if self.has_publication().await? {
@@ -153,7 +170,7 @@ impl Postgres {
              NOT pubviaroot",
             SQL.text(self.publication())
         );
-        if !self.is_filtered() || self.version < 13 || rows(self, &sql).await?.is_empty() {
+        if !self.is_filtered().await? || self.version < 13 || rows(self, &sql).await?.is_empty() {
             return Ok(());
         }
 
@@ -193,6 +210,7 @@ impl Postgres {
     }
 
     async fn review_coverage(&mut self) -> Result<Vec<Finding>> {
+        self.publish_new_tables().await?;
         let missing = self.compare_publication().await?;
         self.compare_inventory().await?;
         self.warn_of_unlogged().await?;
@@ -220,8 +238,8 @@ impl Postgres {
             Finding::new(
                 "publication.name",
                 format!(
-                    "lacks `{id}`, whose changes are not captured; run: {sql}; and take an \
-                 incremental snapshot"
+                    "lacks `{id}`, whose changes are not captured; make sure that it has a primary \
+                     key or a replica identity, and run: {sql};"
                 ),
             )
         }));
@@ -252,6 +270,7 @@ impl Postgres {
             blocked_writes: self.blocked_writes().await?,
             lag_bytes: Some(end.saturating_sub(position)),
             retained_bytes: start.map(|lsn| end.saturating_sub(lsn)),
+            new_tables: self.take_new_tables().await?,
         })
     }
 }

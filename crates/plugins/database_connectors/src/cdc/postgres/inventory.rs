@@ -163,7 +163,7 @@ impl Postgres {
 
             if key <= unlisted.max_key {
                 unlisted.sum = unlisted.sum.wrapping_sub(mix(key));
-            } else if is_new {
+            } else if is_new && !self.coverage.new_tables.contains_key(&id) {
                 match self
                     .has_earlier_rows(&oid, has_all != "t" || oid != published)
                     .await?

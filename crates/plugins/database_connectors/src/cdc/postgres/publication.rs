@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 
 const SQL: Flavor = Flavor::Postgres;
 /// Autovacuum gives way after a second. Writers do not queue behind this lock.
-const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = 1500";
+pub(super) const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = 1500";
 
 impl Postgres {
     /// Whether it is a source that has made its publication.

@@ -8,6 +8,7 @@ use super::{
     },
     catalog::Candidate,
     connection::Postgres,
+    new_tables::FILTERED_COMMENT,
     position::parse_lsn,
 };
 use connect_api::{Result, connector::Finding};
@@ -112,6 +113,7 @@ impl Postgres {
         &self,
         tables: &'a [Candidate],
         exists: bool,
+        is_filtered: bool,
     ) -> Option<(String, Vec<&'a Candidate>)> {
         let name = SQL.quote(self.publication());
         let mode = self
@@ -128,7 +130,7 @@ impl Postgres {
 
         if exists {
             let sql = format!("ALTER PUBLICATION {name} ADD TABLE {}", list(&added));
-            return (mode == "filtered" && !added.is_empty()).then_some((sql, added));
+            return (is_filtered && !added.is_empty()).then_some((sql, added));
         }
 
         let what = match mode.as_str() {
@@ -142,7 +144,11 @@ impl Postgres {
         } else {
             ""
         };
-        Some((format!("CREATE PUBLICATION {name}{what}{options}"), added))
+        let mut sql = format!("CREATE PUBLICATION {name}{what}{options}");
+        if is_filtered {
+            sql += &format!("; COMMENT ON PUBLICATION {name} IS '{FILTERED_COMMENT}'");
+        }
+        Some((sql, added))
     }
 
     /// Creates or completes the publication. Fails with the first problem that would keep the log
@@ -284,7 +290,8 @@ impl Postgres {
             );
         }
 
-        let Some((sql, added)) = self.publishing_statement(&tables, exists) else {
+        let is_filtered = self.is_filtered().await?;
+        let Some((sql, added)) = self.publishing_statement(&tables, exists, is_filtered) else {
             return Ok((findings, None));
         };
         let mode = self
@@ -312,11 +319,15 @@ impl Postgres {
         if !statements.is_empty() {
             let problem = "would have tables without a primary key, and PostgreSQL would then refuse their \
                  updates and deletes";
+            let remedy = if is_filtered {
+                "table.exclude.list"
+            } else {
+                "table.exclude.list and publication.autocreate.mode=filtered"
+            };
             note(
                 "publication.name",
                 format!(
-                    "{problem}; leave them out with table.exclude.list and \
-                     publication.autocreate.mode=filtered, or {}",
+                    "{problem}; leave them out with {remedy}, or {}",
                     run(statements)
                 ),
             );
@@ -417,7 +428,7 @@ impl Postgres {
             is_signal(table) || !settings.tables.include.is_empty() && settings.captures(&table.id)
         };
         let named: Vec<_> = tables.iter().filter(is_named).collect();
-        let is_filtered = settings.config.lowercase("publication.autocreate.mode") == "filtered";
+        let is_filtered = self.is_filtered().await?;
         let is_missing = |table: &&Candidate| {
             !table.is_published && !table.is_partition && !table.is_partitioned
         };

@@ -124,10 +124,11 @@ fn postgres() -> Vec<Key> {
         .non_empty(),
         choice(
             "publication.autocreate.mode",
-            &["all_tables", "filtered", "no_tables", "disabled"],
-            "Creates a missing publication for `all_tables`, for the captured ones (`filtered`), \
-             for `no_tables`, or not at all (`disabled`). With `filtered`, each start adds \
-             captured tables that it lacks.",
+            &["filtered", "all_tables", "no_tables", "disabled"],
+            "Creates a missing publication for the captured tables (`filtered`), for \
+             `all_tables`, for `no_tables`, or not at all (`disabled`). With `filtered`, new \
+             captured tables are added to it. If this is not set, a publication that was created \
+             in another way stays as it is.",
         ),
         flag(
             "publish.via.partition.root",
