@@ -117,7 +117,7 @@ on_each!(rows_with_a_date_wait_for_the_end_of_their_day);
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
-async fn a_sequence_whose_numbers_come_out_of_order_is_named() {
+async fn a_sequence_whose_numbers_come_out_of_order_is_refused() {
     let database = Database::new(Which::Postgres).await;
     database
         .run(r#"CREATE TABLE "Users" ("Id" int GENERATED ALWAYS AS IDENTITY (CACHE 20))"#)
@@ -129,12 +129,14 @@ async fn a_sequence_whose_numbers_come_out_of_order_is_named() {
         &SourceOffsets::new(),
     )
     .await;
-    assert_eq!(values(&poll(&mut *task, 1).await, "Id"), ["1"]);
-    assert!(
-        task.waits_for()
-            .unwrap()
-            .contains(r#"ALTER SEQUENCE "Users_Id_seq" CACHE 1"#)
-    );
+    let remedy = r#"ALTER SEQUENCE "Users_Id_seq" CACHE 1"#;
+    let error = loop {
+        match task.poll(ByteCount::mib(1)).await {
+            Ok(records) => assert!(records.is_empty()),
+            Err(error) => break error,
+        }
+    };
+    assert!(error.to_string().contains(remedy), "{error}");
 }
 
 #[tokio::test]

@@ -270,6 +270,35 @@ async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
 
 #[tokio::test]
 #[ignore = "needs MariaDB; run by cargo xtask interop databases"]
+async fn rows_wait_for_an_older_transaction_on_mariadb() {
+    let database = Database::on(&UNUSUAL).await;
+    database
+        .run("CREATE TABLE users (id int primary key auto_increment, name text) ENGINE = InnoDB")
+        .await;
+    let mut defaults = settings(&database, &[("mode", "incrementing")]);
+    defaults.remove("timestamp.delay.interval.ms");
+    let mut task = source(&defaults, &SourceOffsets::new()).await;
+
+    let mut slow = database.mariadb().await;
+    slow.query_drop("START TRANSACTION").await.unwrap();
+    slow.query_drop("INSERT INTO users (name) VALUES ('slow')")
+        .await
+        .unwrap();
+    database
+        .run("INSERT INTO users (name) VALUES ('quick'); COMMIT")
+        .await;
+    nothing(&mut *task).await;
+    nothing(&mut *task).await;
+
+    slow.query_drop("COMMIT").await.unwrap();
+    assert_eq!(
+        values(&poll(&mut *task, 2).await, "name"),
+        ["slow", "quick"]
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
 async fn local_times_do_not_wait_for_utc() {
     let database = Database::on(&UNUSUAL).await;
     database

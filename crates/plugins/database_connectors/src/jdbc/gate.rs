@@ -6,8 +6,8 @@
 //! below it belongs to a transaction that is open now. When all of these have ended, the rows up to
 //! that newest one are complete and can be read. `CREATE INDEX CONCURRENTLY` waits in the same way.
 //!
-//! PostgreSQL shows which transactions are open. Elsewhere a delay takes their place, and a
-//! transaction that stays open for longer can be missed.
+//! PostgreSQL and InnoDB show which transactions are open. If the settings put a delay in their
+//! place, a transaction that stays open for longer can be missed.
 //!
 //! A standby of PostgreSQL knows the transactions of its primary by their numbers, and each only
 //! from its first change on. A transaction can have drawn an id a moment before. So the gate counts

@@ -6,6 +6,7 @@
 mod clock;
 mod connector;
 mod history;
+mod innodb;
 mod reader;
 mod sequence;
 

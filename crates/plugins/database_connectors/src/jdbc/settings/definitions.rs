@@ -230,10 +230,9 @@ pub(crate) fn source_definition() -> ConfigDef {
             .importance(High)
             .doc(
                 "How long a row is held back after it was first seen, so that rows that commit \
-                 late are not missed. Unset: 5 s for MySQL and MariaDB. On PostgreSQL rows also \
-                 wait for open transactions, so 1 s is enough, and 0 in the mode incrementing; \
-                 the same for SQLite, which has one writer. A negative number also lets in rows \
-                 whose time is so far in the future.",
+                 late are not missed. Unset: 1 s, or 0 in the mode incrementing, and rows wait \
+                 for open transactions. On MySQL and MariaDB, a delay replaces that wait. A \
+                 negative number also lets in rows whose time is so far in the future.",
             )
             .optional(),
     ];

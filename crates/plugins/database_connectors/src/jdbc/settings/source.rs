@@ -221,12 +221,14 @@ impl Source {
             incrementing,
             timestamps,
             timestamp_initial: config.optional_int("timestamp.initial"),
-            delay: delay.map_or_else(
-                || usual_delay(access.address.dialect, mode),
-                Duration::from_millis,
-            ),
+            delay: delay.map_or_else(|| usual_delay(mode), Duration::from_millis),
             ahead,
-            waits_for_others: access.address.dialect == Dialect::Postgres,
+            waits_for_others: match access.address.dialect {
+                Dialect::Postgres => true,
+                // A delay is the choice of a user who cannot see the writers.
+                Dialect::Mysql => delay.is_none(),
+                Dialect::Sqlite => false,
+            },
             fails_on_restore: config.boolean("mainstem.fail.on.restore"),
             validate_non_null: config.boolean("validate.non.null"),
             mapping: Mapping {
@@ -302,10 +304,10 @@ fn selection(config: &Config) -> Result<Selection, Finding> {
 /// How long rows are held back unless a setting says it.
 ///
 /// Times often have no fractions, so rows can share the newest one for a second.
-fn usual_delay(dialect: Dialect, mode: Mode) -> Duration {
-    match dialect {
-        Dialect::Mysql => Duration::from_secs(5),
-        Dialect::Postgres | Dialect::Sqlite if mode.has_timestamp() => Duration::from_secs(1),
-        Dialect::Postgres | Dialect::Sqlite => Duration::ZERO,
+fn usual_delay(mode: Mode) -> Duration {
+    if mode.has_timestamp() {
+        Duration::from_secs(1)
+    } else {
+        Duration::ZERO
     }
 }

@@ -140,7 +140,7 @@ fn rows_are_held_back_where_transactions_are_not_seen() {
         .concat();
         source(&pairs).expect("the settings fit").delay.as_millis()
     };
-    assert_eq!(delay("jdbc:mysql://db/shop", "incrementing", &[]), 5_000);
+    assert_eq!(delay("jdbc:mysql://db/shop", "incrementing", &[]), 0);
     assert_eq!(
         delay(
             "jdbc:mysql://db/shop",

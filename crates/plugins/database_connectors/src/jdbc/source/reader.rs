@@ -5,7 +5,7 @@ use super::{
     Stop,
     clock::{self, Clock},
     history::{History, LastRow},
-    select, sequence,
+    innodb, select, sequence,
 };
 use crate::{
     database::{
@@ -57,8 +57,6 @@ pub(super) struct Reader {
     ahead: Option<String>,
     /// The open transactions that rows have waited for since a while.
     held: Option<String>,
-    /// Why its numbers can come out of order.
-    disorder: Option<String>,
     /// Why it could not be read the last time.
     pub(super) retry: Option<RetryState>,
     /// Whether it was read to its end once.
@@ -140,7 +138,6 @@ impl Reader {
             gate: Gate::default(),
             ahead: None,
             held: None,
-            disorder: None,
             retry: None,
             is_read: false,
             stream: None,
@@ -201,13 +198,7 @@ impl Reader {
             .retry
             .iter()
             .map(|retry| format!("{}, which cannot be read: {}", self.name, retry.reason));
-        retry.chain(
-            self.ahead
-                .iter()
-                .chain(&self.held)
-                .chain(&self.disorder)
-                .cloned(),
-        )
+        retry.chain(self.ahead.iter().chain(&self.held).cloned())
     }
 
     /// Forgets what was under way. Reading goes on after the last row that was handed over.
@@ -285,6 +276,11 @@ impl Reader {
         database: &mut dyn Database,
         settings: &Source,
     ) -> Result<Option<Select>, Stop> {
+        let is_mysql = settings.access.address.dialect == Dialect::Mysql;
+        if is_mysql && settings.waits_for_others && settings.mode != Mode::Bulk {
+            innodb::check_is_primary(database).await?;
+        }
+
         let order = match &self.rows {
             Rows::Query(_) => settings.order(None)?,
             Rows::Table(table) if !settings.may_be_topic(&table.name) => {
@@ -311,7 +307,7 @@ impl Reader {
                     if let (Dialect::Postgres, Some(column)) =
                         (settings.access.address.dialect, &about.generated)
                     {
-                        self.disorder = sequence::disorder(database, &table, column).await?;
+                        sequence::check_order(database, &table, column).await?;
                     }
                     self.writers = Writers::OfTable(table);
                 }
@@ -447,10 +443,11 @@ impl Reader {
             return Err(Stop::Later);
         }
 
-        let mut open = Transactions::default();
-        if settings.waits_for_others {
-            open = transactions(database.query(&self.writers.statement()).await?);
-        }
+        let open = match settings.access.address.dialect {
+            _ if !settings.waits_for_others => Transactions::default(),
+            Dialect::Mysql => innodb::writers(database).await?,
+            _ => transactions(database.query(&self.writers.statement()).await?),
+        };
 
         let now = Instant::now();
         if let Some((newest, delay)) = found {

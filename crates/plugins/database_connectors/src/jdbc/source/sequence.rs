@@ -9,13 +9,13 @@ const CACHE: &str = "\
 SELECT seqrelid::regclass::text, seqcache FROM pg_catalog.pg_sequence \
 WHERE seqcache > 1 AND seqrelid = pg_catalog.pg_get_serial_sequence($1, $2)::regclass";
 
-/// Says what must change if each session draws numbers for the column in advance. Its rows then
-/// come below those that were read.
-pub(super) async fn disorder(
+/// Fails if each session draws numbers for the column in advance. Its rows then come below those
+/// that were read.
+pub(super) async fn check_order(
     database: &mut dyn Database,
     table: &str,
     column: &str,
-) -> Result<Option<String>, Error> {
+) -> Result<(), Error> {
     let parameters = vec![Cell::Text(table.into()), Cell::Text(column.into())];
     let rows = database
         .query(&Statement {
@@ -24,12 +24,10 @@ pub(super) async fn disorder(
         })
         .await?;
     let Some([sequence, cache]) = rows.first().map(Vec::as_slice) else {
-        return Ok(None);
+        return Ok(());
     };
-    let advice = format!(
-        "`ALTER SEQUENCE {sequence} CACHE 1`: with CACHE {cache}, rows of {table} get their \
-         numbers out of order, and some are missed"
-    );
-    tracing::warn!("this source needs {advice}");
-    Ok(Some(advice))
+    Err(Error::permanent(format!(
+        "with CACHE {cache}, its rows get their numbers out of order, and some would be missed; run \
+         `ALTER SEQUENCE {sequence} CACHE 1`, or choose a mode with a timestamp"
+    )))
 }
