@@ -115,4 +115,4 @@ class Connectors(Case):
 
         for table in ["json_sales", "avro_sales", "topics.json_sales", "topics.avro_sales"]:
             wait_for_rows(f"SELECT max(n)::text FROM {table}", ("12.5",))
-        until(lambda: "left out: tags" in status("json_"))
+            wait_for_rows(f"SELECT max(tags) FROM {table}", ("{a}",))

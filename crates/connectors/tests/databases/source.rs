@@ -55,13 +55,14 @@ async fn types_of_postgres() {
         Which::Postgres,
         "a int primary key, b smallint, c bigint, d real, e double precision, f numeric(8,2), g \
          text, h varchar(5) not null, i bytea, j date, k time, l timestamp, m timestamptz, n \
-         boolean, o uuid, p jsonb, q numeric, r point",
+         boolean, o uuid, p jsonb, q numeric, r point, s text[] not null",
         "1, 2, 3, 1.5, 2.5, 12.3, 'x', 'y', '\\x01ff', '2026-12-23', '10:00', '2026-12-23 10:00', '2026-12-23 10:00+01', true, \
-         '00000000-0000-0000-0000-00000000000a', '{\"a\": 1}', null, '(1,2)'",
+         '00000000-0000-0000-0000-00000000000a', '{\"a\": 1}', null, '(1,2)', '{a,b}'",
         "a:INT32 b:INT16? c:INT64? d:FLOAT32? e:FLOAT64? f:Decimal? g:STRING? h:STRING i:BYTES? \
-         j:Date? k:Time? l:Timestamp? m:Timestamp? n:BOOLEAN? o:STRING? p:STRING? q:Decimal?",
+         j:Date? k:Time? l:Timestamp? m:Timestamp? n:BOOLEAN? o:STRING? p:STRING? q:Decimal? \
+         r:STRING? s:STRING?",
         "a=1,b=2,c=3,d=1.5,e=2.5,f=12.30,g=x,h=y,i=0x01ff,j=2026-12-23,k=10:00:00.000,l=2026-12-23T10:00:00.000Z,m=2026-12-23T09:00:00.000Z,n=true,o=00000000-0000-0000-0000-00000000000a,p={\"a\": \
-         1}",
+         1},r=(1,2),s={a,b}",
     )
     .await;
 }

@@ -23,6 +23,7 @@ const ROUTE_FIELD: &str = "iceberg.tables.route-field";
 pub(super) const UPKEEP: &str = "iceberg.tables.upkeep-enabled";
 pub(super) const TIME_OFFSETS: &str = "iceberg.tables.time-offsets";
 const SKIP_UNROUTED: &str = "iceberg.tables.skip-unrouted";
+pub(super) const EVOLVE: &str = "iceberg.tables.evolve-schema-enabled";
 const REPLACE_NULL: &str = "iceberg.tables.replace-null-with-default";
 
 pub(super) struct Plan {
@@ -35,6 +36,8 @@ pub(super) struct Plan {
     pub(super) column_types: NamedTypes,
     pub(super) creates_tables: bool,
     pub(super) evolves_schemas: bool,
+    /// Whether a field without a column makes a bad record, because nobody has said what to do.
+    rejects_new_fields: bool,
     pub(super) has_upserts: bool,
     pub(super) tombstones: TombstoneMode,
     pub(super) has_upkeep: bool,
@@ -65,6 +68,13 @@ pub(super) struct TableOptions {
 }
 
 impl Plan {
+    /// Whether a record is bad if its table has no column for this field. The fields that steer
+    /// the sink need none.
+    pub(super) fn needs_column_for(&self, field: &str) -> bool {
+        let mut paths = self.route_field.iter().chain(&self.cdc_field);
+        self.rejects_new_fields && !paths.any(|path| path.split('.').any(|step| step == field))
+    }
+
     pub(super) fn new(config: &Config) -> Result<Self> {
         let cdc_field = config
             .non_empty_string("iceberg.tables.cdc-field")
@@ -91,7 +101,8 @@ impl Plan {
             },
             column_types: column_types(config)?,
             creates_tables: config.boolean("iceberg.tables.auto-create-enabled"),
-            evolves_schemas: config.boolean("iceberg.tables.evolve-schema-enabled"),
+            evolves_schemas: config.boolean(EVOLVE),
+            rejects_new_fields: !keeps_tables && !config.settings().contains_key(EVOLVE),
             has_upserts,
             tombstones: match config.lowercase(tombstones::SETTING).as_str() {
                 "apply" => TombstoneMode::Apply,

@@ -49,7 +49,8 @@ fn table_keys() -> Vec<Key> {
         flag(
             "iceberg.tables.evolve-schema-enabled",
             false,
-            "Whether columns are added, widened and made optional as the records need.",
+            "Whether columns are added, widened and made optional as the records need. `false` \
+             leaves out a field without a column. If this is not set, its record is bad.",
         ),
         optional(
             "iceberg.tables.column-types",

@@ -469,6 +469,23 @@ async fn a_bad_record_is_rejected_and_adds_no_column() {
 }
 
 #[tokio::test]
+async fn without_evolution_a_new_field_is_bad_unless_it_may_be_left_out() {
+    const EVOLVE: &str = "iceberg.tables.evolve-schema-enabled";
+    for (setting, rejected) in [(None, 1), (Some("false"), 0)] {
+        let mut lake = Lake::new(&[TABLE]).await;
+        lake.settings.remove(EVOLVE);
+        lake.settings
+            .extend(setting.map(|value| (EVOLVE.to_owned(), value.to_owned())));
+        lake.settings
+            .insert("errors.tolerance".to_owned(), "all".to_owned());
+        lake.task = start(&lake.settings).await;
+
+        let batch = vec![record(1, &[]), record(2, &[("n", 1_i64.into())])];
+        assert_eq!(lake.write(batch).await.unwrap().rejected.len(), rejected);
+    }
+}
+
+#[tokio::test]
 async fn names_that_readers_cannot_tell_apart_are_rejected() {
     for name in ["a.b", "A", ""] {
         let mut lake = Lake::new(&[TABLE]).await;

@@ -170,6 +170,15 @@ impl Writer {
             Ok(prepared) => prepared,
             Err(reason) => return Ok(Some(reason)),
         };
+        if let Some(name) = row.unknown.iter().find(|it| plan.needs_column_for(it)) {
+            return Ok(Some(format!(
+                "the table has no column for the field {:.100}; {}=true adds it, and false leaves \
+                 it out",
+                name.as_str(),
+                super::plan::EVOLVE
+            )));
+        }
+
         if plan.has_upserts
             && let Some(update) = PartialUpdate::of(event.record)
         {

@@ -197,7 +197,8 @@ async fn judge(case: &str, which: Which, script: &str, more: &[(&str, &str)]) {
         ))
         .await;
 
-    let settings = settings(&database, &[all_tables(which), more].concat());
+    let as_debezium = [("include.unknown.datatypes", "false")];
+    let settings = settings(&database, &[all_tables(which), &as_debezium, more].concat());
     let name = parts(&database).1;
     let mut debezium = Debezium::start(&settings, None);
     let mut capture = Capture::new(&settings).await;

@@ -358,3 +358,22 @@ async fn the_connector_sets_replica_identities() {
          ORDER BY relname";
     assert_eq!(database.rows(identities).await, ["i", "f", "d"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn a_composite_column_arrives_as_text() {
+    let database = database(Which::Postgres).await;
+    database
+        .run(
+            "CREATE TYPE pair AS (a int, b text); CREATE TABLE t (id int PRIMARY KEY, p pair); \
+             INSERT INTO t VALUES (1, (2, 'x'))",
+        )
+        .await;
+
+    let mut capture = Capture::new(&settings(&database, &[])).await;
+    database.run("INSERT INTO t VALUES (2, (3, 'y'))").await;
+    assert_eq!(
+        capture.until_line("t c 2,(3,y)").await,
+        ["t r 1,(2,x)", "t c 2,(3,y)"]
+    );
+}

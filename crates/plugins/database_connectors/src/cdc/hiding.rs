@@ -77,6 +77,7 @@ pub(super) fn check_table(description: &Description, settings: &Settings) -> Res
         let name = format!("{id}.{}", column.name);
         !settings.columns.allows(&name) || rules(settings).any(|(_, it)| it.matches(&name))
     };
+    let is_text = |column: &Column| matches!(column.kind, Kind::Text | Kind::Unknown);
     let lacks = |all: &[Column], column: &Column| all.iter().all(|it| it.name != column.name);
 
     let known = &settings.known_columns.0;
@@ -88,11 +89,8 @@ pub(super) fn check_table(description: &Description, settings: &Settings) -> Res
 
     for old in gone {
         // The log does not tell a rename from a column that is dropped while another is added.
-        let is_successor = |new: &&Column| {
-            (new.kind == Kind::Text) == (old.kind == Kind::Text)
-                && lacks(earlier, new)
-                && !is_hidden(new)
-        };
+        let is_successor =
+            |new: &&Column| is_text(new) == is_text(old) && lacks(earlier, new) && !is_hidden(new);
         if let Some(new) = columns.iter().find(is_successor) {
             let (old, new) = (&old.name, &new.name);
             let message = format!(

@@ -50,6 +50,25 @@ impl OnFailure {
     }
 }
 
+/// What events have of a column whose type has no mapping.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum UnknownTypes {
+    Text,
+    Bytes,
+    LeftOut,
+}
+
+impl UnknownTypes {
+    fn new(config: &Config) -> Self {
+        const KEY: &str = "include.unknown.datatypes";
+        match (config.boolean(KEY), config.settings().contains_key(KEY)) {
+            (true, _) => Self::Bytes,
+            (false, true) => Self::LeftOut,
+            (false, false) => Self::Text,
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
     pub(super) flavor: Flavor,
@@ -77,7 +96,7 @@ pub(super) struct Settings {
     pub(super) propagated_columns: Patterns,
     pub(super) propagated_types: Patterns,
     pub(super) modes: Modes,
-    pub(super) include_unknown: bool,
+    pub(super) unknown_types: UnknownTypes,
     pub(super) schema_names: Adjustment,
     pub(super) field_names: Adjustment,
     pub(super) on_bad_value: OnFailure,
@@ -216,7 +235,7 @@ impl Settings {
             propagated_columns: patterns("column.propagate.source.type")?,
             propagated_types: patterns("datatype.propagate.source.type")?,
             modes: modes(config, flavor)?,
-            include_unknown: config.boolean("include.unknown.datatypes"),
+            unknown_types: UnknownTypes::new(config),
             schema_names: adjustment(&config.lowercase("schema.name.adjustment.mode")),
             field_names: match config.boolean("sanitize.field.names") {
                 true => Adjustment::Underscore,

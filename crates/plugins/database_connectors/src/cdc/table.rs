@@ -6,7 +6,7 @@ use super::{
     hiding,
     mask::Mask,
     names::{self, TableId},
-    settings::{OnFailure, Settings},
+    settings::{OnFailure, Settings, UnknownTypes},
 };
 use bytes::Bytes;
 use connect_api::{Error, Result};
@@ -91,8 +91,11 @@ pub fn transaction_block() -> Schema {
 }
 
 impl Table {
-    pub(super) fn new(description: Description, settings: &Arc<Settings>) -> Result<Self> {
+    pub(super) fn new(mut description: Description, settings: &Arc<Settings>) -> Result<Self> {
         hiding::check_table(&description, settings)?;
+        if settings.unknown_types == UnknownTypes::Text {
+            read_unknown_types_as_text(&mut description, settings);
+        }
 
         let Description { id, columns, .. } = &description;
         let topic = names::topic(
@@ -277,6 +280,26 @@ impl Field {
     }
 }
 
+/// The key keeps Debezium's bytes, because they decide the partition of a row.
+fn read_unknown_types_as_text(description: &mut Description, settings: &Settings) {
+    if description
+        .columns
+        .iter()
+        .all(|it| it.kind != Kind::Unknown)
+    {
+        return;
+    }
+
+    let key = key_columns(description, settings);
+    for (index, column) in description.columns.iter_mut().enumerate() {
+        if column.kind == Kind::Unknown && !key.contains(&index) {
+            column.kind = Kind::Text;
+            // Debezium's schema lacks the field, and can gain only an optional one.
+            column.optional = true;
+        }
+    }
+}
+
 fn key_columns(description: &Description, settings: &Settings) -> Vec<usize> {
     let id = description.id.to_string();
     let mut chosen = Vec::new();
@@ -310,28 +333,13 @@ fn key_columns(description: &Description, settings: &Settings) -> Vec<usize> {
 
 fn value_columns(description: &Description, settings: &Settings) -> Vec<usize> {
     let is_wanted = |index: &usize| {
-        let Column {
-            name,
-            kind,
-            type_name,
-            ..
-        } = &description.columns[*index];
+        let Column { name, kind, .. } = &description.columns[*index];
 
         // MariaDB's log has a hidden column for each unique index on a long text.
         let is_hidden = settings.flavor != Flavor::Postgres && name.starts_with("DB_ROW_HASH_");
         let name = format!("{}.{name}", description.id);
-        if is_hidden || !settings.columns.allows(&name) {
-            return false;
-        }
-
-        let is_known = *kind != Kind::Unknown || settings.include_unknown;
-        if !is_known {
-            tracing::warn!(
-                "events leave out `{name}`, whose type {type_name} has no mapping; \
-                 include.unknown.datatypes=true includes it as bytes"
-            );
-        }
-        is_known
+        let is_left_out = *kind == Kind::Unknown && settings.unknown_types == UnknownTypes::LeftOut;
+        !is_hidden && !is_left_out && settings.columns.allows(&name)
     };
     (0..description.columns.len()).filter(is_wanted).collect()
 }

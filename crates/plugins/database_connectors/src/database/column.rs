@@ -45,9 +45,9 @@ pub(crate) enum Kind {
     Timestamp {
         zoned: bool,
     },
-    /// An array of PostgreSQL. A sink can write it, and a source leaves it out.
+    /// An array of PostgreSQL. A sink can write it, and a source reads its text.
     Array(Box<Kind>),
-    /// A type that has no place in a record. The database's name for it.
+    /// A type that records have as text. The database's name for it.
     Other(String),
 }
 
@@ -132,8 +132,8 @@ pub(crate) struct Mapping {
 }
 
 impl Column {
-    /// The schema of the field; `None` for a column that has no place in a record.
-    fn schema(&self, mapping: &Mapping) -> Option<Schema> {
+    /// The schema of the field.
+    fn schema(&self, mapping: &Mapping) -> Schema {
         let schema = match &self.kind {
             Kind::Boolean => Schema::boolean(),
             Kind::Int8 => Schema::int8(),
@@ -152,20 +152,19 @@ impl Column {
                 Granularity::Long { .. } => Schema::int64(),
                 Granularity::String { .. } | Granularity::Iso { .. } => Schema::string(),
             },
-            Kind::Array(_) | Kind::Other(_) => return None,
+            // Confluent's connector leaves these out. A schema can gain only optional fields.
+            Kind::Array(_) | Kind::Other(_) => return Schema::string().optional(),
         };
-        Some(schema.with_optional(self.optional))
+        schema.with_optional(self.optional)
     }
 }
 
-/// The schema of a table's records, and where their values come from.
+/// The schema of a table's records, with a field for each column.
 #[derive(Clone, Debug)]
 pub(crate) struct RowSchema {
     pub(crate) schema: Arc<Schema>,
-    /// For each field, the position of its column, and whether that has timestamps.
-    columns: Vec<(usize, bool)>,
-    /// Columns that have no place in a record.
-    pub(crate) left_out: Vec<String>,
+    /// For each field with timestamps, the time zone in which its column shows them.
+    zones: Vec<Option<Zone>>,
 }
 
 impl RowSchema {
@@ -175,16 +174,11 @@ impl RowSchema {
         mapping: &Mapping,
     ) -> Result<Self, Error> {
         let mut fields = Schema::structure();
-        let mut positions = Vec::new();
-        let mut left_out = Vec::new();
-        for (position, column) in columns.iter().enumerate() {
-            match column.schema(mapping) {
-                Some(schema) => {
-                    fields = fields.field(&column.name, schema);
-                    positions.push((position, matches!(column.kind, Kind::Timestamp { .. })));
-                }
-                None => left_out.push(format!("{} ({})", column.name, column.kind)),
-            }
+        let mut zones = Vec::new();
+        for column in columns {
+            fields = fields.field(&column.name, column.schema(mapping));
+            let has_timestamps = matches!(column.kind, Kind::Timestamp { .. });
+            zones.push(has_timestamps.then(|| mapping.zone.clone()));
         }
 
         let schema = fields.build()?;
@@ -194,8 +188,7 @@ impl RowSchema {
         };
         Ok(Self {
             schema: schema.into(),
-            columns: positions,
-            left_out,
+            zones,
         })
     }
 
@@ -203,7 +196,7 @@ impl RowSchema {
     pub(crate) fn value(&self, row: &[Cell], mapping: &Mapping) -> Result<Value, FieldMismatch> {
         let fields = self.schema.fields().map_or(&[][..], |fields| fields);
         let mut values = Vec::with_capacity(fields.len());
-        for (field, &(position, timestamp)) in fields.iter().zip(&self.columns) {
+        for (position, (field, zone)) in fields.iter().zip(&self.zones).enumerate() {
             let cell = row.get(position).unwrap_or(&Cell::Null);
             if matches!(row.get(position), Some(Cell::Null)) && !field.schema.is_optional() {
                 let mismatch = TypeMismatch::new(cell, "that it declares, which is NOT NULL");
@@ -213,11 +206,8 @@ impl RowSchema {
                 });
             }
 
-            let instant = if timestamp {
-                cell.instant(&mapping.zone).map(Cell::Instant)
-            } else {
-                None
-            };
+            let instant = zone.as_ref().and_then(|zone| cell.instant(zone));
+            let instant = instant.map(Cell::Instant);
             let cell = instant.as_ref().unwrap_or(cell);
             let value = cell::to_value(cell, &field.schema, mapping.granularity, &mapping.zone);
             values.push(value.map_err(|mismatch| FieldMismatch {
@@ -294,7 +284,6 @@ mod tests {
 
         let mapping = mapping("none");
         let rows = RowSchema::new(Some("orders"), &columns, &mapping).expect("the names differ");
-        assert_eq!(rows.left_out, ["place (point)"]);
         let field = |name| {
             rows.schema
                 .field(name)
@@ -307,7 +296,7 @@ mod tests {
         let value = rows.value(
             &[
                 Cell::Integer(1),
-                Cell::Null,
+                Cell::Text("(1,2)".into()),
                 Cell::Decimal(Decimal::new(5, 0)),
             ],
             &mapping,
@@ -315,7 +304,7 @@ mod tests {
         assert_eq!(
             value,
             Ok(Value::Struct(
-                [1.into(), Decimal::new(500, 2).into()].into()
+                [1.into(), "(1,2)".into(), Decimal::new(500, 2).into()].into()
             ))
         );
 

@@ -234,9 +234,6 @@ impl SourceTask for Task {
                 .filter_map(|reader| reader.history.as_ref()?.warning.clone()),
         );
         progress
-            .warnings
-            .extend(self.readers.iter().filter_map(Reader::omission_warning));
-        progress
     }
 
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {

@@ -9,7 +9,11 @@
 
 use super::select::{Rows, Select};
 use crate::database::{
-    address::Dialect, cell::Cell, column::Column, driver::Statement, names::TableName,
+    address::Dialect,
+    cell::Cell,
+    column::{Column, Kind},
+    driver::Statement,
+    names::TableName,
 };
 use connect_api::record::SourceOffset;
 use crc_fast::{CrcAlgorithm::Crc32IsoHdlc, checksum};
@@ -58,9 +62,11 @@ pub(crate) fn hash_row(row: &[Cell]) -> i64 {
 
 /// Rows can be compared only while this hash stays the same.
 pub(crate) fn hash_columns(select: &Select, columns: &[Column]) -> i64 {
-    let columns = columns
-        .iter()
-        .map(|column| format!("{} {}", column.name, column.kind));
+    let columns = columns.iter().map(|Column { name, kind, .. }| match kind {
+        // Earlier releases have hashed the binary form of these values.
+        Kind::Array(_) | Kind::Other(_) => format!("{name} {kind} as text"),
+        _ => format!("{name} {kind}"),
+    });
     hash(columns.chain([select.last_two_up_to(Cell::Null).sql]))
 }
 

@@ -529,7 +529,8 @@ fn types(flavor: Flavor) -> Vec<Key> {
         flag(
             "include.unknown.datatypes",
             false,
-            "Includes columns of types without a mapping, as the bytes of their text.",
+            "Columns of types without a mapping: `true` includes the bytes of their text, and \
+             `false` leaves them out. If this is not set, events have their text.",
         ),
         text(
             "column.propagate.source.type",

@@ -196,7 +196,6 @@ impl Server {
         )?;
         self.session.parse(&statement.sql)?;
         self.session.describe()?;
-        self.session.bind(PORTAL, &statement.parameters)?;
 
         let fields = self
             .session
@@ -206,6 +205,11 @@ impl Server {
             .nth(1)
             .unwrap_or_default()
             .fields;
+
+        // Types that records have as text must come as text.
+        let is_binary = Vec::from_iter(fields.iter().map(|it| columns::is_binary(it.type_id)));
+        self.session
+            .bind_with_formats(PORTAL, &statement.parameters, &is_binary)?;
 
         // Only the columns of tables are known not to be null.
         let tables: Vec<String> = fields

@@ -150,19 +150,6 @@ impl Reader {
         self.stream.is_some()
     }
 
-    /// Names the columns that the records lack, if there are any.
-    pub(super) fn omission_warning(&self) -> Option<String> {
-        let (_, schema) = self.schema.as_ref()?;
-        (!schema.left_out.is_empty()).then(|| {
-            format!(
-                "{} has columns of types that records cannot hold, which are left out: {}. A \
-                 query with CAST brings them.",
-                self.name,
-                schema.left_out.join(", ")
-            )
-        })
-    }
-
     /// Whether the last poll has left no rows behind.
     pub(super) fn is_caught_up(&self) -> bool {
         let has_limit = self
@@ -506,9 +493,6 @@ impl Reader {
                     RowSchema::new(self.rows.schema_name(), &stream.columns, &settings.mapping);
                 let schema = Arc::new(schema.map_err(|error| Stop::Unreadable(error.to_string()))?);
                 self.schema = Some((stream.columns.clone(), Arc::clone(&schema)));
-                if let Some(warning) = self.omission_warning() {
-                    tracing::warn!("{warning}");
-                }
                 schema
             }
         };

@@ -169,7 +169,7 @@ fn cell(value: Value, kind: &Kind, zero: ZeroDay) -> Cell {
         (Value::Bytes(bytes), Kind::Int8) => {
             Cell::Integer(bytes.last().copied().unwrap_or_default().into())
         }
-        (Value::Bytes(bytes), Kind::Bytes) => Cell::Bytes(bytes.into()),
+        (Value::Bytes(bytes), Kind::Bytes | Kind::Other(_)) => Cell::Bytes(bytes.into()),
         (Value::Bytes(bytes), _) => match String::from_utf8(bytes) {
             Ok(text) if matches!(kind, Kind::Numeric { .. }) => text
                 .parse()

@@ -83,6 +83,11 @@ impl Types {
     }
 }
 
+/// Whether [`decode`] knows the binary form of a type. It takes any other value for a text.
+pub(super) fn is_binary(id: u32) -> bool {
+    built_in(id, -1).is_some()
+}
+
 fn built_in(id: u32, modifier: i32) -> Option<Kind> {
     Some(match id {
         BOOL => Kind::Boolean,

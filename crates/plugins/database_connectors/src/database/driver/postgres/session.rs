@@ -131,7 +131,18 @@ impl Session {
     }
 
     pub(super) fn bind(&mut self, portal: &str, parameters: &[Cell]) -> Result<(), Error> {
-        const BINARY: i16 = 1;
+        self.bind_with_formats(portal, parameters, &[true])
+    }
+
+    /// The same, and `is_binary` says how each column of the result comes. A single one counts for
+    /// all.
+    pub(super) fn bind_with_formats(
+        &mut self,
+        portal: &str,
+        parameters: &[Cell],
+        is_binary: &[bool],
+    ) -> Result<(), Error> {
+        let formats = is_binary.iter().map(|it| i16::from(*it));
         let write = |cell: &Cell, out: &mut BytesMut| {
             match cell {
                 Cell::Null => return Ok(IsNull::Yes),
@@ -143,7 +154,7 @@ impl Session {
             Ok(IsNull::No)
         };
         self.add(|requests| {
-            frontend::bind(portal, "", [], parameters, write, [BINARY], requests)
+            frontend::bind(portal, "", [], parameters, write, formats, requests)
                 .map_err(|_| too_large())
         })
     }
