@@ -246,10 +246,11 @@ async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
         .into();
         let records = poll(&mut *source(&settings, &from).await, expected.len()).await;
         assert_eq!(values(&records, "id"), expected, "{zone} {stored}");
-        assert_eq!(
-            values(&records, "changed").last().unwrap(),
-            "2024-05-01T16:00:00.000Z"
-        );
+        let instant = match zone {
+            "-05:00" => "2024-05-01T21:00:00.000Z",
+            _ => "2024-05-01T07:00:00.000Z",
+        };
+        assert_eq!(values(&records, "changed").last().unwrap(), instant);
         assert_eq!(offsets(&records)[&partition]["timestamp"], NOON + 4 * HOUR);
 
         // Its own positions repeat nothing.
@@ -294,6 +295,24 @@ async fn rows_wait_for_an_older_transaction_on_mariadb() {
     assert_eq!(
         values(&poll(&mut *task, 2).await, "name"),
         ["slow", "quick"]
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
+async fn a_timestamp_of_mysql_is_written_as_an_instant() {
+    let database = Database::on(&UNUSUAL).await;
+    database
+        .run("CREATE TABLE users (id int primary key, at timestamp null)")
+        .await;
+
+    let at = Value::Timestamp(1_714_564_800_000);
+    let row = [json("users", 0, [("id", 1.into()), ("at", at)])];
+    let mut task = sink(&settings(&database, &[])).await;
+    assert!(put(&mut *task, &row).await.unwrap().rejected.is_empty());
+    assert_eq!(
+        database.rows("SELECT UNIX_TIMESTAMP(at) FROM users").await,
+        ["1714564800"]
     );
 }
 

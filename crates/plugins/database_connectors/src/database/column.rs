@@ -192,6 +192,17 @@ impl RowSchema {
         })
     }
 
+    /// Reads the instants among these columns in another zone than local times, as MySQL's session
+    /// shows them.
+    pub(crate) fn with_instants_in(mut self, zone: &Zone, columns: &[Column]) -> Self {
+        for (own, column) in self.zones.iter_mut().zip(columns) {
+            if column.kind == (Kind::Timestamp { zoned: true }) {
+                *own = Some(zone.clone());
+            }
+        }
+        self
+    }
+
     /// Makes the record's value of a row.
     pub(crate) fn value(&self, row: &[Cell], mapping: &Mapping) -> Result<Value, FieldMismatch> {
         let fields = self.schema.fields().map_or(&[][..], |fields| fields);

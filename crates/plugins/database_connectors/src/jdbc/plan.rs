@@ -68,6 +68,8 @@ pub(crate) struct Rules {
     pub(crate) plain_column: Option<String>,
     pub(crate) delete: bool,
     pub(crate) zone: Zone,
+    /// Whether MySQL's `TIMESTAMP` gets what a clock in that zone shows, and not the instant.
+    pub(crate) is_zone_set: bool,
     pub(crate) epoch_fields: EpochFields,
     /// Whether the connector has the class of Debezium's sink. Its records are change events, whole
     /// or flattened.
@@ -686,6 +688,11 @@ impl<'a> Row<'a> {
             let is_plain = !self.is_event && column.kind == Kind::String;
             let cell = if epoch.contains(field.name) {
                 fit_epoch(field.value, epoch.per_microsecond, column, zone)
+            } else if let Value::Timestamp(millis) = field.value.value
+                && !self.rules.is_zone_set
+                && table.instants.contains(&column.name)
+            {
+                Ok(Cell::Instant(millis.saturating_mul(1000)))
             } else if let Some(cell) =
                 change_event::meaning(field.value, column, target).filter(|_| !is_plain)
             {

@@ -40,6 +40,8 @@ pub(crate) struct Access {
     pub(crate) address: Address,
     pub(crate) quoting: Quoting,
     pub(crate) zone: Zone,
+    /// Whether somebody has chosen that zone. It then also counts for MySQL's `TIMESTAMP`.
+    pub(crate) is_zone_set: bool,
     pub(crate) attempts: u32,
     pub(crate) backoff: Duration,
 }
@@ -69,6 +71,7 @@ impl Access {
             },
             zone: zone(config.string("db.timezone"))
                 .map_err(|reason| Finding::new("db.timezone", reason))?,
+            is_zone_set: config.settings().contains_key("db.timezone"),
             attempts: u32::try_from(config.int("connection.attempts")).unwrap_or(1),
             backoff: config.millis("connection.backoff.ms").unwrap_or_default(),
             address,

@@ -24,6 +24,7 @@ fn rules() -> Rules {
         is_debezium: false,
         has_named_types: false,
         truncate: false,
+        is_zone_set: false,
         skips_deletes: false,
         skips_truncates: false,
         included: Vec::new(),

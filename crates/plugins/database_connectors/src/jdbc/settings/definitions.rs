@@ -49,7 +49,8 @@ fn access_keys() -> Vec<Key> {
             "db.timezone",
             "UTC",
             "The time zone of times that the database shows without one, such as Europe/Berlin. \
-             On MySQL and MariaDB, that is also `TIMESTAMP`.",
+             If it is set, it also counts for `TIMESTAMP` on MySQL and MariaDB, which is otherwise \
+             an instant.",
         )
         .check(|value| match value {
             Value::String(name) => zone(name).map(drop),

@@ -97,6 +97,7 @@ impl Sink {
                 excluded: Vec::new(),
                 tables_of_topics: Vec::new(),
                 zone: access.zone.clone(),
+                is_zone_set: access.is_zone_set,
             }),
             auto_create: config.boolean("auto.create"),
             auto_evolve: config.boolean("auto.evolve"),

@@ -8,6 +8,8 @@ use crate::database::{
     cell::{Cell, DAY, SECOND, Zone},
     driver::{Database, Error, Statement},
 };
+use jiff::tz::{Offset, TimeZone};
+use std::collections::BTreeSet;
 
 const HOUR: i64 = 3600 * SECOND;
 
@@ -109,6 +111,41 @@ pub(super) async fn is_session_behind(
     Ok(false)
 }
 
+/// Returns the time zone of MySQL's session. `None` if it has only the abbreviation of the system's
+/// zone, and that has had several offsets.
+pub(super) async fn session_zone(database: &mut dyn Database) -> Result<Option<Zone>, Error> {
+    // Twice a year, over the range of a `TIMESTAMP`.
+    let instants = (0..68 * 2).map(|half: i64| (15 * DAY + half * 4383 * HOUR) / SECOND);
+    let offsets = instants
+        .map(|at| format!("TIMESTAMPDIFF(SECOND, '1970-01-01', FROM_UNIXTIME({at})) - {at}"));
+    let statement = Statement {
+        sql: format!(
+            "SELECT @@time_zone, CONCAT_WS(',', {})",
+            Vec::from_iter(offsets).join(", ")
+        ),
+        parameters: Vec::new(),
+    };
+
+    let row = database.query(&statement).await?.concat();
+    let [name, offsets] = &row[..] else {
+        return Ok(None);
+    };
+    let offsets = offsets.to_string();
+    let offsets = BTreeSet::from_iter(offsets.split(','));
+
+    let zone = match offsets.first() {
+        Some(only) if offsets.len() == 1 => {
+            let offset = only
+                .parse()
+                .ok()
+                .and_then(|it| Offset::from_seconds(it).ok());
+            offset.map(TimeZone::fixed)
+        }
+        _ => TimeZone::get(&name.to_string()).ok(),
+    };
+    Ok(zone.map(Zone::new))
+}
+
 async fn times(
     database: &mut dyn Database,
     sql: &str,
@@ -133,7 +170,6 @@ async fn times(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use jiff::tz::TimeZone;
 
     #[test]
     fn an_hour_that_comes_twice_begins_when_the_clock_was_set_back() {

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     database::{
         address::Dialect,
-        cell::{Cell, DAY},
+        cell::{Cell, DAY, Zone},
         column::{Column, Kind, RowSchema},
         driver::{self, Database, Row, RowStream},
     },
@@ -48,6 +48,8 @@ pub(super) struct Reader {
     select: Option<Select>,
     writers: Writers,
     clock: Clock,
+    /// The time zone in which MySQL shows a `TIMESTAMP`, if that is known.
+    session_zone: Option<Zone>,
     /// Whether its positions would be taken for earlier ones without a mark; see [`position`].
     marks_session_time: bool,
     last: Last,
@@ -133,6 +135,7 @@ impl Reader {
                 Writers::OfDatabase
             },
             clock: Clock::Utc,
+            session_zone: None,
             marks_session_time: false,
             last: Last::default(),
             gate: Gate::default(),
@@ -267,6 +270,11 @@ impl Reader {
         if is_mysql && settings.waits_for_others && settings.mode != Mode::Bulk {
             innodb::check_is_primary(database).await?;
         }
+        self.session_zone = if is_mysql && !settings.access.is_zone_set {
+            clock::session_zone(database).await?
+        } else {
+            Some(settings.access.zone.clone())
+        };
 
         let order = match &self.rows {
             Rows::Query(_) => settings.order(None)?,
@@ -489,9 +497,7 @@ impl Reader {
         let schema = match known {
             Some((_, schema)) => Arc::clone(schema),
             None => {
-                let schema =
-                    RowSchema::new(self.rows.schema_name(), &stream.columns, &settings.mapping);
-                let schema = Arc::new(schema.map_err(|error| Stop::Unreadable(error.to_string()))?);
+                let schema = Arc::new(self.row_schema(&stream.columns, settings)?);
                 self.schema = Some((stream.columns.clone(), Arc::clone(&schema)));
                 schema
             }
@@ -517,6 +523,23 @@ impl Reader {
             stream,
             held: None,
         })
+    }
+
+    fn row_schema(&self, columns: &[Column], settings: &Source) -> Result<RowSchema, Stop> {
+        let schema = RowSchema::new(self.rows.schema_name(), columns, &settings.mapping)
+            .map_err(|error| Stop::Unreadable(error.to_string()))?;
+        let instant = columns
+            .iter()
+            .find(|column| column.kind == Kind::Timestamp { zoned: true });
+
+        match (&self.session_zone, instant) {
+            (Some(zone), _) => Ok(schema.with_instants_in(zone, columns)),
+            (None, None) => Ok(schema),
+            (None, Some(Column { name, .. })) => Err(Stop::Unreadable(format!(
+                "the server does not name the time zone in which it shows `{name}`; set \
+                 db.timezone to that zone, as in Europe/Berlin"
+            ))),
+        }
     }
 
     /// Takes the next rows of the response.
