@@ -33,6 +33,8 @@ enum Token {
     Literal(String),
     /// A pattern letter and its number of repetitions.
     Field(char, usize),
+    /// The fraction of a second, with its number of digits.
+    Fraction(usize),
 }
 
 impl SimpleDateFormat {
@@ -50,6 +52,25 @@ impl SimpleDateFormat {
             tokens: tokens(pattern)?,
             first_short_year: this_year - 80,
         })
+    }
+
+    /// Takes `S` after the seconds and a point or comma for their fraction. In Java it counts
+    /// milliseconds, so `00.123456` is two minutes late, and `00.5` has five milliseconds.
+    #[must_use]
+    pub fn with_fractions(mut self) -> Self {
+        for index in 2..self.tokens.len() {
+            if let [
+                Token::Field('s', _),
+                Token::Literal(separator),
+                Token::Field('S', count),
+            ] = &self.tokens[index - 2..=index]
+                && matches!(separator.as_str(), "." | ",")
+            {
+                let fraction = Token::Fraction(*count);
+                self.tokens[index] = fraction;
+            }
+        }
+        self
     }
 
     /// Returns the pattern as it was given.
@@ -86,6 +107,10 @@ impl SimpleDateFormat {
             match token {
                 Token::Literal(literal) => text.push_str(literal),
                 Token::Field(letter, count) => time.write(*letter, *count, &mut text),
+                Token::Fraction(count) => {
+                    time.write('S', 3, &mut text);
+                    text.push_str(&"0".repeat(count.saturating_sub(3)));
+                }
             }
         }
         text
@@ -112,6 +137,7 @@ impl SimpleDateFormat {
                     let max_length = if field_follows { *count } else { usize::MAX };
                     rest = fields.read(*letter, *count, max_length, rest, self.first_short_year)?;
                 }
+                Token::Fraction(_) => rest = fields.read_fraction(rest)?,
             }
         }
         fields.millis()

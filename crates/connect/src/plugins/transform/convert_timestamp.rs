@@ -32,7 +32,8 @@ pub(super) fn definition() -> ConfigDef {
             "format",
             "",
             "A pattern of Java's `SimpleDateFormat`, such as `yyyy-MM-dd HH:mm:ss`. It is needed \
-             to write a string and to read one. The time zone is UTC.",
+             to write a string and to read one. The time zone is UTC. In `ss.SSSSSS`, the digits \
+             are a fraction of the second.",
         ),
         keys::text(
             "unix.precision",
@@ -116,7 +117,7 @@ impl Convert {
             "" => None,
             _ => {
                 let pattern = config.string("format");
-                Some(SimpleDateFormat::new(pattern).map_err(|error| {
+                Some(SimpleDateFormat::new(pattern).map(SimpleDateFormat::with_fractions).map_err(|error| {
                     let needed =
                         "TimestampConverter requires a SimpleDateFormat-compatible pattern for \
                          string timestamps";

@@ -27,6 +27,14 @@ pub(super) struct Fields {
 }
 
 impl Fields {
+    /// Reads the digits after the point of the seconds, and returns the rest of the text.
+    pub(super) fn read_fraction<'a>(&mut self, text: &'a str) -> Option<&'a str> {
+        let rest = text.trim_start_matches(|it: char| it.is_ascii_digit());
+        let digits = &text[..text.len() - rest.len()];
+        self.millis = format!("{digits:0<3.3}").parse().ok()?;
+        (!digits.is_empty()).then_some(rest)
+    }
+
     /// Reads one field and returns the rest of the text.
     pub(super) fn read<'a>(
         &mut self,
