@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { GREEN, advice, openSite, ownSite, timeUntil } from "./health-views.mjs";
-import { Client, eventually, freePort, mainstem, scratch, start, startDev } from "./platform.mjs";
+import { Client, eventually, freePort, mainstem, outcome, scratch, start, startDev } from "./platform.mjs";
 import { panels, startPrometheus } from "./prometheus.mjs";
 
 const JSON_VALUES = {
@@ -36,6 +36,9 @@ function run(line) {
     ...(/^connect (?!dlq)/.test(line) ? ["--url", dev.connect] : ["-b", dev.kafka]),
   ]);
 }
+
+/** Returns the report, also if something is broken. */
+const doctor = async () => (await outcome(["doctor", "-b", dev.kafka])).said;
 
 const follow = (finding) => run(advice(finding));
 const sql = (statements) => mainstem(["sql", "--url", dev.sql, "-e", statements]);
@@ -183,7 +186,7 @@ fault("a source whose file is missing, beside one that only detects its format",
   await site.shows("early", "cannot read all of its input");
   await alerts("ConnectorIsBlocked");
   await eventually("the guess is a note", async () =>
-    /note +connector `tables`/.test(await run("doctor")),
+    /note +connector `tables`/.test(await doctor()),
   );
   writeFileSync(join(scratch, "early"), "once\n");
   assert.equal(
@@ -223,7 +226,7 @@ fault("a sink whose records were deleted", async () => {
     (await run("group describe connect-gap")).includes("Empty"),
   );
   await run("produce gap b c");
-  assert.doesNotMatch(await run("doctor"), /group delete/);
+  assert.doesNotMatch(await doctor(), /group delete/);
   await deleteRecords("gap", 2);
   await run("connect resume gap");
   const finding = await site.shows("gap", "a loss of data");
@@ -249,7 +252,7 @@ fault("dead letters", async () => {
     "it has failed again",
     async () => (await run("consume dlq -e")) === "bad\nbad\n",
   );
-  assert.doesNotMatch(await run("doctor"), /mainstem-dlq-replay/);
+  assert.doesNotMatch(await doctor(), /mainstem-dlq-replay/);
   await run("connect delete letters");
 });
 

@@ -22,7 +22,7 @@ use std::{
 use terminal::{counted, visible};
 use tokio::time::{Instant, timeout_at};
 
-/// How much longer the command waits for the parts that do not decide its exit code.
+/// How much longer the command waits for the parts that nobody has named.
 const EXTRA_WAIT: Duration = Duration::from_secs(2);
 /// How long it waits for them all if the brokers are broken. Their requests would run into one
 /// timeout after another.
@@ -36,13 +36,13 @@ const UNKNOWN_VERSION: &str = "not reported";
 /// queries, the registry and mirrors. If a group is rebalancing, it waits 6 seconds to see whether
 /// the group is stuck.
 ///
-/// The exit code is 1 if something is broken in the brokers, the groups, or a part whose server is
-/// on the command line. With `--parts all`, every part counts. Warnings and notes do not.
+/// The exit code is 1 if any finding is marked `broken`. Warnings and notes do not count. For a
+/// probe of the brokers alone, add `--parts brokers`.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem doctor
   mainstem doctor --profile prod --sql http://sql:8088
-  mainstem doctor --parts all
+  mainstem doctor --parts brokers
   mainstem doctor --versions -o json
   mainstem doctor --bundle --broker-metrics localhost:9644
   mainstem doctor -o ndjson | grep '\"severity\":\"broken\"'")]
@@ -113,9 +113,8 @@ impl Arguments {
         Part::ALL.iter().copied().filter(is_checked).collect()
     }
 
-    /// Returns the parts that decide the exit code. The probe of a broker must not fail for
-    /// somebody's connector.
-    fn required_parts(&self) -> Vec<Part> {
+    /// Returns the parts whose checks may take as long as they need.
+    fn awaited_parts(&self) -> Vec<Part> {
         match self.parts.is_empty() {
             true => [Part::Brokers, Part::Groups]
                 .into_iter()
@@ -126,7 +125,7 @@ impl Arguments {
     }
 
     fn verdict(&self, health: &Report) -> Result<(), Failure> {
-        let required = self.required_parts();
+        let checked = self.checked_parts();
         let fail = |what: String| Err(Failure::new(Exit::Other, what));
         let broken = || {
             let findings = health.findings.iter();
@@ -137,15 +136,15 @@ impl Arguments {
             None => self.parts.iter().any(|it| it == part.name()),
         };
 
-        // Only required parts make the command fail, but it counts all findings that it has printed.
-        if broken().any(|it| required.contains(&it.part)) {
+        // Only checked parts make the command fail, but it counts all findings that it has printed.
+        if broken().any(|it| checked.contains(&it.part)) {
             return match broken().count() {
                 1 => fail("1 finding is marked `broken`".to_owned()),
                 count => fail(format!("{count} findings are marked `broken`")),
             };
         }
 
-        match required.iter().find(is_unknown) {
+        match checked.iter().find(is_unknown) {
             Some(part) => fail(format!("the {} cannot be found or checked", part.name())),
             None => Ok(()),
         }
@@ -163,7 +162,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         .platform
         .find_each(&cluster, &arguments.cluster, &parts)
         .await?;
-    let required = arguments.required_parts();
+    let awaited = arguments.awaited_parts();
     let format = arguments.output.format;
     let versions = async {
         match format {
@@ -171,7 +170,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             _ => Versions::new(),
         }
     };
-    let (health, versions) = tokio::join!(check(&platform, &required), versions);
+    let (health, versions) = tokio::join!(check(&platform, &awaited), versions);
     print(format, &health, &versions)?;
 
     if let Some(path) = &arguments.bundle {
@@ -215,7 +214,7 @@ async fn list_versions(arguments: &Arguments) -> Result<(), Failure> {
     output::list(arguments.output.format, &rows)
 }
 
-async fn check(platform: &Platform, required: &[Part]) -> Report {
+async fn check(platform: &Platform, awaited: &[Part]) -> Report {
     let monitor = Monitor::default();
     let started = Instant::now();
     monitor.start(platform);
@@ -223,7 +222,7 @@ async fn check(platform: &Platform, required: &[Part]) -> Report {
     let deadline = if monitor.report().parts.get(&Part::Brokers) == Some(&Status::Broken) {
         started + OUTAGE_WAIT
     } else {
-        monitor.wait_for(required).await;
+        monitor.wait_for(awaited).await;
         Instant::now() + EXTRA_WAIT
     };
     let _ = timeout_at(deadline, monitor.wait_for(Part::ALL)).await;

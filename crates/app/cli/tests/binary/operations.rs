@@ -333,14 +333,14 @@ fn a_failed_connector_shows_in_every_view_and_a_bundle_has_no_secrets() {
         });
     }
 
-    // The probe of a broker does not fail for a connector.
+    // The probe of a broker names it, and then does not fail for a connector.
     for (options, code) in [
-        ("", 0),
+        ("", 1),
         (" --parts brokers,registry", 0),
         (" --parts all", 1),
         (" --parts mirrors", 1),
         (format!(" --connect {}", dev.connect).as_str(), 1),
-        (" -X schema.registry.url=ftp://127.0.0.1", 0),
+        (" --parts brokers -X schema.registry.url=ftp://127.0.0.1", 0),
     ] {
         let ended = dev.run(&format!("doctor{options}"));
         assert_eq!(ended.code, Some(code), "{options}: {ended:?}");
