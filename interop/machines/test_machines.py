@@ -19,7 +19,7 @@ from suitekit.processes import CommandError, run
 from suitekit.servers import MAINSTEM
 from suitekit.services import Service, wait_until_all_ready
 from suitekit.waiting import eventually, until
-from suitekit.web import fetch
+from suitekit.web import fetch, http
 
 # The suite has a network of its own, so the usual ports are free.
 NODES = [f"--node=localhost:{port}" for port in (9092, 9192, 9292)]
@@ -148,6 +148,7 @@ def test_three_machines_run_a_pipeline_and_two_go_on_after_a_power_cut(tmp_path)
         site.start(1, 2)
         until("a part that lacks the third", lambda: "starts again" in site.log(1).read_text())
         assert 'mainstem_part_up{part="sql"} 0' in fetch("http://127.0.0.1:9644/metrics")
+        assert http("GET", "http://127.0.0.1:9644/readyz?parts=running")[0] == 503
         assert "does not run its part `sql`" in site.run("doctor", "--parts", "brokers")
         site.start(3)
         site.wait_until_ready()

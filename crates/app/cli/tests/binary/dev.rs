@@ -20,6 +20,7 @@ fn is_ready_when_it_says_so() {
     let dev = Dev::ephemeral();
     assert_eq!(dev.get("/livez").0, 200);
     assert_eq!(dev.get("/readyz").0, 200);
+    assert_eq!(dev.get("/readyz?parts=running").0, 200);
     let (status, metrics) = dev.get("/metrics");
     assert!(status == 200 && metrics.contains("# TYPE "), "{metrics}");
     assert_eq!(

@@ -60,6 +60,16 @@ impl PartStates {
         readiness
     }
 
+    /// Returns why a probe that asks for the parts fails, if it does.
+    pub(crate) fn reason_not_ready(&self) -> Option<&'static str> {
+        let states = self.is_up.lock();
+        if states.is_empty() {
+            return Some("no part has started");
+        }
+        let is_any_down = states.values().any(|is_up| !is_up);
+        is_any_down.then_some("a part is starting or has failed")
+    }
+
     /// Returns a line for `doctor` about each part that does not run.
     pub(crate) fn problems(&self) -> Vec<String> {
         let states = self.is_up.lock();

@@ -255,6 +255,11 @@ async fn readyz(extract::State(node): extract::State<Arc<NodeStatus>>, uri: Uri)
     if awaits_replicas && reasons.is_empty() && !node.has_caught_up() {
         reasons.push("the broker's replicas are catching up");
     }
+    if has_parameter(&uri, "parts=running")
+        && let Some(services) = node.services.get()
+    {
+        reasons.extend(services.node.parts.reason_not_ready());
+    }
 
     let (code, status) = match reasons.is_empty() {
         true => (StatusCode::OK, "ready"),
