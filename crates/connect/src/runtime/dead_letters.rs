@@ -33,10 +33,11 @@ use crate::{
 use bytes::Bytes;
 use client::{
     Admin, ErrorCode, Producer, TopicPartition,
-    admin::{DescribeClusterOptions, NewTopic},
+    admin::{ConfigSource, DescribeClusterOptions, DescribeConfigsOptions, NewTopic, Resource},
     consumer::ConsumedRecord,
     producer::{Delivery, Header, Record},
 };
+use connect_api::plugin::Kind;
 use std::{
     collections::BTreeSet,
     sync::{
@@ -50,6 +51,9 @@ pub(crate) const SOURCE_PARTITION: &str = "mainstem.errors.source.partition";
 pub(crate) const SOURCE_OFFSET: &str = "mainstem.errors.source.offset";
 /// Header that says what a dead letter has lost because it was too large.
 pub(crate) const LEFT_OUT: &str = "mainstem.errors.left.out";
+
+const RETENTION: &str = "retention.ms";
+const UNLIMITED: &str = "-1";
 
 pub(crate) struct DeadLetters {
     pub(crate) topic: String,
@@ -137,6 +141,8 @@ impl DeadLetters {
         config: &Config,
         protection: &QueueProtection,
         guard: &Guard,
+        kind: Kind,
+        metrics: &TaskMetrics,
     ) -> Result<Option<Self>> {
         let settings = config.settings();
         let topic = config
@@ -150,13 +156,18 @@ impl DeadLetters {
 
         let key = "errors.deadletterqueue.topic.replication.factor";
         let replicas = i16::try_from(config.int(key)).unwrap_or(-1);
-        create(
-            &clients.admin(settings).await?,
-            &topic,
-            replicas,
-            settings.contains_key(key),
-        )
-        .await?;
+        let admin = clients.admin(settings).await?;
+        if admin.describe_topic(&topic).await.is_err() {
+            create(&admin, &topic, kind, replicas, settings.contains_key(key)).await?;
+        }
+        if kind == Kind::Source && Box::pin(expires_by_default(&admin, &topic)).await {
+            let warning = format!(
+                "the dead letter queue {topic} deletes records by age, and may have their only \
+                 copy; run `mainstem config set topic {topic} {RETENTION}={UNLIMITED}`, or set the \
+                 time that you want, and restart the connector"
+            );
+            metrics.health().warn(warning, None);
+        }
 
         let has_context = config.boolean("errors.deadletterqueue.context.headers.enable");
         Ok(Some(Self {
@@ -347,12 +358,31 @@ fn context(
         .map(|(key, value)| (Bytes::from_static(key.as_bytes()), Some(value.into())))
 }
 
-/// Creates the topic if there is none. A small cluster cannot have the three replicas that are the
-/// default.
-async fn create(admin: &Admin, topic: &str, replicas: i16, is_configured: bool) -> Result<()> {
-    if admin.describe_topic(topic).await.is_ok() {
-        return Ok(());
-    }
+/// Whether a topic has a retention time that nobody has chosen for it. Without the right to ask,
+/// that is not known.
+async fn expires_by_default(admin: &Admin, topic: &str) -> bool {
+    let options = DescribeConfigsOptions {
+        names: Some(vec![RETENTION.to_owned()]),
+        ..DescribeConfigsOptions::default()
+    };
+    let described = admin
+        .describe_configs(&[Resource::Topic(topic.to_owned())], &options)
+        .await
+        .only();
+
+    described.unwrap_or_default().iter().any(|entry| {
+        entry.source != ConfigSource::Topic && entry.value.as_deref() != Some(UNLIMITED)
+    })
+}
+
+/// Creates the topic. A small cluster cannot have the three replicas that are the default.
+async fn create(
+    admin: &Admin,
+    topic: &str,
+    kind: Kind,
+    replicas: i16,
+    is_configured: bool,
+) -> Result<()> {
     let cluster = admin
         .describe_cluster(DescribeClusterOptions::default())
         .await?;
@@ -362,9 +392,13 @@ async fn create(admin: &Admin, topic: &str, replicas: i16, is_configured: bool) 
     } else {
         replicas.min(brokers)
     };
-    let new = NewTopic {
+
+    // A source may have deleted its file, or its database its log. Then this is the only copy.
+    let retention = (kind == Kind::Source).then(|| (RETENTION.to_owned(), UNLIMITED.to_owned()));
+    let mut new = NewTopic {
         name: topic.to_owned(),
         partitions: Some(1),
+        configs: retention.into_iter().collect(),
         replication_factor: Some(replicas).filter(|replicas| *replicas > 0),
         ..NewTopic::default()
     };
@@ -377,10 +411,19 @@ async fn create(admin: &Admin, topic: &str, replicas: i16, is_configured: bool) 
         ))
         .because(error)
     };
-    create_unless_exists(admin, &new)
-        .await
-        .map(drop)
-        .map_err(failed)
+
+    let mut created = create_unless_exists(admin, &new).await;
+    let code = created.as_ref().err().and_then(client::Error::code);
+    let is_refused = matches!(
+        code,
+        Some(ErrorCode::POLICY_VIOLATION | ErrorCode::INVALID_CONFIG)
+    );
+    if is_refused && !new.configs.is_empty() {
+        // Hosted clusters can limit the retention.
+        new.configs.clear();
+        created = create_unless_exists(admin, &new).await;
+    }
+    created.map(drop).map_err(failed)
 }
 
 #[cfg(test)]

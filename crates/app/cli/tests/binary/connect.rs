@@ -144,6 +144,63 @@ fn kafkas_script_works_by_name() {
 }
 
 #[test]
+fn a_worker_without_files_keeps_its_offsets_and_the_connectors_of_its_api() {
+    let folder = tempfile::tempdir().unwrap();
+    let at = |name: &str| folder.path().join(name);
+    let dev = Dev::ephemeral();
+    let url = format!("http://127.0.0.1:{}", testkit::free_port());
+    let [kept, dropped, created] = ["kept", "dropped", "created"].map(|name| {
+        let input = write(&at(&format!("{name}.txt")), "one\n");
+        let source = format!(
+            "name={name}\nconnector.class=FileStreamSource\nfile={input}\ntopic={name}\nvalue.converter=StringConverter\n"
+        );
+        write(&at(&format!("{name}.properties")), &source)
+    });
+
+    let start = |files: &[&String]| {
+        let mut command = binary();
+        command
+            .args(["connect", "run"])
+            .args(files)
+            .arg(format!("--override=bootstrap.servers={}", dev.kafka))
+            .arg(format!("--override=listeners={url}"))
+            .arg("--override=offset.flush.interval.ms=100")
+            .env("XDG_DATA_HOME", folder.path());
+        command.spawn().unwrap()
+    };
+    let request = |words: &[&str]| {
+        let mut command = binary();
+        command.arg("connect").args(words).args(["--url", &url]);
+        String::from_utf8(finish(command, b"").out).unwrap()
+    };
+
+    let mut worker = start(&[&kept, &dropped]);
+    eventually("the offset is committed", || {
+        request(&["offsets", "kept"])
+            .contains("position")
+            .then_some(())
+    });
+    assert_eq!(request(&["create", &created]), "created created\n");
+    worker.kill().unwrap();
+    worker.wait().unwrap();
+
+    write(&at("kept.txt"), "one\ntwo\n");
+    let mut worker = start(&[&kept]);
+    let lines = eventually("the second line is sent", || {
+        Some(dev.run("consume kept -e").out).filter(|out| out.ends_with(b"two\n"))
+    });
+    let listed = request(&["list"]);
+    worker.kill().unwrap();
+    worker.wait().unwrap();
+
+    assert_eq!(lines, b"one\ntwo\n");
+    assert!(
+        listed.contains("created") && !listed.contains("dropped"),
+        "{listed}"
+    );
+}
+
+#[test]
 fn kafkas_script_for_groups_works_by_name() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::ephemeral();
@@ -204,6 +261,34 @@ fn a_dead_letter_queue_is_replayed_once() {
     assert_eq!(replay("--again").text(), "sent 1 of letters to lines\n");
     eventually("the next letter", || {
         (replay("--dry-run").out == b"would send 1 of letters to lines\n").then_some(())
+    });
+}
+
+#[test]
+fn the_dead_letters_of_a_source_do_not_expire_unnoticed() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::ephemeral();
+    let input = folder.path().join("in.txt");
+    fs::write(&input, b"\xff no text\n").unwrap();
+    dev.run("topic create old-letters").ok();
+
+    for name in ["new", "old"] {
+        let source = format!(
+            "name={name}\nconnector.class=FileStreamSource\ntopic=lines\nfile={}\nerrors.tolerance=all\nerrors.deadletterqueue.topic.name={name}-letters\n",
+            input.display()
+        );
+        let source = write(&folder.path().join("source.properties"), &source);
+        dev.connect(&format!("create {source}")).ok();
+    }
+
+    eventually("the new queue has no limit", || {
+        let described = dev.run("config describe topic new-letters");
+        let text = String::from_utf8(described.out).unwrap();
+        (text.contains("retention.ms") && text.contains("-1")).then_some(())
+    });
+    eventually("doctor names the old queue", || {
+        let report = String::from_utf8(dev.run("doctor -o json").out).unwrap();
+        report.contains("old-letters deletes records").then_some(())
     });
 }
 

@@ -34,7 +34,10 @@ use crate::{
 };
 use client::{Admin, Cluster, Consumer, admin::DescribeClusterOptions};
 use connect_api::{
-    plugin::Task, secrets::Secrets, table_sink::MANIFEST, transactions::ExactlyOnceSupport,
+    plugin::{Kind, Task},
+    secrets::Secrets,
+    table_sink::MANIFEST,
+    transactions::ExactlyOnceSupport,
 };
 use std::{
     sync::Arc,
@@ -170,8 +173,15 @@ impl TaskRun {
                 let support = self.exactly_once_support(&config)?;
                 let (new_topics, written) = tokio::sync::mpsc::unbounded_channel();
                 let topics = Topics::open(shared, &settings, &guard, new_topics).await?;
-                let dead_letters =
-                    DeadLetters::open(&shared.clients, &config, &protection, &guard).await?;
+                let dead_letters = DeadLetters::open(
+                    &shared.clients,
+                    &config,
+                    &protection,
+                    &guard,
+                    Kind::Source,
+                    &context.metrics,
+                )
+                .await?;
                 let cluster = shared.clients.producer_cluster(&settings).await?;
 
                 let losses = Losses::new(&*shared.offsets, &self.id.connector);
@@ -209,8 +219,15 @@ impl TaskRun {
                 let losses = Losses::new(&*shared.offsets, &self.id.connector);
                 let resets = losses.resets().await?;
                 task.accept_losses(accepted);
-                let dead_letters =
-                    DeadLetters::open(&shared.clients, &config, &protection, &guard).await?;
+                let dead_letters = DeadLetters::open(
+                    &shared.clients,
+                    &config,
+                    &protection,
+                    &guard,
+                    Kind::Sink,
+                    &context.metrics,
+                )
+                .await?;
                 let (cluster, own) = shared
                     .clients
                     .consumer_config(&self.id.connector, &settings)
