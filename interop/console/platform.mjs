@@ -28,7 +28,7 @@ const parent = PREFERRED_SCRATCH && hasRoom(PREFERRED_SCRATCH) ? PREFERRED_SCRAT
 export const scratch = mkdtempSync(join(parent, "mainstem-console-"));
 process.on("exit", () => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
 /** No profile of the person who runs the tests counts. */
-const env = { ...process.env, XDG_CONFIG_HOME: scratch };
+const env = { ...process.env, XDG_CONFIG_HOME: scratch, XDG_DATA_HOME: scratch };
 
 /**
  * Starts a server, which ends with this process.

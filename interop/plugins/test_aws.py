@@ -131,11 +131,9 @@ def test_endpoint_and_region_are_botocores(kafka: str, variables: Settings, prof
     assert (aws.url, scope_of(aws.requests[0])[2]) == (judge.endpoint_url, judge.region_name)
 
 
-@pytest.mark.parametrize(
-    ("has_offset_file", "region"), [(True, "eu-north-1"), (False, "us-east-1")]
-)
+@pytest.mark.parametrize("has_offset_file", [True, False])
 def test_defaults_are_the_same_in_a_check_and_after_a_restart(
-    dev: Dev, kafka: str, has_offset_file: bool, region: str
+    dev: Dev, kafka: str, has_offset_file: bool
 ) -> None:
     aws = Aws()
     worker = machine(kafka, aws, KEYS, "region=eu-north-1")
@@ -154,7 +152,7 @@ def test_defaults_are_the_same_in_a_check_and_after_a_restart(
             worker.command("validate", file)
             worker.create(name, config)
             until_matches(lambda: sum("/snap-" in key for key in list(aws.objects)), count)
-    assert {scope_of(request)[2] for request in aws.requests} == {region}
+    assert {scope_of(request)[2] for request in aws.requests} == {"eu-north-1"}
 
 
 def test_glue_gets_the_region_and_its_throttling_is_an_outage(kafka: str) -> None:

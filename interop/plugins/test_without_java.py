@@ -43,7 +43,8 @@ def worker(dev: Dev) -> Iterator[Worker]:
 def test_a_plugin_path_alone_starts_nothing(worker: Worker) -> None:
     assert fetch(f"{worker.url}/connectors") == "[]"
     assert "java" not in json.loads(fetch(f"{worker.url}/health"))
-    assert list(worker.home.iterdir()) == []
+    # That folder has the worker's offsets and connectors.
+    assert [it.name for it in worker.home.iterdir()] == [".local"]
 
 
 def test_an_unknown_class_names_the_command(worker: Worker) -> None:

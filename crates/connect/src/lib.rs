@@ -59,3 +59,5 @@ pub use control::Connect;
 pub use plugins::{catalogue, convert, predicate, providers::resolve_references, transform};
 pub use runtime::preview;
 pub use settings::worker::review_settings;
+#[doc(hidden)]
+pub use standalone::connector_file::forget_connectors;

@@ -42,7 +42,8 @@ class Worker(HttpService):
         write_settings(folder / "worker.properties", common | settings)
 
         command = [os.environ["MAINSTEM_BINARY"], "connect", "run", "worker.properties"]
-        super().__init__(f"{self.url}/health", command, folder / "log", cwd=folder)
+        variables = os.environ | {"XDG_DATA_HOME": str(folder.resolve())}
+        super().__init__(f"{self.url}/health", command, folder / "log", cwd=folder, env=variables)
         self.start()
 
     def __enter__(self) -> Self:

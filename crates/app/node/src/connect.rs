@@ -1,6 +1,8 @@
 //! The Connect role: a worker with all built-in connectors, and its REST API.
 mod pages;
 
+#[doc(hidden)]
+pub use connect::forget_connectors;
 pub use connect::private_files;
 pub use pages::pages;
 
@@ -50,6 +52,16 @@ impl Settings {
     /// Returns the settings without effect, which the caller must show.
     pub fn notices(&self) -> &[Notice] {
         &self.notices
+    }
+
+    /// Returns the port that `listeners` names. It is 0 for any free one.
+    pub fn port(&self) -> u16 {
+        self.address.port()
+    }
+
+    /// Asks the worker's cluster for its id. Returns `None` if it cannot be reached now.
+    pub async fn cluster_id(&self) -> Option<String> {
+        Connect::cluster_id_for(&self.properties).await
     }
 
     /// Opens the port that `listeners` names.

@@ -230,18 +230,15 @@ impl Connect {
 
     /// Returns the id of the Kafka cluster. `None` if it cannot be reached now.
     pub async fn cluster_id(&self) -> Option<String> {
-        let described = async {
-            let admin = self.shared.clients.admin(&Settings::new()).await.ok()?;
-            admin
-                .describe_cluster(DescribeClusterOptions::default())
-                .await
-                .ok()?
-                .cluster_id
-        };
-        timeout(Duration::from_secs(5), described)
-            .await
-            .ok()
-            .flatten()
+        cluster_id(&self.shared.clients).await
+    }
+
+    /// Like [`Connect::cluster_id`], for a worker with these settings that has not started.
+    #[doc(hidden)]
+    pub async fn cluster_id_for(settings: &Settings) -> Option<String> {
+        let resolved = Providers::new(settings).ok()?.resolve(settings).ok()?;
+        let config = worker::definition().parse(&resolved).ok()?;
+        cluster_id(&Clients::new(&config)).await
     }
 
     /// Looks at the connectors.
@@ -398,4 +395,19 @@ impl Connect {
         };
         let _ = tokio::join!(ask(&self.messages, Message::Stop), java);
     }
+}
+
+async fn cluster_id(clients: &Clients) -> Option<String> {
+    let described = async {
+        let admin = clients.admin(&Settings::new()).await.ok()?;
+        admin
+            .describe_cluster(DescribeClusterOptions::default())
+            .await
+            .ok()?
+            .cluster_id
+    };
+    timeout(Duration::from_secs(5), described)
+        .await
+        .ok()
+        .flatten()
 }

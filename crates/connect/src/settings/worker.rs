@@ -88,13 +88,14 @@ fn standalone() -> ConfigDef {
         .at_least(0),
         keys::optional(
             "offset.storage.file.filename",
-            "File for the source offsets in standalone mode. Without it, they are forgotten when \
-             the worker stops.",
+            "File for the source offsets in standalone mode. Without it, `mainstem connect run` \
+             keeps them in the user's data folder.",
         ),
         keys::optional(
             "connector.storage.file.filename",
             "File for the connectors and their target states in standalone mode. Without it, \
-             they are forgotten when the worker stops.",
+             they are kept in the user's data folder if the offsets are, and else forgotten when \
+             the worker stops.",
         ),
         keys::long(
             "task.shutdown.graceful.timeout.ms",

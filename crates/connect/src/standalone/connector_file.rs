@@ -10,7 +10,12 @@ use crate::{
     runtime::{context::WorkerContext, guard::Guard, offsets::replace},
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, fmt, fs, io, path::PathBuf, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fmt, fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 use tokio::task::spawn_blocking;
 
 /// The setting with the path.
@@ -36,6 +41,21 @@ enum StoredTarget {
     Running,
     Paused,
     Stopped,
+}
+
+/// Removes connectors from the file of a standalone worker that does not run. Their offsets stay.
+#[doc(hidden)]
+pub fn forget_connectors(path: &Path, names: &[String]) -> Result<()> {
+    let mut connectors = ConnectorFile::open(Some(path.to_owned()))?.connectors;
+    let count = connectors.len();
+    connectors.retain(|name, _| !names.contains(name));
+    if connectors.len() == count {
+        return Ok(());
+    }
+
+    let bytes = serde_json::to_vec_pretty(&connectors).expect("texts can be written as JSON");
+    replace(path, &bytes, 0o600)
+        .map_err(|error| Error::new(format!("cannot write the connectors: {error}")))
 }
 
 impl ConnectorFile {

@@ -192,6 +192,7 @@ impl Rig<'_> {
 
         let mut command = process::command(broker::binary());
         command.args(["connect", "run"]).arg(file);
+        command.env("XDG_DATA_HOME", &self.folder);
         for setting in [
             &format!("bootstrap.servers={}", self.kcat.address),
             &format!("listeners=http://127.0.0.1:{port}"),

@@ -6,6 +6,7 @@ mod jars;
 mod plugins;
 mod run;
 mod snapshot;
+mod state_folder;
 
 use crate::{
     failure::{Exit, Failure},

@@ -176,9 +176,7 @@ fn a_worker_without_files_keeps_its_offsets_and_the_connectors_of_its_api() {
 
     let mut worker = start(&[&kept, &dropped]);
     eventually("the offset is committed", || {
-        request(&["offsets", "kept"])
-            .contains("position")
-            .then_some(())
+        request(&["offsets", "kept"]).contains("position").then_some(())
     });
     assert_eq!(request(&["create", &created]), "created created\n");
     worker.kill().unwrap();
@@ -194,10 +192,7 @@ fn a_worker_without_files_keeps_its_offsets_and_the_connectors_of_its_api() {
     worker.wait().unwrap();
 
     assert_eq!(lines, b"one\ntwo\n");
-    assert!(
-        listed.contains("created") && !listed.contains("dropped"),
-        "{listed}"
-    );
+    assert!(listed.contains("created") && !listed.contains("dropped"), "{listed}");
 }
 
 #[test]
@@ -329,6 +324,7 @@ fn the_log_names_what_is_wrong() {
     command
         .args(["connect", "run"])
         .args(&files)
+        .env("XDG_DATA_HOME", folder.path())
         .env("NO_COLOR", "1");
     command.stderr(fs::File::create(&log).unwrap());
 

@@ -1,5 +1,6 @@
 //! `mainstem connect run`: runs a worker. This module also reads the files that describe
 //! connectors.
+use super::state_folder;
 use crate::{
     commands::roles,
     failure::{Exit, Failure},
@@ -15,8 +16,9 @@ use std::{
 
 /// Run a Kafka Connect worker.
 ///
-/// Connectors come from files, and from the REST API. Their offsets are kept in the file that
-/// `offset.storage.file.filename` names.
+/// Connectors come from files, and from the REST API. Without `group.id` and
+/// `offset.storage.file.filename`, the worker keeps its offsets and the connectors of the REST API
+/// below `mainstem/connect` in $XDG_DATA_HOME or ~/.local/share.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem connect run                        # for a cluster at localhost:9092
@@ -69,8 +71,8 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
         connectors.push((name, to_strings(config)?));
     }
 
-    let settings = node::connect::Settings::review(settings)?;
-    roles::warn(settings.notices());
+    let written = node::connect::Settings::review(settings.clone())?;
+    roles::warn(written.notices());
     roles::start_logging(None)?;
     let aborted = || {
         Failure::new(
@@ -79,7 +81,12 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
         )
     };
     roles::run(aborted, async move |node| {
-        let role = node::connect::start(&settings, settings.bind()?)?;
+        // Whoever has the port owns the folder that is named after it.
+        let listener = written.bind()?;
+        let names: Vec<&str> = connectors.iter().map(|(name, _)| name.as_str()).collect();
+        Box::pin(state_folder::complete(&mut settings, &written, &names)).await?;
+
+        let role = node::connect::start(&node::connect::Settings::review(settings)?, listener)?;
         let worker = role.worker().clone();
         let address = node.add(role);
         let scheme = worker.security().scheme();
