@@ -52,6 +52,18 @@ def change_a_setting(company):
     with pytest.raises(CommandError, match="is for standby"):
         second.run_script(company.folder("standby", 2), "--update")
 
+    # Neither may replace the settings with which the node runs.
+    settings = (folder / "server.properties").read_text()
+    for line, reason in [
+        ("controller.quorum.voters=1@192.0.2.1:9094", "the controllers are the nodes 1,2,3"),
+        ("connect.rest.extension.classes=org.example.Login", "could not start"),
+    ]:
+        (folder / "server.properties").write_text(f"{settings}{line}\n")
+        with pytest.raises(CommandError, match=reason):
+            second.run_script(folder, "--update")
+        assert line not in (second.disk / "server.properties").read_text()
+    (folder / "server.properties").write_text(settings)
+
     append(second.disk / "server.properties", "num.partitions = 2\n")
     with pytest.raises(CommandError, match=r"would undo \(num.partitions\)"):
         second.run_script(folder, "--update")

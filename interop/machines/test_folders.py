@@ -62,9 +62,29 @@ def test_a_typo_in_the_description_is_named(prod):
     file.write_text(file.read_text().replace("cluster.admin=admin", "cluster.admin=admin "))
     assert "warning" not in warnings()
 
-    append(file, "node2.broker.rack=a\nlog.retension.ms=5\nmainstem.parts=sqll")
+    append(file, "node2.broker.rack=a\nlog.retension.ms=5")
     found = warnings()
-    assert all(it in found for it in ["node2.broker.rack", "log.retension.ms", "sqll"]), found
+    assert all(it in found for it in ["node2.broker.rack", "log.retension.ms"]), found
+
+
+@pytest.mark.parametrize(
+    ("line", "reason"),
+    [
+        ("log.retention.hours=7d", "could not start.*log.retention.hours"),
+        ("mainstem.parts=sqll", "could not start.*sqll"),
+        ("cluster.first.nodes=1", "the controllers are the nodes 1, 2, 3, and would become 1"),
+        ("cluster.id=AAAAAAAAAAAAAAAAAAAAAQ", "set `cluster.id` back"),
+        ("cluster.admin=root", "set `cluster.admin` back"),
+    ],
+)
+def test_a_description_with_which_the_cluster_could_not_run_is_refused(prod, line, reason):
+    files = [prod / "node-1/server.properties", prod / "node-1/node.pem"]
+    before = [it.read_text() for it in files]
+    append(prod / "cluster.properties", line)
+
+    with pytest.raises(CommandError, match=reason):
+        make(prod)
+    assert [it.read_text() for it in files] == before
 
 
 def test_an_edit_of_a_folder_is_never_dropped_silently(prod):

@@ -55,6 +55,9 @@ pub(crate) struct Arguments {
     /// Setting that wins over the file. Repeatable.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_value)]
     overrides: Vec<(String, String)>,
+    /// Check the settings as a start does, and start nothing.
+    #[arg(long)]
+    check: bool,
     /// Stop when standard input is closed. So the server does not outlive the program that started
     /// it.
     #[arg(long, hide = true)]
@@ -93,6 +96,10 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let membership = zookeeper::broker::resolve(&mut settings)?;
     let is_admin_port_optional = !settings.contains_key(ADMIN_LISTENER);
     let config = parse(settings)?;
+    if arguments.check {
+        return check(config, &parts);
+    }
+
     let _registration = arguments
         .script
         .and_then(|kind| Registration::new(kind, &config));
@@ -121,6 +128,17 @@ fn require_formatted_folders(settings: &mut Properties) {
             .entry("mainstem.format.empty.folders".to_owned())
             .or_insert_with(|| "false".to_owned());
     }
+}
+
+/// Fails for the settings that a start would refuse. It opens no port and no log directory, so a
+/// server may run beside it.
+fn check(config: ServerConfig, parts: &[PartSettings]) -> Result<(), Failure> {
+    for part in parts {
+        drop(part.review()?);
+    }
+    let settings = node::broker::Settings::review(config)?;
+    warn_of_settings(settings.config());
+    Ok(())
 }
 
 /// Runs a controller with the settings of a ZooKeeper server. The caller has started the log.

@@ -9,7 +9,7 @@ fn start_on_a_busy_port(command: &str, settings: &[&str]) -> CommandOutput {
     let log_dir = tempfile::tempdir().unwrap();
     let address = busy.local_addr().unwrap();
     let own = match command {
-        "server" => vec![
+        "server" | "server --check" => vec![
             format!("listeners=PLAINTEXT://{address}"),
             format!("log.dirs={}", log_dir.path().display()),
             "mainstem.admin.listener=".to_owned(),
@@ -50,6 +50,13 @@ fn a_refused_setting_is_a_usage_error_before_a_port_opens() {
         let (key, _) = setting.split_once('=').unwrap();
         start_on_a_busy_port(command, &[setting]).failed(2, &[key]);
     }
+}
+
+#[test]
+fn a_check_judges_the_settings_and_opens_no_port() {
+    assert_eq!(start_on_a_busy_port("server --check", &[]).code, Some(0));
+    start_on_a_busy_port("server --check", &["log.retention.hours=7d"])
+        .failed(2, &["log.retention.hours"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! For the rest of the cluster's life, `node` makes each `folder` anew from these.
 mod description;
 mod earlier;
+mod facts;
 mod folder;
 pub(in crate::commands) mod node;
 mod settings;

@@ -36,7 +36,7 @@ pub(super) const VARIABLES: &str = "secrets.env";
 pub(super) const SCRIPT: &str = "install.sh";
 const UNIT: &str = "mainstem.service";
 /// The copies of the files as they were made.
-const MADE: &str = ".made";
+pub(super) const MADE: &str = ".made";
 const TRUSTED: &str = "ssl.truststore.certificates";
 
 /// Returns the files that all machines get from the cluster's directory.
@@ -65,7 +65,7 @@ impl<'a> Folder<'a> {
     ) -> Result<Self, Failure> {
         let text = description.settings_text(member, root)?;
         let settings = parse(&text, description::FILE_NAME)?;
-        warn_of_wrong_settings(member, &settings);
+        check_settings(member, &settings)?;
 
         let mut files = vec![(NODE_SETTINGS.to_owned(), text)];
         for name in common_files() {
@@ -200,7 +200,7 @@ pub(super) fn read_settings(file: &Path) -> Result<Properties, Failure> {
     parse(&read(file)?, &file.to_string_lossy())
 }
 
-fn parse(text: &str, file: &str) -> Result<Properties, Failure> {
+pub(super) fn parse(text: &str, file: &str) -> Result<Properties, Failure> {
     config::parse_properties(text)
         .map_err(|error| Failure::new(Exit::Usage, format!("{file}: {error}")))
 }
@@ -214,27 +214,37 @@ pub(super) fn put(file: &Path, text: &str) -> Result<(), Failure> {
     }
 }
 
-/// A value can refer to a file or a variable that only the machine has, so this cannot refuse one.
-fn warn_of_wrong_settings(member: Member, settings: &Properties) {
+/// Refuses settings with which the node could not start. `install.sh` checks more, on the machine.
+fn check_settings(member: Member, settings: &Properties) -> Result<(), Failure> {
     let machine = member.key();
-    if let Some(list) = settings.get(PARTS)
-        && let Err(failure) = Part::parse_list(list, PARTS)
-    {
-        let line = failure.line();
-        let why = line.trim_start_matches("error: ");
-        note!("warning: {machine} may not start: {why}");
+    let place = format!("{machine} could not start, so no folder was changed");
+    if let Some(list) = settings.get(PARTS) {
+        Part::parse_list(list, PARTS).map_err(|failure| failure.at(&place))?;
     }
 
     let mut of_broker = settings.clone();
     of_broker.retain(|key, _| !parts::is_setting(key));
-    match ServerConfig::from_properties(of_broker) {
+    let problem = match ServerConfig::from_properties(of_broker) {
         Ok(config) => {
             for error in &config.unknown {
                 note!("warning: {machine}: {error}");
             }
+            return Ok(());
         }
-        Err(error) => note!("warning: {machine} may not start: {error}"),
+        Err(error) => error.to_string(),
+    };
+
+    // A value can refer to a file or a variable that only the machine has.
+    let is_about_reference = settings
+        .iter()
+        .any(|(key, value)| value.contains("${") && problem.contains(key.as_str()));
+    if is_about_reference {
+        note!("warning: {machine} may not start: {problem}");
+        return Ok(());
     }
+    Err(Failure::new(Exit::Usage, problem)
+        .at(&place)
+        .next_step(format!("correct it in DIR/{}", description::FILE_NAME)))
 }
 
 /// Returns the lines that somebody has added to a file or removed from it, and that `next` would

@@ -53,6 +53,31 @@ check_same_node() {
     done
 }
 
+# Prints the node ids of the controllers in the file $1. Their addresses may change.
+voters() {
+    setting controller.quorum.voters "$1" | tr , '\n' | cut -s -d@ -f1 | tr -d ' ' | sort -n | paste -s -d, -
+}
+
+check_same_voters() {
+    here=$(voters $home/server.properties) own=$(voters server.properties)
+    [ -z "$here" ] || [ -z "$own" ] || [ "$here" = "$own" ] ||
+        fail "the controllers are the nodes $here, and this folder has $own, so nothing was changed; set cluster.first.nodes back, and make this folder anew"
+}
+
+# Lets this machine's program judge the new settings, while the working ones are still in place.
+check_settings() {
+    # Version 0.5.0 cannot do that, and a machine may run it until its turn in an upgrade.
+    mainstem server --help | grep -q -e --check || return 0
+
+    candidate=$home/server.properties.new
+    install --owner=mainstem --group=mainstem --mode=0600 server.properties $candidate
+    status=0
+    as_service secrets.env server --check $candidate || status=$?
+    rm $candidate
+    [ $status = 0 ] ||
+        fail "the node could not start with this folder's settings, so nothing was changed; correct cluster.properties, and make this folder anew"
+}
+
 # Prints the lines that were added to or removed from an installed file, and that this folder would undo.
 lost_edits() {
     { lines "$(place_of "$1")" | sed 's/^/present /'; lines "$installed/$1" | sed 's/^/before /'; lines "$1" | sed 's/^/next /'; } |
@@ -172,16 +197,17 @@ update_node() {
     fi
 }
 
-# Runs `mainstem restore` as the service would run. A shell must not evaluate the values of secrets.env.
-restore_node() (
+# Runs `mainstem` as the service would run, with the variables in the file $1. A shell must not evaluate their values.
+as_service() (
     while IFS= read -r line || [ -n "$line" ]; do
         case $line in
         [A-Za-z_]*=*) export "$(printf '%s\n' "$line" | sed -E "s/^([^=]*)=([\"'])(.*)\2\$/\1=\3/")" ;;
         esac
-    done </etc/mainstem/secrets.env
+    done <"$1"
+    shift
     cd $home
     umask 027
-    runuser -u mainstem -- mainstem restore -c server.properties "$@"
+    runuser -u mainstem -- mainstem "$@"
 )
 
 [ "$(id -u)" = 0 ] || fail "this needs root; run it with sudo"
@@ -204,8 +230,10 @@ case "$*" in
     [ -f $home/server.properties ] ||
         fail "$home has no node, so nothing was changed; mount its disk, or leave --update out on a new one"
     check_same_node
+    check_same_voters
     [ $# = 2 ] || check_edits
     prepare_buckets
+    check_settings
     update_node
     ;;
 --restore | "--restore "*)
@@ -219,7 +247,7 @@ case "$*" in
     fi
     # An interrupted restore goes on. `mainstem restore` refuses a node that has data.
     check_same_node
-    restore_node "$@"
+    as_service /etc/mainstem/secrets.env restore -c server.properties "$@"
     systemctl daemon-reload
     systemctl enable mainstem
     echo "When all machines are restored, run \`sudo systemctl start mainstem\` on each."

@@ -1,7 +1,7 @@
 //! `mainstem cluster node`: makes the folders of machines anew, from the description of their cluster.
 use super::{
     description::{self, Description, Member, Site, machines_text},
-    earlier,
+    earlier, facts,
     folder::{self, Folder, put, read_settings},
     step_for,
 };
@@ -64,6 +64,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let in_file = |failure: Failure| failure.at(&file.to_string_lossy());
     let mut description = Description::parse(read_settings(&file)?).map_err(in_file)?;
     description.check().map_err(in_file)?;
+    facts::check(&root, &description).map_err(in_file)?;
     let added = arguments.added_machines(&description, &root)?;
     description.machines.extend(added.clone());
     description.check()?;
