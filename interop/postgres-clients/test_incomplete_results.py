@@ -85,7 +85,7 @@ def test_the_prompt_fails_when_a_proxy_hides_a_broken_connection(dev):
             response = fetch(dev.addresses["sql"] + self.path, body)
             self.send_response(200)
             self.end_headers()
-            self.wfile.write(response.partition("[3]\n")[0].encode())
+            self.wfile.write(response.partition('["3"]\n')[0].encode())
 
     with HTTPServer(("127.0.0.1", 0), Proxy) as proxy:
         threading.Thread(target=proxy.serve_forever, daemon=True).start()

@@ -245,10 +245,10 @@ class Streams(Case):
         done = subprocess.run(prompt, capture_output=True, text=True, check=True)
         self.assertEqual(done.stdout.split(), ["total", "3002.5"])
         self.assertIn("skipped 2 records", done.stderr)
-        self.assertRaisesRegex(
-            AssertionError, "Cast it to text", run, *prompt[:-1], "SELECT 'infinity'::timestamp;"
-        )
-        self.assertEqual(run(*prompt[:-1], "SELECT n FROM visits LIMIT 1").split(), ["n", "1.0"])
+        self.assertIn("infinity", run(*prompt[:-1], "SELECT 'infinity'::timestamp;"))
+        as_json = [*prompt[:-2], "-ojson", "-e", "SELECT 'infinity'::timestamp;"]
+        self.assertRaisesRegex(AssertionError, "Cast it to text", run, *as_json)
+        self.assertEqual(run(*prompt[:-1], "SELECT n FROM visits LIMIT 1").split(), ["n", "1"])
         self.dev.create("TABLE", "damaged", "k INT PRIMARY KEY, n INT")
         self.dev.produce("damaged", ['1|{"n":1}', "2|{"], "-K", "|")
         self.assertEqual(self.rows("TABLE damaged"), [(1, 1)])

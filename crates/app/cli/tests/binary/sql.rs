@@ -373,13 +373,33 @@ fn the_prompt_has_one_dialect_whatever_a_query_reads() {
 }
 
 #[test]
+fn values_are_printed_as_by_psql() {
+    let dev = Dev::ephemeral();
+    for (expression, printed) in [
+        (
+            "timestamptz '2026-01-31 10:00:00.999999+00'",
+            "2026-01-31 10:00:00.999999+00",
+        ),
+        ("time '10:00:00.000001'", "10:00:00.000001"),
+        ("'infinity'::timestamp", "infinity"),
+        ("2::float8", "2"),
+        ("1 < 2", "t"),
+        ("ARRAY['a', 'b c']", r#"{a,"b c"}"#),
+        ("'ab'::bytea", r"\x6162"),
+    ] {
+        let output = on_dev(&dev, "table", &format!("SELECT {expression} AS v;"));
+        assert_eq!(output.text(), format!("v\n{printed}\n"));
+    }
+}
+
+#[test]
 fn rows_are_written_as_csv() {
     let dev = Dev::ephemeral();
     let query = r#"SELECT 12345678901234567890.50 AS "a,b", NULL AS n, '' AS e,
         'x"y' || chr(10) || chr(9) AS t, ARRAY[1, 2] AS l;"#;
     assert_eq!(
         on_dev(&dev, "csv", &format!("{ORDERS} {query}")).text(),
-        "\"a,b\",n,e,t,l\n12345678901234567890.50,,\"\",\"x\"\"y\n\t\",\"[1,2]\"\n"
+        "\"a,b\",n,e,t,l\n12345678901234567890.50,,\"\",\"x\"\"y\n\t\",\"{1,2}\"\n"
     );
 
     let late_error = "SELECT 1 / (5000 - n) FROM generate_series(1, 5000) n;";

@@ -90,7 +90,7 @@ export class Points {
     this.#series.add(name);
   }
 
-  /** Times are in UTC. A live result has them in PostgreSQL's form. @param {string} key */
+  /** Times are in UTC. PostgreSQL's dialect has them as psql prints them. @param {string} key */
   #position(key) {
     if (!key.startsWith('"')) return Number(key);
     const text = JSON.parse(key).replace(" ", "T").replace(/\+00$/, "");

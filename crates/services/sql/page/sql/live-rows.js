@@ -4,7 +4,7 @@
  * Changes wait for the end of their moment, so nobody sees half a transaction. It is read like `Rows`.
  */
 /** @import { Column } from "./chart-data.js" */
-import { isNumber } from "./rows.js";
+import { isNumber, lineOfTexts } from "./rows.js";
 
 /** @typedef {{ column: number, descending: boolean, nullsFirst: boolean, isInterval?: boolean }} Order */
 /** @typedef {(string | null)[]} Cells Each is the text that psql prints. */
@@ -14,7 +14,6 @@ export const CONTROL_COLUMNS = 3;
 const MAX_ROWS = 100_000;
 const TOO_MANY_ROWS =
   "A live result can have 100,000 rows here. Subscribe to a view with GROUP BY or LIMIT.";
-const JSON_NUMBER = /^-?\d+(\.\d+)?(e[+-]?\d+)?$/i;
 /** As PostgreSQL compares intervals. */
 const DAYS = { year: 360, mon: 30, day: 1 };
 
@@ -45,13 +44,11 @@ export class LiveRows {
     return this.#rows.size;
   }
 
-  /** Returns a row as JSON, whose numbers have exactly the digits that came. @param {number} place */
+  /** Returns a row as JSON. @param {number} place */
   at(place) {
     this.#sorted ??= [...this.#rows.values()].sort((one, other) => this.#compare(one, other));
-    const json = this.#sorted[place]?.map((text, index) =>
-      isNumber(this.#columns[index]) && JSON_NUMBER.test(text) ? text : JSON.stringify(text),
-    );
-    return json && `[${json.join(",")}]`;
+    const texts = this.#sorted[place];
+    return texts && lineOfTexts(texts, this.#columns);
   }
 
   /** Takes a line of the server. @param {string} line */

@@ -7,7 +7,7 @@
 import { Refusal, Unreachable, isThere, lose, whenBack } from "../server.js";
 import { Watched } from "../watched.js";
 import { CONTROL_COLUMNS, LiveRows } from "./live-rows.js";
-import { Rows } from "./rows.js";
+import { Rows, lineOfTexts } from "./rows.js";
 import { askSql, offsetReset, session } from "./session.js";
 import { firstWord } from "./tokens.js";
 
@@ -150,6 +150,7 @@ export class Query {
   async #take(response) {
     const isText = firstWord(this.#table.statement.text) === "PRINT";
     let isHeader = !isText;
+    let hasTexts = false;
     if (isText) this.#takeHeader({ columnNames: [] });
 
     for await (const line of lines(response)) {
@@ -163,10 +164,13 @@ export class Query {
       } else if (isText) {
         table.rows.add(JSON.stringify([line]));
       } else if (isHeader) {
-        this.#takeHeader(JSON.parse(line));
+        const header = JSON.parse(line);
+        this.#takeHeader(header);
+        // PostgreSQL's dialect sends each value as text. Live rows convert theirs by themselves.
+        hasTexts = Boolean(header.postgresTypes) && !header.orderBy;
         isHeader = false;
       } else {
-        table.rows.add(line);
+        table.rows.add(hasTexts ? lineOfTexts(JSON.parse(line), table.columns) : line);
         if (table.status.value.state !== "running")
           table.status.value = { state: "running", note: "" };
       }

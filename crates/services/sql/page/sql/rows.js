@@ -84,6 +84,19 @@ export function isNumber(column) {
   return NUMBERS.test(column.type) && !isInstant(column);
 }
 
+const JSON_NUMBER = /^-?\d+(\.\d+)?(e[+-]?\d+)?$/i;
+
+/**
+ * Returns the line for values as psql prints them. Its numbers have exactly the digits that came.
+ * @param {(string | null)[]} texts @param {{ name: string, type: string }[]} columns
+ */
+export function lineOfTexts(texts, columns) {
+  const json = texts.map((text, index) =>
+    isNumber(columns[index]) && JSON_NUMBER.test(text ?? "") ? text : JSON.stringify(text),
+  );
+  return `[${json.join(",")}]`;
+}
+
 /** Returns the kind of a cell and the text that a person reads there. */
 export function readable(json, column) {
   if (json === undefined || json === "null") return { kind: "null", text: "null" };

@@ -29,7 +29,7 @@ use sql_statements::{
     adhoc::{
         control::Control,
         execution::Execution,
-        http_query::{AdHocPurpose, schema_of, start_adhoc},
+        http_query::{AdHocPurpose, CellForm, schema_of, start_adhoc},
         runner::QueryRunner,
     },
     statements::{
@@ -388,9 +388,9 @@ impl Entrance {
         options: &SelectOptions,
     ) -> query::Result<Reply<Rows>> {
         let purpose = if options.follows_writes {
-            AdHocPurpose::RunAfterWrites
+            AdHocPurpose::RunAfterWrites(cell_form(options))
         } else {
-            AdHocPurpose::Run
+            AdHocPurpose::Run(cell_form(options))
         };
         let start = start_adhoc(&self.adhoc, access, text, session, purpose);
         let reply = Box::pin(start).await?;
@@ -454,6 +454,14 @@ pub(crate) fn message_of(error: &query::Error, statement: &str) -> String {
     format!(
         "{message}\nksqlDB's dialect has this syntax. To use it, SET '{DIALECT_SETTING}'='ksql'."
     )
+}
+
+fn cell_form(options: &SelectOptions) -> CellForm {
+    if options.wants_text {
+        CellForm::Text
+    } else {
+        CellForm::Json
+    }
 }
 
 fn unsets_dialect(piece: &KsqlText<'_>, engine: &Engine, session: &Session) -> bool {

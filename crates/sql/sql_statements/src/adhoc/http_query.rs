@@ -8,6 +8,7 @@ use super::{
 };
 use postgres_wire::{Context, DATABASE, SessionState, codes, internal_error};
 use query::{Column, Cursor, Error, Result, SqlState, Value, Zone};
+use schema::data::Value as Datum;
 use sql_catalog::engine::{Engine, Session};
 use sql_plan::{catalogue::Schema, text::ColumnRole};
 use sql_runtime::{
@@ -27,9 +28,28 @@ const MAX_BUFFERED_ROWS: usize = 100;
 pub enum AdHocPurpose {
     /// Only plans it, with the streams and tables of this engine.
     Check(Arc<Engine>),
-    Run,
+    Run(CellForm),
     /// Runs it for a session that has written, so that its views first cover their inputs.
-    RunAfterWrites,
+    RunAfterWrites(CellForm),
+}
+
+/// How a response shows the values of PostgreSQL's dialect.
+#[derive(Clone, Copy, Debug)]
+pub enum CellForm {
+    /// As JSON of the nearest type of ksqlDB's, whose times have only milliseconds.
+    Json,
+    /// As the text that psql prints.
+    Text,
+}
+
+impl CellForm {
+    pub fn cell(self, value: &Value, column: &Column, zone: &Zone) -> Result<Datum> {
+        match self {
+            Self::Json => json_cell(value, column, zone),
+            Self::Text if value.is_null() => Ok(Datum::Null),
+            Self::Text => Ok(Datum::string(value.to_text(column.kind, zone))),
+        }
+    }
 }
 
 /// Starts the thread of a query, and returns its columns and rows once it is planned.
@@ -54,7 +74,7 @@ pub async fn start_adhoc(
         &runner.limits,
         Box::new(move || watched.upgrade().is_none_or(|it| it.is_closed())),
     );
-    if matches!(purpose, AdHocPurpose::RunAfterWrites) {
+    if matches!(purpose, AdHocPurpose::RunAfterWrites(_)) {
         *control.flushed_views.lock() = Some(<_>::default());
     }
 
@@ -113,6 +133,11 @@ impl HttpQuery {
         purpose: AdHocPurpose,
         started: oneshot::Sender<Result<Vec<Column>>>,
     ) {
+        let form = match &purpose {
+            AdHocPurpose::Check(_) => CellForm::Json,
+            AdHocPurpose::Run(form) | AdHocPurpose::RunAfterWrites(form) => *form,
+        };
+
         let (columns, cursor) = match self.open(text, purpose) {
             Ok(opened) => opened,
             Err(error) => return drop(started.send(Err(error))),
@@ -120,7 +145,7 @@ impl HttpQuery {
         let (Ok(()), Some(cursor)) = (started.send(Ok(columns.clone())), cursor) else {
             return;
         };
-        let last = match self.send_rows(cursor, &columns) {
+        let last = match self.send_rows(cursor, &columns, form) {
             Ok(()) => Item::Final("Query Completed"),
             Err(error) => Item::Failed(with_hint(&error)),
         };
@@ -176,13 +201,13 @@ impl HttpQuery {
         Ok((statement.columns().to_vec(), cursor))
     }
 
-    fn send_rows(&self, mut cursor: Cursor, columns: &[Column]) -> Result<()> {
+    fn send_rows(&self, mut cursor: Cursor, columns: &[Column], form: CellForm) -> Result<()> {
         let zone = Zone::utc();
         while let Some(values) = cursor.next_row()? {
             let columns = values
                 .iter()
                 .zip(columns)
-                .map(|(value, column)| cell(value, column, &zone))
+                .map(|(value, column)| form.cell(value, column, &zone))
                 .collect::<Result<_>>()?;
             let row = ResultRow {
                 columns,
@@ -217,7 +242,7 @@ impl HttpQuery {
 }
 
 /// Refuses a time that the response would show as NULL.
-pub fn cell(value: &Value, column: &Column, zone: &Zone) -> Result<schema::data::Value> {
+fn json_cell(value: &Value, column: &Column, zone: &Zone) -> Result<Datum> {
     let cell = value.to_sql(column.kind, zone);
     let kind = column.kind;
     if kind.element().unwrap_or(kind).category() == 'D'

@@ -11,15 +11,22 @@ pub(super) struct Encoder {
 
 impl Encoder {
     /// Returns the line for a JSON array, without a line break, or `None` if the text is no array.
-    pub(super) fn line(&mut self, array: &str) -> Option<String> {
-        let cells: Vec<&RawValue> = serde_json::from_str(array).ok()?;
-        Some(Vec::from_iter(cells.iter().map(|raw| self.cell(raw.get()))).join(","))
+    ///
+    /// `is_numeric` says for each column whether its strings are the text of numbers.
+    pub(super) fn line(&mut self, array: &str, is_numeric: &[bool]) -> Option<String> {
+        let values: Vec<&RawValue> = serde_json::from_str(array).ok()?;
+        let cells = values
+            .iter()
+            .enumerate()
+            .map(|(index, raw)| self.cell(raw.get(), is_numeric.get(index) == Some(&true)));
+        Some(Vec::from_iter(cells).join(","))
     }
 
     /// A number keeps its digits, and a nested value stays JSON.
-    fn cell(&mut self, json: &str) -> String {
+    fn cell(&mut self, json: &str, is_numeric: bool) -> String {
         match serde_json::from_str::<Option<String>>(json) {
             Ok(None) => String::new(),
+            Ok(Some(number)) if is_numeric => number,
             Ok(Some(text)) => self.text(&text),
             Err(_) if json.starts_with(['[', '{']) => quoted(json),
             Err(_) => schema::infer::without_padding(json).to_owned(),
@@ -36,6 +43,13 @@ impl Encoder {
         let apostrophe = if is_formula(text) { "'" } else { "" };
         format!("\"{apostrophe}{}\"", text.replace('"', "\"\""))
     }
+}
+
+/// Whether a type in the header of a response is one of numbers.
+pub(super) fn is_numeric(column_type: &str) -> bool {
+    ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL"]
+        .iter()
+        .any(|name| column_type.starts_with(name))
 }
 
 /// The console has the same rule.

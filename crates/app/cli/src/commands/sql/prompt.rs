@@ -241,12 +241,16 @@ impl Session {
         let body = json!({
             "sql": statement, "properties": self.properties, "sessionVariables": self.variables,
         });
-        let path = if self.has_written {
-            "/query-stream?adhoc=true&markers=true&written=true"
-        } else {
-            "/query-stream?adhoc=true&markers=true"
-        };
-        let mut response = self.api.post(path, &body).await?;
+
+        let mut path = "/query-stream?adhoc=true&markers=true".to_owned();
+        if self.has_written {
+            path += "&written=true";
+        }
+        if self.format != Format::Json {
+            path += "&text=true";
+        }
+
+        let mut response = self.api.post(&path, &body).await?;
         if !response.is_success() {
             return Err(server_error(&response.json().await?));
         }
@@ -260,7 +264,7 @@ impl Session {
         let header: Value = serde_json::from_str(&first).unwrap_or_default();
         let names = header["columnNames"].as_array();
         if names.is_some() && self.format == Format::Csv {
-            return show_csv(self.csv, &header["columnNames"], response).await;
+            return show_csv(self.csv, &header, response).await;
         }
         let (Some(names), Format::Table) = (names, self.format) else {
             // Lines of PRINT, or JSON for a program.
@@ -383,16 +387,23 @@ fn row_error(line: &str) -> Failure {
 
 async fn show_csv(
     mut encoder: csv::Encoder,
-    names: &Value,
+    header: &Value,
     response: &mut Response,
 ) -> Result<(), Failure> {
     // A file must get the data unchanged, and a terminal must not obey its control characters.
     let is_terminal = io::stdout().is_terminal();
-    let mut next = Some(names.to_string());
+    let types = header["columnTypes"].as_array().into_iter().flatten();
+    let numeric_columns = Vec::from_iter(types.map(|it| csv::is_numeric(&cell(it))));
+
+    // The first line has the names, which are no numbers.
+    let mut next = Some(header["columnNames"].to_string());
+    let mut is_numeric: &[bool] = &[];
 
     while let Some(array) = next {
         let has_warned = encoder.has_written_formula;
-        let line = encoder.line(&array).ok_or_else(|| row_error(&array))?;
+        let line = encoder
+            .line(&array, is_numeric)
+            .ok_or_else(|| row_error(&array))?;
         if encoder.has_written_formula && !has_warned {
             note!(
                 "warning: a spreadsheet would run some of this text as a formula; --escape-formulas keeps it as text"
@@ -405,6 +416,7 @@ async fn show_csv(
             output::print_line(&line)?;
         }
         next = response.line().await?;
+        is_numeric = &numeric_columns;
     }
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! Gives a subscription with moments the form of a push query, for HTTP clients.
+use super::cell_form;
 use ksql::reading::transient::SelectOptions;
 use postgres_wire::internal_error;
-use query::{Column, Result, Value, Zone};
-use schema::data::Value as Datum;
+use query::{Result, Zone};
 use sql_runtime::{
     request::reply::{Item, Reply, Rows},
     rights::access::Access,
@@ -12,13 +12,11 @@ use sql_runtime::{
     },
 };
 use sql_statements::{
-    adhoc::http_query::{cell, schema_of},
+    adhoc::http_query::{CellForm, schema_of},
     subscriptions::start::Subscription,
 };
 use sql_topology::topology::ResultRow;
 use tokio::{runtime::Handle, sync::mpsc};
-
-type Convert = fn(&Value, &Column, &Zone) -> Result<Datum>;
 
 pub(super) fn as_push_query(
     selects: &Selects,
@@ -42,11 +40,11 @@ pub(super) fn as_push_query(
         ..Reply::new(rows, options.warnings.clone()).with_postgres_types(&subscription.columns)
     };
 
-    let convert = if options.wants_text { text_cell } else { cell };
+    let form = cell_form(options);
     let failure = reply.failure.clone();
     let target = sender.clone();
     let work = async move {
-        if let Err(error) = forward(subscription, convert, &target).await {
+        if let Err(error) = forward(subscription, form, &target).await {
             let _ = target.send(failure.item(error)).await;
         }
     };
@@ -63,7 +61,7 @@ pub(super) fn as_push_query(
 /// Sending fails only if the client has left, which ends the task.
 async fn forward(
     mut subscription: Subscription,
-    convert: Convert,
+    form: CellForm,
     target: &mpsc::Sender<Item>,
 ) -> Result<()> {
     let zone = Zone::utc();
@@ -76,7 +74,7 @@ async fn forward(
         let columns = values
             .iter()
             .zip(&subscription.columns)
-            .map(|(value, column)| convert(value, column, &zone))
+            .map(|(value, column)| form.cell(value, column, &zone))
             .collect::<Result<_>>()?;
         let row = ResultRow {
             columns,
@@ -88,11 +86,4 @@ async fn forward(
         }
         let _ = target.send(Item::Row(row)).await;
     }
-}
-
-fn text_cell(value: &Value, column: &Column, zone: &Zone) -> Result<Datum> {
-    Ok(match value {
-        Value::Null => Datum::Null,
-        _ => Datum::string(value.to_text(column.kind, zone)),
-    })
 }
