@@ -9,7 +9,16 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { GREEN, advice, openSite, ownSite, timeUntil } from "./health-views.mjs";
-import { Client, eventually, freePort, mainstem, outcome, scratch, start, startDev } from "./platform.mjs";
+import {
+  Client,
+  eventually,
+  freePort,
+  mainstem,
+  outcome,
+  scratch,
+  start,
+  startDev,
+} from "./platform.mjs";
 import { panels, startPrometheus } from "./prometheus.mjs";
 
 const JSON_VALUES = {

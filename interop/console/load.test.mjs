@@ -237,8 +237,7 @@ test("a result says what it leaves out, and the page shows its dialect", async (
   await ui.seen(/^Warning: rows that the materialized view lacks/);
   await follow("SELECT sold, region, amount FROM events;", "line");
   await drawn("2026-02-03 · East: 99.49");
-  for (const text of [/skipped 1 record/, /Rows left out: 1/])
-    await ui.seen(text);
+  for (const text of [/skipped 1 record/, /Rows left out: 1/]) await ui.seen(text);
   await ui.look("load-lines");
 
   assert.equal(await page.getByLabel("Dialect").inputValue(), "postgres");

@@ -27,15 +27,7 @@ await takePicture("docs/console.png", { width: 1440, height: 500 }, async (ui) =
 
 await takePicture("docs/reference/page.png", { width: 1280, height: 760 }, async (ui, dev) => {
   const sql = (statement) => mainstem(["sql", "--url", dev.sql, "-e", statement]);
-  await mainstem([
-    "load",
-    "examples/shop/takings.csv",
-    "--table",
-    "-b",
-    dev.kafka,
-    "--sql-url",
-    dev.sql,
-  ]);
+  await mainstem(["load", "examples/shop/takings.csv", "-b", dev.kafka, "--sql-url", dev.sql]);
   await sql(
     "CREATE MATERIALIZED VIEW takings_by_shop AS SELECT shop, sum(amount) AS total FROM takings GROUP BY shop",
   );

@@ -56,6 +56,7 @@ def command(*arguments: object) -> list[str]:
     return [
         MAINSTEM,
         "load",
+        *([] if "--no-stream" in arguments else ["--stream"]),
         *map(str, arguments),
         "-b",
         addresses["kafka"],

@@ -1,4 +1,4 @@
-"""`mainstem load --table`: a table equals the latest versions of its files, as DuckDB reads them."""
+"""`mainstem load`: a table equals the latest versions of its files, as DuckDB reads them."""
 
 import datetime
 import json
@@ -44,7 +44,7 @@ class Table:
 
     def load(self, file: str, text: str, *options: str, code: int = 0) -> str:
         (self.folder / file).write_text(text)
-        return self.run("--table", file, *options, code=code)
+        return self.run(file, *options, code=code)
 
     def sql(self, text: str) -> list[tuple]:
         return self.dev.query(text.replace("$t", self.name))
@@ -365,8 +365,16 @@ def test_a_broken_upload_changes_nothing(table: Table) -> None:
 def test_a_load_into_a_stream_leaves_a_table_alone(table: Table) -> None:
     table.load("a.csv", "id,n\n1,1\n")
     for options in [["--existing=replace"], ["--existing=append", "--no-stream", "--key=id"]]:
-        assert "add --table" in table.run("a.csv", *options, code=2)
+        assert "as a table" in table.run("a.csv", *options, code=2)
     assert table.rows() == [(1, 1)]
+
+
+def test_a_file_goes_on_into_the_stream_that_it_has(table: Table) -> None:
+    table.load("a.csv", "id,n\n1,1\n", "--stream")
+    assert "is a stream" in table.load("a.csv", "id,n\n1,1\n2,2\n")
+    assert table.dev.query(f"SELECT count(rowoffset) FROM {table.name}") == [(2,)]
+    assert "DROP STREAM" in table.run("a.csv", "--table", code=2)
+    table.sql("DROP STREAM $t")
 
 
 def test_a_killed_server_loads_all_or_nothing(dev: Dev, start_sql_server, tmp_path: Path) -> None:

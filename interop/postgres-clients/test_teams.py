@@ -365,7 +365,7 @@ class Rights(TeamCase):
             list(rows)
 
     def test_only_the_team_loads_files_into_its_topics(self) -> None:
-        for rows, option in [(1, ""), (2, "--existing replace")]:
+        for rows, option in [(1, "--stream"), (2, "--existing replace")]:
             (self.site.home / "shop-prices.csv").write_text("id,price\n" + f"{rows},5\n" * rows)
             for user in USERS:
                 done = self.site.attempt(user, f"load shop-prices.csv {option}")

@@ -111,7 +111,7 @@ def test_all_commands_take_the_addresses_of_a_profile(remote: dict[str, str]) ->
     assert "OF_LOCAL" in streams()
 
     mainstem("profile", "use", "far")
-    mainstem("load", "sales.csv")
+    mainstem("load", "sales.csv", "--stream")
     assert "SALES" in streams("--url", remote["sql"])
     Path("copy.properties").write_text("name=copy\nconnector.class=FileStreamSink\ntopics=sales")
     mainstem("connect", "create", "copy.properties")
@@ -122,7 +122,7 @@ def test_all_commands_take_the_addresses_of_a_profile(remote: dict[str, str]) ->
         assert remote["connect"] in shown
 
     # Other brokers have other servers.
-    mainstem("load", "sales.csv", "--name=nearby", "-b", "localhost:9092")
+    mainstem("load", "sales.csv", "--stream", "--name=nearby", "-b", "localhost:9092")
     assert "NEARBY" in streams("--url", "localhost")
 
     mainstem("profile", "set", "far", "--sql=")

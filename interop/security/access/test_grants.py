@@ -101,7 +101,7 @@ def test_psql_and_the_console_list_the_readers(company: Company) -> None:
     assert company.http("shop", "sql", "/grants")[0] == 403
 
 
-@pytest.mark.parametrize("command", ["acl who pay-wages", "load advised.csv"])
+@pytest.mark.parametrize("command", ["acl who pay-wages", "load advised.csv --stream"])
 def test_the_advice_of_a_refusal_is_enough(company: Company, command: str) -> None:
     user = f"new-{command.split()[0]}"
     company.add_user(user)
@@ -115,7 +115,7 @@ def test_the_advice_of_a_refusal_is_enough(company: Company, command: str) -> No
 
 def test_a_load_into_the_teams_prefix_is_no_denial(company: Company) -> None:
     Path("shop-towns.csv").write_text("id\n1\n")
-    done = company.attempt("shop", "load shop-towns.csv")
+    done = company.attempt("shop", "load shop-towns.csv --stream")
     assert done.returncode == 0, done.stderr
 
     # Entries are in order, so this one comes after all of the load.

@@ -138,7 +138,7 @@ impl History {
                 if value_of(TABLE_HEADER).is_some() {
                     // One further record, or the deletion of the topic, would destroy the table.
                     return Err(Error::Invalid(format!(
-                        "the topic {topic} has the rows of a table; add --table, or choose a --name"
+                        "the topic {topic} has the rows of a table; load the file as a table, or choose a --name"
                     )));
                 }
 

@@ -87,7 +87,11 @@ impl Options {
 
     /// Returns the name of a file's table or stream.
     pub(crate) fn name_for(&self, source: &Source) -> String {
-        let default = || name_after(source.stem_and_ending().0, self.sheet.as_deref());
+        self.name_for_stem(source.stem_and_ending().0)
+    }
+
+    pub(crate) fn name_for_stem(&self, stem: &str) -> String {
+        let default = || name_after(stem, self.sheet.as_deref());
         self.name.clone().unwrap_or_else(default)
     }
 
@@ -108,9 +112,7 @@ impl Options {
             "name" if is_name(value) => self.name = Some(value.to_owned()),
             "schema" if is_name(value) => self.schema = Some(value.to_owned()),
             "name" if value.contains('.') => {
-                return Err(
-                    "without a dot; to load into a schema, add --table --schema NAME".into(),
-                );
+                return Err("without a dot; to load into a schema, add --schema NAME".into());
             }
             "name" | "schema" => {
                 return Err("up to 200 of the characters a-z, A-Z, 0-9, _ and -".into());

@@ -118,8 +118,7 @@ impl Source {
 
     /// Returns the name without its endings, and the ending that names the format.
     pub(crate) fn stem_and_ending(&self) -> (&str, &str) {
-        let (name, _) = split_ending(&self.name);
-        name.rsplit_once('.').unwrap_or((name, ""))
+        stem_and_ending(&self.name)
     }
 
     /// Whether it has a name such as `access.log.1` or `access.log-20260131`.
@@ -269,4 +268,10 @@ pub(crate) fn check_encoding(text: &[u8], first_line: u64, options: &Options) ->
             ("UTF-8", "reject such lines"),
         ],
     ))
+}
+
+/// Returns a file's name without its endings, and the ending that names the format.
+pub(crate) fn stem_and_ending(file_name: &str) -> (&str, &str) {
+    let (name, _) = split_ending(file_name);
+    name.rsplit_once('.').unwrap_or((name, ""))
 }

@@ -209,7 +209,7 @@ impl Survey {
             column.is_repeated = self.repeated.contains(&columns.len());
             column.has_namesake = self.has_namesake(field);
             if column.has_namesake && options.table.is_none() {
-                column.notes.push(format!("is the file's {field}; in another order, names that differ only in case swap (--table)"));
+                column.notes.push(format!("is the file's {field}; in another order, names that differ only in case swap, unlike in a table"));
             }
 
             let existing = options.table.as_ref().and_then(|table| table.find(&column));

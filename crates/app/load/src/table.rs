@@ -7,7 +7,7 @@
 pub(crate) mod columns;
 mod rows;
 
-use crate::{Error, Observer, Options, Plan, Result, Source, rows::Rows};
+use crate::{Error, Observer, Options, Plan, Result, Source, rows::Rows, source::stem_and_ending};
 use bytes::Bytes;
 use columns::ExistingTable;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -59,6 +59,21 @@ struct LoadResponse {
 }
 
 impl Tables<'_> {
+    /// Returns the name of each of these files that a stream of ksqlDB's dialect already has.
+    pub fn streams_for(&self, file_names: &[String], options: &Options) -> Result<Vec<String>> {
+        let body = json!({ "ksql": "SHOW STREAMS;" }).to_string();
+        let request = (self.request)(Method::POST, "/ksql")?.json(body);
+        let listed: Value = read_response(&self.runtime.block_on(request.send())?)?;
+        let streams = listed[0]["streams"].as_array().into_iter().flatten();
+        let taken = Vec::from_iter(streams.filter_map(|it| it["name"].as_str()));
+
+        let names = file_names
+            .iter()
+            .map(|it| options.name_for_stem(stem_and_ending(it).0));
+        let is_taken = |name: &String| taken.contains(&name.to_ascii_uppercase().as_str());
+        Ok(names.filter(is_taken).collect())
+    }
+
     /// Reads the whole file with the types of its table, if that exists. It writes nothing.
     pub fn plan(
         &self,

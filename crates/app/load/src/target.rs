@@ -158,7 +158,7 @@ impl Target<'_> {
             return Err(Error::question(
                 format!(
                     "the stream {} {conflict}, so this file needs another --name or a new start; \
-                     with --table, later files can change the columns",
+                     in a table, later files can change the columns",
                     plan.name
                 ),
                 "existing",
@@ -227,7 +227,7 @@ impl Target<'_> {
 
         // The server refuses this while queries read the stream, so it comes first.
         if has_stream {
-            let advice = "A table (--table) can be corrected while views read it.";
+            let advice = "A table can be corrected while views read it.";
             self.execute(&format!("DROP STREAM {};", quoted(&plan.stream_name())))
                 .map_err(|error| Error::Sql(format!("{error} {advice}")))?;
         }
@@ -250,7 +250,7 @@ impl Target<'_> {
         };
         if found["topic"] != plan.name || found["type"] != "STREAM" {
             return Err(Error::Invalid(format!(
-                "{name} is a table, or the stream of another topic; add --table, or choose a --name"
+                "{name} is a table, or the stream of another topic; load the file as a table, or choose a --name"
             )));
         }
 
@@ -286,14 +286,14 @@ fn check_addition(plan: &Plan, history: &History, observer: &mut dyn Observer) -
         let records = counted(history.records, "record");
         let message = format!(
             "the topic {topic} has {records} already, and this file does not begin with them; \
-             only a table (--table) follows the corrections of a file"
+             only a table follows the corrections of a file"
         );
         return Err(Error::question(message, "existing", &choices));
     }
 
     // Replacing is no answer here, because it would delete the command's earlier files.
     let advice = "if this file corrects them, load all files again with --existing replace, \
-            or into a table with --table";
+            or into a table";
     match history.namesake(plan) {
         Namesake::Absent => {}
         Namesake::Possible => observer.reject(&format!(

@@ -20,9 +20,15 @@ const PREVIEW_ROWS: usize = 10;
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let options = arguments.options()?;
-    if arguments.table {
-        return table::run(arguments, &options);
-    } else if arguments.follow && !matches!(&arguments.files[..], [only] if only.is_file()) {
+    if arguments.asks_for_topic() {
+        run_for_topics(arguments, options)
+    } else {
+        table::run(arguments, options)
+    }
+}
+
+fn run_for_topics(arguments: &Arguments, options: Options) -> Result<(), Failure> {
+    if arguments.follow && !matches!(&arguments.files[..], [only] if only.is_file()) {
         return Err(Failure::new(
             Exit::Usage,
             "--follow needs one file that exists, and no pipe",
@@ -213,10 +219,15 @@ fn runtime() -> Result<tokio::runtime::Runtime, Error> {
 
 fn open(path: &Path) -> Result<Source, Error> {
     if path == Path::new("-") {
-        return Ok(Source::copy_of(&mut io::stdin(), "stdin")?);
+        return Ok(Source::copy_of(&mut io::stdin(), &file_name(path))?);
     }
-    Ok(Source::new(
-        File::open(path)?,
-        &path.file_name().unwrap_or_default().to_string_lossy(),
-    )?)
+    Ok(Source::new(File::open(path)?, &file_name(path))?)
+}
+
+fn file_name(path: &Path) -> String {
+    if path == Path::new("-") {
+        return "stdin".to_owned();
+    }
+    let name = path.file_name().unwrap_or_default();
+    name.to_string_lossy().into_owned()
 }

@@ -76,7 +76,7 @@ class LoadDialog {
       command: () => [
         "load",
         this.file.name,
-        ...(this.#prefersTable ? ["--table"] : []),
+        ...(this.#prefersTable ? [] : ["--stream"]),
         ...this.#options.flatMap(([option, value]) => [`--${option}`, value]),
       ],
       run: (signal) => this.#load(signal),

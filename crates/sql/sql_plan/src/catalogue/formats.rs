@@ -73,7 +73,7 @@ impl Format {
             match name.as_str() {
                 "CSV" | "TSV" => error.advise(
                     "Use DELIMITED, with VALUE_DELIMITER if it is not a comma. For a file, \
-                     `mainstem load FILE` finds the columns and declares the stream.",
+                     `mainstem load FILE --stream` finds the columns and declares the stream.",
                 ),
                 "STRING" | "TEXT" | "RAW" => error.advise("KAFKA reads plain text as one column."),
                 _ => error.suggest(near),

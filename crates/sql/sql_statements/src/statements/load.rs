@@ -217,8 +217,8 @@ fn find_table(scope: &Scope<'_>, name: &Name) -> Result<Option<Relation>> {
         _ => {
             let message = format!("{name} is a stream, a view, or a table that cannot be written");
             Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).with_hint(
-                "Choose another name for the table, or drop that one first. If you have \
-                 loaded the file without --table, use DROP STREAM.",
+                "If you have loaded the file into a stream, add --stream to go on with it. For a \
+                 table, choose another name, or drop that one first, as with DROP STREAM.",
             ))
         }
     }

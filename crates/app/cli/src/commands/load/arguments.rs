@@ -7,37 +7,45 @@ use crate::{
 use clap::Args;
 use std::path::PathBuf;
 
-/// Load files into tables or streams, ready for SQL.
+/// The options that ask for a topic in the place of a table.
+const TOPIC_OPTIONS: [&str; 5] = ["stream", "no_stream", "time", "existing", "follow"];
+
+/// Load files into tables, ready for SQL.
 ///
 /// It reads CSV, JSON, .xlsx, Parquet, Avro and ORC, also compressed, and finds the types of the
-/// columns. Where a file is ambiguous, it asks. With --table, a second load writes what has changed
-/// in the file. Without, it makes a topic and a stream, to which it can only add rows.
+/// columns. Where a file is ambiguous, it asks. A second load writes what has changed in the file.
+/// With --stream or --no-stream, it writes a topic instead, to which it can only add rows.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
-  mainstem load sales.csv --table
-  mainstem load 01.csv 02.csv --table --name sales --key id
+  mainstem load sales.csv
+  mainstem load 01.csv 02.csv --name sales --key id
   mainstem load sales.csv --dry-run               # only shows the columns
-  mainstem load report.xlsx --sheet Orders --key id --time ordered
+  mainstem load report.xlsx --sheet Orders --key id
+  mainstem load clicks.json --stream --time clicked
   mainstem load app.log --follow
   mainstem load - --name prices --type zip=text   # reads standard input")]
 pub(crate) struct Arguments {
     /// Files to load. `-` is standard input.
     #[arg(value_name = "FILE", required = true)]
     pub(super) files: Vec<PathBuf>,
-    /// Load into a table, which follows the corrections of its files.
-    #[arg(long, conflicts_with_all = ["time", "existing", "follow", "no_stream"])]
-    pub(super) table: bool,
+    /// Load into a table, and fail if a stream has its name.
+    #[arg(long, conflicts_with_all = TOPIC_OPTIONS)]
+    table: bool,
+    /// Write a topic, and declare a stream of ksqlDB's dialect on it. That is the default with
+    /// --time, --existing or --follow, and if the stream exists.
+    #[arg(long, conflicts_with = "no_stream")]
+    stream: bool,
     /// Schema of the table. Default: `public`.
-    #[arg(long, value_name = "NAME", requires = "table")]
+    #[arg(long, value_name = "NAME", conflicts_with_all = TOPIC_OPTIONS)]
     schema: Option<String>,
     /// Name under which the table keeps the file's rows. Default: the file's, without folders.
-    #[arg(long = "as", value_name = "NAME", requires = "table")]
+    #[arg(long = "as", value_name = "NAME", conflicts_with_all = TOPIC_OPTIONS)]
     file_name: Option<String>,
     /// What to do if most of a file's earlier rows would go: `allow` or `ask`. Default: `ask`.
-    #[arg(long, value_name = "ACTION", requires = "table")]
+    #[arg(long, value_name = "ACTION", conflicts_with_all = TOPIC_OPTIONS)]
     deletions: Option<String>,
     /// What to do if most of a file would be rejected: `allow` or `ask`. Default: `ask`.
-    #[arg(long, value_name = "ACTION", requires = "table")]
+    #[arg(long, value_name = "ACTION", conflicts_with_all = TOPIC_OPTIONS)]
     rejections: Option<String>,
     /// Name of the table, or of the topic and the stream. Default: that of each file.
     #[arg(long, value_name = "NAME")]
@@ -120,6 +128,26 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
+    /// Whether it has one of the [`TOPIC_OPTIONS`].
+    pub(super) fn asks_for_topic(&self) -> bool {
+        self.stream
+            || self.no_stream
+            || self.follow
+            || self.time.is_some()
+            || self.existing.is_some()
+    }
+
+    /// Whether it has an option that only a table has.
+    pub(super) fn asks_for_table(&self) -> bool {
+        let options = [
+            &self.schema,
+            &self.file_name,
+            &self.deletions,
+            &self.rejections,
+        ];
+        self.table || options.iter().any(|it| it.is_some())
+    }
+
     pub(super) fn sql_lookup(&self) -> Lookup<'_> {
         Lookup {
             service: Service::SQL,

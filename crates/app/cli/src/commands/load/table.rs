@@ -1,9 +1,9 @@
-//! `mainstem load --table`: makes the rows that a table has from each file equal to that file.
+//! Makes the rows that a table has from each file equal to that file.
 
 use super::{
     Arguments,
     dialogue::{Report, ask, show_first_query},
-    open, review, runtime,
+    file_name, open, review, run_for_topics, runtime,
 };
 use crate::{
     failure::{Exit, Failure},
@@ -12,7 +12,7 @@ use crate::{
 use load::{Error, Options, Plan, Source, Tables};
 use std::{collections::BTreeSet, path::Path};
 
-pub(super) fn run(arguments: &Arguments, options: &Options) -> Result<(), Failure> {
+pub(super) fn run(arguments: &Arguments, options: Options) -> Result<(), Failure> {
     let runtime = runtime()?;
     let server = arguments.sql_lookup().find_beside_brokers()?;
     let mut loader = Loader {
@@ -23,6 +23,19 @@ pub(super) fn run(arguments: &Arguments, options: &Options) -> Result<(), Failur
         },
         loaded: BTreeSet::new(),
     };
+
+    // A file stays with what an earlier load has made of it, so that repeating a load updates it.
+    let streams = loader.existing_streams(&options);
+    if let Some(stream) = streams.first() {
+        if streams.len() < arguments.files.len() {
+            let message = format!("{stream} is a stream, but other files would become tables");
+            return Err(Failure::new(Exit::Usage, message).next_step(
+                "add --stream to load all of them as streams, or load them separately",
+            ));
+        }
+        note!("note: {stream} is a stream, so this loads as with --stream");
+        return run_for_topics(arguments, options);
+    }
 
     for path in &arguments.files {
         loader
@@ -40,6 +53,17 @@ struct Loader<'a> {
 }
 
 impl Loader<'_> {
+    /// Returns the streams that earlier loads have made, unless the command insists on a table.
+    fn existing_streams(&self, options: &Options) -> Vec<String> {
+        if self.arguments.asks_for_table() {
+            return Vec::new();
+        }
+
+        // A failure of the server is left for the load, which asks it again.
+        let names = Vec::from_iter(self.arguments.files.iter().map(|it| file_name(it)));
+        self.tables.streams_for(&names, options).unwrap_or_default()
+    }
+
     /// Tries a file again after each answer. Answers hold for that file only.
     fn load(&mut self, path: &Path, mut options: Options) -> Result<(), Failure> {
         let source = open(path)?;

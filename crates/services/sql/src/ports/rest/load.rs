@@ -1,4 +1,4 @@
-//! The routes with which `mainstem load --table` and the console write a file to a table.
+//! The routes with which `mainstem load` and the console write a file to a table.
 use super::{RestResult, check_type};
 use crate::server::Server;
 use axum::{Json, extract::Path, http::HeaderMap};
