@@ -1,4 +1,4 @@
-//! Settings that Kafka has removed, and what to use instead. Old files still have them.
+//! Settings that Kafka or Mainstem has removed, and what to use instead. Old files still have them.
 
 const LISTENERS: &str = "Kafka 3 replaced it with `listeners`";
 const ADVERTISED: &str = "Kafka 3 replaced it with `advertised.listeners`";
@@ -8,8 +8,9 @@ const TWO_BOUNDS: &str = "Kafka 4 replaced it with `message.timestamp.before.max
 const NODE_ID: &str = "since Kafka 4, every node needs a `node.id`";
 const ZOOKEEPER: &str =
     "ZooKeeper is no longer used, because the server keeps the cluster's metadata itself";
+const ALWAYS_ON: &str = "this protection is always on; remove it once the upgrade is confirmed";
 
-const REMOVED: [(&str, &str); 16] = [
+const REMOVED: [(&str, &str); 18] = [
     ("advertised.host.name", ADVERTISED),
     ("advertised.port", ADVERTISED),
     (
@@ -36,6 +37,8 @@ const REMOVED: [(&str, &str); 16] = [
     ),
     ("log.message.format.version", ONE_FORMAT),
     ("log.message.timestamp.difference.max.ms", TWO_BOUNDS),
+    ("mainstem.acl.owners.follow.directory", ALWAYS_ON),
+    ("mainstem.certificate.check.key.usage", ALWAYS_ON),
     ("message.format.version", ONE_FORMAT),
     ("message.timestamp.difference.max.ms", TWO_BOUNDS),
     (
@@ -46,7 +49,7 @@ const REMOVED: [(&str, &str); 16] = [
     ("reserved.broker.max.id", NODE_ID),
 ];
 
-/// Why Kafka removed this key, and what replaced it. `None` if Kafka never had it.
+/// Why this key was removed, and what replaced it. `None` if it never existed.
 pub(crate) fn why_removed(key: &str) -> Option<&'static str> {
     if key.starts_with("zookeeper.") {
         return Some(ZOOKEEPER);

@@ -16,9 +16,6 @@ config! {
         /// `org.apache.kafka.metadata.authorizer.StandardAuthorizer` turns ACLs on. Without an authorizer, everybody
         /// who can connect may do everything.
         "authorizer.class.name" => authorizer_class_name: String = String::new(), LOW;
-        /// Whether Connect and SQL ask for the groups that the owners of their work have in LDAP now.
-        /// Otherwise work keeps the groups of the login that created it.
-        "mainstem.acl.owners.follow.directory" => mainstem_acl_owners_follow_directory: bool = false;
         /// Beginnings of topic names, separated by commas. An ACL for `*` or a shorter prefix allows
         /// only to describe these topics, unless the user has Alter on the cluster.
         "mainstem.acl.reserved.prefixes" => mainstem_acl_reserved_prefixes: String = String::new();

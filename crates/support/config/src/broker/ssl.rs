@@ -6,8 +6,6 @@ config! {
     /// The TLS of one listener, and of this node's connections to that listener of other nodes.
     #[non_exhaustive]
     pub struct SslConfig: Scope::Broker {
-        /// Whether a client is refused, as in Kafka, if the `keyUsage` of its certificate lacks `digitalSignature`.
-        "mainstem.certificate.check.key.usage" => mainstem_certificate_check_key_usage: bool = false;
         /// Whether only the certificates that rustls accepts are accepted, without the exceptions that Java makes.
         "mainstem.certificate.strict" => mainstem_certificate_strict: bool = false;
         /// Attribute of the name in a client's certificate whose values are the client's groups: `OU`, `O` or `DC`.

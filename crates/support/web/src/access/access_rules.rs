@@ -63,8 +63,6 @@ pub(super) struct BrokerSettings {
     /// The claim of a token that has the user's name.
     pub(super) subject_claim: Option<String>,
     pub(super) authorizer_class: Option<String>,
-    /// `mainstem.acl.owners.follow.directory`
-    pub(super) follows_directory: bool,
     /// Whether tokens or certificates can have groups, which no directory knows.
     pub(super) has_other_groups: bool,
 }

@@ -256,7 +256,7 @@ impl ClusterAccount {
     async fn describe_owner(&self) -> Result<Owner, LoginError> {
         let rules = self.owners.fresh_rules().await?;
         let mut owner = rules.owner(self.identity.clone());
-        if rules.follows_directory() && self.is_from_directory().await {
+        if rules.snapshot().is_some() && self.is_from_directory().await {
             owner.membership = Membership::Directory;
         }
         if rules.has_hidden_settings() {

@@ -83,17 +83,6 @@ async fn ask(brokers: &Brokers, principal: &str) -> Option<Entry> {
 }
 
 impl AccessRules {
-    /// Whether new owners from the directory are stored without their groups.
-    pub(super) fn follows_directory(&self) -> bool {
-        self.snapshot()
-            .is_some_and(|it| it.settings.follows_directory)
-    }
-
-    pub(super) fn follows_directory_for(&self, owner: &Owner) -> bool {
-        owner.membership != Membership::Login
-            || (self.follows_directory() && self.has_directory_groups(owner))
-    }
-
     /// Stored groups do not say where they are from. They count as the directory's if the brokers
     /// have no other source.
     pub(super) fn has_directory_groups(&self, owner: &Owner) -> bool {

@@ -119,12 +119,7 @@ impl Owners {
         }
 
         let rules = self.fresh_rules().await?;
-        let principal = format!("{kind}:{name}");
-        if rules.follows_directory() {
-            self.listed(&rules, &principal).await
-        } else {
-            Ok(rules.owner(Identity::new(principal, &[])))
-        }
+        self.listed(&rules, &format!("{kind}:{name}")).await
     }
 
     /// Returns a principal as its login would be, with the directory's spelling and groups.
@@ -155,7 +150,7 @@ impl Owners {
         let Ok(rules) = self.rules().await else {
             return owner.clone();
         };
-        if rules.follows_directory_for(owner) {
+        if rules.has_directory_groups(owner) {
             self.ask_directory(owner.principal()).await;
         }
         self.last_known(&rules, owner)
@@ -163,13 +158,13 @@ impl Owners {
 
     /// Like [`Self::present`], without a request.
     pub fn last_known(&self, rules: &AccessRules, owner: &Owner) -> Owner {
-        if !rules.follows_directory_for(owner) {
+        if !rules.has_directory_groups(owner) {
             return owner.clone();
         }
         owner.with_entry(self.0.directory.last(owner.principal()))
     }
 
-    /// Like [`Self::present`], for both sides of a grant. These always follow the directory.
+    /// Like [`Self::present`], with the rules that judge a grant.
     pub async fn present_in_grant(&self, rules: &AccessRules, owner: &Owner) -> Owner {
         if !rules.has_directory_groups(owner) {
             return owner.clone();
@@ -424,8 +419,6 @@ async fn settings_of(broker: &Connection, id: String) -> Result<BrokerSettings, 
     let reserved = value("mainstem.acl.reserved.prefixes").unwrap_or_default();
     Ok(BrokerSettings {
         has_other_groups,
-        follows_directory: value("mainstem.acl.owners.follow.directory")
-            .is_some_and(|value| value.eq_ignore_ascii_case("true")),
         authorizer: value("super.users")
             .and_then(|users| Authorizer::new(users, false).ok())
             .map(|it| it.with_reserved_prefixes(reserved)),

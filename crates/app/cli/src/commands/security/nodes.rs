@@ -267,7 +267,6 @@ impl<'a> Plan<'a> {
             ("ssl.keystore.location", &path(NODE_CERTIFICATE)),
             ("ssl.truststore.type", "PEM"),
             ("ssl.truststore.location", &path(CA_CERTIFICATE)),
-            ("mainstem.certificate.check.key.usage", "true"),
             ("mainstem.certificate.strict", "true"),
             ("listener.name.brokers.ssl.client.auth", "required"),
             ("listener.name.controller.ssl.client.auth", "required"),
@@ -294,7 +293,6 @@ impl<'a> Plan<'a> {
                 "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             ),
             ("mainstem.oauthbearer.groups.claim.name", "groups"),
-            ("mainstem.acl.owners.follow.directory", "true"),
             (
                 "mainstem.acl.reserved.prefixes",
                 &servers::RESERVED_PREFIXES.join(","),

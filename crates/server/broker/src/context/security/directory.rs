@@ -59,8 +59,6 @@ impl From<LdapError> for Error {
 /// The directory of one listener.
 pub(super) struct Directory {
     config: LdapConfig,
-    /// Whether a ticket always gets the spelling of its entry.
-    pub(super) spells_tickets: bool,
     servers: Servers,
     searches: Searches,
     lookups: Semaphore,
@@ -107,7 +105,6 @@ impl Directory {
             servers: Servers::new(&config)?,
             searches: Searches::new(&config)?,
             config,
-            spells_tickets: settings.authorizer().mainstem_acl_owners_follow_directory,
             lookups: Semaphore::new(MAX_LOOKUPS),
             key: hmac::Key::new(hmac::HMAC_SHA256, &rand::random::<[u8; 32]>()),
             recent: Mutex::default(),

@@ -25,7 +25,6 @@ pub(crate) struct ListenerTls {
     /// Why a node with the same settings would refuse this one.
     distrust: Option<String>,
     pub users: CertificateUsers,
-    checks_key_usage: bool,
 }
 
 impl ListenerTls {
@@ -102,15 +101,12 @@ impl ListenerTls {
             client,
             distrust,
             users,
-            checks_key_usage: ssl.mainstem_certificate_check_key_usage,
         })
     }
 
-    /// Says why the settings refuse a certificate that the handshake has verified.
-    pub(crate) fn refusal(&self, certificate: Option<&[u8]>) -> Option<String> {
-        Certificate::parse(certificate.filter(|_| self.checks_key_usage)?)?
-            .check_key_usage()
-            .err()
+    /// Says why a certificate that the handshake has verified is refused, as in Kafka.
+    pub(crate) fn refusal(certificate: Option<&[u8]>) -> Option<String> {
+        Certificate::parse(certificate?)?.check_key_usage().err()
     }
 
     /// Returns the principal of a client with this certificate, which the handshake has verified.

@@ -11,11 +11,7 @@ use crate::context::{
     },
 };
 use ::metadata::MetadataImage;
-use security::{
-    Mechanism,
-    acl::{Identity, Permission},
-    plain,
-};
+use security::{Mechanism, acl::Identity, plain};
 use std::{collections::BTreeMap, sync::Arc};
 
 pub(super) async fn verify_ticket(
@@ -53,13 +49,7 @@ pub(super) async fn verify_ticket(
         && !verifier.is_node(&name)
     {
         match directory.look_up(&name, None).await {
-            // ACLs for the ticket's spelling keep working, unless it would escape a denial.
-            Ok(user)
-                if user.principal == identity.principal
-                    || !(directory.spells_tickets || has_denial(&user, image)) =>
-            {
-                identity.groups = user.groups;
-            }
+            Ok(user) if user.principal == identity.principal => identity.groups = user.groups,
             Ok(user) => {
                 // Active Directory gives a ticket for any spelling, and a denial has only one.
                 let spelled = user.principal.strip_prefix("User:").unwrap_or_default();
@@ -112,12 +102,6 @@ pub(super) async fn verify_password(
         credentials.username,
         &error,
     ))
-}
-
-fn has_denial(user: &Identity, image: &MetadataImage) -> bool {
-    image.acls().any(|it| {
-        it.permission_type == Permission::Deny.to_wire() && *it.principal == *user.principal
-    })
 }
 
 fn done(principal: Principal) -> ExchangeOutcome {

@@ -75,7 +75,7 @@ impl Connection<'_> {
         let session = socket.tls.insert(Box::new(TlsSession::new(config)?));
         let identified =
             match timeout(listener.timeout, session.handshake(&mut socket.stream)).await {
-                Ok(Ok(())) => match tls.refusal(session.client_certificate()) {
+                Ok(Ok(())) => match ListenerTls::refusal(session.client_certificate()) {
                     Some(reason) => Err(reason),
                     None if listener.protocol.has_sasl() => return Ok(()),
                     None => session
