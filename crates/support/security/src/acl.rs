@@ -14,7 +14,9 @@ mod index;
 #[cfg(test)]
 mod tests;
 
-pub use authorizer::{Authorizer, InvalidPrincipal, Member, Subject, Verdict};
+pub use authorizer::{
+    Authorizer, InvalidPrincipal, Member, PLATFORM_ENTRY, PLATFORM_PREFIXES, Subject, Verdict,
+};
 pub use filter::{AclFilter, PatternFilter};
 pub use groups::{
     DIRECTORY_FILTER, DIRECTORY_OUTAGE, FORWARDED_USER_PREFIX, GROUP_PREFIX, Groups,

@@ -1,5 +1,5 @@
 #!/bin/bash
-# prepare.sh cluster | registry TOPIC GROUP | connect | sql | console
+# prepare.sh cluster | registry TOPIC GROUP | connect TOPIC... | sql | console
 #
 # Runs before each pod of a secured cluster. It gives a part's user its rights, and writes the part's settings with its password
 # into a volume in memory. No password becomes an argument or a variable of a process.
@@ -39,6 +39,15 @@ allow() {
     done
 }
 
+# An ACL for all topics does not open those of the platform, or those that the arguments name.
+reserved=()
+for prefix in _confluent-ksql- _connect- _schemas __consumer_offsets default_ksql_processing_log; do
+    reserved+=(--topic "$prefix*")
+done
+for topic in "${@:2}"; do
+    reserved+=(--topic "$topic")
+done
+
 rm -rf "$XDG_CONFIG_HOME"
 write_settings admin
 mainstem profile create admin --file private/admin.properties --use
@@ -52,11 +61,11 @@ registry)
     ;;
 connect | sql)
     write_settings "$component"
-    allow all --topic '*' --group '*' --transactional-id '*'
+    allow all --topic '*' "${reserved[@]}" --group '*' --transactional-id '*'
     ;;
 console)
     write_settings console
-    allow read,describe-configs --topic '*'
+    allow read,describe-configs --topic '*' "${reserved[@]}"
     allow describe --group '*'
     ;;
 esac

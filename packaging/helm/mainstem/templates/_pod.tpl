@@ -70,6 +70,13 @@ initContainers:
       - {{ get (.values.settings | default dict) "kafkastore.topic" | default "_schemas" | quote }}
       - {{ get (.values.settings | default dict) "schema.registry.group.id" | default "schema-registry" | quote }}
     {{- end }}
+    {{- $own := .values.settings | default dict }}
+    {{- if and (eq .component "connect") (hasKey $own "config.storage.topic") }}
+    args:
+      {{- range list "config" "offset" "status" }}
+      - {{ get $own (print . ".storage.topic") | quote }}
+      {{- end }}
+    {{- end }}
     volumeMounts:
       - {name: settings, mountPath: /etc/mainstem/settings}
       - {name: tls, mountPath: /etc/mainstem/tls}

@@ -41,6 +41,8 @@ ssl.truststore.type=PEM
 ssl.truststore.location=/etc/mainstem/tls/ca.crt
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:admin;User:node
+{{- $connect := (.root.Values.connect).settings | default dict }}
+mainstem.acl.reserved.prefixes=@platform{{ range list "config" "offset" "status" }},{{ get $connect (print . ".storage.topic") }}{{ end }}
 {{- with $own := get (.root.Values.settings | default dict) "super.users" }}
 {{- range list "User:admin" "User:node" }}
 {{- if not (nospace $own | splitList ";" | has .) }}

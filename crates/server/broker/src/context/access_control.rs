@@ -63,3 +63,21 @@ impl AccessControl {
             .await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use security::acl::{Operation, PLATFORM_PREFIXES, ResourceType};
+
+    #[test]
+    fn an_authorizer_reserves_the_topics_of_the_platform_by_default() {
+        let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+        let config = ServerConfig::from_properties([("authorizer.class.name", class)]).unwrap();
+        let authorizer = AccessControl::of(&config).unwrap().unwrap().authorizer;
+
+        for prefix in PLATFORM_PREFIXES {
+            let reserved = authorizer.reserved_prefix(Operation::Read, ResourceType::Topic, prefix);
+            assert_eq!(reserved, Some(prefix));
+        }
+    }
+}

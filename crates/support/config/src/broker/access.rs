@@ -17,8 +17,9 @@ config! {
         /// who can connect may do everything.
         "authorizer.class.name" => authorizer_class_name: String = String::new(), LOW;
         /// Beginnings of topic names, separated by commas. An ACL for `*` or a shorter prefix allows
-        /// only to describe these topics, unless the user has Alter on the cluster.
-        "mainstem.acl.reserved.prefixes" => mainstem_acl_reserved_prefixes: String = String::new();
+        /// only to describe these topics, unless the user has Alter on the cluster. `@platform` stands for
+        /// the topics of SQL, Connect, the registry and group offsets, unless `allow.everyone.if.no.acl.found` is set.
+        "mainstem.acl.reserved.prefixes" => mainstem_acl_reserved_prefixes: String = "@platform".to_owned();
         /// Whether this node writes its audit log to the topic `__mainstem-audit`, and protects that topic. It needs an authorizer.
         "mainstem.audit.topic.enable" => mainstem_audit_topic_enable: bool = false;
         /// How long the audit topic keeps its entries. -1 keeps them for ever.

@@ -87,6 +87,18 @@ impl fmt::Display for Verdict<'_> {
 )]
 pub struct InvalidPrincipal(pub String);
 
+/// The beginnings of the platform's own topics, which have rows, positions or schemas of all teams.
+pub const PLATFORM_PREFIXES: [&str; 5] = [
+    "_confluent-ksql-",
+    "_connect-",
+    "_schemas",
+    "__consumer_offsets",
+    "default_ksql_processing_log",
+];
+
+/// Stands for [`PLATFORM_PREFIXES`] in a list of reserved prefixes. No topic can have this name.
+pub const PLATFORM_ENTRY: &str = "@platform";
+
 /// The settings with which ACLs are judged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Authorizer {
@@ -130,11 +142,18 @@ impl Authorizer {
     /// count for a principal with Alter on the cluster, which could create that ACL itself.
     #[must_use]
     pub fn with_reserved_prefixes(mut self, list: &str) -> Self {
-        let prefixes = list.split(',').map(|it| it.trim().trim_end_matches('*'));
-        self.reserved_prefixes = prefixes
-            .filter(|it| !it.is_empty())
-            .map(str::to_owned)
-            .collect();
+        let mut prefixes = Vec::new();
+        for entry in list.split(',').map(|it| it.trim().trim_end_matches('*')) {
+            match entry {
+                "" => {}
+                // The servers of such a cluster have no ACLs, and the operator has asked for that.
+                PLATFORM_ENTRY if self.allow_everyone_if_no_acl_found => {}
+                PLATFORM_ENTRY => prefixes.extend(PLATFORM_PREFIXES),
+                prefix => prefixes.push(prefix),
+            }
+        }
+
+        self.reserved_prefixes = prefixes.into_iter().map(str::to_owned).collect();
         self
     }
 

@@ -355,3 +355,19 @@ fn groups_of_the_login_and_of_the_cluster_count_alike() {
     rules.iter().for_each(|acl| acls.remove(acl));
     assert_eq!(acls, Acls::default());
 }
+
+#[test]
+fn the_topics_of_the_platform_are_reserved_unless_everyone_is_allowed() {
+    let is_reserved = |allows_everyone: bool, topic: &str| {
+        Authorizer::new("", allows_everyone)
+            .unwrap()
+            .with_reserved_prefixes("@platform,own-")
+            .reserved_prefix(Operation::Read, ResourceType::Topic, topic)
+            .is_some()
+    };
+
+    assert!(is_reserved(false, "_connect-config"));
+    assert!(!is_reserved(false, "orders"));
+    assert!(!is_reserved(true, "_connect-config"));
+    assert!(is_reserved(true, "own-config"));
+}

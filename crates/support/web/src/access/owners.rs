@@ -416,14 +416,23 @@ async fn settings_of(broker: &Connection, id: String) -> Result<BrokerSettings, 
         (entry.name.ends_with("sasl.enabled.mechanisms") && text.contains("OAUTHBEARER"))
             || (entry.name.ends_with(".groups.attribute") && !text.is_empty())
     });
-    let reserved = value("mainstem.acl.reserved.prefixes").unwrap_or_default();
+    let allows_everyone =
+        value("allow.everyone.if.no.acl.found").map(|value| value.eq_ignore_ascii_case("true"));
+
+    // The authorizer below is not told `allows_everyone`, which turns this entry off.
+    let mut reserved = value("mainstem.acl.reserved.prefixes")
+        .unwrap_or_default()
+        .to_owned();
+    if allows_everyone == Some(true) {
+        reserved = reserved.replace(security::acl::PLATFORM_ENTRY, "");
+    }
+
     Ok(BrokerSettings {
         has_other_groups,
         authorizer: value("super.users")
             .and_then(|users| Authorizer::new(users, false).ok())
-            .map(|it| it.with_reserved_prefixes(reserved)),
-        allows_everyone: value("allow.everyone.if.no.acl.found")
-            .map(|value| value.eq_ignore_ascii_case("true")),
+            .map(|it| it.with_reserved_prefixes(&reserved)),
+        allows_everyone,
         subject_claim: claim
             .and_then(|entry| entry.value.as_deref())
             .map(str::to_owned),

@@ -294,10 +294,6 @@ impl<'a> Plan<'a> {
             ),
             ("mainstem.oauthbearer.groups.claim.name", "groups"),
             (
-                "mainstem.acl.reserved.prefixes",
-                &servers::RESERVED_PREFIXES.join(","),
-            ),
-            (
                 "super.users",
                 &format!("User:{};User:CN={NODE_NAME}", self.admin),
             ),

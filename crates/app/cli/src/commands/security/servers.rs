@@ -6,7 +6,7 @@ use protocol::metadata_records::AccessControlEntryRecord;
 use security::acl::{
     CLUSTER_NAME,
     Operation::{self, All, Create, Describe, DescribeConfigs, Read, Write},
-    PatternType, Permission,
+    PLATFORM_PREFIXES, PatternType, Permission,
     ResourceType::{self, Cluster, Group, Topic, TransactionalId},
     WILDCARD,
 };
@@ -14,15 +14,6 @@ use std::{net::IpAddr, path::Path};
 
 /// That of the console.
 pub(super) const DEFAULT_PORT: u16 = 8080;
-
-/// The servers' own topics, which have rows, positions or schemas of all teams.
-pub(super) const RESERVED_PREFIXES: [&str; 5] = [
-    "_confluent-ksql-",
-    "_connect-",
-    "_schemas",
-    "__consumer_offsets",
-    "default_ksql_processing_log",
-];
 
 /// Its number is its port, counted from that of the console.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -114,7 +105,7 @@ impl Server {
         on_all_topics
             .retain(|it| it.resource_type == Topic.to_wire() && *it.resource_name == *WILDCARD);
         for acl in on_all_topics {
-            acls.extend(RESERVED_PREFIXES.map(|prefix| AccessControlEntryRecord {
+            acls.extend(PLATFORM_PREFIXES.map(|prefix| AccessControlEntryRecord {
                 resource_name: prefix.to_owned().into(),
                 pattern_type: PatternType::Prefixed.to_wire(),
                 ..acl.clone()
