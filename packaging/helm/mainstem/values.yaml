@@ -45,6 +45,7 @@ security:
   tlsSecret: ""
   # Has a password under each of the keys admin, node, registry, connect, sql and console.
   # An optional key PART.properties has more settings of that part, such as the console's secret for single sign-on.
+  # With the optional key secrets.keys, Connect and SQL encrypt the passwords that they store. `mainstem security secrets enable` makes that file.
   passwordSecret: ""
 
 # A Service for each broker, for clients outside Kubernetes. It needs `security`.

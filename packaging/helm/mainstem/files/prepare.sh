@@ -61,6 +61,10 @@ registry)
     ;;
 connect | sql)
     write_settings "$component"
+    if [ -e passwords/secrets.keys ]; then
+        cat passwords/secrets.keys >private/secrets.keys
+        printf '\nmainstem.secrets.key.file=%s\n' "$PWD/private/secrets.keys" >>"private/$component.properties"
+    fi
     allow all --topic '*' "${reserved[@]}" --group '*' --transactional-id '*'
     ;;
 console)
