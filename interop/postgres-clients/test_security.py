@@ -337,7 +337,8 @@ class Security(Case):
         ]:
             self.fails(code, "", eve, text)
 
-        eve(f"CREATE STREAM `pay-slips` (n INT) {topic('eve-notes')}")
+        hiding = f"CREATE STREAM `pay-slips` (n INT) {topic('eve-notes')}"
+        self.fails("42501", "Write on the topic `pay-slips`", eve, hiding)
         self.assertEqual(bob('SELECT count(*) FROM "pay-slips"').fetchall(), [(2,)])
 
         # A grantee's subscription has none of the rows that the view had earlier.

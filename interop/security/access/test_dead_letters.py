@@ -160,10 +160,9 @@ def test_a_record_names_its_topic(company: Company, name: str, settings: dict[st
 
 
 def test_a_query_cannot_turn_the_rule_off(company: Company) -> None:
-    for prefix in ("", "ksql.streams."):
-        settings = {f"{prefix}mainstem.sql.protect.dead.letters": "false"}
-        body = {"ksql": "SHOW STREAMS;", "streamsProperties": settings}
-        assert "a setting of the server" in company.http("pay", "sql", "/ksql", body)[1]
+    settings = {"mainstem.sql.protect.dead.letters": "false"}
+    body = {"ksql": "SHOW STREAMS;", "streamsProperties": settings}
+    assert "always on" in company.http("pay", "sql", "/ksql", body)[1]
 
 
 def test_the_readers_of_a_share_groups_queue_are_listed(company: Company) -> None:
@@ -194,14 +193,3 @@ def test_the_queue_of_a_whole_server_counts(company: Company) -> None:
     ):
         status, text = create_query(company, "any", None)
         assert status == 400 and f"`common` {REFUSAL}" in text, text
-
-
-def test_the_rule_is_a_choice(company: Company) -> None:
-    with (
-        acl(company, "allow", "support read --topic pay-open-dead"),
-        company.sql_with({"mainstem.sql.protect.dead.letters": "false"}),
-    ):
-        assert create_query(company, "open", "pay-open-dead")[0] == 200
-        company.command("produce pay-open shared")
-        wait("there is a dead letter", lambda: letters(company, "pay-open") == ["shared"])
-        company.sql("pay", "DROP STREAM pay.open_sound")

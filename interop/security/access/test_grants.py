@@ -158,19 +158,3 @@ def test_a_prefix_with_a_dot_has_a_schema(company: Company) -> None:
     create_sink(company, "crm", "crm.copy", "crm.notes")
     wait("the rows arrive", lambda: MARK in delivered("crm.copy"))
     company.sql("crm", "DROP SCHEMA crm CASCADE")
-
-
-def test_without_the_protection_only_a_denial_of_all_topics_wins(company: Company) -> None:
-    company.add_user("excepted", "deny excepted all --topic pay-*")
-    company.add_user("stopped", "deny stopped all --topic *")
-    with company.sql_with({"mainstem.sql.protect.grants": "false"}):
-        company.sql("viewer", "CREATE VIEW public.passed AS TABLE pay.wages")
-        company.sql("viewer", "GRANT SELECT ON passed TO excepted, stopped")
-        assert company.reads("excepted", "passed")
-        assert not company.reads("stopped", "passed")
-
-        company.sql(
-            "excepted", "CREATE VIEW public.again AS TABLE passed; GRANT SELECT ON again TO shop"
-        )
-        assert company.reads("shop", "again")
-        assert "REVOKE ALL ON" in company.attempt("admin", "user delete stopped").stderr

@@ -110,13 +110,11 @@ impl Call {
     /// Refuses at once the dead letter queue with which a sink's tasks would fail.
     async fn admit_queue(&self, settings: &Settings) -> ApiResult<()> {
         let protection = QueueProtection::new(&self.api.connect.shared, settings);
-        protection.check_subscription().await.map_err(|error| {
-            if error.is_retriable() {
-                ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
-            } else {
-                forbidden(error.trace())
-            }
-        })
+        match protection.check_subscription().await {
+            Err(error) if !error.is_retriable() => Err(forbidden(error.trace())),
+            // After an outage, each task checks it before it starts.
+            _ => Ok(()),
+        }
     }
 
     /// Returns the present owner, if that is another administrator who may run the new settings.
@@ -159,9 +157,7 @@ impl Call {
         let present = owner_of(known).filter(|owner| {
             !differs(known, settings) || rules.may_act_for(&member, owner.principal())
         });
-        let team = rules
-            .team_of(&member, &[on_connector(Operation::AlterConfigs, name)])
-            .filter(|_| connect.config().boolean("mainstem.teams.own.work"));
+        let team = rules.team_of(&member, &[on_connector(Operation::AlterConfigs, name)]);
 
         for candidate in [present, team] {
             let Some(candidate) = candidate else { continue };

@@ -51,7 +51,6 @@ pub(crate) struct Authorizer {
     pub(crate) owners: Owners,
     teams: Teams,
     open_worker: Option<Arc<OpenWorker>>,
-    checks_administrators: bool,
     /// The topics of the manifests whose grants count.
     trusted_manifests: Vec<String>,
     /// The ACLs that were read last. They stay in force during an outage.
@@ -74,7 +73,6 @@ impl Authorizer {
             owners: Owners::new(client.bootstrap, client.tls, client.sasl),
             teams: Teams::new(worker.settings()),
             open_worker: OpenWorker::new(worker, security).map(Arc::new),
-            checks_administrators: worker.boolean("mainstem.connector.check.administrators"),
             trusted_manifests: worker
                 .list("mainstem.sql.trusted.services")
                 .iter()
@@ -206,8 +204,6 @@ impl Guard {
             owner: &lender,
             grantees: &stored.grantees,
             topics: &topics,
-            own_topics: &topics,
-            is_protected: stored.is_protected,
         };
         rules.check_grant(&reader, grant).ok()?;
 
@@ -371,11 +367,9 @@ impl Ownership {
     }
 
     fn check_rights(&self, rights: &[Right]) -> Result<()> {
-        if !self.authorizer.checks_administrators && self.is_administrator() {
-            return Ok(());
-        }
         match self.authorizer.check(&self.owner, rights) {
             Judgement::Allowed => Ok(()),
+            Judgement::Unknown(_) if self.is_administrator() => Ok(()),
             Judgement::Denied(reason) | Judgement::Unknown(reason) => Err(denial(&reason)),
             Judgement::Unavailable(reason) => Err(Error::retriable(reason).unrelated_to_record()),
         }

@@ -177,23 +177,6 @@ fn standalone() -> ConfigDef {
             "The `ksql.service.id` of each SQL service whose grants count for its sinks. Whoever \
              runs such a service can let a sink read every table.",
         ),
-        keys::flag(
-            "mainstem.protect.dead.letters",
-            false,
-            "Whether a connector is refused or stops if its dead letter queue has a reader who \
-             may not read the topics of its records.",
-        ),
-        keys::flag(
-            "mainstem.teams.own.work",
-            false,
-            "Whether a new connector belongs to its creator's group, if that may run it.",
-        ),
-        keys::flag(
-            "mainstem.connector.check.administrators",
-            false,
-            "Whether an owner with Alter on the cluster also needs the rights on the topics and \
-             the group of a connector.",
-        ),
         keys::optional(
             "mainstem.java.worker.url",
             "URL of Apache Kafka's worker, which gets the connectors whose classes this one \
@@ -236,8 +219,17 @@ fn standalone() -> ConfigDef {
 }
 
 fn policy() -> Policy {
+    // The files of `security init` in 0.5.0 have these, and need them after a rollback.
+    let always_on = "this protection is always on; remove it";
     web::Dialect::Connect
         .policy()
+        .refuse_unless(
+            "mainstem.connector.check.administrators",
+            &["true"],
+            always_on,
+        )
+        .refuse_unless("mainstem.protect.dead.letters", &["true"], always_on)
+        .refuse_unless("mainstem.teams.own.work", &["true"], always_on)
         .without_effect(
             ["plugin.path", "plugin.discovery"],
             "it counts only with `mainstem.java.enable=true`, or after `mainstem connect install`",

@@ -32,7 +32,7 @@ pub use command::{
 };
 pub use error::StatementError;
 pub use key_filter::{KeyCondition, KeyFilter, KeySpan, is_column};
-pub use object_names::{CREATOR, HIDES_TOPIC};
+pub use object_names::CREATOR;
 pub use ownership::{Ownership, SinkOrigin};
 pub use query_ids::{is_generated_id, rebuilt_id};
 pub use response::{

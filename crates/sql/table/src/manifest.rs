@@ -55,7 +55,7 @@ pub struct TableGrant {
     /// When these got their grants, in milliseconds since 1970, as far as that is known.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub granted_at_ms: BTreeMap<String, i64>,
-    /// The service's `mainstem.sql.protect.grants`.
+    /// Always written as `true`. Workers of 0.5.0 read it, and judge the grant less strictly without.
     pub is_protected: bool,
 }
 

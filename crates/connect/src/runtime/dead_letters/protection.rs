@@ -25,11 +25,11 @@ use web::{Judgement, Operation, Owners};
 /// How long dead letters wait for the ACLs during an outage, as they would for their topic.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The rule `mainstem.protect.dead.letters` for one connector.
+/// Compares the readers of one connector's dead letter queue with those of its topics.
 #[derive(Clone)]
 pub(crate) struct QueueProtection {
     owners: Owners,
-    /// `None` if there is no queue, or the rule is off.
+    /// `None` if there is no queue.
     queue: Option<String>,
     connector: String,
     is_sink: bool,
@@ -41,11 +41,10 @@ impl QueueProtection {
     pub(crate) fn new(shared: &WorkerContext, settings: &Settings) -> Self {
         let setting = |key: &str| settings.get(key).map_or("", |it| it.trim()).to_owned();
         let queue = setting("errors.deadletterqueue.topic.name");
-        let is_on = !queue.is_empty() && shared.config.boolean("mainstem.protect.dead.letters");
 
         Self {
             owners: shared.authorizer.owners.clone(),
-            queue: is_on.then_some(queue),
+            queue: Some(queue).filter(|it| !it.is_empty()),
             connector: setting("name"),
             is_sink: shared.kind_and_version(settings).0 == Kind::Sink,
             subscribed: lookup::list(settings, "topics"),

@@ -79,10 +79,7 @@ impl DryRun {
 
     /// The same for the id of a schema.
     pub(crate) fn unchecked_schema(&self, statement: &Statement) -> Option<i32> {
-        self.granted.as_ref().filter(|_| {
-            self.engine
-                .is_enabled(&Session::default(), "mainstem.sql.protect.schemas")
-        })?;
+        self.granted.as_ref()?;
         schema_ids(statement)
             .into_iter()
             .find(|id| !self.visible_schemas.contains(id))

@@ -1,7 +1,7 @@
 //! Checks that the caller may take a name in ksqlDB's dialect, and stores who has taken it.
 use crate::persistent::ownership::QueryOwners;
 use postgres_wire::PUBLIC;
-use sql_catalog::engine::{CREATOR, HIDES_TOPIC, Session, Write};
+use sql_catalog::engine::{CREATOR, Write};
 use sql_plan::text::Statement;
 use sql_runtime::{
     context::environment::Environment,
@@ -12,18 +12,16 @@ use sql_runtime::{
 };
 use web::Operation;
 
-const PROTECTS_NAMES: &str = "mainstem.sql.protect.names";
-
-/// Returns a warning if the name hides a topic of somebody else.
+/// Fails if the name would hide a topic that the caller may not write.
 pub(super) async fn claim_name(
     environment: &Environment,
     queries: &QueryOwners,
     access: &Access,
     statement: &Statement,
     write: &mut Write,
-) -> Result<Option<String>, Failure> {
+) -> Result<(), Failure> {
     let Some(principal) = access.caller.principal() else {
-        return Ok(None);
+        return Ok(());
     };
     let engine = queries.engine.current();
     let name = engine.new_name(&write.command);
@@ -48,7 +46,7 @@ pub(super) async fn claim_name(
     }
 
     let Some(name) = name else {
-        return Ok(None);
+        return Ok(());
     };
     write.command.store(CREATOR, principal);
 
@@ -58,20 +56,8 @@ pub(super) async fn claim_name(
     let Some(topic) =
         hidden.filter(|topic| write.created().is_none_or(|it| it.topic_name != **topic))
     else {
-        return Ok(None);
+        return Ok(());
     };
 
-    let rights = vec![Operation::Write.on_topic(topic)];
-    if engine.is_enabled(&Session::default(), PROTECTS_NAMES) {
-        return access.require(rights).await.map(|()| None);
-    }
-    if access.has_all(&rights).await? {
-        return Ok(None);
-    }
-
-    write.command.store(HIDES_TOPIC, topic.clone());
-    Ok(Some(format!(
-        "{name} is also the name of a topic that you may not write. In the ad-hoc queries of its \
-         readers, it still means that topic. Choose another name, or a schema."
-    )))
+    access.require(vec![Operation::Write.on_topic(topic)]).await
 }

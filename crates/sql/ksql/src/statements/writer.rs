@@ -69,16 +69,14 @@ impl CommandWriter {
         self.commands.check_releases()?;
 
         let mut risks = Box::pin(compaction_risks(&self.environment, &write)).await;
-        risks.extend(
-            Box::pin(claim_name(
-                &self.environment,
-                &self.owners,
-                access,
-                statement,
-                &mut write,
-            ))
-            .await?,
-        );
+        Box::pin(claim_name(
+            &self.environment,
+            &self.owners,
+            access,
+            statement,
+            &mut write,
+        ))
+        .await?;
         risks.extend(self.engine.current().dialect_warning(statement));
         risks.extend(envelope_risk(&write));
         risks.extend(retention_risk(&write));

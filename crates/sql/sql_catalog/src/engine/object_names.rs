@@ -15,7 +15,8 @@ use std::sync::Arc;
 
 /// The entries among the server's settings in a command that have the fields of `Creator`.
 pub const CREATOR: &str = "mainstem.name.creator";
-pub const HIDES_TOPIC: &str = "mainstem.name.hides.topic";
+/// Such a name is refused now, but commands of 0.5.0 can have one.
+const HIDES_TOPIC: &str = "mainstem.name.hides.topic";
 
 #[derive(Clone, Debug)]
 pub(super) struct Creator {

@@ -91,13 +91,9 @@ impl Engine {
         }
     }
 
-    pub fn protects_grants(&self) -> bool {
-        self.is_enabled(&super::Session::default(), "mainstem.sql.protect.grants")
-    }
-
     /// Whether new work belongs to the group of its creator.
     pub fn gives_work_to_teams(&self) -> bool {
-        self.is_enabled(&super::Session::default(), "mainstem.teams.own.work")
+        self.settings.has_cluster_users()
     }
 }
 

@@ -185,16 +185,6 @@ settings! {
         "How long OVER, window table functions, and joins without WITHIN wait for rows that are out of order. If empty, they do not.";
     Session "mainstem.sql.pull.max.staleness.ms": Type::Integer(0, 60_000), "0",
         "How old the rows may be that a pull query reads from a table's topic. With 0, each query first asks the brokers for new records.";
-    File "mainstem.sql.protect.dead.letters": Type::Boolean, "false",
-        "Whether a query is refused or stops if its dead letter queue has a reader who may not read its sources.";
-    File "mainstem.sql.protect.grants": Type::Boolean, "false",
-        "Whether a grant needs its owner's Alter on the topics that the view reads, yields to each denial of these topics, and ends with its user.";
-    File "mainstem.sql.protect.names": Type::Boolean, "false",
-        "Whether a stream, table or view that has the name of another topic needs Write on that topic. Otherwise it gets a warning.";
-    File "mainstem.sql.protect.queries": Type::Boolean, "false",
-        "Whether only its owner, and users with Alter on its topic, may change or end a query, stream or table.";
-    File "mainstem.sql.protect.schemas": Type::Boolean, "false",
-        "Whether `KEY_SCHEMA_ID` and `VALUE_SCHEMA_ID` need Describe on a topic that has the schema.";
     Session "mainstem.sql.reopen.sessions": Type::Boolean, "false",
         "Whether a row is merged into a closed session that is still stored, as in ksqlDB.";
     File "mainstem.sql.secret.variables": Type::Text, "",
@@ -224,8 +214,6 @@ settings! {
         "The `num.stream.threads` that a user's new query gets if its session asks for more. If empty, 16 or two for each processor, whichever is more.";
     Session "mainstem.sql.views.history": Type::History, "",
         "The default of a materialized view's option `history`: `keep` or `discard`. With `protect`, a loss of history is refused also after a DROP. As a setting of the server, `discard` counts only after a DROP.";
-    File "mainstem.teams.own.work": Type::Boolean, "false",
-        "Whether a new query, schema or view belongs to its creator's group, if that has Alter on its topic.";
     File "state.dir": Type::Text, "",
         "Directory of the state, also as `ksql.streams.state.dir`. If empty, `$STATE_DIRECTORY` or a temporary directory.";
 }

@@ -10,13 +10,10 @@ use client::{
 };
 use connect_api::table_sink::{SCHEMAS, name_in_schemas};
 use query::{Error, Result, SqlState};
-use sql_catalog::{
-    catalog::{
-        connectors::{ManagedConnector, Role},
-        errors::system_error,
-        relation::{Relation, RelationKind},
-    },
-    engine::Engine,
+use sql_catalog::catalog::{
+    connectors::{ManagedConnector, Role},
+    errors::system_error,
+    relation::{Relation, RelationKind},
 };
 use sql_runtime::{
     cluster::{interface::BoxFuture, topic_settings::FlushedTopics},
@@ -104,10 +101,7 @@ impl ManagedConnectors {
             let mut wanted = BTreeMap::new();
             for sink in engine.objects().sinks().filter(|it| it.delivers_tables()) {
                 let views = engine.objects().delivered_by(&sink.role);
-                let grants = views
-                    .values()
-                    .filter_map(|view| grant_on(&engine, view))
-                    .collect();
+                let grants = views.values().filter_map(|view| grant_on(view)).collect();
                 let notices = self.notices(engine.objects(), &views);
                 let relations = views
                     .into_iter()
@@ -291,12 +285,12 @@ impl ManagedConnectors {
 }
 
 /// Returns the topic of a relation and its grants, if it has any.
-fn grant_on(engine: &Engine, view: &Relation) -> Option<(String, TableGrant)> {
+fn grant_on(view: &Relation) -> Option<(String, TableGrant)> {
     let grant = TableGrant {
         owner: view.privileges.owner.clone()?,
         grantees: view.privileges.grantees.clone(),
         granted_at_ms: view.privileges.granted_at_ms.clone(),
-        is_protected: engine.protects_grants(),
+        is_protected: true,
     };
     let topic = view.topic()?.to_owned();
     (!grant.grantees.is_empty()).then_some((topic, grant))

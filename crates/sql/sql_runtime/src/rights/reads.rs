@@ -2,10 +2,7 @@
 //!
 //! Whoever may read the topics behind a view may read the view. A grant that
 //! [`AccessRules::check_grant`] accepts takes the place of those rights, also below other views.
-use sql_catalog::{
-    catalog::relation::{Relation, RelationId},
-    engine::Engine,
-};
+use sql_catalog::{catalog::relation::Relation, engine::Engine};
 use std::collections::{BTreeMap, BTreeSet};
 use web::{AccessRules, Grant, GrantRefusal, Operation, Owner, Right};
 
@@ -53,8 +50,6 @@ pub(super) struct Decision<'a> {
     engine: &'a Engine,
     rules: &'a AccessRules,
     lenders: &'a Lenders,
-    /// What the owners of granted views need themselves. Many paths can lead to one view.
-    own_topics: BTreeMap<RelationId, BTreeSet<String>>,
 }
 
 impl<'a> Decision<'a> {
@@ -63,11 +58,10 @@ impl<'a> Decision<'a> {
             engine,
             rules,
             lenders,
-            own_topics: BTreeMap::new(),
         }
     }
 
-    pub(super) fn reads(&mut self, view: &Relation, reader: &Owner) -> Reads {
+    pub(super) fn reads(&self, view: &Relation, reader: &Owner) -> Reads {
         let mut grants = Vec::new();
         let mut refusal = None;
         let own = topics_outside(
@@ -93,7 +87,7 @@ impl<'a> Decision<'a> {
     }
 
     /// Like [`Self::reads`], for a new materialized view. Grants on plain views do not count there.
-    pub(super) fn materializes(&mut self, view: &Relation, owner: &Owner) -> Reads {
+    pub(super) fn materializes(&self, view: &Relation, owner: &Owner) -> Reads {
         let own = topics_outside(self.engine, view, &mut |inner| {
             !inner.is_plain() && self.grant(inner, owner).is_ok()
         });
@@ -103,12 +97,11 @@ impl<'a> Decision<'a> {
         }
     }
 
-    fn grant(&mut self, view: &Relation, reader: &Owner) -> Result<UsedGrant, GrantRefusal> {
+    fn grant(&self, view: &Relation, reader: &Owner) -> Result<UsedGrant, GrantRefusal> {
         let Self {
             engine,
             rules,
             lenders,
-            ..
         } = *self;
         let grantees = &view.privileges.grantees;
         let owner = view
@@ -120,14 +113,11 @@ impl<'a> Decision<'a> {
             .filter(|_| !grantees.is_empty())
             .ok_or(GrantRefusal::NoGrantee)?;
 
-        let own_topics = self.topics_of_owner(view, owner);
         let topics = topics_behind(engine, view);
         let grant = Grant {
             owner,
             grantees,
             topics: &topics,
-            own_topics: &own_topics,
-            is_protected: engine.protects_grants(),
         };
         let grantee = rules.check_grant(reader, grant)?.to_owned();
         if engine.is_outdated {
@@ -139,18 +129,6 @@ impl<'a> Decision<'a> {
             view: view.full_name().to_string(),
             grantee,
         })
-    }
-
-    fn topics_of_owner(&mut self, view: &Relation, owner: &Owner) -> BTreeSet<String> {
-        if let Some(known) = self.own_topics.get(&view.id) {
-            return known.clone();
-        }
-
-        let topics = topics_outside(self.engine, view, &mut |inner| {
-            inner.id != view.id && self.grant(inner, owner).is_ok()
-        });
-        self.own_topics.insert(view.id, topics.clone());
-        topics
     }
 }
 

@@ -145,15 +145,14 @@ pub fn of_hand_over(engine: &Engine, id: &str, principal: Option<&str>) -> Vec<R
     rights
 }
 
-/// Returns what only others than the owner need: Write on the topics of a view, and with
-/// `mainstem.sql.protect.queries`, Alter on those of a view or a query.
+/// Returns what only others than the owner need: Write on the topics of a view, and Alter on those of
+/// a view or a query.
 pub fn of_protection(
     engine: &Engine,
     statement: &Statement,
     outcome: &Outcome,
     principal: Option<&str>,
 ) -> Vec<Right> {
-    let is_on = || engine.is_enabled(&Session::default(), "mainstem.sql.protect.queries");
     let is_own = |id: &str| principal.is_some() && engine.owner_of(id).as_deref() == principal;
 
     if let (Outcome::Write(_), Some(view)) = (outcome, statement.as_view()) {
@@ -162,12 +161,12 @@ pub fn of_protection(
             return Vec::new();
         }
         let mut rights = on_view(engine, Operation::Write, name);
-        rights.extend(on_view(engine, Alter, name).into_iter().filter(|_| is_on()));
+        rights.extend(on_view(engine, Alter, name));
         return rights;
     }
 
     let name = match statement {
-        _ if !matches!(outcome, Outcome::Write(_)) || !is_on() => return Vec::new(),
+        _ if !matches!(outcome, Outcome::Write(_)) => return Vec::new(),
         Statement::Terminate(selection)
         | Statement::Pause(selection)
         | Statement::Resume(selection) => {

@@ -27,6 +27,9 @@ pub async fn require_schema(
     access: &Access,
     id: i32,
 ) -> Result<(), Failure> {
+    if access.caller.is_unrestricted() {
+        return Ok(());
+    }
     let Some(registry) = environment.host.registry.clone() else {
         return Ok(());
     };

@@ -15,7 +15,6 @@ pub struct FailurePolicy {
     fails_on_unwritable: bool,
     /// Set if a client waits for the rows. A persistent query has its processing log.
     pub fails_on_panic: bool,
-    protects_dead_letters: bool,
     pub dead_letter_topic: Option<Arc<str>>,
     pub(crate) source_topics: Vec<String>,
 }
@@ -44,16 +43,15 @@ impl FailurePolicy {
             fails_on_unwritable: is_on("ksql.fail.on.production.error")
                 .unwrap_or(writing.is_none()),
             fails_on_panic: false,
-            protects_dead_letters: is_on("mainstem.sql.protect.dead.letters") == Some(true),
             dead_letter_topic: setting(DEAD_LETTER_TOPIC).filter(may_write).map(Arc::from),
             source_topics: plan.topics().into_iter().map(str::to_owned).collect(),
         }
     }
 
-    /// Returns the dead letter queue, if it must have no further readers.
+    /// Returns the dead letter queue, which must have no further readers than the sources.
     pub fn protected_queue(&self) -> Option<ProtectedQueue> {
         let topic = self.dead_letter_topic.as_deref()?;
-        self.protects_dead_letters.then(|| ProtectedQueue {
+        Some(ProtectedQueue {
             topic: topic.to_owned(),
             sources: self.source_topics.clone(),
         })

@@ -18,10 +18,6 @@ pub struct Grant<'a> {
     pub grantees: &'a BTreeSet<String>,
     /// All topics behind the relation.
     pub topics: &'a BTreeSet<String>,
-    /// Those among them that no other grant gives to the owner.
-    pub own_topics: &'a BTreeSet<String>,
-    /// `mainstem.sql.protect.grants`
-    pub is_protected: bool,
 }
 
 /// Why a grant gives nothing to a reader.
@@ -49,9 +45,7 @@ impl AccessRules {
         let grantee = grant.grantees.iter().find(|it| self.is_member(reader, it));
         let grantee = grantee.ok_or(GrantRefusal::NoGrantee)?;
 
-        // Without the protection, a grant is an exception to all but a denial of every topic.
-        let topics = grant.topics.iter().filter(|_| grant.is_protected);
-        let mut names = topics.map(String::as_str).chain([WILDCARD]);
+        let mut names = grant.topics.iter().map(String::as_str).chain([WILDCARD]);
         if let Some(acl) = names.find_map(|name| self.denial_of_reading(reader, name)) {
             return Err(GrantRefusal::Denied(acl.to_string()));
         }
@@ -66,19 +60,10 @@ impl AccessRules {
 
     /// Checks that the owner of a grant may lend its topics.
     pub fn check_lender(&self, grant: Grant<'_>) -> Result<(), GrantRefusal> {
+        // Alter tells the team that has a topic from those who may only read it.
         let mut rights = Vec::new();
-        if grant.is_protected {
-            // Alter tells the team that has a topic from those who may only read it.
-            for operation in [Operation::Read, Operation::Alter] {
-                rights.extend(grant.topics.iter().map(|it| operation.on_topic(it)));
-            }
-        } else {
-            rights.extend(
-                grant
-                    .own_topics
-                    .iter()
-                    .map(|it| Operation::Read.on_topic(it)),
-            );
+        for operation in [Operation::Read, Operation::Alter] {
+            rights.extend(grant.topics.iter().map(|it| operation.on_topic(it)));
         }
 
         match self.check(grant.owner, &rights) {

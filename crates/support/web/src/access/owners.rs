@@ -229,6 +229,15 @@ impl Shared {
             .get_or_try_init(|| self.bootstrap.log_in(self.sasl.clone()))
             .await?;
         let broker = brokers.any_broker().await?;
+        let needed = [
+            protocol::ApiKey::DescribeCluster,
+            protocol::ApiKey::DescribeAcls,
+        ];
+        if !needed.into_iter().all(|api| broker.has(api)) {
+            let reason = "the brokers lack DescribeCluster or DescribeAcls";
+            return Ok(Knowledge::Unreadable(reason.to_owned()));
+        }
+
         let request = DescribeClusterRequest {
             include_cluster_authorized_operations: true,
             ..Default::default()

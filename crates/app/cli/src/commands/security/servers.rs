@@ -191,10 +191,7 @@ impl Server {
                     &path(password_file),
                 );
                 set("schema.registry.ssl.truststore.location", &trusted);
-                set("mainstem.connector.check.administrators", "true");
-                set("mainstem.protect.dead.letters", "true");
                 set("mainstem.sql.trusted.services", "default_");
-                set("mainstem.teams.own.work", "true");
             }
             Self::Sql => {
                 set("ksql.advertised.listener", &sql);
@@ -213,17 +210,11 @@ impl Server {
                 );
                 set("mainstem.sql.connect.checks.rights", "true");
                 set("mainstem.sql.team.budgets", "*=10737418240");
-                set("mainstem.sql.protect.dead.letters", "true");
-                set("mainstem.sql.protect.grants", "true");
-                set("mainstem.sql.protect.names", "true");
-                set("mainstem.sql.protect.queries", "true");
-                set("mainstem.sql.protect.schemas", "true");
                 set("mainstem.sql.user.max.push.queries", "20");
                 set("mainstem.sql.user.max.pull.queries", "20");
                 set("mainstem.sql.user.max.persistent.queries", "50");
                 set("mainstem.sql.user.max.memory.percent", "50");
                 set("mainstem.postgres.user.max.connections", "30");
-                set("mainstem.teams.own.work", "true");
             }
             Self::Console => {
                 set("schema.registry.url", &registry);

@@ -12,7 +12,6 @@ mainstem.http.authentication=cluster
 ssl.keystore.location={folder}/key.pem
 ssl.truststore.location={folder}/ca.pem
 ksql.connect.ssl.truststore.location={folder}/ca.pem
-mainstem.sql.protect.queries=true
 mainstem.sql.user.max.push.queries=2
 mainstem.sql.user.max.stream.threads=8
 mainstem.sql.user.max.persistent.queries=4

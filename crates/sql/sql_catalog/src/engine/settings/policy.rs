@@ -17,6 +17,7 @@ pub(super) static POLICY: LazyLock<Policy> = LazyLock::new(|| {
         .include("", &semantics())
         .include("", &without_effect())
         .include("", &removed())
+        .include("", &always_on())
         .obey(SETTINGS.iter().map(|setting| setting.name))
 });
 
@@ -240,6 +241,23 @@ const REMOVED: &[(&str, &str)] = &[
         "it was removed; set `mainstem.sql.dialect` to `ksql` instead",
     ),
 ];
+
+/// The files of `security init` in 0.5.0 have these, and need them after a rollback.
+fn always_on() -> Policy {
+    let reason = "this protection is always on; remove it";
+    [
+        "mainstem.sql.protect.dead.letters",
+        "mainstem.sql.protect.grants",
+        "mainstem.sql.protect.names",
+        "mainstem.sql.protect.queries",
+        "mainstem.sql.protect.schemas",
+        "mainstem.teams.own.work",
+    ]
+    .into_iter()
+    .fold(Policy::new(), |policy, key| {
+        policy.refuse_unless(key, &["true"], reason)
+    })
+}
 
 fn without_effect() -> Policy {
     WITHOUT_EFFECT

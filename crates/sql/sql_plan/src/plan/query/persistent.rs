@@ -367,9 +367,7 @@ fn default_topic(planner: &Planner<'_>, name: &str) -> String {
         return format!("{prefix}{name}");
     }
 
-    let has_teams = settings
-        .get("mainstem.teams.own.work")
-        .is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    let has_teams = settings.has_cluster_users();
     let has_plain_topic = planner
         .catalogue
         .source(name)

@@ -438,14 +438,12 @@ impl Planner<'_> {
                 .access
                 .require(required::before_preparing(engine, statement)),
         )?;
-        if engine.is_enabled(&Session::default(), "mainstem.sql.protect.schemas") {
-            for id in schema_ids(statement) {
-                client.wait(require_schema(
-                    &client.service.environment,
-                    &client.access,
-                    id,
-                ))?;
-            }
+        for id in schema_ids(statement) {
+            client.wait(require_schema(
+                &client.service.environment,
+                &client.access,
+                id,
+            ))?;
         }
 
         engine.check_readable(statement).map_err(refused)?;

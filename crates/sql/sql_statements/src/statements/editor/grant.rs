@@ -197,7 +197,8 @@ impl Editor<'_> {
 
     /// Notes the time for all but the `earlier` grantees, so that repeating a grant changes nothing.
     fn date_grants(&self, privileges: &mut Privileges, earlier: &BTreeSet<String>) {
-        if !self.scope.engine().protects_grants() {
+        // Without logins, a grant gives nothing that could be limited.
+        if self.roles.caller.is_none() {
             return;
         }
 
@@ -219,11 +220,7 @@ impl Editor<'_> {
         };
 
         let engine = self.scope.engine();
-        let (true, Some(rules), Some(owners)) = (
-            engine.protects_grants(),
-            &self.roles.rules,
-            self.scope.execution.owners(),
-        ) else {
+        let (Some(rules), Some(owners)) = (&self.roles.rules, self.scope.execution.owners()) else {
             return Ok(());
         };
         let owner = self
@@ -236,8 +233,6 @@ impl Editor<'_> {
             owner: &owner,
             grantees: &view.privileges.grantees,
             topics: &topics,
-            own_topics: &topics,
-            is_protected: true,
         };
         rules.check_lender(grant).map_err(|refusal| {
             denied(format!("{name} cannot be granted: {refusal}"))
@@ -248,7 +243,7 @@ impl Editor<'_> {
     fn add_grantee(&mut self, privileges: &mut Privileges, grantee: &Grantee) {
         let Grantee { written, known } = grantee;
         let account = known.as_ref().filter(|it| it.has_account());
-        if let Some(account) = account.filter(|_| self.scope.engine().protects_grants()) {
+        if let Some(account) = account {
             let principal = account.principal().to_owned();
             privileges
                 .accounts

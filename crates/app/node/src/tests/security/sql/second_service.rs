@@ -17,7 +17,6 @@ ksql.service.id=second_
 ksql.streams.state.dir={folder}/second
 ksql.schema.registry.basic.auth.user.info=admin:secret
 ksql.schema.registry.ssl.truststore.location={folder}/ca.pem
-mainstem.sql.protect.schemas=true
 mainstem.sql.user.max.pull.queries=1
 ";
 

@@ -62,7 +62,7 @@ pub(super) async fn check(mut platform: Platform<'_>) {
     assert_eq!(platform.read("north/weather"), "snow\n");
     assert!(
         !platform
-            .run("admin", "SELECT * FROM copied;")
+            .run("admin", "SELECT * FROM forecast;")
             .await
             .contains("rain")
     );
@@ -75,7 +75,7 @@ pub(super) async fn check(mut platform: Platform<'_>) {
     platform.wait_for_file("north/weather", "rain").await;
     assert_eq!(platform.read("north/weather"), "snow\nrain\n");
     platform
-        .wait_for_response("SELECT * FROM copied;", "rain")
+        .wait_for_response("SELECT * FROM forecast;", "rain")
         .await;
     node.stop().await.unwrap();
 }
@@ -120,13 +120,13 @@ impl Platform<'_> {
         self.run("admin", source).await;
 
         let work = format!(
-            "CREATE STREAM copied WITH (KAFKA_TOPIC='north-weather') AS SELECT * FROM weather;
+            "CREATE STREAM forecast WITH (KAFKA_TOPIC='north-weather') AS SELECT * FROM weather;
             CREATE SINK CONNECTOR `north-weather` WITH ('connector.class'='FileStreamSink', 'topics'='weather', 'file'='{}');",
             self.path("north/weather").display()
         );
         self.run("north", &work).await;
         self.wait_for_file("north/weather", "snow").await;
-        self.wait_for_response("SELECT * FROM copied;", "snow")
+        self.wait_for_response("SELECT * FROM forecast;", "snow")
             .await;
 
         let call = "PUT /connectors/north-second/config";
