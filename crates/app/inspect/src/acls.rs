@@ -12,7 +12,8 @@ use client::{
 };
 use security::acl::{
     ANY_PRINCIPAL, Acl, Acls, Authorizer, DIRECTORY_FILTER, GROUP_PREFIX, IDENTITY_FILTER,
-    Identity, Operation, PatternType, Permission, ResourceType, Subject, Verdict, WILDCARD,
+    Identity, Operation, PLATFORM_ENTRY, PatternType, Permission, ResourceType, Subject, Verdict,
+    WILDCARD,
 };
 use std::{
     collections::BTreeSet,
@@ -260,7 +261,7 @@ impl Rules {
         })
     }
 
-    fn new(bindings: &[AclBinding], authorizer: Authorizer) -> Self {
+    pub(crate) fn new(bindings: &[AclBinding], authorizer: Authorizer) -> Self {
         let acls: Vec<Acl> = bindings.iter().filter_map(acl_of).collect();
         Self {
             index: acls.iter().cloned().collect(),
@@ -268,6 +269,22 @@ impl Rules {
             authorizer,
             ..Self::default()
         }
+    }
+
+    /// Returns the same rules for brokers without `mainstem.acl.reserved.prefixes`, or `None` if the
+    /// cluster has no authorizer.
+    pub(crate) fn with_default_reserved_prefixes(&self) -> Option<Self> {
+        let acls = self.acls.clone()?;
+        Some(Self {
+            index: acls.iter().cloned().collect(),
+            acls: Some(acls),
+            authorizer: self
+                .authorizer
+                .clone()
+                .with_reserved_prefixes(PLATFORM_ENTRY),
+            ignores_groups: self.ignores_groups,
+            ..Self::default()
+        })
     }
 
     /// Returns every principal that an ACL or `super.users` names, and that of all others.

@@ -170,7 +170,12 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             _ => Versions::new(),
         }
     };
-    let (health, versions) = tokio::join!(check(&platform, &awaited), versions);
+    let stopped = Box::pin(health::stopped_by_upgrade(&platform));
+    let (mut health, versions, stopped) =
+        tokio::join!(check(&platform, &awaited), versions, stopped);
+    health
+        .findings
+        .extend(stopped.into_iter().filter(|it| parts.contains(&it.part)));
     print(format, &health, &versions)?;
 
     if let Some(path) = &arguments.bundle {
