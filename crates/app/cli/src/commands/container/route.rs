@@ -60,9 +60,14 @@ pub(super) fn connect_parts(config: &mut ServerConfig) -> Result<Option<Access>,
 
     if access.listen.is_loopback() {
         note!(
-            "the parts listen only inside this container, because they have no login and all \
-             listeners of the broker ask for one; to publish them, run them in containers of their \
+            "the parts listen only inside this container, because they have no login and the \
+             broker asks its clients for one; to publish them, run them in containers of their \
              own, with `mainstem.http.authentication=cluster`"
+        );
+    } else if has_any_login(config) {
+        note!(
+            "warning: the parts have no login, so publish their ports only where the broker's \
+             PLAINTEXT listener may be reached"
         );
     }
     if access.route == Route::Listener(OWN_LISTENER.to_owned()) {
@@ -149,22 +154,38 @@ fn choose(config: &ServerConfig, locate: impl Fn(&str) -> Place) -> Option<Acces
 
 /// Whether clients log in, and no listener lets them in from the network without that.
 fn requires_login(config: &ServerConfig, locate: impl Fn(&str) -> Place) -> bool {
-    let has_login = |listener: &Listener| match listener.protocol {
-        SecurityProtocol::Plaintext => false,
-        SecurityProtocol::Ssl => config.ssl(&listener.name).ssl_client_auth == "required",
-        SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => true,
-    };
     let is_local = |listener: &Listener| {
         !listener.host.is_empty() && locate(&listener.host) == Place::Loopback
     };
 
-    let for_clients: Vec<&Listener> = config
-        .listeners
-        .iter()
-        .filter(|listener| !config.is_controller_listener(&listener.name))
-        .collect();
-    for_clients.iter().any(|it| has_login(it))
-        && for_clients.iter().all(|it| has_login(it) || is_local(it))
+    // A listener that is named for the brokers is not published. But the parts of several brokers
+    // must reach each other.
+    let is_for_brokers = |listener: &Listener| {
+        config.properties.contains_key("inter.broker.listener.name")
+            && listener.name == config.inter_broker_listener
+            && !has_other_brokers(config)
+    };
+
+    has_any_login(config)
+        && broker_listeners(config)
+            .all(|it| has_login(config, it) || is_local(it) || is_for_brokers(it))
+}
+
+fn has_any_login(config: &ServerConfig) -> bool {
+    broker_listeners(config).any(|listener| has_login(config, listener))
+}
+
+fn broker_listeners(config: &ServerConfig) -> impl Iterator<Item = &Listener> {
+    let all = config.listeners.iter();
+    all.filter(|listener| !config.is_controller_listener(&listener.name))
+}
+
+fn has_login(config: &ServerConfig, listener: &Listener) -> bool {
+    match listener.protocol {
+        SecurityProtocol::Plaintext => false,
+        SecurityProtocol::Ssl => config.ssl(&listener.name).ssl_client_auth == "required",
+        SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => true,
+    }
 }
 
 /// Whether the settings suggest that the cluster has several brokers. It may have them without.
@@ -269,6 +290,11 @@ mod tests {
             ("SASL_PLAINTEXT://kafka:1", sasl, true),
             ("SASL_PLAINTEXT://kafka:1,PLAINTEXT://localhost:2", "", true),
             ("SASL_PLAINTEXT://kafka:1,PLAINTEXT://kafka:2", "", false),
+            (
+                "SASL_PLAINTEXT://kafka:1,PLAINTEXT://kafka:2",
+                "inter.broker.listener.name=PLAINTEXT",
+                true,
+            ),
             ("SSL://kafka:1", tls, false),
             (
                 "SSL://kafka:1",
