@@ -708,6 +708,7 @@ const SUITES: &[Suite] = &[
             "test_two_nodes_serve_a_flushed_topic",
             "test_a_wrong_option_leaves_no_files",
             "test_the_unit_differs_from_the_package",
+            "test_defaults.py",
             "test_folders.py",
         ],
         ..DEFAULTS
