@@ -4,6 +4,7 @@ mod disruptions;
 mod gaps;
 mod hiding;
 mod judge;
+mod keys;
 mod long;
 mod mysql;
 mod postgres;

@@ -93,6 +93,7 @@ pub fn transaction_block() -> Schema {
 impl Table {
     pub(super) fn new(mut description: Description, settings: &Arc<Settings>) -> Result<Self> {
         hiding::check_table(&description, settings)?;
+        check_key_columns(&description, settings)?;
         if settings.unknown_types == UnknownTypes::Text {
             read_unknown_types_as_text(&mut description, settings);
         }
@@ -300,25 +301,58 @@ fn read_unknown_types_as_text(description: &mut Description, settings: &Settings
     }
 }
 
+/// Fails if a table has only some of the columns that `message.key.columns` names for it. Different
+/// rows would share the shorter key, and replace each other in a compacted topic or a copy.
+fn check_key_columns(description: &Description, settings: &Settings) -> Result<()> {
+    let id = description.id.to_string();
+    let mut has_any = false;
+    let mut missing = None;
+    for (tables, name, pattern) in &settings.key_columns {
+        if !tables.matches(&id) {
+            continue;
+        }
+        if description
+            .columns
+            .iter()
+            .any(|it| pattern.matches(&it.name))
+        {
+            has_any = true;
+        } else {
+            missing = missing.or(Some(name));
+        }
+    }
+
+    let Some(name) = missing else {
+        return Ok(());
+    };
+    let problem =
+        format!("message.key.columns names `{name}`, which the table `{id}` does not have");
+    if has_any {
+        return Err(Error::new(format!(
+            "{problem}, so different rows could get the same key; correct or remove the name, or \
+             write (OLD|NEW) for a renamed column"
+        ))
+        .without_restart());
+    }
+
+    // A pattern for many tables can name a column that only some have.
+    settings.report.warn(format!(
+        "{problem}, so its events have its primary key, if it has one"
+    ));
+    Ok(())
+}
+
 fn key_columns(description: &Description, settings: &Settings) -> Vec<usize> {
     let id = description.id.to_string();
     let mut chosen = Vec::new();
-    for (_, name, pattern) in settings
+    for (_, _, pattern) in settings
         .key_columns
         .iter()
         .filter(|(tables, ..)| tables.matches(&id))
     {
         let columns = &description.columns;
-        let found: Vec<_> = (0..columns.len())
+        let new: Vec<_> = (0..columns.len())
             .filter(|index| pattern.matches(&columns[*index].name))
-            .collect();
-        if found.is_empty() {
-            tracing::warn!(
-                "message.key.columns names `{name}`, which the table `{id}` does not have"
-            );
-        }
-        let new: Vec<_> = found
-            .into_iter()
             .filter(|index| !chosen.contains(index))
             .collect();
         chosen.extend(new);
