@@ -5,6 +5,8 @@
 //! its order. A sink that promises exactly once also meets a zombie: a task that was frozen and
 //! replaced, and then goes on.
 //!
+//! [`check_sink_nulls`] checks that a sink puts no default in the place of a null.
+//!
 //! [`check_source_disruption`] and [`check_sink_disruption`] change the other side. The result must
 //! be right, or the task must say why not.
 //!
@@ -34,7 +36,7 @@ pub use disruption::{
     check_source_disruption,
 };
 pub use relay::Relay;
-pub use sink::{check_sink, check_sink_exactly_once};
+pub use sink::{check_sink, check_sink_exactly_once, check_sink_nulls};
 pub use source::check_source;
 use std::time::Duration;
 

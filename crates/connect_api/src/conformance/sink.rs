@@ -10,11 +10,15 @@ use crate::{
 };
 use base::ColdSort;
 use client::TopicPartition;
+use schema::data::{Data, Schema, Value};
 use std::{
     future::poll_fn,
     ops::Range,
     pin::Pin,
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
     task::Poll,
     time::{Duration, Instant},
 };
@@ -107,6 +111,51 @@ pub async fn check_sink_exactly_once(
         .expect("the sink takes all records")
         .expect("a task that runs alone does not fail");
     judge(stored().await, count);
+}
+
+/// Checks that a null stays null, although its field has a default value.
+///
+/// The sink gets two records of the topic `orders`, with the number `n` and the text `note`.
+/// `stored` returns the values that a reader of the other system sees, as any text.
+///
+/// # Panics
+/// If the default has arrived, or the other record's text has not.
+pub async fn check_sink_nulls(
+    plugin: &ConnectorPlugin,
+    settings: &Settings,
+    stored: impl AsyncFnOnce() -> String,
+) {
+    const DEFAULT: &str = "default-note";
+    const WRITTEN: &str = "written-note";
+
+    let note = Schema::string()
+        .optional()
+        .with_default(DEFAULT)
+        .expect("the default is a text");
+    let row = Schema::structure()
+        .field("n", Schema::int64())
+        .field("note", note)
+        .build();
+    let row = Arc::new(row.expect("the fields have different names"));
+    let record = |(number, note): (i64, Value)| {
+        let value = Value::Struct([Value::from(number), note].into());
+        Record::new("orders", Data::new(Arc::clone(&row), value))
+    };
+
+    let records = [(0, Value::Null), (1, Value::from(WRITTEN))].map(record);
+    let check = Check::new(plugin, settings, records.into());
+    let run = check.run(0..check.records.len());
+    let written = timeout(TIMEOUT, run.write(&mut *check.task().await, Random(0))).await;
+    written
+        .expect("the sink takes both records")
+        .expect("a task that runs alone does not fail");
+
+    let stored = stored().await;
+    assert!(stored.contains(WRITTEN), "a value was lost: {stored}");
+    assert!(
+        !stored.contains(DEFAULT),
+        "a null became the default: {stored}"
+    );
 }
 
 pub(super) async fn sink_task(plugin: &ConnectorPlugin, settings: &Settings) -> Box<dyn SinkTask> {

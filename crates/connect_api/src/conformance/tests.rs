@@ -118,6 +118,14 @@ async fn a_sink_with_a_timer_that_refuses_zombies_passes() {
 }
 
 #[tokio::test]
+#[should_panic(expected = "a null became the default")]
+async fn a_default_in_the_place_of_a_null_is_found() {
+    let (plugin, ..) = appender(Fault::None);
+    let stored = async || "default-note written-note".to_owned();
+    check_sink_nulls(&plugin, &Settings::new(), stored).await;
+}
+
+#[tokio::test]
 async fn faults_of_sinks_are_found_with_every_seed() {
     for (fault, message) in [
         (Fault::AcceptsZombies, "was written twice"),

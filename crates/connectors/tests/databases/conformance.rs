@@ -6,7 +6,7 @@ use super::{
     runner::{settings, sink_plugin, source_plugin},
 };
 use connect::{
-    conformance::{check_sink, check_sink_exactly_once, check_source},
+    conformance::{check_sink, check_sink_exactly_once, check_sink_nulls, check_source},
     record::{Record, SinkRecord},
 };
 use schema::data::{Data, Schema, Value};
@@ -112,3 +112,14 @@ async fn conformance(which: Which) {
 }
 
 test_on!(Postgres, Mariadb, Sqlite: conformance);
+
+async fn nulls_stay(which: Which) {
+    let database = Database::new(which).await;
+    database
+        .run("CREATE TABLE orders (n bigint, note varchar(20) DEFAULT 'default-note')")
+        .await;
+    let stored = async || database.rows("SELECT note FROM orders").await.join(" ");
+    check_sink_nulls(&sink_plugin(), &settings(&database, &[]), stored).await;
+}
+
+test_on!(Postgres, Mariadb, Sqlite: nulls_stay);

@@ -4,8 +4,8 @@ use connect::{
     config_def::Settings,
     conformance::{
         Disruption, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink,
-        check_sink_as_guest, check_sink_disruption, check_source, check_source_as_guest,
-        check_source_disruption,
+        check_sink_as_guest, check_sink_disruption, check_sink_nulls, check_source,
+        check_source_as_guest, check_source_disruption,
     },
     record::{Record, SinkRecord},
 };
@@ -57,6 +57,14 @@ async fn a_file_gets_all_lines() {
             .all(|record| lines.contains(record.record.value.value.as_str().unwrap()))
     };
     check_sink(&file::sink(), &settings, records.collect(), holds, seed()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_gets_no_default_for_a_null() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let settings = settings(&[("file", &file.path().display().to_string())]);
+    let stored = async || fs::read_to_string(file.path()).unwrap();
+    check_sink_nulls(&file::sink(), &settings, stored).await;
 }
 
 /// A file with a number in each line.

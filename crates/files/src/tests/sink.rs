@@ -1,7 +1,7 @@
 use super::{Pairs, plugin, settings, task};
 use client::TopicPartition;
 use connect_api::{
-    conformance::check_sink_exactly_once,
+    conformance::{check_sink_exactly_once, check_sink_nulls},
     connector::{Durable, SinkTask},
     loss::Fingerprint,
     plugin::Task,
@@ -112,6 +112,18 @@ async fn records_are_written_once_beside_a_replaced_task() {
         records,
         stored,
         1,
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn nulls_stay() {
+    let folder = tempdir().unwrap();
+    let stored = async || listing(folder.path());
+    check_sink_nulls(
+        &plugin("HdfsSink"),
+        &settings(folder.path(), &[SINK]),
+        stored,
     )
     .await;
 }

@@ -7,7 +7,7 @@ use connect_api::{
     config_def::Settings,
     conformance::{
         Disruption, Moment, Outcome, SinkSystem, System, check_sink_disruption,
-        check_sink_exactly_once,
+        check_sink_exactly_once, check_sink_nulls,
     },
     connector::{SinkReply, SinkTask},
     loss::Fingerprint,
@@ -163,6 +163,16 @@ async fn zombies_write_no_record_twice() {
         let records = (0..90).map(|id| record(id, &[])).collect();
         check_sink_exactly_once(&plugin(), &settings, records, async || ids(&settings), seed).await;
     }
+}
+
+#[tokio::test]
+async fn a_null_does_not_become_the_default() {
+    let folder = tempdir().unwrap();
+    let settings = settings(folder.path(), &[TABLE]);
+    check_sink_nulls(&plugin(), &settings, async || {
+        format!("{:?}", rows(&settings))
+    })
+    .await;
 }
 
 struct Warehouse {

@@ -7,7 +7,9 @@ use super::support::{
 };
 use connect::{
     config_def::Settings,
-    conformance::{Disruption, Relay, SinkSystem, System, check_sink_exactly_once},
+    conformance::{
+        Disruption, Relay, SinkSystem, System, check_sink_exactly_once, check_sink_nulls,
+    },
     connector::SinkTask,
     loss::CommittedPosition,
     record::Record,
@@ -82,6 +84,13 @@ async fn each_record_is_one_document_beside_zombies() {
         testkit::seed(),
     )
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Firestore's emulator; run by cargo xtask interop cloud"]
+async fn nulls_stay() {
+    let stored = async || format!("{:?}", documents("nulls").await);
+    check_sink_nulls(&firestore_sink(), &settings("nulls"), stored).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,7 +3,7 @@ use super::{
     support::{KEYS, assert_rejected, findings, numbered, read_with_google, records, task, with},
 };
 use axum::http::StatusCode;
-use connect::conformance::check_sink_exactly_once;
+use connect::conformance::{check_sink_exactly_once, check_sink_nulls};
 use connectors::firebase::realtime_sink;
 use serde_json::{Value, json};
 
@@ -21,6 +21,15 @@ async fn a_record_that_comes_again_is_not_pushed_twice() {
         testkit::seed(),
     )
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn nulls_stay() {
+    let (server, settings) = realtime_server::start().await;
+    let settings = with(settings, &[("insert.mode", "push")]);
+    let stored = async || server.lock().unwrap().root.to_string();
+    check_sink_nulls(&realtime_sink(), &settings, stored).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,7 +4,7 @@ use super::{
 };
 use axum::http::StatusCode;
 use connect::{
-    conformance::check_sink_exactly_once,
+    conformance::{check_sink_exactly_once, check_sink_nulls},
     connector::{Durable, SinkTask},
     loss::{AcceptedLosses, CommittedPosition, Fingerprint},
     record::{Header, SinkRecord},
@@ -33,6 +33,14 @@ async fn each_record_is_written_once_beside_zombies() {
     let (server, settings) = snowflake_server::start().await;
     let stored = async || server.lock().unwrap().numbers();
     check_sink_exactly_once(&sink(), &settings, numbered(2000), stored, testkit::seed()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn nulls_stay() {
+    let (server, settings) = snowflake_server::start().await;
+    let stored = async || format!("{:?}", server.lock().unwrap().tables);
+    check_sink_nulls(&sink(), &settings, stored).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
