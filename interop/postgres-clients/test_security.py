@@ -349,11 +349,16 @@ class Security(Case):
         self.fails("42501", "pay-size", eve, "COPY (SUBSCRIBE pay.size) TO STDOUT")
         bob("GRANT SELECT ON pay.size TO eve")
         eve("BEGIN; DECLARE changes CURSOR FOR SUBSCRIBE pay.size")
-        self.assertEqual(eve("FETCH 1 changes").fetchall(), [("eve", 1, False)])
+
+        def next_moment() -> tuple[tuple[object, ...], str]:
+            row, commit = (eve("FETCH 1 changes").fetchone() for _ in range(2))
+            return row[3:], commit[1]
+
+        self.assertEqual(next_moment(), (("eve", 1), "commit"))
         bob("INSERT INTO pay.slips VALUES ('eve', '2')")
-        self.assertEqual(eve("FETCH 1 changes").fetchall(), [("eve", 2, False)])
+        self.assertEqual(next_moment(), (("eve", 2), "commit"))
         bob("REVOKE SELECT ON pay.size FROM eve")
-        self.fails("58000", "no longer granted", eve, "FETCH 1 changes")
+        self.fails("42501", "pay-size", eve, "FETCH 1 changes")
         eve("ROLLBACK")
 
         # A reader can drop their own view.

@@ -93,15 +93,12 @@ def test_a_subscription_ends_in_the_place_of_wrong_rows(
     dev: Dev, statement: str, code: str
 ) -> None:
     dev.query(f"{VIEW} SELECT id, 3 / amount AS share FROM t")
-    plain, _ = open_cursor(dev, "SUBSCRIBE v")
-    plain.execute("FETCH 1 c; FETCH 1 c")
     subscriber = Subscriber(dev, "v")
 
     dev.query(statement)
-    for connection in [subscriber.connection, plain]:
-        with closing(connection), pytest.raises(psycopg.Error) as caught:
-            connection.execute("FETCH 1 c")
-        assert caught.value.sqlstate == code
+    with closing(subscriber.connection), pytest.raises(psycopg.Error) as caught:
+        subscriber.connection.execute("FETCH 1 c")
+    assert caught.value.sqlstate == code
 
 
 def test_only_a_pull_query_for_all_rows_fails_with_its_view(dev: Dev) -> None:

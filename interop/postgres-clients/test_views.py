@@ -195,4 +195,4 @@ class Views(Case):
             self.assertRegex(self.prompt(statements), expected)
 
         self.execute("BEGIN; DECLARE changes CURSOR FOR SUBSCRIBE revenue")
-        self.assertIn(self.execute("FETCH 1 changes").fetchone()[0], ["Bern", "Porto", None])
+        self.assertIn(self.execute("FETCH 1 changes").fetchone()[3], ["Bern", "Porto", None])

@@ -45,10 +45,6 @@ def subscribe(company: Company, user: str, name: str) -> bool:
     return True
 
 
-def subscribe_with_progress(company: Company, user: str, name: str) -> bool:
-    return subscribe(company, user, f"{name} WITH (progress)")
-
-
 def sink(company: Company, user: str, name: str) -> bool:
     """The user needs a schema of their own name."""
     own = f"{user}.copy{next(COPY_NUMBERS)}"
@@ -105,8 +101,8 @@ def catalog(company: Company, user: str, name: str) -> bool:
 QUERIES = [Company.reads, select_over_http, catalog]
 OF_RELATIONS = {
     "view": QUERIES,
-    "source": [*QUERIES, subscribe_with_progress],
-    "table": [*QUERIES, subscribe_with_progress],
-    "materialized": [*QUERIES, pull_query, subscribe, subscribe_with_progress],
+    "source": [*QUERIES, subscribe],
+    "table": [*QUERIES, subscribe],
+    "materialized": [*QUERIES, pull_query, subscribe],
 }
 OF_TOPICS = [Company.consumes, print_topic, select_topic, browse]

@@ -9,7 +9,7 @@ from pathlib import Path
 import psycopg
 import pytest
 from company import MARK, Company
-from entrances import create_sink, delivered, subscribe, subscribe_with_progress
+from entrances import create_sink, delivered, subscribe
 from psycopg.errors import FeatureNotSupported, InsufficientPrivilege
 from secured import FOLDER, wait
 
@@ -193,7 +193,7 @@ def test_a_family_follows_its_grant_and_tells_its_team(company: Company) -> None
         company.sql(
             "tax", f"CREATE MATERIALIZED VIEW {it} WITH (family = true) AS TABLE bank.cards"
         )
-        assert subscribe(company, "tax", it) and subscribe_with_progress(company, "tax", it)
+        assert subscribe(company, "tax", it)
     assert company.view("tax.first")["family"]["views"] == 2
     assert "early" not in company.command("consume tax-first -e")
     assert errors() == [None, None]
@@ -243,7 +243,7 @@ def test_only_readers_of_the_sources_see_a_failing_group(company: Company) -> No
         with pytest.raises(psycopg.DataError) as of_query:
             company.sql(user, f"TABLE {name}")
         with pytest.raises(psycopg.DataError) as of_subscription:
-            subscribe_with_progress(company, user, name)
+            subscribe(company, user, name)
         details = company.sql(user, f"DESCRIBE {name} EXTENDED")
         return f"{of_query.value} {of_subscription.value} {details}"
 

@@ -20,7 +20,7 @@ use sql_runtime::{
         dialect::{DIALECT_SETTING, Dialect},
         failure::{ExecutionError, Failure},
         reply::{Reply, Rows, StatementResponse, Warnings, with_hint},
-        statement::{ClassifiedStatement, KsqlText, classify, parse_ksql, split_script},
+        statement::{ClassifiedStatement, KsqlText, parse_ksql, split_script},
     },
     rights::access::Access,
     runtime::selects::Selects,
@@ -33,9 +33,9 @@ use sql_statements::{
         runner::QueryRunner,
     },
     statements::{
-        routing::{PostgresStatement, Route, Router, ScriptRoute, SubscriptionRoute, ViewRequest},
+        granted_query::granted_pull_query,
+        routing::{PostgresStatement, Route, Router, ScriptRoute, ViewRequest},
         script,
-        subscription::{ViewSubscription, granted_pull_query},
     },
     subscriptions::{
         guard::{Reader, guarded},
@@ -205,13 +205,12 @@ impl Entrance {
         ))
     }
 
-    /// Runs a SELECT or PRINT that its port has classified already. Missing rows are an error.
+    /// Runs a SELECT or PRINT that the PostgreSQL port has classified. Missing rows are an error.
     pub(crate) async fn subscribe(
         &self,
         access: &Access,
         statement: &ClassifiedStatement<'_>,
         session: &Session,
-        reader: Reader,
         warnings: Warnings,
     ) -> Result<Reply<Rows>, Failure> {
         self.accept(session).await?;
@@ -228,76 +227,10 @@ impl Entrance {
         Ok(guarded(
             self.adhoc.relations(),
             &statement.parsed,
-            reader,
+            Reader::PostgresClient,
             granted.is_some(),
             Reply::new(rows, warnings),
         ))
-    }
-
-    /// Runs SUBSCRIBE without `progress` for a materialized view.
-    pub(crate) async fn subscribe_to_view(
-        &self,
-        access: &Access,
-        subscription: ViewSubscription,
-        session: &Session,
-        warnings: Warnings,
-    ) -> Result<Reply<Rows>, Failure> {
-        let engine = self.engine.current();
-        let push_query = subscription.push_query() + ";";
-        let push = classify(&engine, &push_query, session)?;
-        let Some(access) = subscription
-            .granted_access(self.adhoc.service(), access)
-            .await?
-        else {
-            return self
-                .subscribe(
-                    access,
-                    &push,
-                    &subscription.session(session),
-                    Reader::Subscriber,
-                    warnings,
-                )
-                .await;
-        };
-
-        // The changes begin before the present rows are read, so that none is missed.
-        let session = ViewSubscription::session_of_grantee(&engine);
-        let changes = self
-            .subscribe(
-                &access,
-                &push,
-                &session,
-                Reader::Subscriber,
-                warnings.clone(),
-            )
-            .await?;
-        let mut present = None;
-        if subscription.has_snapshot {
-            let pull_query = subscription.pull_query() + ";";
-            let pull = classify(&engine, &pull_query, &session)?;
-            present = Some(
-                self.subscribe(
-                    &access,
-                    &pull,
-                    &session,
-                    Reader::Subscriber,
-                    warnings.clone(),
-                )
-                .await?
-                .content,
-            );
-        }
-
-        let rows = subscription.while_granted(
-            Arc::clone(self.adhoc.service()),
-            access,
-            present,
-            changes.content,
-        );
-        Ok(Reply {
-            content: rows,
-            ..changes
-        })
     }
 
     /// Runs one SELECT or PRINT in the dialect of the session, or else in that of the port.
@@ -350,34 +283,24 @@ impl Entrance {
         &self,
         access: &Access,
         router: &Router<'_>,
-        (text, mut statement): (&str, definition::Subscribe),
+        (text, statement): (&str, definition::Subscribe),
         options: &SelectOptions,
     ) -> Result<Reply<Rows>, Failure> {
         let failed = |error| script::failure(text, &error);
-        let warnings = options.warnings.clone();
-        statement.has_progress |= options.wants_text;
+        let request = Request {
+            view: router.subscribed_relation(&statement).map_err(failed)?,
+            statement,
+            session: None,
+            warnings: options.warnings.clone(),
+        };
 
-        match router.subscription(&statement).map_err(failed)? {
-            SubscriptionRoute::Topic(subscription) => {
-                self.subscribe_to_view(access, subscription, router.session, warnings)
-                    .await
-            }
-            SubscriptionRoute::Moments(view) => {
-                let request = Request {
-                    statement,
-                    view,
-                    session: None,
-                    warnings,
-                };
-                let started = subscribe(&self.adhoc, &self.relation_readers, access, request).await;
-                Ok(as_push_query(
-                    &self.selects,
-                    access,
-                    started.map_err(failed)?,
-                    options,
-                ))
-            }
-        }
+        let started = subscribe(&self.adhoc, &self.relation_readers, access, request).await;
+        Ok(as_push_query(
+            &self.selects,
+            access,
+            started.map_err(failed)?,
+            options,
+        ))
     }
 
     async fn select_in_postgres(

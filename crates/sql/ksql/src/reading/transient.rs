@@ -52,7 +52,7 @@ pub struct SelectOptions {
     pub inline: Option<InlineSlot>,
     /// The dialect if the session sets none. `None` is ksqlDB's.
     pub dialect: Option<Dialect>,
-    /// Whether PostgreSQL's dialect sends values as psql prints them, and subscriptions with moments.
+    /// Whether PostgreSQL's dialect sends values as psql prints them.
     pub wants_text: bool,
     /// Whether the session has written, so that views must first cover what their inputs have.
     pub follows_writes: bool,

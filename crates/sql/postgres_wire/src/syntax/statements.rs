@@ -319,7 +319,7 @@ SUBSCRIBE [ TO ]
   [ WITH ( option [, ...] ) ]
 
 where option is one of:
-  progress [ = boolean ]
+  progress
   snapshot [ = boolean ]
   after = 'moment'
 ";

@@ -3,14 +3,10 @@
 //! A statement that both dialects have gets that of its session, or else that of its entrance. One
 //! that only one dialect has is handed to it by its syntax, and one about an existing object has
 //! that object's dialect. No dialect is ever tried because the other has refused a statement.
-use super::subscription::ViewSubscription;
 use postgres_wire::{PUBLIC, TOPICS, WriteTarget, WriteVerb, explained_query, parse_definition};
 use query::{
     Error, Result, SqlState,
-    definition::{
-        Alteration, Change, CreateView, Inspection, Kind, Name, Statement, Subscribe,
-        SubscriptionStart,
-    },
+    definition::{Alteration, Change, CreateView, Inspection, Kind, Name, Statement, Subscribe},
 };
 use sql_catalog::{
     catalog::{objects::ksql_name, relation::Relation},
@@ -41,14 +37,6 @@ pub enum ScriptRoute {
     /// So many statements of ksqlDB's dialect, which are validated together.
     Ksql(usize),
     Postgres(PostgresStatement),
-}
-
-/// What a SUBSCRIBE stands for.
-pub enum SubscriptionRoute {
-    /// It sends what SELECT gives, moment by moment.
-    Moments(Arc<Relation>),
-    /// It is a push query on the topic of a view.
-    Topic(ViewSubscription),
 }
 
 pub enum PostgresStatement {
@@ -404,7 +392,8 @@ impl<'a> Router<'a> {
             .is_some_and(|it| !it.is_in_both_dialects)
     }
 
-    pub fn subscription(&self, statement: &Subscribe) -> Result<SubscriptionRoute> {
+    /// Returns the relation that a SUBSCRIBE names.
+    pub fn subscribed_relation(&self, statement: &Subscribe) -> Result<Arc<Relation>> {
         let name = &statement.relation;
         let found = self.engine.find_relation(name, &self.search_path);
         let Some(view) = found.filter(|it| it.read_topic().is_some() || it.is_plain()) else {
@@ -414,18 +403,7 @@ impl<'a> Router<'a> {
             ));
         };
 
-        if statement.has_progress
-            || statement.query.is_some()
-            || view.definition().is_none()
-            || view.emits()
-        {
-            return Ok(SubscriptionRoute::Moments(Arc::clone(view)));
-        }
-        let has_snapshot = statement.start == SubscriptionStart::Snapshot;
-        Ok(SubscriptionRoute::Topic(ViewSubscription::new(
-            view,
-            has_snapshot,
-        )))
+        Ok(Arc::clone(view))
     }
 }
 

@@ -44,7 +44,6 @@ const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Who reads the rows.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Reader {
-    Subscriber,
     PostgresClient,
     HttpClient,
 }
@@ -101,7 +100,7 @@ pub fn guarded(
         && query.joins.is_empty()
         && query.sources() == names;
     let guard = Guard {
-        is_strict: reader == Reader::Subscriber || (is_pulled && reads_all),
+        is_strict: is_pulled && reads_all,
         lacks_final_item: reader == Reader::HttpClient && is_pulled,
         is_grantee,
         relations: Arc::clone(relations),

@@ -48,7 +48,7 @@ Statements end with a semicolon and may have several lines.
     SELECT city, sum(amount) AS total FROM sales GROUP BY city;
   CREATE SINK report FROM revenue INTO JDBC (url = 'sqlite:report.db');
   SELECT * FROM revenue;               the rows as they are now
-  SUBSCRIBE revenue WITH (progress);   the rows and their changes, until Ctrl-C
+  SUBSCRIBE revenue;                   the rows and their changes, until Ctrl-C
   SELECT * FROM topics.sales;          the records of any topic
   DESCRIBE revenue;                    the columns
   SHOW MATERIALIZED VIEWS;             also SOURCES, TABLES, SINKS, TOPICS

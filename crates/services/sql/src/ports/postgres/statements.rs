@@ -20,13 +20,10 @@ use sql_runtime::{
     },
     rights::required,
 };
-use sql_statements::{
-    adhoc::{
-        control::{Control, error_of},
-        rights_watch::RightsWatch,
-        tables::columns_of,
-    },
-    subscriptions::guard::Reader,
+use sql_statements::adhoc::{
+    control::{Control, error_of},
+    rights_watch::RightsWatch,
+    tables::columns_of,
 };
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 use tokio::{sync::mpsc::error::TryRecvError, time::timeout};
@@ -265,7 +262,6 @@ impl EngineCall<'_> {
             access,
             classified,
             self.session,
-            Reader::PostgresClient,
             self.control.warnings.clone(),
         );
         let reply = self.wait(Box::pin(start))?;
@@ -277,7 +273,7 @@ impl EngineCall<'_> {
     }
 
     /// Hands the rows of a push query to the connection. Those of PRINT have `default_columns`.
-    pub(super) fn follow(
+    fn follow(
         &mut self,
         reply: Reply<sql_runtime::request::reply::Rows>,
         is_table: bool,

@@ -10,12 +10,15 @@ use query::{
     Column, Error, Result, SqlState, Type,
     definition::{Statement, Subscribe},
 };
-use sql_catalog::engine::{Engine, Response, object_changes::Edit};
-use sql_runtime::request::{dialect::Dialect, statement::KsqlText};
+use sql_catalog::{
+    catalog::relation::Relation,
+    engine::{Engine, Response, object_changes::Edit},
+};
+use sql_runtime::request::dialect::Dialect;
 use sql_statements::{
     statements::{
         inspection,
-        routing::{PostgresStatement, Route, Router, SubscriptionRoute, ViewRequest},
+        routing::{PostgresStatement, Route, Router, ViewRequest},
         scope::Client,
         session::ViewSession,
         settlement,
@@ -108,80 +111,43 @@ impl StatementCall<'_> {
     }
 
     fn describe_subscription(&mut self, statement: &Subscribe) -> Result<Description> {
-        let subscription = match self.subscription(statement)? {
-            SubscriptionRoute::Topic(subscription) => subscription,
-            SubscriptionRoute::Moments(view) => {
-                let session = self.views();
-                session.check_subscriber(&view)?;
-                let scope = session.client.scope(session.edits)?;
-                return Ok(Description {
-                    columns: Some(start::describe(
-                        statement,
-                        &view,
-                        scope.objects(),
-                        &scope.context,
-                    )?),
-                    is_write: false,
-                });
-            }
-        };
+        let view = self.subscribed_relation(statement)?;
+        let session = self.views();
+        session.check_subscriber(&view)?;
 
-        let mut server = self.ksql.server.clone();
-        let granted =
-            subscription.granted_access(server.components.adhoc.service(), &server.access);
-        if let Some(access) = self.ksql.wait(Box::pin(granted))? {
-            server.access = access;
-        }
-
-        let call = EngineCall {
-            server,
-            control: self.ksql.control,
-            session: &mut Arc::clone(&*self.ksql.session),
-            notices: &mut Vec::new(),
-        };
-        call.describe(KsqlText::new(&with_semicolon(&subscription.push_query())))
+        let scope = session.client.scope(session.edits)?;
+        let columns = start::describe(statement, &view, scope.objects(), &scope.context)?;
+        Ok(Description {
+            columns: Some(columns),
+            is_write: false,
+        })
     }
 
-    fn subscribe(&mut self, statement: Subscribe) -> Result<Rows> {
+    fn subscribe(&self, statement: Subscribe) -> Result<Rows> {
         let server = &self.ksql.server;
         let control = Arc::clone(self.ksql.control);
-        let warnings = control.warnings.clone();
+        let request = start::Request {
+            view: self.subscribed_relation(&statement)?,
+            statement,
+            session: Some(Arc::clone(&self.state)),
+            warnings: control.warnings.clone(),
+        };
 
-        match self.subscription(&statement)? {
-            SubscriptionRoute::Topic(subscription) => {
-                let start = server.components.entrance.subscribe_to_view(
-                    &server.access,
-                    subscription,
-                    self.ksql.session,
-                    warnings,
-                );
-                let reply = self.ksql.wait(Box::pin(start))?;
-                Ok(self.ksql.follow(reply, true, Vec::new()))
-            }
-            SubscriptionRoute::Moments(view) => {
-                let request = start::Request {
-                    statement,
-                    view,
-                    session: Some(Arc::clone(&self.state)),
-                    warnings,
-                };
-                let started = start::subscribe(
-                    &server.components.adhoc,
-                    &server.components.entrance.relation_readers,
-                    &server.access,
-                    request,
-                );
-                let start::Subscription { columns, rows, .. } = control.wait_long(started)??;
-                Ok(Rows::Subscription(
-                    columns,
-                    Box::new(Changes { rows, control }),
-                ))
-            }
-        }
+        let started = start::subscribe(
+            &server.components.adhoc,
+            &server.components.entrance.relation_readers,
+            &server.access,
+            request,
+        );
+        let start::Subscription { columns, rows, .. } = control.wait_long(started)??;
+        Ok(Rows::Subscription(
+            columns,
+            Box::new(Changes { rows, control }),
+        ))
     }
 
-    fn subscription(&self, statement: &Subscribe) -> Result<SubscriptionRoute> {
-        self.router(&*self.engine()?).subscription(statement)
+    fn subscribed_relation(&self, statement: &Subscribe) -> Result<Arc<Relation>> {
+        self.router(&*self.engine()?).subscribed_relation(statement)
     }
 
     fn route<'t>(&self, text: &'t str) -> Result<Route<'t>> {

@@ -17,12 +17,12 @@ impl Parser<'_> {
         };
 
         let mut snapshot = None;
-        let mut has_progress = query.is_some();
         let mut after = None;
         for (name, value) in self.with_options()? {
             match (name.as_str(), value.parse::<bool>()) {
                 ("snapshot", Ok(value)) => snapshot = Some(value),
-                ("progress", Ok(value)) => has_progress = value,
+                ("progress", Ok(true)) => {}
+                ("progress", Ok(false)) => return Err(needs_progress()),
                 ("after", _) => after = Some(value),
                 _ => fail!(
                     INVALID_PARAMETER_VALUE,
@@ -34,16 +34,15 @@ impl Parser<'_> {
         let start = match (snapshot, after) {
             (None | Some(true), None) => SubscriptionStart::Snapshot,
             (Some(false), None) => SubscriptionStart::Now,
-            (None | Some(false), Some(moment)) if has_progress => SubscriptionStart::After(moment),
+            (None | Some(false), Some(moment)) => SubscriptionStart::After(moment),
             _ => fail!(
                 INVALID_PARAMETER_VALUE,
-                "the option after needs progress, and no snapshot"
+                "the options after and snapshot exclude each other"
             ),
         };
         Ok(Statement::Subscribe(Subscribe {
             relation,
             query,
-            has_progress,
             start,
         }))
     }
@@ -73,6 +72,14 @@ impl Parser<'_> {
         self.expect(")")?;
         Ok((relation.ok_or_else(needs_view)?, query))
     }
+}
+
+fn needs_progress() -> Error {
+    error!(
+        INVALID_PARAMETER_VALUE,
+        "a subscription always has progress"
+    )
+    .with_hint("For the records of a view's topic, use SELECT * FROM name EMIT CHANGES.")
 }
 
 pub(crate) fn needs_view() -> Error {

@@ -44,8 +44,6 @@ pub struct Subscribe {
     pub relation: Name,
     /// The `SELECT` on that relation, if any. Leading spaces give it the statement's offsets.
     pub query: Option<String>,
-    /// Whether it has the option `progress`.
-    pub has_progress: bool,
     /// What it sends first.
     pub start: SubscriptionStart,
 }
