@@ -97,6 +97,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         "test_streams.py",
         "test_load.py",
         "test_results.py",
+        "test_entrances.py",
         "test_spill.py",
         "test_scans.py",
         "test_inference.py",
