@@ -439,6 +439,16 @@ class Deployments(Case):
             self.expect_equal(source, copy)
             router.restart()
 
+        # A router does not say which deployment it serves, so another address may have lost changes.
+        self.worker.stop_connector("orders")
+        settings = self.worker.request("GET", "/connectors/orders/config")
+        settings["connection.uri"] = router.uri.replace("127.0.0.1", "localhost")
+        self.worker.request("PUT", "/connectors/orders/config", settings)
+        self.worker.request("PUT", "/connectors/orders/resume")
+        self.worker.accept_loss("orders", "an offset for other hosts")
+        source.insert_one({"_id": "after the loss"})
+        self.expect_equal(source, copy)
+
     def test_users_with_the_least_roles_copy_and_notice_a_restore(self) -> None:
         key = self.worker.folder / "key"
         key.write_text("sharedsecret")

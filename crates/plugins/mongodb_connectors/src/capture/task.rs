@@ -194,7 +194,7 @@ impl Task {
 
     async fn begin(&mut self) -> Result<()> {
         let replica_set = requests::replica_set_id(&mut self.client).await?;
-        if let Some(mut position) = self.inherited_position(replica_set.as_deref()) {
+        if let Some(mut position) = self.inherited_position(replica_set.as_deref())? {
             if self.plan.copy == CopyMode::Never {
                 position.copy.take_if(|signal| signal.is_empty());
             }
@@ -219,22 +219,24 @@ impl Task {
         Ok(())
     }
 
-    /// Returns the newest position that this replica set has under another address.
-    fn inherited_position(&mut self, replica_set: Option<&str>) -> Option<Position> {
+    /// Returns the newest position that this replica set has under another address. One that may
+    /// or may not be its own is a loss.
+    fn inherited_position(&mut self, replica_set: Option<&str>) -> Result<Option<Position>> {
         let is_same = |it: &Position| Some(it.replica_set.as_deref()? == replica_set?);
         let newest = mem::take(&mut self.other_addresses)
             .into_iter()
             .filter(|it| is_same(it) != Some(false) && !self.accepted.contains(&it.generation))
-            .max_by_key(Position::time)?;
+            .max_by_key(Position::time);
 
-        if is_same(&newest).is_none() {
-            let warning = "the connector has an offset for other hosts, and has started without \
-                 one. If they are the same deployment, changes can be missing; set \
-                 offset.partition.name to the `ns` of that offset to read them";
-            report::warn(&mut self.progress, warning.to_owned());
-            return None;
+        match newest {
+            Some(position) if is_same(&position).is_none() => Err(Error::loss(
+                &position.generation,
+                "the connector has an offset for other hosts. If they are the same deployment, set \
+                 offset.partition.name to the `ns` of that offset to go on there. If you accept \
+                 the loss, the connector starts without an offset, and changes can be missing",
+            )),
+            newest => Ok(newest),
         }
-        Some(newest)
     }
 
     async fn open(&mut self) -> Result<()> {
