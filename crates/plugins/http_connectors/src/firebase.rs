@@ -9,6 +9,7 @@ mod firestore;
 mod names;
 mod realtime;
 mod tree;
+mod unchanged;
 
 use connect_api::{
     config_def::{

@@ -331,3 +331,28 @@ async fn a_database_that_has_gone_back_is_a_warning() {
     resume(&mut *stopped).await;
     assert!(stopped.progress().warnings[0].contains("restored"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Firestore's emulator; run by cargo xtask interop cloud"]
+async fn no_placeholder_replaces_a_text() {
+    let batch = [
+        (json!("a"), json!({"n": 0, "body": "long"})),
+        (
+            json!("a"),
+            json!({"n": 1, "body": "__debezium_unavailable_value"}),
+        ),
+    ];
+    let batch = records(0, &batch);
+
+    let mut replacing = task(&firestore_sink(), &settings("replacing")).await;
+    let rejected = replacing.put(&batch).await.unwrap().rejected;
+    assert_rejected(&rejected, &[(1, "insert.mode=update")]);
+
+    let merging = with(settings("merging"), &[("insert.mode", "update")]);
+    let mut merging = task(&firestore_sink(), &merging).await;
+    assert_rejected(&merging.put(&batch).await.unwrap().rejected, &[]);
+    assert_eq!(
+        documents("merging").await["a"],
+        json!({"n": {"integerValue": "1"}, "body": {"stringValue": "long"}})
+    );
+}

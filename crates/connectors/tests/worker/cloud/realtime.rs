@@ -190,3 +190,25 @@ async fn googles_library_sends_and_reads_the_same() {
         json!({"orders": {"ours": {"n": 1}, "theirs": {"n": 2}}})
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn no_placeholder_replaces_a_text() {
+    let batch = [
+        (json!("a"), json!({"n": 0, "body": "long"})),
+        (
+            json!("a"),
+            json!({"n": 1, "body": "__debezium_unavailable_value"}),
+        ),
+    ];
+    let batch = records(0, &batch);
+
+    for (mode, n, rejections) in [("update", 1, 0), ("set", 0, 1)] {
+        let (server, settings) = realtime_server::start().await;
+        let mut task = task(&realtime_sink(), &with(settings, &[("insert.mode", mode)])).await;
+        assert_eq!(task.put(&batch).await.unwrap().rejected.len(), rejections);
+
+        let stored = server.lock().unwrap().root["shop"]["orders"]["a"].clone();
+        assert_eq!(stored, json!({"n": n, "body": "long"}));
+    }
+}

@@ -2,7 +2,7 @@
 //!
 //! Firestore refuses a whole commit for one bad document, so its rules are checked here first.
 
-use super::names;
+use super::{names, unchanged};
 use connect_api::{Error, Result, record::SinkRecord};
 use connector_support::service::json::{self, Json, Member};
 use schema::data::{Value, View};
@@ -46,7 +46,13 @@ impl Layout {
             return Ok(serde_json::json!({"delete": name}).to_string());
         }
 
-        let members = json::top_members(value)?;
+        let mut members = json::top_members(value)?;
+        if self.merges {
+            members = unchanged::leave_out(members);
+        } else {
+            unchanged::refuse(&members)?;
+        }
+
         let mut encoder = Encoder {
             bytes: 0,
             converts_timestamps: self.converts_timestamps,

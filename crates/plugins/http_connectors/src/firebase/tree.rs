@@ -1,7 +1,7 @@
 //! Pure: turns records into one update of the Realtime Database, which names many paths and is
 //! atomic.
 
-use super::names;
+use super::{names, unchanged};
 use connect_api::{Error, Result, record::SinkRecord};
 use connector_support::service::json::{self, Json};
 use schema::data::{Value, View};
@@ -70,10 +70,14 @@ impl Change {
         let path = parts.join("/");
         let depth = depth + parts.len();
         check(value, depth)?;
+        if mode == Mode::Set {
+            unchanged::refuse(&json::members(value).unwrap_or_default())?;
+        }
+
         let encode = |view| json::text(|json| json::write(json, view, &scalar));
         let node = match json::members(value).filter(|_| mode == Mode::Update) {
             Some(members) => {
-                let children = members
+                let children = unchanged::leave_out(members)
                     .into_iter()
                     .map(|(name, view)| Ok((name.into_owned(), encode(view)?)));
                 Node::Children {
