@@ -73,3 +73,17 @@ def test_opensearch(dev: Dev, name: str) -> None:
     await_status(dev, name, "REFRESH SINK")
     dev.query(f"REFRESH SINK {name}")
     assert len(search(f"{name}_types")) == 1
+
+
+def test_a_day_just_before_1970_is_found(dev: Dev, name: str) -> None:
+    url = os.environ["OPENSEARCH_URL"]
+    execute(
+        dev,
+        f"CREATE TABLE {name}_people (id int PRIMARY KEY, born date)",
+        f"INSERT INTO {name}_people VALUES (1, '1969-12-25')",
+        f"CREATE SINK {name} FROM {name}_people INTO OPENSEARCH (url = '{url}')",
+        f"FLUSH {name}",
+    )
+
+    fetch(f"{url}/_refresh", method="POST")
+    assert json.loads(fetch(f"{url}/{name}_people/_count?q=born:1969-12-25"))["count"] == 1

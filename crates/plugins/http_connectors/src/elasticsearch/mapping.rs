@@ -83,15 +83,46 @@ impl Mapping {
             (Value::Array(_), _) => out.array(json::elements(view), |out, element| {
                 self.write(out, element)
             }),
-            // A field of the type `date` reads every number as milliseconds.
-            (Value::Date(days), _) => {
-                out.scalar(&Value::Int64(i64::from(*days) * MILLIS_PER_DAY));
-                Ok(())
-            }
+            (Value::Date(days), _) => write_time(out, i64::from(*days) * MILLIS_PER_DAY),
+            (Value::Time(millis), _) => write_time(out, i64::from(*millis)),
+            (Value::Timestamp(millis), _) => write_time(out, *millis),
             (scalar, _) => {
                 out.scalar(scalar);
                 Ok(())
             }
+        }
+    }
+}
+
+/// Writes milliseconds since 1970, or ISO 8601 if a field of the type `date` would read that number
+/// as a year.
+fn write_time(out: &mut Json<'_>, millis: i64) -> Result<()> {
+    if matches!(millis, -999_999_999..=-1000 | 1000..=9999) {
+        out.string(&json::iso_text(&Value::Timestamp(millis))?.unwrap_or_default());
+    } else {
+        out.scalar(&Value::Int64(millis));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_time_looks_like_a_year() {
+        for (value, expected) in [
+            (Value::Date(-7), r#""1969-12-25T00:00:00.000Z""#),
+            (Value::Time(2000), r#""1970-01-01T00:00:02.000Z""#),
+            (Value::Date(1), "86400000"),
+            (Value::Timestamp(0), "0"),
+        ] {
+            let view = View {
+                schema: None,
+                value: &value,
+            };
+            let written = json::text(|out| Mapping { compact_maps: true }.write(out, view));
+            assert_eq!(written.unwrap(), expected);
         }
     }
 }
