@@ -26,6 +26,7 @@ use connect_api::{
 };
 use connector_support::service::endpoint;
 
+const API_KEY: &str = "connection.api.key";
 const TLS_PREFIX: &str = "elastic.https.";
 const PROXY: ProxyKeys = ProxyKeys {
     address: "proxy.host",
@@ -70,6 +71,10 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
             .doc("URLs of the nodes. The next one is used when a node is unavailable."),
         optional("connection.username", "User for Basic authentication."),
         secret("connection.password", "The password of that user."),
+        secret(
+            "connection.api.key",
+            "An API key of Elasticsearch in its encoded form, in place of a user.",
+        ),
         choice(
             "elastic.security.protocol",
             &["PLAINTEXT", "SSL"],
@@ -230,11 +235,11 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
         )
         .refuse(
             ["kerberos.*"],
-            "Kerberos is not supported; use a password or a client certificate",
+            "Kerberos is not supported; use a password, an API key or a client certificate",
         )
         .refuse(
             ["aws.*", "oauth2.*"],
-            "this login is not supported; use a password or a client certificate",
+            "this login is not supported; use a password, an API key or a client certificate",
         )
         .refuse_unless(
             "data.stream.enabled",

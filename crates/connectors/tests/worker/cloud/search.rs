@@ -279,3 +279,24 @@ async fn a_passing_failure_leaves_no_warning_and_hides_no_restore() {
         );
     }
 }
+
+#[tokio::test]
+async fn an_api_key_is_in_each_request() {
+    fn note_login(logins: &mut Vec<String>, call: &Call) -> Answer {
+        logins.push(call.headers["authorization"].to_str().unwrap().to_owned());
+        answer(&mut Vec::new(), call)
+    }
+
+    let logins = Arc::new(Mutex::new(Vec::new()));
+    let url = format!("http://{}", support::serve(&logins, note_login).await);
+    let settings = with(
+        Settings::new(),
+        &[("connection.url", &url), ("connection.api.key", "aWQ6a2V5")],
+    );
+    let batch = records(0, &[(json!("a"), json!({"n": 1}))]);
+    task(&sink(), &settings).await.put(&batch).await.unwrap();
+
+    let mut logins = logins.lock().unwrap().clone();
+    logins.dedup();
+    assert_eq!(logins, ["ApiKey aWQ6a2V5"]);
+}

@@ -2,7 +2,7 @@
 //! other.
 
 use super::{
-    PROXY, TLS_PREFIX,
+    API_KEY, PROXY, TLS_PREFIX,
     bulk::{self, Outcome},
     document::Layout,
     index::Indexes,
@@ -86,7 +86,6 @@ impl Task {
         client.connect_timeout = config.millis("connection.timeout.ms").unwrap_or_default();
         client.timeout = config.millis("read.timeout.ms");
         let indexes = Indexes::new(config)?;
-        let password = endpoint::secret(config, "connection.password");
         let skips = ["warn", "ignore"]
             .iter()
             .any(|it| choice::is(config, "behavior.on.malformed.documents", it));
@@ -98,8 +97,7 @@ impl Task {
                 .iter()
                 .map(node)
                 .collect::<Result<_>>()?,
-            authorization: endpoint::text(config, "connection.username")
-                .map(|user| endpoint::basic(user, password)),
+            authorization: authorization(config)?,
             layout: Layout::new(config, indexes.are_data_streams)?,
             indexes,
             prepared: HashMap::new(),
@@ -515,9 +513,14 @@ impl Connector for Task {
             for _ in 0..self.nodes.len() {
                 let error = match self.send(Method::GET, "/", String::new()).await {
                     Ok(response) if response.status == StatusCode::UNAUTHORIZED => {
+                        let has_key = self.settings.contains_key(API_KEY);
                         return vec![
                             failure("accept the login", &response)
-                                .for_setting("connection.password")
+                                .for_setting(if has_key {
+                                    API_KEY
+                                } else {
+                                    "connection.password"
+                                })
                                 .into_finding(),
                         ];
                     }
@@ -544,6 +547,20 @@ impl Connector for Task {
             .name(&record.record.topic)
             .and_then(|index| self.layout.action(&index, record, None));
         action.err().map(Error::into_finding).into_iter().collect()
+    }
+}
+
+/// Returns the value of the header `Authorization`.
+fn authorization(config: &Config) -> Result<Option<String>> {
+    let user = endpoint::text(config, "connection.username");
+    let password = endpoint::secret(config, "connection.password");
+    match endpoint::secret(config, API_KEY).trim() {
+        "" => Ok(user.map(|user| endpoint::basic(user, password))),
+        _ if user.is_some() => Err(refusal(
+            API_KEY,
+            "is set beside connection.username; remove one of them",
+        )),
+        key => Ok(Some(format!("ApiKey {key}"))),
     }
 }
 
