@@ -54,6 +54,17 @@ def test_mongodb(dev: Dev, name: str, tmp_path: Path) -> None:
         until_matches(lambda: [it["n"] for it in client.shop.taps.find()], [1, 1])
         dev.query("DROP SINK taps")
 
+        client.shop.create_collection("codes", collation={"locale": "en", "strength": 2})
+        execute(
+            dev,
+            "CREATE TABLE codes (code text PRIMARY KEY)",
+            f"CREATE SINK coded FROM codes INTO {into}",
+            "INSERT INTO codes VALUES ('aB'), ('Ab')",
+        )
+        await_status(dev, "coded", "two keys can become one document")
+        assert not list(client.shop.codes.find())
+        dev.query("DROP SINK coded")
+
 
 def test_opensearch(dev: Dev, name: str) -> None:
     url = os.environ["OPENSEARCH_URL"]

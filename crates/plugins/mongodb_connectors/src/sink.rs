@@ -18,7 +18,11 @@ mod tests;
 mod topic;
 mod write;
 
-use super::{bson::Document, client::Client, report, settings};
+use super::{
+    bson::Document,
+    client::{Client, Namespace},
+    report, settings,
+};
 use base::ColdSort;
 use batch::Batch;
 use client::TopicPartition;
@@ -66,6 +70,8 @@ pub(super) struct Task {
     topic_ids: BTreeMap<String, String>,
     /// The partitions that have a commit, or have been written by this task.
     begun: BTreeSet<TopicPartition>,
+    /// Whether each collection takes different texts for equal.
+    merges_texts: BTreeMap<Arc<Namespace>, bool>,
     accepted: AcceptedLosses,
     progress: Progress,
 }
@@ -84,6 +90,7 @@ impl Task {
             history: History::new(),
             topic_ids: BTreeMap::new(),
             begun: BTreeSet::new(),
+            merges_texts: BTreeMap::new(),
             accepted: AcceptedLosses::default(),
             progress: Progress::default(),
         })
@@ -219,6 +226,32 @@ impl Task {
         Ok(())
     }
 
+    /// Stops before two keys become one document.
+    async fn check_collations(&mut self) -> Result<()> {
+        if self.merges_texts.len() >= MAX_CACHED_TOPICS {
+            self.merges_texts.clear();
+        }
+
+        for batch in &self.pending.batches {
+            let namespace = &batch.namespace;
+            let merges = match self.merges_texts.get(namespace) {
+                Some(known) => *known,
+                None => collections::merges_texts(&mut self.client, namespace).await?,
+            };
+            self.merges_texts.insert(Arc::clone(namespace), merges);
+
+            if merges && batch.has_text_keys() {
+                let message = format!(
+                    "the collation of `{namespace}` takes different texts for equal, so two keys \
+                     can become one document; use a collection without a collation"
+                );
+                self.accepted
+                    .check(&format!("collation of {namespace}"), &message)?;
+            }
+        }
+        Ok(())
+    }
+
     async fn write(&mut self, records: &[SinkRecord]) -> Result<SinkReply> {
         self.plan(records)?;
         while let Some(gap) = self.history.next_gap(&mut self.client).await? {
@@ -226,6 +259,7 @@ impl Task {
         }
 
         self.check_ids(records).await?;
+        self.check_collations().await?;
         while let Some(batch) = self.pending.batches.front_mut() {
             let topic = Arc::clone(&batch.topic);
             let namespace = Arc::clone(&batch.namespace);

@@ -66,6 +66,20 @@ impl Batch {
         self.command.0 == "delete"
     }
 
+    /// Returns whether a statement finds its document by a text.
+    pub(super) fn has_text_keys(&self) -> bool {
+        fn has_text(filter: &Document) -> bool {
+            filter.0.iter().any(|(_, value)| {
+                value.as_str().is_some() || value.as_document().is_some_and(has_text)
+            })
+        }
+
+        self.command.0 != "insert"
+            && self.statements.iter().any(|statement| {
+                Document::decode(statement).is_ok_and(|it| it.document("q").is_some_and(has_text))
+            })
+    }
+
     pub(super) fn request(&self) -> Request<'_> {
         let command = Document::of(self.command.0, self.namespace.collection.as_str())
             .with("ordered", self.is_ordered());

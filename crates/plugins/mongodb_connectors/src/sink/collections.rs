@@ -37,6 +37,19 @@ pub(super) async fn id_of(client: &mut Client, namespace: &Namespace) -> Result<
     }))
 }
 
+/// Returns whether the collation of a collection takes different texts for equal, such as `aB` and
+/// `Ab`.
+pub(super) async fn merges_texts(client: &mut Client, namespace: &Namespace) -> Result<bool> {
+    let description = describe(client, namespace).await?.unwrap_or_default();
+    Ok(description
+        .document("options.collation")
+        .is_some_and(|collation| {
+            collation.int("strength").is_some_and(|level| level < 3)
+                || collation.text("alternate") == Some("shifted")
+                || collation.is_true("numericOrdering")
+        }))
+}
+
 /// Returns whether an encoded update would change a field of a document that exists.
 pub(super) async fn would_overwrite(
     client: &mut Client,
