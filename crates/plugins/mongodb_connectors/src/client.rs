@@ -43,11 +43,11 @@ const MIN_WIRE_VERSION: i64 = 8;
 const MAX_HOSTS: usize = 100;
 /// Lets the connector of a team reach hosts that its connection string does not list.
 const DISCOVERY: &str = "mongodb.discovery";
-/// Codes of network errors, elections, shutdowns, timeouts, stale routing, lost cursors and a full
-/// disk.
+/// Codes of network errors, elections, shutdowns, timeouts, stale routing, lost cursors, overload
+/// and a full disk.
 const OUTAGES: &[i64] = &[
     6, 7, 24, 43, 46, 50, 63, 64, 89, 91, 112, 133, 134, 136, 150, 175, 189, 202, 234, 237, 262,
-    9001, 10107, 11600, 11601, 11602, 13388, 13435, 13436, 14031, 16500,
+    365, 9001, 10107, 11600, 11601, 11602, 13388, 13435, 13436, 14031, 16500,
 ];
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -383,8 +383,9 @@ fn failure(response: &Response) -> Error {
         "Firestore refuses the request: {}",
         service::describe(response)
     );
-    // 409 says that another commit has touched the same documents.
-    if response.status == StatusCode::CONFLICT {
+    // 409 says that another commit has touched the same documents, and 499 that Google has
+    // cancelled the request.
+    if response.status == StatusCode::CONFLICT || response.status.as_u16() == 499 {
         Error::retriable(message)
     } else {
         Error::new(message)
