@@ -42,6 +42,11 @@ class FlakyCatalog(ThreadingHTTPServer):
             return (200, {"access_token": token}) if b"client_secret=sesame" in body else (401, {})
         if authorization not in (f"Bearer {token}", "Bearer reader"):
             return 401, {}
+        # As with Nessie, only the first request may name a branch.
+        if path == "/branch/v1/config":
+            return 200, {"defaults": {"prefix": "lake"}, "overrides": {"uri": f"{self.url}/"}}
+        if path.startswith("/branch"):
+            return 404, {}
         if path in ("/v1/config", "/v1/lake/namespaces"):
             return 200, {"defaults": {}, "overrides": {"prefix": "lake"}}
         status = 200
@@ -129,6 +134,14 @@ def commits_with_lost_responses_count_once(stage: Stage) -> None:
         {"iceberg.catalog.credential": "sink:sesame"},
     )
     stage.worker.delete("iceberg-flaky")
+
+
+def a_catalog_overrides_its_uri(stage: Stage) -> None:
+    server = FlakyCatalog(f"file://{stage.folder}/moved")
+    reader = RestCatalog("reader", uri=server.url, token="reader")
+    options = ["--catalog", f"{server.url}/branch"]
+    check_appends(stage, "moved", reader, options, {"iceberg.catalog.token": "reader"})
+    stage.worker.delete("iceberg-moved")
 
 
 def a_silent_catalog_shows_in_the_status(stage: Stage) -> None:

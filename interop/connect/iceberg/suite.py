@@ -26,6 +26,7 @@ def main(kind: str, stage: Stage) -> None:
 
     if kind == "quick":
         check(catalogs.commits_with_lost_responses_count_once, stage)
+        check(catalogs.a_catalog_overrides_its_uri, stage)
         check(catalogs.records_choose_their_tables, stage)
         check(changes.changes_without_rows_are_applied_or_stop_the_task, stage)
         check(guest.an_imported_table_keeps_its_history_and_is_loaded_again, stage)

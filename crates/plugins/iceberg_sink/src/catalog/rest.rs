@@ -102,6 +102,13 @@ impl RestCatalog {
         overlay(&mut settings, &config["defaults"]);
         settings.extend(self.given.clone());
         overlay(&mut settings, &config["overrides"]);
+
+        if let Some(uri) = config["overrides"]["uri"].as_str() {
+            self.session
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .move_to(uri);
+        }
         Ok(self.effective.get_or_init(|| settings))
     }
 

@@ -21,6 +21,8 @@ const MAX_MESSAGE_LENGTH: usize = 500;
 pub(super) struct Session {
     client: Client,
     url: Url,
+    /// What stands before each path. The catalog can name another one than `uri`.
+    base: String,
     /// The settings behind `iceberg.catalog.`.
     properties: Settings,
     signer: Option<Signer>,
@@ -62,18 +64,21 @@ impl Session {
         Ok(Self {
             client: Client::new().with_pool().with_proxy(),
             url,
+            base: uri.trim().to_owned(),
             properties,
             signer,
             token: None,
         })
     }
 
+    /// Obeys the `uri` among the catalog's overrides.
+    pub(super) fn move_to(&mut self, uri: &str) {
+        self.base = moved(&self.base, uri.trim());
+    }
+
     /// Sends a POST if there is a body, and otherwise a GET.
     pub(super) fn call(&mut self, path: &str, body: Option<&Json>) -> Result<Reply> {
-        let url = format!(
-            "{}{path}",
-            self.properties["uri"].trim().trim_end_matches('/')
-        );
+        let url = format!("{}{path}", self.base.trim_end_matches('/'));
         self.call_at(&Endpoint { url, token: None }, body)
     }
 
@@ -235,6 +240,16 @@ fn origin(url: &str) -> impl Iterator<Item = &str> {
     url.split('/').take(3)
 }
 
+/// Returns `to`, or only its path if it would give up TLS. A catalog behind a proxy that ends TLS
+/// names itself with `http`.
+fn moved(from: &str, to: &str) -> String {
+    if from.starts_with("https:") && !to.starts_with("https:") {
+        Vec::from_iter(origin(from).chain(to.split('/').skip(3))).join("/")
+    } else {
+        to.to_owned()
+    }
+}
+
 fn send(request: Request) -> Result<Reply> {
     let response = Handle::current()
         .block_on(Box::pin(request.send()))
@@ -280,4 +295,15 @@ fn signer(settings: &Settings, properties: &Settings) -> Result<Signer> {
         .get("rest.signing-name")
         .map_or("execute-api", String::as_str);
     Ok(Signer::new(&login, service, &bucket::process_environment).map_err(store::Error::from)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_catalog_cannot_take_tls_away() {
+        assert_eq!(moved("http://a/x/main", "http://b/x/"), "http://b/x/");
+        assert_eq!(moved("https://a/x/main", "http://b:1/x/"), "https://a/x/");
+    }
 }
