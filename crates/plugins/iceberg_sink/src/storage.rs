@@ -19,6 +19,8 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+const GOOGLE_TOKEN: &str = "iceberg.catalog.gcs.oauth2.token";
+
 /// Other names of the stores' settings. One that ends in a dot is followed by an account.
 pub(super) const ALIASES: [(&str, &str); 15] = [
     ("iceberg.catalog.s3.region", s3::ICEBERG.region),
@@ -71,6 +73,11 @@ impl Storage {
                     "How S3 encrypts the files.",
                 ),
                 secret("iceberg.catalog.s3.sse.key", "The id of the key in KMS."),
+                secret(
+                    GOOGLE_TOKEN,
+                    "An access token for Google's storage, which a catalog usually hands out. It \
+                     takes the place of other credentials.",
+                ),
             ],
             gcs::Settings::keys(),
             azure::Settings::keys(),
@@ -114,6 +121,10 @@ impl Storage {
             azure: azure::Settings::new(&config)?,
         };
         access.s3.encryption = encryption(&config)?;
+        if let Some(token) = config.non_empty_secret(GOOGLE_TOKEN) {
+            access.gcs.use_token(token)?;
+        }
+
         Ok(Self {
             access,
             root,

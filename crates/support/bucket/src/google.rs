@@ -6,7 +6,7 @@ use crate::{
     Bucket, Connection, Environment, Error, Pending, Result, Usage,
     connection::retry,
     listing,
-    login::{json, read_file},
+    login::{header_text, json, read_file},
     objects::Backend,
 };
 use object_store::{
@@ -66,6 +66,14 @@ impl Credentials {
             ));
         }
         Ok(credentials)
+    }
+
+    /// Takes an access token as it is. It is never renewed.
+    pub fn of_token(token: &str) -> Result<Self> {
+        Ok(Self {
+            source: Arc::new(Source::Token(header_text("token", Some(token))?)),
+            project: None,
+        })
     }
 
     fn new(file: &Value) -> Result<Self> {

@@ -40,7 +40,12 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     check(
         session,
-        &["test_without_java.py", "test_aws.py", "test_snowflake.py"],
+        &[
+            "test_without_java.py",
+            "test_aws.py",
+            "test_google.py",
+            "test_snowflake.py",
+        ],
     )
 }
 

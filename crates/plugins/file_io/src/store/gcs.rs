@@ -85,6 +85,12 @@ impl Settings {
         })
     }
 
+    /// Logs in with an access token, in place of any other credentials.
+    pub fn use_token(&mut self, token: &str) -> Result<()> {
+        self.config.credentials = Some(Credentials::of_token(token)?);
+        Ok(())
+    }
+
     pub(super) fn connect(&self, name: &str) -> Result<Arc<dyn Store>> {
         Ok(Arc::new(Objects::new(
             self.config.open(name, &process_environment)?,

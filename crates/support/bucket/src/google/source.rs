@@ -44,6 +44,8 @@ pub(super) enum Source {
     },
     /// The service account of a machine, or of a pod with workload identity.
     Metadata { host: String },
+    /// An access token that somebody else has fetched.
+    Token(String),
 }
 
 impl Source {
@@ -125,7 +127,7 @@ impl Source {
                 .map(str::to_owned)
                 .collect(),
             Self::Impersonation { caller, url, .. } => [caller.urls(), vec![url.clone()]].concat(),
-            Self::Metadata { .. } => Vec::new(),
+            Self::Metadata { .. } | Self::Token(_) => Vec::new(),
         }
     }
 
@@ -150,6 +152,11 @@ impl Source {
         scopes: &'a str,
     ) -> Pending<'a, Result<AccessToken>> {
         Box::pin(async move {
+            if let Self::Token(token) = self {
+                let assumed_expiry_ms = now_ms().saturating_add(3_600_000);
+                return Ok(AccessToken::until(token.clone(), assumed_expiry_ms));
+            }
+
             let request = self.token_request(client, scopes).await?;
             let body = json(&send(request).await.map_err(|error| self.explain(error))?);
 
@@ -237,6 +244,7 @@ impl Source {
                 );
                 request(&local_client(), Method::GET, &url)?.header("Metadata-Flavor", "Google")
             }
+            Self::Token(_) => return Err(Error::refused("an access token cannot be renewed")),
         })
     }
 
