@@ -35,13 +35,15 @@ class Handler(BaseHTTPRequestHandler):
         self.server.requests.append(request)
 
         content = content.encode() if isinstance(content, str) else content
-        if status == 200 and (wanted := self.headers["Range"]):
+        if status == 200 and self.server.obeys_range(request) and (wanted := self.headers["Range"]):
             first, last = map(int, wanted.removeprefix("bytes=").split("-"))
             self.send_response(206)
             self.send_header("Content-Range", f"bytes {first}-{last}/{len(content)}")
             content = content[first : last + 1]
         else:
             self.send_response(status)
+        for name, value in self.server.headers_for(request).items():
+            self.send_header(name, value)
         self.send_header("Content-Length", str(len(content)))
         self.send_header("ETag", '"1"')
         self.send_header("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
@@ -65,3 +67,9 @@ class StandIn(ThreadingHTTPServer):
 
     def respond(self, request: Request) -> Response:
         raise NotImplementedError
+
+    def headers_for(self, _request: Request) -> dict[str, str]:
+        return {}
+
+    def obeys_range(self, _request: Request) -> bool:
+        return True

@@ -1,5 +1,6 @@
 """Google's storage, as a stand-in that unpacks objects and demands a token."""
 
+import gzip
 import json
 
 from aws import Aws, error
@@ -7,7 +8,7 @@ from stand_in import Request, Response
 from workers import PLAIN_JSON, Worker
 
 from suitekit.servers import Dev
-from suitekit.waiting import until
+from suitekit.waiting import until, until_matches
 
 VARIABLES = {"NO_GCE_CHECK": "true"}
 
@@ -20,11 +21,6 @@ class Google(Aws):
     def respond(self, request: Request) -> Response:
         if self.token and request.headers["Authorization"] != f"Bearer {self.token}":
             return error(403, "AccessDenied")
-
-        must_be_new = request.headers["x-goog-if-generation-match"] == "0"
-        if must_be_new and request.path.removeprefix("/lake/") in self.objects:
-            return error(412, "PreconditionFailed")
-
         status, content = super().respond(request)
         return status, content if self.obeys_range(request) else gzip.decompress(content)
 

@@ -1,9 +1,10 @@
-//! Lets a listing have any key.
+//! Lets a listing have any key, and gets objects as they are stored.
 //!
 //! S3 allows keys such as `a//b`, or with a control character. The library fails a whole page of a
 //! listing for one of them. So each key is percent-encoded before the library parses the response.
 
 use crate::Pending;
+use http::header::{ACCEPT_ENCODING, HeaderValue};
 use object_store::{
     ClientOptions,
     client::{
@@ -27,6 +28,30 @@ impl HttpConnector for Connector {
 #[derive(Debug)]
 struct Service(HttpClient);
 
+impl Service {
+    /// Google unpacks an object with `Content-Encoding: gzip` unless the request accepts gzip, and
+    /// then ignores ranges. Other requests do not accept it, because a proxy might pack them.
+    async fn execute_without_unpacking(
+        &self,
+        request: HttpRequest,
+    ) -> Result<HttpResponse, HttpError> {
+        let read = request.method().is_safe().then(|| request.clone());
+        let response = self.0.execute(request).await?;
+
+        let is_unpacked = is_gzip(&response, "x-goog-stored-content-encoding")
+            && !is_gzip(&response, "content-encoding");
+        let Some(mut again) = read.filter(|_| is_unpacked) else {
+            return Ok(response);
+        };
+
+        drop(response);
+        again
+            .headers_mut()
+            .insert(ACCEPT_ENCODING, HeaderValue::from_static("gzip"));
+        self.0.execute(again).await
+    }
+}
+
 impl HttpService for Service {
     fn call<'a, 'b>(&'a self, request: HttpRequest) -> Pending<'b, Result<HttpResponse, HttpError>>
     where
@@ -38,7 +63,7 @@ impl HttpService for Service {
                 .uri()
                 .query()
                 .is_some_and(|query| query.contains("list-type=2") || query.contains("comp=list"));
-            let response = self.0.execute(request).await?;
+            let response = self.execute_without_unpacking(request).await?;
             if !is_listing || !response.status().is_success() {
                 return Ok(response);
             }
@@ -47,6 +72,13 @@ impl HttpService for Service {
             Ok(HttpResponse::from_parts(head, xml.into()))
         })
     }
+}
+
+fn is_gzip(response: &HttpResponse, header: &str) -> bool {
+    response
+        .headers()
+        .get(header)
+        .is_some_and(|value| value.as_bytes() == b"gzip")
 }
 
 /// Encodes the text of each element `Key` and `Prefix`, and of Azure's `Name`.
