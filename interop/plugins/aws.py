@@ -32,6 +32,7 @@ class Aws(StandIn):
         self.uploads: dict[str, bytes] = {}
         self.has_object_lock = False
         self.throttles = False
+        self.max_copy_bytes = 5 << 30
 
     def bucket_requests(self) -> list[Request]:
         return [request for request in self.requests if request.path.startswith("/lake")]
@@ -89,7 +90,10 @@ class Aws(StandIn):
         if self.throttles:
             return error(400, "KMS.ThrottlingException")
         if source := request.headers["x-amz-copy-source"]:
-            self.objects[key] = self.objects[unquote(source).split("lake/", 1)[1]]
+            content = self.objects[unquote(source).split("lake/", 1)[1]]
+            if len(content) > self.max_copy_bytes:
+                return error(400, "InvalidRequest")
+            self.objects[key] = content
             return 200, element("CopyObjectResult", element("ETag", 1))
 
         checksum = base64.b64encode(hashlib.sha256(request.body).digest()).decode()

@@ -179,6 +179,19 @@ def test_a_file_in_parts_is_written_under_object_lock(dev: Dev, kafka: str) -> N
     assert not aws.uploads
 
 
+def test_a_file_that_is_too_large_to_copy_is_moved_in_parts(dev: Dev, kafka: str) -> None:
+    aws = Aws()
+    aws.max_copy_bytes = 5 << 20
+    lines = [json.dumps(str(number) * 700_000) for number in range(8)]
+    dev.produce("huge", lines)
+    settings = {"topics": "huge", "flush.size": "8", "s3.part.size": str(5 << 20)}
+
+    with machine(kafka, aws, KEYS | ENDPOINT) as worker:
+        worker.create("huge", SINK | settings)
+        name = "topics/huge/partition=0/huge+0+0000000000.json"
+        assert until("the file", lambda: aws.objects.get(name)).decode().splitlines() == lines
+
+
 def test_throttling_by_kms_is_an_outage(kafka: str) -> None:
     aws = Aws()
     aws.throttles = True

@@ -48,6 +48,50 @@ impl Objects {
             None => self.call(request(&self.bucket)),
         }
     }
+
+    /// `next` returns the parts of the content, and then an empty one.
+    fn write_parts(&self, path: &str, next: &mut dyn FnMut() -> Result<Bytes>) -> Result<()> {
+        let first = next()?;
+        if first.len() < self.part_size {
+            return self.send(|bucket| bucket.put(path, first.clone()));
+        }
+
+        let mut upload =
+            self.send(move |bucket| Box::pin(begin_upload(bucket, path, first.clone())))?;
+        let mut send = || {
+            let mut part = next()?;
+            while !part.is_empty() {
+                self.call(upload.add(part))?;
+                part = next()?;
+            }
+            self.call(upload.complete())
+        };
+        send().inspect_err(|_| self.runtime.block_on(upload.abort()))
+    }
+
+    /// S3 refuses to copy more than 5 GiB in one request, and other stores have their own limits.
+    /// So an object of several parts then goes through this process.
+    fn copy(&self, from: &str, to: &str) -> Result<()> {
+        let refused = match self.runtime.block_on(self.bucket.copy(from, to)) {
+            Err(error) if error.kind == bucket::ErrorKind::Refused => error,
+            result => return Ok(result?),
+        };
+        let source = self.call(self.bucket.head(from))?;
+        let part_size = self.part_size as u64;
+        if source.size <= part_size {
+            return Err(refused.into());
+        }
+
+        let mut position: u64 = 0;
+        self.write_parts(to, &mut || {
+            let range = position..source.size.min(position + part_size);
+            position = range.end;
+            if range.is_empty() {
+                return Ok(Bytes::new());
+            }
+            self.call(self.bucket.read(&source, range))
+        })
+    }
 }
 
 /// An upload declares its checksums when it begins, but only its first part shows whether the
@@ -105,22 +149,9 @@ impl Store for Objects {
     }
 
     fn write(&self, path: &str, content: &mut dyn Read) -> Result<()> {
-        let first = Bytes::from(next_part(content, self.part_size)?);
-        if first.len() < self.part_size {
-            return self.send(|bucket| bucket.put(path, first.clone()));
-        }
-
-        let mut upload =
-            self.send(move |bucket| Box::pin(begin_upload(bucket, path, first.clone())))?;
-        let mut send = || {
-            let mut part = next_part(content, self.part_size)?;
-            while !part.is_empty() {
-                self.call(upload.add(part.into()))?;
-                part = next_part(content, self.part_size)?;
-            }
-            self.call(upload.complete())
-        };
-        send().inspect_err(|_| self.runtime.block_on(upload.abort()))
+        self.write_parts(path, &mut || {
+            next_part(content, self.part_size).map(Bytes::from)
+        })
     }
 
     fn create(&self, path: &str, content: &[u8]) -> Result<()> {
@@ -138,7 +169,7 @@ impl Store for Objects {
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
-        self.call(self.bucket.copy(from, to))?;
+        self.copy(from, to)?;
         self.delete(from)
     }
 
