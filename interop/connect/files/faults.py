@@ -177,6 +177,31 @@ def a_silent_s3_shows_in_the_status(worker: Worker, store: S3) -> None:
         proxy.shutdown()
 
 
+def files_obey_the_settings_of_the_cluster(folder: Path, worker: Worker, hdfs: Hdfs) -> None:
+    site = {"fs.permissions.umask-mode": "077", "dfs.replication": 2, "dfs.blocksize": 2 << 20}
+    properties = "".join(
+        f"<property><name>{name}</name><value>{value}</value></property>"
+        for name, value in site.items()
+    )
+    (folder / "strict").mkdir()
+    (folder / "strict/core-site.xml").write_text(f"<configuration>{properties}</configuration>")
+
+    topics.create("salaries")
+    topics.produce("salaries", [b'{"pay":9000}'])
+    settings = {"topics": "salaries", "format.class": "JsonFormat", "flush.size": "1"}
+    settings |= {"hadoop.conf.dir": str(folder / "strict"), "topics.dir": "strict"}
+    worker.create("salaries", hdfs.sink | PLAIN_JSON | settings)
+    [path] = until("file", lambda: hdfs.paths("strict"))
+    worker.delete("salaries")
+
+    file, parent = (
+        json.loads(hdfs.call("GET", it, "GETFILESTATUS")[1])["FileStatus"]
+        for it in (path, str(Path(path).parent))
+    )
+    assert (file["permission"], parent["permission"]) == ("600", "700")
+    assert (file["replication"], file["blockSize"]) == (2, 2 << 20)
+
+
 def an_open_file_is_not_deleted(worker: Worker, hdfs: Hdfs) -> None:
     def slowly() -> Iterator[bytes]:
         yield b"n\n1\n"

@@ -74,6 +74,7 @@ def main(is_long: bool, folder: Path) -> None:
             if "FIRESTORE_EMULATOR_JAR" in os.environ:
                 check(faults.hadoop_to_firestore, folder, stores[0])
                 check(warehouse.spark_tables_reach_firestore_through_kills, folder, stores[0])
+            check(faults.files_obey_the_settings_of_the_cluster, folder, worker, stores[0])
             check(faults.an_open_file_is_not_deleted, worker, stores[0])
             check(faults.the_blocks_of_an_open_file_tear_no_row, worker, stores[0])
             check(faults.many_open_parquet_files, folder, local)
