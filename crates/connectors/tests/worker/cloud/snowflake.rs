@@ -455,3 +455,23 @@ async fn the_next_task_names_the_record_behind_which_it_goes_on() {
     );
     assert_eq!(second.last_written(&partition()), Some(fingerprints[1]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn an_iceberg_table_with_structured_metadata_takes_rows() {
+    let kind = "OBJECT(offset NUMBER(19,0), key VARCHAR, LogAppendTime NUMBER(19,0))";
+    let columns = json!([["RECORD_METADATA", kind, "COLUMN", "Y"]]);
+    let (server, settings) = snowflake_server::start().await;
+    server.lock().unwrap().results = vec![("describe table", json!({"data": columns}))];
+    server.lock().unwrap().metadata_fields = Some(&["offset", "key", "LogAppendTime"]);
+    server
+        .lock()
+        .unwrap()
+        .tables
+        .insert("orders".to_owned(), Vec::new());
+
+    let mut task = task(&sink(), &settings).await;
+    task.put(&batch(7)).await.unwrap();
+    settle(&mut *task).await;
+    assert_eq!(server.lock().unwrap().numbers(), [7]);
+}

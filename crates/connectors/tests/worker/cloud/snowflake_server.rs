@@ -29,6 +29,8 @@ pub(super) struct Snowflake {
     /// The bodies of the responses to statements, by how these begin.
     pub results: Vec<(&'static str, Value)>,
     pub opens: u32,
+    /// The fields of `RECORD_METADATA`, if that is a structured `OBJECT`.
+    pub metadata_fields: Option<&'static [&'static str]>,
 }
 
 #[derive(Clone, Default)]
@@ -264,15 +266,23 @@ impl Snowflake {
         )
     }
 
-    /// A row with the member `wrong_type` does not fit its table.
+    /// A row with the member `wrong_type` does not fit its table. Neither does one whose metadata
+    /// has other fields than a structured column.
     fn commit_oldest(&mut self, name: &str) {
         let channel = self.channels.get_mut(name).unwrap();
         let Some((token, rows)) = channel.uncommitted.pop_front() else {
             return;
         };
-        let (good, bad): (Vec<_>, Vec<_>) = rows
-            .into_iter()
-            .partition(|row| row["wrong_type"].is_null());
+
+        let structure = self.metadata_fields;
+        let fits = |row: &Value| {
+            let sent = row["RECORD_METADATA"].as_object();
+            let is_whole = structure.zip(sent).is_none_or(|(fields, sent)| {
+                sent.len() == fields.len() && fields.iter().all(|it| sent.contains_key(*it))
+            });
+            is_whole && row["wrong_type"].is_null()
+        };
+        let (good, bad): (Vec<_>, Vec<_>) = rows.into_iter().partition(fits);
         self.tables.get_mut(&channel.table).unwrap().extend(good);
         (channel.committed, channel.errors) = (Some(token), channel.errors + bad.len() as u64);
     }

@@ -112,7 +112,7 @@ impl RowFormat {
                 }
                 (None, metadata) => metadata
                     .iter()
-                    .try_for_each(|metadata| metadata.write(json, record, now_ms)),
+                    .try_for_each(|metadata| metadata.write(json, record, table, now_ms)),
             })
         })?;
 
@@ -175,6 +175,7 @@ impl Metadata {
         &self,
         json: &mut Json<'_>,
         SinkRecord { record, at, offset }: &SinkRecord,
+        table: &Table,
         now_ms: i64,
     ) -> Result<()> {
         let mut members: Vec<(&str, String)> = Vec::new();
@@ -217,6 +218,10 @@ impl Metadata {
             members.push(("headers", serde_json::Value::from_iter(headers).to_string()));
         }
 
+        if let Some(fields) = &table.metadata_fields {
+            members = conform(&members, fields);
+        }
+
         json.key(METADATA);
         json.object(members, |json, (name, value)| {
             json.key(name);
@@ -224,6 +229,18 @@ impl Metadata {
             Ok(())
         })
     }
+}
+
+/// Returns the JSON of exactly the fields of a structured `OBJECT`. Its key is a text.
+fn conform<'a>(members: &[(&str, String)], fields: &'a [String]) -> Vec<(&'a str, String)> {
+    let value = |field: &str| match members.iter().find(|it| it.0.eq_ignore_ascii_case(field)) {
+        Some(("key", json)) if !json.starts_with('"') => {
+            serde_json::Value::from(json.as_str()).to_string()
+        }
+        Some((_, json)) => json.clone(),
+        None => "null".to_owned(),
+    };
+    fields.iter().map(|it| (it.as_str(), value(it))).collect()
 }
 
 /// Writes a value in the form from which Snowflake reads its type.
@@ -246,4 +263,19 @@ fn scalar(json: &mut Json<'_>, value: &Value) -> Result<()> {
         _ => json.scalar(value),
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn structured_metadata_has_exactly_its_fields() {
+        let members = [("offset", "7"), ("topic", r#""t""#), ("key", "5")];
+        let members = members.map(|(name, json)| (name, json.to_owned()));
+        let fields = ["key", "offset", "LogAppendTime"].map(str::to_owned);
+
+        let values = Vec::from_iter(conform(&members, &fields).into_iter().map(|it| it.1));
+        assert_eq!(values, [r#""5""#, "7", "null"]);
+    }
 }

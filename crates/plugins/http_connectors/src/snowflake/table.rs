@@ -1,6 +1,6 @@
 //! Pure: what Snowflake says about a table, and whether the fields of a row fit its columns.
 
-use super::column::ColumnType;
+use super::{column::ColumnType, row::METADATA};
 use connect_api::{Error, Result};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -10,6 +10,9 @@ pub(super) struct Table {
     /// By their names in upper case. Empty if rows go through a pipe of the user, which can do
     /// anything with their fields.
     columns: BTreeMap<String, Column>,
+    /// The fields of `RECORD_METADATA`, if that is a structured `OBJECT`, as in Iceberg tables of
+    /// the format's version 2. A row must have exactly these.
+    pub metadata_fields: Option<Vec<String>>,
     /// Whether Snowflake adds columns and drops `NOT NULL` as rows need it.
     evolves: bool,
     /// Whether refused rows are kept in the error table.
@@ -44,8 +47,13 @@ impl Table {
     /// Reads the responses to `DESCRIBE TABLE` and `SHOW TABLES`.
     pub(super) fn new(name: &str, described: &Value, shown: &Value) -> Self {
         let mut columns = BTreeMap::new();
+        let mut metadata_fields = None;
         for row in described["data"].as_array().into_iter().flatten() {
             let text = |index: usize| row[index].as_str().unwrap_or_default();
+            if text(0).eq_ignore_ascii_case(METADATA) {
+                metadata_fields = structured_fields(text(1));
+            }
+
             let column = Column {
                 kind: ColumnType::parse(text(1)),
                 is_nullable: text(3) != "N",
@@ -73,6 +81,7 @@ impl Table {
         };
         Self {
             columns,
+            metadata_fields,
             binary_format: None,
             evolves: flag("enable_schema_evolution") != Some(false),
             has_error_logging: flag("error_logging") == Some(true),
@@ -121,5 +130,30 @@ impl Table {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns the names in a type such as `OBJECT(offset NUMBER(19,0), key VARCHAR)`.
+fn structured_fields(kind: &str) -> Option<Vec<String>> {
+    let fields = kind.strip_prefix("OBJECT(")?.strip_suffix(')')?;
+    let mut depth = 0;
+    let fields = fields.split(|character: char| {
+        depth += i32::from(character == '(') - i32::from(character == ')');
+        character == ',' && depth == 0
+    });
+    let names = fields.filter_map(|field| field.split_whitespace().next());
+    Some(names.map(|it| it.trim_matches('"').to_owned()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_structured_object_has_fields() {
+        let kind = r#"OBJECT(offset NUMBER(19,0), headers MAP(VARCHAR(9), VARCHAR), "key" TEXT)"#;
+        let names = structured_fields(kind).unwrap();
+        assert_eq!(names, ["offset", "headers", "key"]);
+        assert_eq!(structured_fields("OBJECT"), None);
     }
 }
