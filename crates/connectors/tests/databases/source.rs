@@ -1053,6 +1053,13 @@ async fn tls_on_mariadb() {
             true,
         ),
         ("localhost", "sslMode=VERIFY_IDENTITY", false),
+        ("127.0.0.1", "ssl-mode=REQUIRED", true),
+        ("localhost", "ssl-mode=VERIFY_IDENTITY", false),
+        ("localhost", "sslaccept=strict", false),
+        ("127.0.0.1", "sslmode=require", true),
+        ("localhost", r#"ssl={"rejectUnauthorized":true}"#, false),
+        ("localhost", r#"ssl={"rejectUnauthorized":false}"#, true),
+        ("localhost", "sslaccept=strict&serverSslCert=ISSUER", true),
     ];
     tls(Which::Mariadb, &cases).await;
 }

@@ -94,7 +94,7 @@ const POSTGRES: Parameters = Parameters {
 
 const MYSQL: Parameters = Parameters {
     obeyed: "connectTimeout disableSslHostnameVerification initSql requireSSL serverSslCert \
-         sessionVariables sslCa sslMode trustServerCertificate useSSL verifyServerCertificate \
+         sessionVariables ssl sslCa sslMode ssl-mode sslaccept trustServerCertificate useSSL verifyServerCertificate \
          zeroDateTimeBehavior",
     without_effect: &[
         (

@@ -164,13 +164,17 @@ fn ssl_mode(address: &Address) -> Result<SslMode, Error> {
 }
 
 fn written_mode(address: &Address) -> Result<SslMode, Error> {
-    let mode = match address.parameter("sslMode") {
+    let mode = match address
+        .parameter("sslMode")
+        .or(address.parameter("ssl-mode"))
+    {
         Some(mode) => named_mode(mode)?,
         None if address.flag("useSSL") == Some(false) => SslMode::Disabled,
         None if address.flag("verifyServerCertificate") == Some(true) => SslMode::VerifyCa,
         None if address.flag("requireSSL") == Some(true) => SslMode::Required,
         None => SslMode::Preferred,
     };
+    let mode = mode.max(mode_of_other_clients(address)?);
 
     // To MariaDB's driver, `useSsl` means that TLS is required and verified. To MySQL's, it only
     // means that TLS may be used.
@@ -186,11 +190,41 @@ fn written_mode(address: &Address) -> Result<SslMode, Error> {
     }))
 }
 
+/// Reads what the addresses of hosted databases have: `ssl-mode` of MySQL's own client,
+/// `sslaccept` of Prisma, and `ssl` of Node's driver. The strictest one counts.
+fn mode_of_other_clients(address: &Address) -> Result<SslMode, Error> {
+    let accepted = match address.parameter("sslaccept") {
+        None => SslMode::Disabled,
+        Some("accept_invalid_certs") => SslMode::Required,
+        Some("strict") => SslMode::VerifyIdentity,
+        Some(other) => {
+            return Err(Error::refused(format!(
+                "sslaccept=`{other}` is neither strict nor accept_invalid_certs"
+            )));
+        }
+    };
+    let of_node = match address.parameter("ssl") {
+        None => SslMode::Disabled,
+        Some(r#"{"rejectUnauthorized":false}"#) => SslMode::Required,
+        Some("true" | r#"{"rejectUnauthorized":true}"#) => SslMode::VerifyIdentity,
+        Some(_) => {
+            return Err(Error::refused(
+                "this value of `ssl` is not supported; use `sslMode` in its place".to_owned(),
+            ));
+        }
+    };
+
+    let named = address.parameter("ssl-mode").map(named_mode).transpose()?;
+    Ok(accepted
+        .max(of_node)
+        .max(named.unwrap_or(SslMode::Disabled)))
+}
+
 fn named_mode(mode: &str) -> Result<SslMode, Error> {
     Ok(match mode.to_ascii_lowercase().replace('-', "_").as_str() {
         "disabled" | "disable" | "false" | "0" => SslMode::Disabled,
-        "preferred" => SslMode::Preferred,
-        "required" | "trust" => SslMode::Required,
+        "preferred" | "prefer" => SslMode::Preferred,
+        "required" | "require" | "trust" => SslMode::Required,
         "verify_ca" => SslMode::VerifyCa,
         "verify_identity" | "verify_full" | "true" | "1" => SslMode::VerifyIdentity,
         _ => {
