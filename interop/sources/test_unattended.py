@@ -77,12 +77,6 @@ def test_a_key_can_be_replaced_with_full_identities(pg):
     pg.assert_equal("items", "later")
 
 
-def test_channel_binding_gets_advice_that_works(pg):
-    url = pg.server.url(pg.name)
-    error = pg.platform.error(pg.statement().replace(url, url + "?channel_binding=require"))
-    assert "sslmode=verify-full" in error and "channelBinding" not in error
-
-
 def test_a_slot_survives_a_failover(platform, postgres_server):
     if int(postgres_server.run("SHOW server_version_num")[0][0]) < 170000:
         pytest.skip("needs PostgreSQL 17; name its programs in MAINSTEM_TEST_POSTGRES")

@@ -168,7 +168,10 @@ async fn each_method_of_pg_hba_conf_logs_in() {
         ("hostnossl", "trust"),
         ("hostssl", "cert"),
     ];
-    let mut file = "host all tester all scram-sha-256\n".to_owned();
+    let mut file = "host all tester,by_scram all scram-sha-256\n".to_owned();
+    database
+        .run("SET password_encryption = 'scram-sha-256'; CREATE USER by_scram PASSWORD 'x'")
+        .await;
 
     for (connection, method) in rules {
         database
@@ -192,6 +195,9 @@ async fn each_method_of_pg_hba_conf_logs_in() {
     for (user, password, parameters, expected) in [
         ("by_md5", "x", "", true),
         ("by_md5", "y", "", false),
+        ("by_md5", "x", "channel_binding=require", false),
+        ("by_scram", "x", "channel_binding=require", true),
+        ("by_scram", "y", "channel_binding=require", false),
         ("by_password", "x", "", true),
         ("by_trust", "", "", true),
         ("by_trust", "", "sslmode=require", false),

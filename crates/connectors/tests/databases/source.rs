@@ -1018,6 +1018,11 @@ async fn tls_on_postgres() {
         ("localhost", "ssl=true&sslrootcert=ISSUER", true),
         ("localhost", "ssl=true", false),
         ("localhost", "sslmode=sometimes", false),
+        (
+            "127.0.0.1",
+            "sslmode=disable&channel_binding=require",
+            false,
+        ),
     ];
     tls(Which::Postgres, &cases).await;
 }

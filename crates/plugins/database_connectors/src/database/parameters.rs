@@ -27,8 +27,9 @@ const ONLY_FALSE: &str = "the connector behaves as with `false`; remove it";
 const ONLY_TRUE: &str = "the connector behaves as with `true`; remove it";
 
 const POSTGRES: Parameters = Parameters {
-    obeyed: "ApplicationName connectTimeout currentSchema loadBalanceHosts loginTimeout options \
-         readOnly ssl sslcert sslkey sslmode sslrootcert targetServerType",
+    obeyed: "ApplicationName channelBinding channel_binding connectTimeout currentSchema \
+         loadBalanceHosts loginTimeout options readOnly ssl sslcert sslkey sslmode sslrootcert \
+         targetServerType",
     without_effect: &[
         (
             "adaptiveFetch assumeMinServerVersion autosave binaryTransfer cleanupSavepoints \
@@ -70,11 +71,6 @@ const POSTGRES: Parameters = Parameters {
             &[],
             "no such parameter for TLS exists; use `sslmode`, `sslrootcert`, `sslcert` and \
              `sslkey`",
-        ),
-        (
-            "channelBinding channel_binding",
-            &["disable", "prefer"],
-            "the connector cannot require it; remove it, and use `sslmode=verify-full`",
         ),
         (
             "gssEncMode",

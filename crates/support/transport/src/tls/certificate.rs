@@ -82,7 +82,8 @@ pub struct CertificateFields<'a> {
     signed: &'a [u8],
     /// The algorithm as the signed part names it.
     signed_algorithm: &'a [u8],
-    signature_algorithm: &'a [u8],
+    /// The content of its `AlgorithmIdentifier`, which begins with the encoded OID.
+    pub signature_algorithm: &'a [u8],
     signature: &'a [u8],
     pub(super) issuer: &'a [u8],
     not_before: i64,

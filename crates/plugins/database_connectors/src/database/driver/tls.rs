@@ -85,9 +85,17 @@ impl Tls {
         Ok(Self(Arc::new(config).into()))
     }
 
-    pub(super) async fn connect(&self, host: &str, socket: TcpStream) -> io::Result<Stream> {
+    /// Also returns the server's certificate in DER.
+    pub(super) async fn connect(
+        &self,
+        host: &str,
+        socket: TcpStream,
+    ) -> io::Result<(Stream, Vec<u8>)> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        Ok(Box::new(self.0.connect(name, socket).await?))
+        let stream = self.0.connect(name, socket).await?;
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let certificate = chain.first().map(|it| it.to_vec()).unwrap_or_default();
+        Ok((Box::new(stream), certificate))
     }
 }
 

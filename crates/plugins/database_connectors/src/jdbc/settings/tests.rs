@@ -292,12 +292,7 @@ fn parameters_are_obeyed_named_or_refused() {
         &[],
         "`connection.url?...` has no effect",
     );
-    check_review(&postgres("channelBinding=prefer"), &[], "");
-    check_review(
-        &postgres("channelBinding=require"),
-        &[],
-        &refused("channelBinding"),
-    );
+    check_review(&postgres("channelBinding=require"), &[], "");
     check_review(&postgres("sslmod=require"), &[], &refused("sslmod"));
     check_review(
         &postgres("sslpassword=secret"),

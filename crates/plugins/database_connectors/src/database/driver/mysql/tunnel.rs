@@ -90,7 +90,7 @@ impl Tunnel {
         request[1] |= SSL;
         write(&mut server, 1, request).await?;
 
-        let mut server = tls.connect(host, server).await?;
+        let (mut server, _) = tls.connect(host, server).await?;
         write(&mut server, 2, &response).await?;
         authenticate(&mut client, &mut server).await?;
         tokio::spawn(async move { copy_bidirectional(&mut client, &mut server).await });

@@ -13,16 +13,18 @@ use bytes::{Buf, BytesMut};
 use postgres_protocol::{
     authentication::{
         md5_hash,
-        sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256},
+        sasl::{ChannelBinding, SCRAM_SHA_256, SCRAM_SHA_256_PLUS, ScramSha256},
     },
     message::frontend,
 };
 use rand::seq::SliceRandom;
+use ring::digest::{SHA256, SHA384, SHA512, digest};
 use std::{io, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     time::timeout,
 };
+use transport::tls::CertificateFields;
 
 /// Connects to the first host that has the role which `targetServerType` asks for.
 pub(super) async fn connect(address: &Address, is_replication: bool) -> Result<Session, Error> {
@@ -162,6 +164,38 @@ fn encryption(address: &Address) -> Result<(&'static [bool], Tls), Error> {
     Ok((attempts, Tls::new(verification, file, identity)?))
 }
 
+/// Returns whether the login must prove that both ends have the same TLS connection.
+fn requires_binding(address: &Address) -> Result<bool, Error> {
+    let written = address
+        .parameter("channelBinding")
+        .or(address.parameter("channel_binding"));
+    match written.map(str::to_ascii_lowercase).as_deref() {
+        None | Some("disable" | "prefer") => Ok(false),
+        Some("require") => Ok(true),
+        Some(other) => Err(Error::refused(format!(
+            "channelBinding=`{other}` is not one of disable, prefer or require"
+        ))),
+    }
+}
+
+/// Returns `tls-server-end-point` (RFC 5929): a certificate's hash by the function of its signature.
+fn end_point(certificate: &[u8]) -> Vec<u8> {
+    const RSA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01";
+    const ECDSA: &[u8] = b"\x06\x08\x2a\x86\x48\xce\x3d\x04\x03";
+
+    let named = CertificateFields::parse(certificate).map(|it| it.signature_algorithm);
+    let variant = |family: &[u8]| named?.strip_prefix(family)?.first().copied();
+    let function = match (variant(RSA), variant(ECDSA)) {
+        (Some(12), _) | (_, Some(3)) => &SHA384,
+        (Some(13), _) | (_, Some(4)) => &SHA512,
+        _ => &SHA256,
+    };
+    digest(function, certificate).as_ref().to_vec()
+}
+
+/// A connection, and the server's certificate if it has TLS.
+type Channel = (Stream, Option<Vec<u8>>);
+
 struct Login<'a> {
     address: &'a Address,
     host: &'a (String, u16),
@@ -173,10 +207,11 @@ impl Login<'_> {
     /// `pg_hba.conf` can refuse a connection with TLS that it allows without.
     async fn try_each(&self, attempts: &[bool]) -> Result<Session, Error> {
         let may_be_plain = attempts.contains(&false);
-        let (stream, is_encrypted) = self.open(attempts.contains(&true), may_be_plain).await?;
-        match self.log_in(stream).await {
+        let channel = self.open(attempts.contains(&true), may_be_plain).await?;
+        let is_encrypted = channel.1.is_some();
+        match self.log_in(channel).await {
             Err(error) if is_encrypted && may_be_plain && error.message.contains("pg_hba.conf") => {
-                self.log_in(self.open(false, true).await?.0)
+                self.log_in(self.open(false, true).await?)
                     .await
                     .map_err(|_| error)
             }
@@ -184,7 +219,7 @@ impl Login<'_> {
         }
     }
 
-    async fn open(&self, wants_tls: bool, may_be_plain: bool) -> Result<(Stream, bool), Error> {
+    async fn open(&self, wants_tls: bool, may_be_plain: bool) -> Result<Channel, Error> {
         let open = async {
             let mut socket = dial(self.host).await?;
             if wants_tls {
@@ -192,7 +227,8 @@ impl Login<'_> {
                 frontend::ssl_request(&mut request);
                 socket.write_all(&request).await?;
                 if socket.read_u8().await? == b'S' {
-                    return Ok((self.tls.connect(&self.host.0, socket).await?, true));
+                    let (stream, certificate) = self.tls.connect(&self.host.0, socket).await?;
+                    return Ok((stream, Some(certificate)));
                 }
                 if !may_be_plain {
                     return Err(io::Error::other(
@@ -202,16 +238,22 @@ impl Login<'_> {
             }
 
             let plain: Stream = Box::new(socket);
-            Ok((plain, false))
+            Ok((plain, None))
         };
         open.await
             .map_err(|error| Error::unreachable(self.address, error))
     }
 
-    async fn log_in(&self, stream: Stream) -> Result<Session, Error> {
+    async fn log_in(&self, (stream, certificate): Channel) -> Result<Session, Error> {
         let address = self.address;
         let failed =
             |error: io::Error| Error::refused(format!("cannot log in to {address}: {error}"));
+        let binding = match (requires_binding(address)?, certificate) {
+            (false, _) => None,
+            (true, Some(certificate)) => Some(end_point(&certificate)),
+            (true, None) => return Err(failed(io::Error::other("channel binding needs TLS"))),
+        };
+
         let user = address.user.clone().or_else(|| std::env::var("USER").ok());
         let user = user.ok_or_else(|| failed(io::Error::other("no user is set")))?;
         let mut options = address.parameter("options").unwrap_or_default().to_owned();
@@ -248,6 +290,7 @@ impl Login<'_> {
         let mut authentication = Authentication {
             user: &user,
             password: address.password.as_deref(),
+            binding,
             scram: None,
         };
         loop {
@@ -270,7 +313,7 @@ impl Login<'_> {
                     });
                 }
                 (b'K', mut body) => session.process_id = body.try_get_i32().ok(),
-                (b'Z', _) if authentication.scram.is_none() => return Ok(session),
+                (b'Z', _) if authentication.is_complete() => return Ok(session),
                 (b'Z', _) => {
                     return Err(failed(io::Error::other(
                         "the server has not proved that it knows the password",
@@ -282,14 +325,26 @@ impl Login<'_> {
     }
 }
 
+fn offers(mechanisms: &[u8], wanted: &str) -> bool {
+    mechanisms
+        .split(|byte| *byte == 0)
+        .any(|name| name == wanted.as_bytes())
+}
+
 struct Authentication<'a> {
     user: &'a str,
     password: Option<&'a str>,
+    /// The hash of the server's certificate, until an exchange that must be bound to it begins.
+    binding: Option<Vec<u8>>,
     /// An exchange that has begun, until the server has proved itself.
     scram: Option<ScramSha256>,
 }
 
 impl Authentication<'_> {
+    fn is_complete(&self) -> bool {
+        self.binding.is_none() && self.scram.is_none()
+    }
+
     /// Responds to a request for authentication.
     fn respond(&mut self, mut request: &[u8], response: &mut BytesMut) -> io::Result<()> {
         const OK: i32 = 0;
@@ -301,7 +356,19 @@ impl Authentication<'_> {
         let missing = || io::Error::other("the server asks for a password, and none is set");
         let password = self.password.map(str::as_bytes).ok_or_else(missing);
 
-        match (request.try_get_i32()?, &mut self.scram) {
+        let method = request.try_get_i32()?;
+        if let Some(hash) = self.binding.take() {
+            if method != SASL || !offers(request, SCRAM_SHA_256_PLUS) {
+                return Err(io::Error::other(
+                    "channel binding is required, and the server does not offer it",
+                ));
+            }
+            let binding = ChannelBinding::tls_server_end_point(hash);
+            let scram = self.scram.insert(ScramSha256::new(password?, binding));
+            return frontend::sasl_initial_response(SCRAM_SHA_256_PLUS, scram.message(), response);
+        }
+
+        match (method, &mut self.scram) {
             (OK, _) => Ok(()),
             (CLEARTEXT, None) => frontend::password_message(password?, response),
             (MD5, None) => {
@@ -312,11 +379,7 @@ impl Authentication<'_> {
                 );
                 frontend::password_message(hash.as_bytes(), response)
             }
-            (SASL, None)
-                if request
-                    .split(|byte| *byte == 0)
-                    .any(|name| name == SCRAM_SHA_256.as_bytes()) =>
-            {
+            (SASL, None) if offers(request, SCRAM_SHA_256) => {
                 let scram = self
                     .scram
                     .insert(ScramSha256::new(password?, ChannelBinding::unsupported()));
