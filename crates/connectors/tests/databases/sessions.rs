@@ -192,6 +192,28 @@ async fn statements_fit_the_largest_packet() {
     );
 }
 
+#[tokio::test]
+#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
+async fn statements_for_a_wide_table_fit_the_largest_packet() {
+    let names: [String; 101] = std::array::from_fn(|index| format!("c{index}"));
+    let database = Database::on(&UNUSUAL).await;
+    database
+        .run(&format!("CREATE TABLE wide ({} int)", names.join(" int, ")))
+        .await;
+
+    let row = |id: i64| {
+        json(
+            "wide",
+            id,
+            names.each_ref().map(|it| (it.as_str(), id.into())),
+        )
+    };
+    let rows = Vec::from_iter((0..256).map(row));
+    let mut task = sink(&settings(&database, &[("max.retries", "0")])).await;
+    assert!(task.put(&rows).await.unwrap().rejected.is_empty());
+    assert_eq!(database.rows("SELECT count(*) FROM wide").await, ["256"]);
+}
+
 /// The first row has 12:00 on the server's clock. Confluent's connector stores that as 12:00 in
 /// UTC, and earlier releases stored the instant.
 #[tokio::test]

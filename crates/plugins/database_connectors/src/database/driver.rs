@@ -329,6 +329,10 @@ impl Part {
     }
 }
 
+/// What a parameter of MySQL takes beside its value: its type and its length, or the text of a
+/// number.
+pub(crate) const MYSQL_PARAMETER_BYTES: usize = 80;
+
 /// About how many bytes a row takes.
 pub(crate) fn size(row: &[Cell]) -> usize {
     let long = row.iter().map(|cell| match cell {

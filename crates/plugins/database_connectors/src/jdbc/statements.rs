@@ -95,7 +95,7 @@ fn in_steps(steps: &[(String, Vec<usize>)], rows: &[Row], writes: &mut Vec<Write
 fn as_arrays(sql: &str, arrays: &[ElementType], rows: Vec<Row>, writes: &mut Vec<Write>) {
     let mut rows = rows.into_iter();
     while rows.len() > 0 {
-        let count = fitting(rows.as_slice(), rows.len().min(MAX_ARRAY_ROWS));
+        let count = fitting(rows.as_slice(), rows.len().min(MAX_ARRAY_ROWS), 0);
         writes.push(Write {
             sql: sql.to_owned(),
             parameters: rows.by_ref().take(count).collect(),
@@ -106,6 +106,12 @@ fn as_arrays(sql: &str, arrays: &[ElementType], rows: Vec<Row>, writes: &mut Vec
 
 fn as_values(shape: &Shape, quoting: Quoting, rows: Vec<Row>, writes: &mut Vec<Write>) {
     let columns = shape.columns().count();
+    let row_overhead = if quoting.dialect == Dialect::Mysql {
+        columns * driver::MYSQL_PARAMETER_BYTES
+    } else {
+        0
+    };
+
     let mut rows = rows.into_iter();
     let mut last_count = 0;
     while rows.len() > 0 {
@@ -114,7 +120,7 @@ fn as_values(shape: &Shape, quoting: Quoting, rows: Vec<Row>, writes: &mut Vec<W
         } else {
             1
         };
-        let count = fitting(rows.as_slice(), limit);
+        let count = fitting(rows.as_slice(), limit, row_overhead);
         let parameters = rows.by_ref().take(count).flatten().collect();
         match writes.last_mut() {
             Some(write) if count == last_count => write.parameters.push(parameters),
@@ -125,11 +131,11 @@ fn as_values(shape: &Shape, quoting: Quoting, rows: Vec<Row>, writes: &mut Vec<W
 }
 
 /// Halves a number of rows until they fit into one statement.
-fn fitting(rows: &[Row], mut count: usize) -> usize {
+fn fitting(rows: &[Row], mut count: usize, row_overhead: usize) -> usize {
     while count > 1
         && rows[..count]
             .iter()
-            .map(|row| driver::size(row))
+            .map(|row| driver::size(row) + row_overhead)
             .sum::<usize>()
             > MAX_STATEMENT_BYTES
     {

@@ -196,11 +196,7 @@ impl Server {
     }
 
     async fn write_row(&mut self, sql: &str, row: &[Cell]) -> Result<(), Error> {
-        /// What a parameter takes beside its value: its type and its length, or the text of a
-        /// number.
-        const OVERHEAD: usize = 80;
-
-        let bytes = size(row) + OVERHEAD * row.len();
+        let bytes = size(row) + super::MYSQL_PARAMETER_BYTES * row.len();
         let limit = self.max_packet_bytes;
         if bytes > limit {
             let message = format!(
