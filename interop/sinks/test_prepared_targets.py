@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
-from sinks import await_rows, execute, notices, results
+from sinks import await_rows, await_status, execute, notices, results
 from targets import MariaDb, Postgres, Sqlite, Target
 
 from suitekit.processes import run
@@ -103,6 +103,21 @@ def test_a_role_that_cannot_skip_triggers_is_refused(dev, postgres, name, forum)
     postgres.query(refusal.value.diag.message_primary.split("run: ")[1])
     dev.query(create)
     assert set(results(dev, name).values()) == {"equal"}
+
+
+def test_the_table_for_the_state_is_named_if_it_cannot_be_created(dev, name):
+    target = Postgres()
+    try:
+        target.query(
+            f"CREATE TABLE {name} (id int PRIMARY KEY);"
+            "CREATE ROLE writer LOGIN IN ROLE pg_read_all_data, pg_write_all_data"
+        )
+        into = target.into.replace("ada@", "writer@")
+        execute(dev, f"CREATE TABLE {name} (id int PRIMARY KEY)", f"INSERT INTO {name} VALUES (1)")
+        dev.query(f"CREATE SINK {name} FROM {name} INTO {into}")
+        await_status(dev, name, "_mainstem_sinks")
+    finally:
+        target.stop()
 
 
 def test_each_trigger_is_named(dev, target, name):

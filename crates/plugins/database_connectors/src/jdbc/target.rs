@@ -334,7 +334,13 @@ impl Connection {
         {
             // Another sink may have been faster.
             Err(error) if self.database.describe(&name).await?.is_none() => {
-                Err(schema_error.unwrap_or(error))
+                let mut error = schema_error.unwrap_or(error);
+                error.message = format!(
+                    "cannot create {}, in which the sink keeps its state: {}",
+                    self.sql.quoting.table(&name),
+                    error.message
+                );
+                Err(error)
             }
             _ => Ok(()),
         }
