@@ -55,11 +55,13 @@ pub(super) fn run_documents(session: &mut Session<'_>) -> Result<()> {
     };
     let search = OpenSearch::start(&home, &session.folder("opensearch"), &session.logs()?)?;
 
-    let mut python = python(session.tools);
-    python
-        .env("OPENSEARCH_URL", &search.url)
-        .env("MONGOD", session.tools.root.join("mongodb/bin/mongod"));
-    pytest::check(session, &mut python, "test_documents.py");
+    for tests in ["test_documents.py", "test_default_pipelines.py"] {
+        let mut python = python(session.tools);
+        python
+            .env("OPENSEARCH_URL", &search.url)
+            .env("MONGOD", session.tools.root.join("mongodb/bin/mongod"));
+        pytest::check(session, &mut python, tests);
+    }
     Ok(())
 }
 

@@ -1364,16 +1364,19 @@ const SUITES: &[Suite] = &[
     },
     Suite {
         name: "sinks-documents",
-        about: "CREATE SINK into MongoDB and OpenSearch",
+        about: "CREATE SINK into MongoDB and OpenSearch, and copies with default settings",
         areas: &[areas::SINKS],
         set: Set::All,
         needs: &[
             Need::PostgresClients,
             Need::Pytest,
+            Need::Databases,
+            Need::FileJudges,
+            Need::Iceberg,
             Need::Mongodb,
             Need::OpenSearch,
         ],
-        minutes: 3,
+        minutes: 6,
         run: sinks::run_documents,
         ..DEFAULTS
     },
