@@ -9,7 +9,6 @@ mod firestore;
 mod names;
 mod realtime;
 mod tree;
-mod unchanged;
 
 use connect_api::{
     config_def::{

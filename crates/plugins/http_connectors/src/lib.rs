@@ -7,3 +7,4 @@ pub mod elasticsearch;
 pub mod firebase;
 pub mod http;
 pub mod snowflake;
+mod unchanged;

@@ -170,9 +170,9 @@ async fn skipped_documents_and_placeholders_leave_a_trace() {
             .1,
     )
     .await;
-    inserts.put(&batch).await.unwrap();
+    let rejected = inserts.put(&batch).await.unwrap().rejected;
+    assert_rejected(&rejected, &[(0, "write.method=upsert")]);
     assert_eq!(inserts.progress().dropped_records, 1);
-    assert!(inserts.progress().warnings[0].contains("`text`"));
 
     let (index, settings) = Index::start(&[("write.method", "upsert")]).await;
     task(&sink(), &settings).await.put(&batch).await.unwrap();

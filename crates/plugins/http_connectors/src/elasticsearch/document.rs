@@ -1,6 +1,7 @@
 //! Pure: turns a record into an action of the bulk API.
 
 use super::{mapping::Mapping, origin::Successor};
+use crate::unchanged;
 use connect_api::{Error, Result, config_def::Config, record::SinkRecord};
 use connector_support::service::{choice, endpoint, json, refusal};
 use schema::data::{Value, View};
@@ -103,17 +104,6 @@ impl Layout {
     /// Whether the id or the version comes from the offset.
     pub(super) fn uses_offsets(&self, topic: &str) -> bool {
         self.has_offset_versions(topic) || self.ignores_key.holds(topic) && !self.has_generated_ids
-    }
-
-    /// Returns a field whose stored value a record replaces by the placeholder of change data
-    /// capture.
-    pub(super) fn overwritten_field(&self, record: &SinkRecord) -> Option<String> {
-        let members = json::members(record.record.value.view())
-            .filter(|_| self.operation == Operation::Index && self.reads_keys())?;
-        members
-            .into_iter()
-            .find(|(_, value)| connect_api::placeholder::is_placeholder(*value))
-            .map(|(name, _)| name.into_owned())
     }
 
     /// Returns the mapping that a new index gets for this record.
@@ -225,8 +215,15 @@ impl Layout {
         }
 
         if self.operation == Operation::Update {
-            members.retain(|(_, value)| !connect_api::placeholder::is_placeholder(*value));
+            members = unchanged::leave_out(members);
         }
+        let replaces = self.operation == Operation::Index
+            && self.reads_keys()
+            && !self.ignores_key.holds(&record.record.topic);
+        if replaces {
+            unchanged::refuse(&members, "write.method=upsert")?;
+        }
+
         let is_mapped = !self.ignores_schema.holds(&record.record.topic);
         json::text(|out| {
             out.object(members, |out, (name, member)| {

@@ -48,7 +48,6 @@ pub(super) struct Task {
     /// Partitions whose logs have lost their ends, so that their offsets come again with other
     /// records.
     truncated: Vec<TopicPartition>,
-    has_seen_placeholder: bool,
     accepted: AcceptedLosses,
     progress: Progress,
     max_actions: usize,
@@ -104,7 +103,6 @@ impl Task {
             topic_ids: HashMap::new(),
             watch: IndexWatch::default(),
             truncated: Vec::new(),
-            has_seen_placeholder: false,
             accepted: AcceptedLosses::default(),
             progress: Progress::default(),
             max_actions: config.count("batch.size"),
@@ -472,18 +470,6 @@ impl SinkTask for Task {
                     Err(error) => {
                         dropped += self.on_invalid.apply(&mut reply, records, position, error);
                     }
-                }
-
-                if !self.has_seen_placeholder
-                    && let Some(field) = self.layout.overwritten_field(record)
-                {
-                    let warning = format!(
-                        "the placeholder for an unchanged value replaces the field `{field}`; \
-                         set write.method=upsert"
-                    );
-                    tracing::warn!(partition = %record.at, offset = record.offset, "{warning}");
-                    self.has_seen_placeholder = true;
-                    self.show(warning);
                 }
             }
 

@@ -2,7 +2,8 @@
 //!
 //! Firestore refuses a whole commit for one bad document, so its rules are checked here first.
 
-use super::{names, unchanged};
+use super::names;
+use crate::unchanged;
 use connect_api::{Error, Result, record::SinkRecord};
 use connector_support::service::json::{self, Json, Member};
 use schema::data::{Value, View};
@@ -50,7 +51,7 @@ impl Layout {
         if self.merges {
             members = unchanged::leave_out(members);
         } else {
-            unchanged::refuse(&members)?;
+            unchanged::refuse(&members, "insert.mode=update")?;
         }
 
         let mut encoder = Encoder {

@@ -1,7 +1,8 @@
 //! Pure: turns records into one update of the Realtime Database, which names many paths and is
 //! atomic.
 
-use super::{names, unchanged};
+use super::names;
+use crate::unchanged;
 use connect_api::{Error, Result, record::SinkRecord};
 use connector_support::service::json::{self, Json};
 use schema::data::{Value, View};
@@ -71,7 +72,8 @@ impl Change {
         let depth = depth + parts.len();
         check(value, depth)?;
         if mode == Mode::Set {
-            unchanged::refuse(&json::members(value).unwrap_or_default())?;
+            let members = json::members(value).unwrap_or_default();
+            unchanged::refuse(&members, "insert.mode=update")?;
         }
 
         let encode = |view| json::text(|json| json::write(json, view, &scalar));
