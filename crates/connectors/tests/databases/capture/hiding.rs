@@ -13,6 +13,7 @@ async fn a_rule_that_hides_nothing_stops_the_task(which: Which) {
         (("column.exclude.list", "p.ssn"), "matches no column"),
         (("column.mask.with.4.chars", "NS.p.sn"), "matches no column"),
         (("column.mask.with.4.chars", "NS.p.id"), "in the key"),
+        (("column.exclude.list", "NS.p.id"), "in the key"),
         (("column.mask.with.4.chars", "NS.p.card"), "is no text"),
     ] {
         let settings = settings(&database, &[rule]);

@@ -104,3 +104,20 @@ pub(super) fn check_table(description: &Description, settings: &Settings) -> Res
     known.insert(id.clone(), columns.clone());
     Ok(())
 }
+
+/// Fails if an excluded column would be in the key of events, where that setting does not act.
+pub(super) fn check_key(
+    description: &Description,
+    key: &[usize],
+    settings: &Settings,
+) -> Result<()> {
+    let Description { id, columns, .. } = description;
+    let mut names = key.iter().map(|at| format!("{id}.{}", columns[*at].name));
+    match names.find(|name| settings.columns.exclude.matches(name)) {
+        Some(name) => Err(Error::new(format!(
+            "`{name}` cannot be excluded, because it is in the key of events; choose another key \
+             with message.key.columns, or take it out of column.exclude.list"
+        ))),
+        None => Ok(()),
+    }
+}

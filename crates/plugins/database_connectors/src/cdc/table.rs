@@ -128,7 +128,9 @@ impl Table {
             Ok::<_, Error>((fields, schema))
         };
 
-        let (key, key_schema) = build(&key_columns(&description, settings), true)?;
+        let key = key_columns(&description, settings);
+        hiding::check_key(&description, &key, settings)?;
+        let (key, key_schema) = build(&key, true)?;
         let (fields, row) = build(&value_columns(&description, settings), false)?;
         let row = Arc::new(row.with_name(name("Value")).optional());
         let envelope = Schema::structure()
