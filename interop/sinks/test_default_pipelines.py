@@ -5,6 +5,7 @@ Each target equals its source through kills. At a change that no target can foll
 
 import json
 import os
+import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -17,7 +18,7 @@ from sinks import DurableDev, Record
 from targets import MariaDb, Postgres, Target
 
 from suitekit.processes import CommandError, kill
-from suitekit.servers import start_postgres
+from suitekit.servers import MAINSTEM, start_postgres
 from suitekit.waiting import until, until_matches
 from suitekit.web import fetch
 
@@ -213,3 +214,9 @@ def test_a_renamed_secret_column_stops_the_capture(pipeline: Pipeline) -> None:
     pipeline.crash()
     until("the next refusal", lambda: "FAILED" in pipeline.status(), ignoring=(OSError,))
     pipeline.check_secrecy()
+
+
+def test_deleting_a_capture_names_its_slot(pipeline: Pipeline) -> None:
+    command = [MAINSTEM, "connect", "delete", "capture", "--url", pipeline.dev.addresses["connect"]]
+    said = subprocess.run(command, capture_output=True, text=True, check=True).stderr
+    assert ("pg_drop_replication_slot('debezium')" in said) == (pipeline.origin.schema == "public")

@@ -268,9 +268,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::Stop(Names { names, worker }) => {
             each(worker, &names, &Method::PUT, "stop", "stopped")
         }
-        Command::Delete(Names { names, worker }) => {
-            each(worker, &names, &Method::DELETE, "", "deleted")
-        }
+        Command::Delete(Names { names, worker }) => delete(worker, &names),
         Command::Offsets(arguments) => offsets(arguments),
         Command::Validate(arguments) => validate(arguments),
         Command::Preview(arguments) => preview(arguments),
@@ -289,10 +287,37 @@ fn each(
     let api = Api::new(worker)?;
     for name in names {
         let path = format!("{}/{what}", connector_path(name));
-        api.send(method.clone(), path.trim_end_matches('/'), None)?;
+        api.send(method.clone(), &path, None)?;
         output::say(&format!("{done} {name}"))?;
     }
     Ok(())
+}
+
+fn delete(worker: WorkerArguments, names: &[String]) -> Result<(), Failure> {
+    let api = Api::new(worker)?;
+    for name in names {
+        let path = connector_path(name);
+        // Whoever may delete a connector need not be allowed to read it.
+        let config = api.send(Method::GET, &format!("{path}/config"), None);
+        api.send(Method::DELETE, &path, None)?;
+        output::say(&format!("deleted {name}"))?;
+
+        if let Some(slot) = config.as_ref().ok().and_then(remaining_slot) {
+            note!(
+                "warning: PostgreSQL keeps its log for the slot of {name}, if it has made one, \
+                 until you run there: SELECT pg_drop_replication_slot('{slot}');"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Returns the replication slot that outlasts a connector with this configuration.
+fn remaining_slot(config: &Value) -> Option<&str> {
+    let class = config["connector.class"].as_str()?.rsplit('.').next()?;
+    let has_slot = matches!(class, "PostgresConnector" | "Postgres");
+    let drops_slot = config["slot.drop.on.stop"] == "true";
+    (has_slot && !drops_slot).then(|| config["slot.name"].as_str().unwrap_or("debezium"))
 }
 
 fn reassign(worker: WorkerArguments) -> Result<(), Failure> {
