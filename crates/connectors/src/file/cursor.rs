@@ -36,6 +36,8 @@ pub(super) struct Cursor {
     pub(super) state: State,
     /// How much of the file the last read has left.
     pub(super) unread_bytes: Option<u64>,
+    /// Whether the file of an earlier position has vanished, with whatever was unread in it.
+    pub(super) has_lost_file: bool,
 }
 
 /// What the last read found behind its lines.
@@ -230,6 +232,7 @@ impl Cursor {
             named => self.rotated(Path::new(name)).or_else(|| {
                 let file = named?;
                 let position = std::mem::take(self).position;
+                self.has_lost_file = true;
                 tracing::warn!(
                     file = name,
                     position,
@@ -390,6 +393,16 @@ mod tests {
         fs::copy(log.path("app.log"), log.path("app.log.1")).unwrap();
         fs::write(log.path("app.log"), "longer\n").unwrap();
         assert_eq!(log.lines(), ["b", "longer"]);
+        assert!(!log.cursor.has_lost_file);
+    }
+
+    #[test]
+    fn a_log_that_is_cut_without_a_copy_may_have_lost_lines() {
+        let mut log = Log::new("a\n");
+        log.append("app.log", "unread\n");
+        fs::write(log.path("app.log"), "new\n").unwrap();
+        assert_eq!(log.lines(), ["new"]);
+        assert!(log.cursor.has_lost_file);
     }
 
     #[test]

@@ -227,6 +227,13 @@ impl connector::SourceTask for Task {
             // A poll waits for the next line.
             Input::Standard => progress.contact_interval = Duration::MAX,
         }
+
+        // That is no loss, because people also overwrite a file whose lines are all sent.
+        if self.place.has_lost_file {
+            let warning = "the file was replaced or cut, and is read from its beginning; lines \
+                 that were unread then are missing. To rotate it, keep the old file beside it";
+            progress.warnings.push(warning.to_owned());
+        }
         progress
     }
 
