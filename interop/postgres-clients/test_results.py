@@ -5,6 +5,7 @@ import json
 import re
 import struct
 import subprocess
+import urllib.error
 import urllib.request
 from decimal import Decimal
 from functools import cache
@@ -148,8 +149,15 @@ class Results(Case):
             with post("sql", path, {"ksql": "SHOW TABLES;"}) as response:
                 self.assertIn(name, [it["name"] for it in json.load(response)[0]["tables"]])
 
+        query = {"sql": "SELECT * FROM rain;"}
+        with self.assertRaises(urllib.error.HTTPError) as refused:
+            post("sql", "/query-stream", query)
+        with refused.exception as response:
+            self.assertIn(b"mainstem.sql.dialect", response.read())
+
+        chosen = {**query, "properties": {"mainstem.sql.dialect": "postgres"}}
         for flags, types in [("", None), ("?adhoc=true", ["numeric(4,1)", "text"])]:
-            with post("sql", f"/query-stream{flags}", {"sql": "SELECT * FROM rain;"}) as response:
+            with post("sql", f"/query-stream{flags}", chosen) as response:
                 self.assertEqual(json.loads(response.readline()).get("postgresTypes"), types)
 
     def test_a_drivers_own_queries_work_in_every_dialect(self) -> None:

@@ -239,7 +239,8 @@ class OwnRules(TableCase):
         self.assertEqual(
             json.loads(fetch(f"{url}/ksql", {"ksql": script}))[1]["rows"], [["6", None]]
         )
-        self.assertIn("[6,null]", fetch(f"{url}/query-stream", {"sql": "SELECT * FROM a;"}))
+        query = {"sql": "SELECT * FROM a;", "properties": {"mainstem.sql.dialect": "postgres"}}
+        self.assertIn("[6,null]", fetch(f"{url}/query-stream", query))
         self.assertNotIn("problem", fetch(f"{url}/console/check", {"ksql": script}))
 
     def test_explain_shows_the_same_plan_at_the_prompt(self) -> None:

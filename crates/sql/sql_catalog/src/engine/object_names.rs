@@ -155,7 +155,7 @@ impl Engine {
     }
 
     /// Returns a stored table or a source that a statement of ksqlDB's dialect reads.
-    pub fn stored_source(&self, statement: &Statement) -> Option<String> {
+    fn stored_source(&self, statement: &Statement) -> Option<String> {
         let is_stored = |name: &String| self.postgres_view(name).is_some_and(|it| !it.has_query());
         self.possible_views(statement).into_iter().find(is_stored)
     }
@@ -167,8 +167,9 @@ impl Engine {
                 "{name} is a table that only PostgreSQL's dialect reads."
             ));
             return Err(error.advise(
-                "To follow its changes, use SUBSCRIBE or a materialized view. To write them to a \
-                 topic, use CREATE SINK name FROM (SELECT ...) INTO KAFKA. To copy its rows \
+                "To query it, set 'mainstem.sql.dialect' to 'postgres'. To follow its changes, \
+                 use SUBSCRIBE or a materialized view. To write them to a topic, use \
+                 CREATE SINK name FROM (SELECT ...) INTO KAFKA. To copy its rows \
                  once, name the schema: CREATE TABLE public.NAME AS SELECT ...",
             ));
         }

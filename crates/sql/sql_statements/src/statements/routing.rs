@@ -94,7 +94,7 @@ impl<'a> Router<'a> {
     fn route_text<'t>(&self, ksql: KsqlText<'t>) -> Result<Route<'t>> {
         let piece = ksql.text;
         if is_adhoc_query(piece) {
-            return Ok(Route::Query(self.query_dialect(&ksql), ksql));
+            return Ok(Route::Query(self.dialect(), ksql));
         }
         let Ok(text) = self.engine.substitute(piece, self.session) else {
             return Ok(Route::Ksql(ksql));
@@ -125,25 +125,13 @@ impl<'a> Router<'a> {
                     text,
                 }),
             None if let Some(query) = explained_query(&text) => self
-                .explanation(&text, &KsqlText::new(query))
+                .explanation(&text, query)
                 .map(PostgresStatement::Definition),
             None => self
                 .definition(&ksql, text)?
                 .map(PostgresStatement::Definition),
         };
         Ok(statement.map_or(Route::Ksql(ksql), Route::Postgres))
-    }
-
-    /// Returns the dialect of a SELECT without EMIT.
-    fn query_dialect(&self, query: &KsqlText<'_>) -> Dialect {
-        match Dialect::chosen(self.engine, self.session) {
-            Some(chosen) => chosen,
-            // ksqlDB's dialect cannot read a stored table, but its clients can write one.
-            None if self.entrance == Dialect::Ksql && !self.reads_stored_table(query) => {
-                Dialect::Ksql
-            }
-            None => Dialect::Postgres,
-        }
     }
 
     /// Whether a statement that writes rows has PostgreSQL's dialect. Its table decides.
@@ -171,10 +159,10 @@ impl<'a> Router<'a> {
     }
 
     /// EXPLAIN has the dialect of its query.
-    fn explanation(&self, text: &str, query: &KsqlText<'_>) -> Option<ViewRequest> {
-        (self.query_dialect(query) == Dialect::Postgres).then(|| ViewRequest {
+    fn explanation(&self, text: &str, query: &str) -> Option<ViewRequest> {
+        (self.dialect() == Dialect::Postgres).then(|| ViewRequest {
             text: text.to_owned(),
-            statement: Statement::Inspect(Inspection::QueryPlan(query.text.to_owned())),
+            statement: Statement::Inspect(Inspection::QueryPlan(query.to_owned())),
         })
     }
 
@@ -354,13 +342,6 @@ impl<'a> Router<'a> {
 
     fn parse_in_ksql(&self, piece: &KsqlText<'_>) -> Option<Arc<ParsedStatement>> {
         piece.parse(self.engine, self.session).ok()
-    }
-
-    fn reads_stored_table(&self, query: &KsqlText<'_>) -> bool {
-        self.engine.objects().stored_tables().next().is_some()
-            && self
-                .parse_in_ksql(query)
-                .is_some_and(|it| self.engine.stored_source(&it.statement).is_some())
     }
 
     fn names_stored_table(&self, name: &Name) -> bool {
