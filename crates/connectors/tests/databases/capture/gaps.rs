@@ -198,9 +198,28 @@ async fn a_promoted_standby_that_lagged_is_a_loss() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
-async fn the_status_names_columns_whose_copy_would_differ() {
+async fn a_generated_column_stops_the_task_until_it_is_excluded() {
     let database = database(Which::Postgres).await;
     let (mut capture, _) = started(&database, &[]).await;
+    database
+        .run(
+            "ALTER TABLE t ADD twice int GENERATED ALWAYS AS (2 * id) STORED; INSERT INTO t VALUES \
+             (2)",
+        )
+        .await;
+    let error = capture.failure().await;
+    assert!(error.to_string().contains("`public.t.twice`"), "{error}");
+
+    let excluding = settings(&database, &[("column.exclude.list", "public.t.twice")]);
+    capture = Capture::start(&excluding, &capture.offsets).await;
+    capture.until_line("t c 2").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn the_status_names_columns_whose_copy_would_differ() {
+    let database = database(Which::Postgres).await;
+    let (mut capture, _) = started(&database, &[("column.include.list", ".*")]).await;
     database
         .run(
             "ALTER TABLE t ADD n int DEFAULT 5, ADD twice int GENERATED ALWAYS AS (2 * id) STORED; \

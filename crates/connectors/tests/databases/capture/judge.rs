@@ -59,7 +59,7 @@ macro_rules! cases {
 }
 
 cases! {
-    postgres_types: Postgres, "postgres-types", [];
+    postgres_types: Postgres, "postgres-types", [("column.include.list", ".*")];
     postgres_types_as_text: Postgres, "postgres-types", [
         ("decimal.handling.mode", "string"), ("time.precision.mode", "isostring"), ("binary.handling.mode", "hex"),
         ("interval.handling.mode", "string"), ("hstore.handling.mode", "map"), ("include.unknown.datatypes", "true"),

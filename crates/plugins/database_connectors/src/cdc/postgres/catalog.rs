@@ -226,12 +226,19 @@ impl Postgres {
             .filter(|it| it.is_generated && columns.iter().all(|column| column.0 != it.name))
         {
             let name = format!("{}.{}", relation.id, attribute.name);
-            if self.settings.columns.allows(&name) && self.settings.source.is_none() {
-                self.settings.report.warn(format!(
-                    "only snapshots have the generated column `{name}`, so a copy of it gets \
-                     stale; name it in column.exclude.list"
-                ));
+            if !self.settings.columns.allows(&name) || self.settings.source.is_some() {
+                continue;
             }
+
+            let problem = format!(
+                "only snapshots have the generated column `{name}`, so a copy of it gets stale; \
+                 name it in column.exclude.list"
+            );
+            // An include list that allows it is somebody's choice.
+            if self.settings.columns.include.is_empty() {
+                return Err(Error::new(problem));
+            }
+            self.settings.report.warn(problem);
         }
 
         let mut description = self
