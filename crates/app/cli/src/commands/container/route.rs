@@ -51,9 +51,9 @@ pub(super) fn connect_parts(config: &mut ServerConfig) -> Result<Option<Access>,
     }
     let Some(access) = choose(config, locate) else {
         note!(
-            "warning: only the broker starts, because the parts would need a login or TLS to reach \
-             the other brokers; add a PLAINTEXT listener with each container's name, or run the \
-             parts in containers of their own"
+            "warning: only the broker starts, because the parts have no login, and the cluster has \
+             several brokers and no PLAINTEXT listener for clients; add one with each container's \
+             name, or run the parts in containers of their own"
         );
         return Ok(None);
     };
@@ -92,6 +92,10 @@ fn choose(config: &ServerConfig, locate: impl Fn(&str) -> Place) -> Option<Acces
         .find(|(listener, place)| *place == Place::Container && !listener.host.is_empty())
         .map(|(listener, _)| url_host(&listener.host));
     let (listen, public_host) = if requires_login(config, &locate) {
+        // The parts of several brokers must reach each other, so loopback would not do.
+        if has_other_brokers(config) {
+            return None;
+        }
         (Ipv4Addr::LOCALHOST, None)
     } else {
         (Ipv4Addr::UNSPECIFIED, public_host)
@@ -158,12 +162,10 @@ fn requires_login(config: &ServerConfig, locate: impl Fn(&str) -> Place) -> bool
         !listener.host.is_empty() && locate(&listener.host) == Place::Loopback
     };
 
-    // A listener that is named for the brokers is not published. But the parts of several brokers
-    // must reach each other.
+    // A listener that is named for the brokers is not published.
     let is_for_brokers = |listener: &Listener| {
         config.properties.contains_key("inter.broker.listener.name")
             && listener.name == config.inter_broker_listener
-            && !has_other_brokers(config)
     };
 
     has_any_login(config)
@@ -309,6 +311,13 @@ mod tests {
                 "{listeners} {more}"
             );
         }
+    }
+
+    #[test]
+    fn several_brokers_that_ask_all_clients_for_a_login_run_no_parts() {
+        let settings = "listeners=SASL_PLAINTEXT://kafka:1,PLAINTEXT://kafka:2 \
+                        inter.broker.listener.name=PLAINTEXT offsets.topic.replication.factor=3";
+        assert_eq!(access(settings), None);
     }
 
     #[test]
