@@ -60,3 +60,34 @@ async fn a_rule_may_match_nothing_if_that_is_written(which: Which) {
     capture.until_line("p r a,4111").await;
 }
 on_each_server!(a_rule_may_match_nothing_if_that_is_written);
+
+async fn a_rename_between_two_tasks_is_noticed_although_the_rule_still_matches(which: Which) {
+    let database = database(which).await;
+    database.run(PEOPLE).await;
+    database
+        .run("CREATE TABLE o (id int PRIMARY KEY, ssn varchar(20))")
+        .await;
+    let old = settings(&database, &[("column.exclude.list", ".*.ssn")]);
+    let mut capture = Capture::new(&old).await;
+    capture.until_line("p r a,4111").await;
+    database.run("INSERT INTO o VALUES (1, 'secret')").await;
+    capture.until_line("o c 1").await;
+    let offsets = capture.offsets.clone();
+    drop(capture);
+
+    database.run("ALTER TABLE p RENAME COLUMN ssn TO tax").await;
+    database
+        .run("INSERT INTO p VALUES ('b', 'secret', 1)")
+        .await;
+    let mut capture = Capture::start(&old, &offsets).await;
+    let error = capture.failure().await;
+    assert!(
+        error.to_string().contains("lost a hidden column"),
+        "{error}"
+    );
+
+    let both = settings(&database, &[("column.exclude.list", ".*.(ssn|tax)")]);
+    capture = Capture::start(&both, &offsets).await;
+    capture.until_line("p c b,1").await;
+}
+on_each_server!(a_rename_between_two_tasks_is_noticed_although_the_rule_still_matches);

@@ -2,7 +2,9 @@
 //!
 //! These settings name columns, so they miss one that is misspelled or renamed. Hence each of their
 //! patterns must match when the task connects, and no hidden column may give way to a similar one
-//! afterwards.
+//! afterwards. For a rename between two connections, the offset has a [`Census`].
+
+mod census;
 
 use super::{
     database,
@@ -12,15 +14,54 @@ use super::{
     settings::Settings,
     table::{Column, Description},
 };
-use connect_api::{Error, Result};
+use census::{Census, Counts};
+use connect_api::{Error, Result, record::Document};
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// The columns that each table has had last, in the catalog or in the log.
 #[derive(Debug, Default)]
-pub(super) struct KnownColumns(Mutex<HashMap<TableId, Vec<Column>>>);
+pub(super) struct KnownColumns(Mutex<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    /// The columns that each table has had last, in the catalog or in the log.
+    tables: HashMap<TableId, Vec<Column>>,
+    census: Census,
+}
+
+impl KnownColumns {
+    fn lock(&self) -> MutexGuard<'_, Known> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn store(&self, offset: &mut Document) {
+        self.lock().census.store(offset);
+    }
+}
+
+/// Takes over what an earlier task has known.
+pub(super) fn restore(offset: Option<&Document>, settings: &Settings) {
+    settings.known_columns.lock().census = Census::new(settings.config.settings(), offset);
+}
+
+fn is_hidden(id: &TableId, column: &Column, settings: &Settings) -> bool {
+    let name = format!("{id}.{}", column.name);
+    !settings.columns.allows(&name) || rules(settings).any(|(_, it)| it.matches(&name))
+}
+
+fn is_text(column: &Column) -> bool {
+    matches!(column.kind, Kind::Text | Kind::Unknown)
+}
+
+fn count(id: &TableId, columns: &[Column], settings: &Settings) -> Counts {
+    let mut counts = Counts::default();
+    for column in columns {
+        counts.add(is_text(column), is_hidden(id, column, settings));
+    }
+    counts
+}
 
 /// Returns the patterns of the columns that nobody may see, each with the name of its settings.
 fn rules(settings: &Settings) -> impl Iterator<Item = (&'static str, &Patterns)> {
@@ -34,7 +75,8 @@ fn rules(settings: &Settings) -> impl Iterator<Item = (&'static str, &Patterns)>
         .filter(|(_, columns)| !columns.is_empty())
 }
 
-/// Fails if a pattern matches no column of a captured table.
+/// Fails if a pattern matches no column of a captured table, or a hidden column may have been
+/// renamed since the last connection.
 pub(super) async fn check_rules(settings: &Arc<Settings>) -> Result<()> {
     if settings.ignores_missing_columns || rules(settings).next().is_none() {
         return Ok(());
@@ -61,8 +103,25 @@ pub(super) async fn check_rules(settings: &Arc<Settings>) -> Result<()> {
         }
     }
 
-    let known = &settings.known_columns.0;
-    *known.lock().unwrap_or_else(PoisonError::into_inner) = tables;
+    let mut known = settings.known_columns.lock();
+    let counts = Vec::from_iter(
+        tables
+            .iter()
+            .map(|(id, columns)| (id, count(id, columns, settings))),
+    );
+    if let Some((id, _)) = counts
+        .iter()
+        .find(|(id, it)| known.census.suggests_rename(id, *it))
+    {
+        let message = format!(
+            "`{id}` has lost a hidden column and got one that is not hidden; if that was a rename, \
+             hide both names with `{id}.(OLD|NEW)`, and otherwise take the old name out of the rules"
+        );
+        return Err(Error::new(message).without_restart());
+    }
+
+    known.census.note(counts);
+    known.tables = tables;
     Ok(())
 }
 
@@ -73,16 +132,11 @@ pub(super) fn check_table(description: &Description, settings: &Settings) -> Res
     }
 
     let Description { id, columns, .. } = description;
-    let is_hidden = |column: &Column| {
-        let name = format!("{id}.{}", column.name);
-        !settings.columns.allows(&name) || rules(settings).any(|(_, it)| it.matches(&name))
-    };
-    let is_text = |column: &Column| matches!(column.kind, Kind::Text | Kind::Unknown);
+    let is_hidden = |column: &Column| is_hidden(id, column, settings);
     let lacks = |all: &[Column], column: &Column| all.iter().all(|it| it.name != column.name);
 
-    let known = &settings.known_columns.0;
-    let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);
-    let earlier = known.get(id).map_or(&[][..], Vec::as_slice);
+    let mut known = settings.known_columns.lock();
+    let earlier = known.tables.get(id).map_or(&[][..], Vec::as_slice);
     let gone = earlier
         .iter()
         .filter(|&old| lacks(columns, old) && is_hidden(old));
@@ -101,7 +155,8 @@ pub(super) fn check_table(description: &Description, settings: &Settings) -> Res
         }
     }
 
-    known.insert(id.clone(), columns.clone());
+    known.tables.insert(id.clone(), columns.clone());
+    known.census.note([(id, count(id, columns, settings))]);
     Ok(())
 }
 

@@ -161,6 +161,7 @@ impl Reader {
         }
         self.incremental.store(&mut offset);
         self.settings.report.migrated().store(&mut offset);
+        self.settings.known_columns.store(&mut offset);
         self.signals
             .iter()
             .for_each(|signals| signals.store(&mut offset));

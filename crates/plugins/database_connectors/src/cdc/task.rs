@@ -9,6 +9,7 @@ use super::{
     database::{self, DIVERGENCE, GAP, IMPASSABLE_GAP},
     events::Events,
     flavor::Flavor,
+    hiding,
     migrated::Migrated,
     names::TableId,
     reader::{GENERATION, Occasion, Reader},
@@ -281,6 +282,7 @@ impl SourceTask for Task {
         self.offset = from.get(&self.settings.partition()).cloned();
         *self.settings.report.migrated() =
             self.offset.as_ref().map(Migrated::of).unwrap_or_default();
+        hiding::restore(self.offset.as_ref(), &self.settings);
         self.generation = self
             .offset
             .as_ref()

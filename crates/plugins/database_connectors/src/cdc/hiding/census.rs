@@ -1,0 +1,98 @@
+//! Pure: how many columns of each table are hidden and shown, in a form that is small enough for an
+//! offset. A renamed secret makes the first number fall and the second one rise.
+
+use crate::cdc::{
+    names::TableId,
+    table_set::{self, MAX_LISTED},
+};
+use connect_api::{config_def::Settings, record::Document};
+use crc_fast::{CrcAlgorithm::Crc64Nvme, checksum};
+use std::collections::BTreeMap;
+
+const KEY: &str = "mainstem_hidden";
+
+/// The hidden and the shown columns, first of texts and then of other types.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Counts([(u16, u16); 2]);
+
+impl Counts {
+    pub(super) fn add(&mut self, is_text: bool, is_hidden: bool) {
+        let (hidden, shown) = &mut self.0[usize::from(!is_text)];
+        let count = if is_hidden { hidden } else { shown };
+        *count = count.saturating_add(1);
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Census {
+    /// The hash of the settings for columns. Under other ones, the numbers say nothing.
+    rules: u64,
+    /// By the hashes of the tables that have hidden columns.
+    tables: BTreeMap<u64, Counts>,
+    /// All of that in JSON, once the task has looked at a table.
+    text: Option<String>,
+}
+
+type Stored = (u64, BTreeMap<u64, [(u16, u16); 2]>);
+
+impl Census {
+    pub(super) fn new(settings: &Settings, offset: Option<&Document>) -> Self {
+        let rules = settings
+            .iter()
+            .filter(|(key, _)| key.starts_with("column."));
+        let rules = serde_json::to_vec(&Vec::from_iter(rules)).unwrap_or_default();
+        let rules = checksum(Crc64Nvme, &rules);
+
+        let stored: Option<Stored> = offset
+            .and_then(|offset| offset.get(KEY)?.as_str())
+            .and_then(|text| serde_json::from_str(text).ok());
+        let tables = stored
+            .filter(|(stored_rules, _)| *stored_rules == rules)
+            .map(|(_, tables)| tables)
+            .unwrap_or_default();
+
+        Self {
+            rules,
+            tables: tables
+                .into_iter()
+                .map(|(id, it)| (id, Counts(it)))
+                .collect(),
+            text: None,
+        }
+    }
+
+    pub(super) fn suggests_rename(&self, id: &TableId, counts: Counts) -> bool {
+        self.tables
+            .get(&table_set::hash(id))
+            .is_some_and(|earlier| {
+                let mut kinds = earlier.0.into_iter().zip(counts.0);
+                kinds.any(|((was_hidden, was_shown), (hidden, shown))| {
+                    hidden < was_hidden && shown > was_shown
+                })
+            })
+    }
+
+    pub(super) fn note<'a>(&mut self, tables: impl IntoIterator<Item = (&'a TableId, Counts)>) {
+        let mut has_changed = self.text.is_none();
+        for (id, counts) in tables {
+            let id = table_set::hash(id);
+            has_changed |= if counts.0.iter().any(|(hidden, _)| *hidden > 0) {
+                self.tables.insert(id, counts) != Some(counts)
+            } else {
+                self.tables.remove(&id).is_some()
+            };
+        }
+
+        if has_changed {
+            let listed = self.tables.iter().take(MAX_LISTED);
+            let stored: Stored = (self.rules, listed.map(|(id, it)| (*id, it.0)).collect());
+            self.text = serde_json::to_string(&stored).ok();
+        }
+    }
+
+    pub(super) fn store(&self, offset: &mut Document) {
+        if let Some(text) = &self.text {
+            offset.insert(KEY.to_owned(), text.as_str().into());
+        }
+    }
+}
