@@ -131,6 +131,11 @@ fn an_open_transaction_is_shown_and_aborted() {
         json!([{ "topic": "t", "partition": 0 }])
     );
     assert!(dev.run("top").text().contains("1 open transaction"));
+    let read = dev.run("consume t -e");
+    assert!(
+        read.out.is_empty() && read.errors.contains("t-0 is read only up to offset 0"),
+        "{read:?}"
+    );
     assert_eq!(
         dev.run("txn find-hanging --older-than 0s -o json").json(),
         json!([])
