@@ -74,6 +74,7 @@ def test_a_typo_in_the_description_is_named(prod):
         ("mainstem.parts=sqll", "could not start.*sqll"),
         ("cluster.first.nodes=1", "the controllers are the nodes 1, 2, 3, and would become 1"),
         ("cluster.id=AAAAAAAAAAAAAAAAAAAAAQ", "set `cluster.id` back"),
+        ("node-2.node.id=1", "the id of a node is the number in its name"),
         ("cluster.admin=root", "set `cluster.admin` back"),
     ],
 )

@@ -192,7 +192,7 @@ impl Description {
     }
 
     fn check_key(&self, key: &str) -> Result<(), Failure> {
-        let (prefix, _) = key.split_once('.').unwrap_or((key, ""));
+        let (prefix, rest) = key.split_once('.').unwrap_or((key, ""));
         let is_of_member = prefix.starts_with("node-") || prefix.starts_with("standby-");
         let is_known = Member::of_key(prefix).is_some_and(|it| self.machines.contains_key(&it));
         if is_of_member && !is_known {
@@ -200,6 +200,11 @@ impl Description {
         }
         if prefix == "cluster" && key != OMIT {
             return Err(wrong(format!("`{key}` is not known")));
+        }
+        let has_machines = is_of_member || Site::ALL.iter().any(|site| site.name() == prefix);
+        if key == "node.id" || (has_machines && rest == "node.id") {
+            return Err(wrong(format!("`{key}` cannot be set"))
+                .next_step("remove it; the id of a node is the number in its name"));
         }
         Ok(())
     }
