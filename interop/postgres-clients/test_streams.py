@@ -100,7 +100,8 @@ class Streams(Case):
 
     def test_pushdown_reads_less_and_finds_the_same(self) -> None:
         self.dev.create("STREAM", "events", "k INT KEY, n BIGINT")
-        # Times are out of order.
+        # Times are out of order, and so old that retention would delete the records.
+        self.dev.command("config", "set", "topic", "events", "retention.ms=-1")
         self.execute(
             "INSERT INTO events (ROWTIME, k, n) VALUES "
             + ",".join(f"({(n ^ 7) * 1000}, {n - 50}, {200 - n})" for n in range(200))
