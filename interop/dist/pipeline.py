@@ -11,7 +11,9 @@ from engine import Container
 from suitekit.processes import run
 from suitekit.waiting import eventually
 
-FILE = "/tmp/lines.txt"
+# An open worker may use the temporary folder of its container.
+TEMPORARY_FOLDER = "/tmp"
+FILE = f"{TEMPORARY_FOLDER}/lines.txt"
 CONNECTOR = {
     "connector.class": "FileStreamSource",
     "file": FILE,

@@ -45,7 +45,6 @@ mod distributed;
 mod herder;
 mod jvm;
 mod plugins;
-pub mod private_files;
 pub mod rest;
 mod runtime;
 mod settings;
@@ -58,6 +57,7 @@ pub use connect_api::{
 pub use control::Connect;
 pub use plugins::{catalogue, convert, predicate, providers::resolve_references, transform};
 pub use runtime::preview;
+pub use settings::private_files;
 pub use settings::worker::review_settings;
 #[doc(hidden)]
 pub use standalone::connector_file::forget_connectors;

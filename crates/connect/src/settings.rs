@@ -9,6 +9,7 @@ pub(crate) mod java;
 pub(crate) mod jvm;
 pub(crate) mod old_defaults;
 pub(crate) mod overrides;
+pub mod private_files;
 pub(crate) mod review;
 pub(crate) mod security;
 pub(crate) mod teams;

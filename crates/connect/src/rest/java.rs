@@ -14,7 +14,8 @@ use crate::{
     connector::Step,
     runtime::{
         admission::readmit_to_java,
-        guard::{DENIAL, owner_of},
+        denial::DENIAL,
+        guard::owner_of,
         java_worker::{
             FORWARDED, JavaConnector, JavaWorker, Reservation, connector_path, items, message_of,
             settings_of,

@@ -6,10 +6,7 @@ use crate::{
     catalogue::Kind,
     config_def::Settings,
     plugins::lookup,
-    runtime::{
-        failures::without_record,
-        guard::{DENIAL, owner_of},
-    },
+    runtime::{denial::DENIAL, failures::without_record, guard::owner_of},
 };
 use connect_api::status::replace_free_texts;
 use serde_json::Value;

@@ -7,7 +7,8 @@ use super::{
     clients,
     context::WorkerContext,
     dead_letters::QueueProtection,
-    guard::{DENIAL, Guard, denial},
+    denial::{DENIAL, denial},
+    guard::Guard,
     java_worker::{JavaConnector, JavaWorker},
 };
 use crate::{

@@ -5,7 +5,7 @@
 //! without an owner has a guard that allows all but writing the audit topic, and the files that an
 //! [`OpenWorker`] keeps from it.
 
-use super::open_worker::OpenWorker;
+use super::{denial::denial, open_worker::OpenWorker, paths::is_below};
 use crate::{
     Error, Result,
     config_def::{Config, Settings},
@@ -16,7 +16,7 @@ use connect_api::resources::{self, Resource};
 use std::{
     collections::BTreeSet,
     future::pending,
-    path::{Component, Path, PathBuf},
+    path::Path,
     rc::Rc,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -25,13 +25,6 @@ use std::{
 };
 use table::manifest::{TOPIC_SUFFIX, TableGrant};
 use web::{AccessRules, Grant, Judgement, Operation, Owner, Owners, Right};
-
-/// Begins each error of a guard.
-pub(crate) const DENIAL: &str = "Not allowed: ";
-
-pub(crate) fn denial(reason: &str) -> Error {
-    Error::new(format!("{DENIAL}{reason}")).unrelated_to_record()
-}
 
 /// Wraps the denial of a record's topic. Its name can come from a field, so a status must not show
 /// it to everybody.
@@ -405,30 +398,6 @@ impl Ownership {
              worker's `mainstem.team.NAME.{list}`"
         )))
     }
-}
-
-pub(super) fn is_below(path: &Path, folder: &Path) -> bool {
-    let climbs = path
-        .components()
-        .any(|component| component == Component::ParentDir);
-    !climbs
-        && real_path(path)
-            .zip(real_path(folder))
-            .is_some_and(|(path, folder)| path.starts_with(folder))
-}
-
-/// Follows the links in the part of a path that exists. `None` if one leads nowhere.
-pub(super) fn real_path(path: &Path) -> Option<PathBuf> {
-    let path = std::path::absolute(path).ok()?;
-    let existing = path
-        .ancestors()
-        .find(|ancestor| ancestor.symlink_metadata().is_ok())?;
-    Some(
-        existing
-            .canonicalize()
-            .ok()?
-            .join(path.strip_prefix(existing).ok()?),
-    )
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

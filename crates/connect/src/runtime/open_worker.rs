@@ -4,13 +4,18 @@
 //! folder and a container's volumes. What belongs to a server is left out of these. The operator
 //! allows more as for a team, whose member is `User:ANONYMOUS`.
 
-use super::guard::{denial, is_below, real_path};
+use super::{
+    denial::denial,
+    paths::{is_below, real_path},
+};
 use crate::{
     Result,
     config_def::{Config, Settings},
     plugins::lookup::list,
-    private_files,
-    settings::teams::{self, Teams},
+    settings::{
+        private_files,
+        teams::{self, Teams},
+    },
 };
 use connect_api::resources::Resource;
 use host::machine::{self, UserFolder};

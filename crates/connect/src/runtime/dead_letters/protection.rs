@@ -8,10 +8,7 @@ use crate::{
     catalogue::Kind,
     config_def::Settings,
     plugins::lookup,
-    runtime::{
-        context::WorkerContext,
-        guard::{Guard, denial},
-    },
+    runtime::{context::WorkerContext, denial::denial, guard::Guard},
 };
 use std::{
     collections::BTreeSet,

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     Error, Result,
     config_def::Settings,
-    runtime::guard::{Guard, denial},
+    runtime::{denial::denial, guard::Guard},
 };
 use client::{Admin, Cluster, admin::DescribeClusterOptions};
 use connect_api::{

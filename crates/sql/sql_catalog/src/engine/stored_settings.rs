@@ -8,11 +8,12 @@ use super::{
     settings::{Origin, SETTINGS, canonical, find, is_query_setting, review_overrides},
     to_text,
 };
-use crate::views::new_view::HISTORY;
 use config::policy::Notice;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
+/// The default of the option `history`.
+pub const HISTORY: &str = "mainstem.sql.views.history";
 /// An entry among the server's settings in a command whose settings were reviewed.
 pub(super) const REVIEWED: &str = "mainstem.settings.reviewed";
 

@@ -6,13 +6,10 @@ use crate::{
         objects::Objects,
         relation::Relation,
     },
-    engine::{Engine, Session},
+    engine::{Engine, Session, stored_settings::HISTORY},
 };
 use incremental::ViewPlan;
 use std::sync::Arc;
-
-/// The default of the option `history`.
-pub const HISTORY: &str = "mainstem.sql.views.history";
 
 /// What the settings choose for an edit whose statement does not.
 #[derive(Clone, Copy, Debug, Default)]

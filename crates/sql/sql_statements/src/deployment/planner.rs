@@ -28,8 +28,7 @@ use sql_catalog::{
         deployments::{Deployment, Displaced, Member, Removal},
         relation::{Relation, RelationId},
     },
-    engine::{Engine, Session, Topics},
-    views::new_view::HISTORY,
+    engine::{Engine, Session, Topics, stored_settings::HISTORY},
 };
 use sql_plan::text;
 

@@ -3,7 +3,7 @@
 //! A hint names only a choice that works, in a place that the statement has. A view is also edited by
 //! the statement of a source, a plain view or a function, so a setting then stands for the option.
 use super::{Decider, Publication, Step, Which, history::Loss, revision::continued};
-use crate::views::new_view::{HISTORY, NewView};
+use crate::{engine::stored_settings::HISTORY, views::new_view::NewView};
 
 /// Whether an edit could apply from now on.
 pub(super) enum WayToKeep {

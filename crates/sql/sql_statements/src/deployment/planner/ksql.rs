@@ -5,8 +5,9 @@ use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::deployments::Removal,
-    engine::{Outcome, PersistentQuery, Response, Session, TopicInfo, Write},
-    views::new_view::HISTORY,
+    engine::{
+        Outcome, PersistentQuery, Response, Session, TopicInfo, Write, stored_settings::HISTORY,
+    },
 };
 use sql_plan::text::{
     self, CreateAs, CreateSource, FunctionStatement, ParsedStatement, Property, Query,
