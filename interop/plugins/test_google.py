@@ -21,6 +21,11 @@ class Google(Aws):
     def respond(self, request: Request) -> Response:
         if self.token and request.headers["Authorization"] != f"Bearer {self.token}":
             return error(403, "AccessDenied")
+
+        must_be_new = request.headers["x-goog-if-generation-match"] == "0"
+        if must_be_new and request.path.removeprefix("/lake/") in self.objects:
+            return error(412, "PreconditionFailed")
+
         status, content = super().respond(request)
         return status, content if self.obeys_range(request) else gzip.decompress(content)
 

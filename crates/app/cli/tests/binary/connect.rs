@@ -176,7 +176,9 @@ fn a_worker_without_files_keeps_its_offsets_and_the_connectors_of_its_api() {
 
     let mut worker = start(&[&kept, &dropped]);
     eventually("the offset is committed", || {
-        request(&["offsets", "kept"]).contains("position").then_some(())
+        request(&["offsets", "kept"])
+            .contains("position")
+            .then_some(())
     });
     assert_eq!(request(&["create", &created]), "created created\n");
     worker.kill().unwrap();
@@ -192,7 +194,10 @@ fn a_worker_without_files_keeps_its_offsets_and_the_connectors_of_its_api() {
     worker.wait().unwrap();
 
     assert_eq!(lines, b"one\ntwo\n");
-    assert!(listed.contains("created") && !listed.contains("dropped"), "{listed}");
+    assert!(
+        listed.contains("created") && !listed.contains("dropped"),
+        "{listed}"
+    );
 }
 
 #[test]
