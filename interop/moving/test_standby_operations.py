@@ -319,10 +319,9 @@ def test_an_exactly_once_query_reports_a_forced_promotion(
 
     server = start_server(new)
     new.write("events", [7] * 10)
-    until_matches(total, "1010")
     if is_forced:
         until_matches(health, "has lost its position")
-        sql(re.search(r"ALTER QUERY \w+ REBUILD;", health())[0])
+        sql("ALTER QUERY counted REBUILD;")
     until("a sound query", lambda: "has lost its position" not in health())
     until_matches(total, "1010")
     stop(server.process)

@@ -321,7 +321,7 @@ def deleted_input_is_reported_until_it_is_accepted(it: Service) -> None:
 
 
 @case
-def state_without_offsets_is_reported_until_a_rebuild(it: Service) -> None:
+def state_without_offsets_stops_a_query_until_a_rebuild(it: Service) -> None:
     it.source("s")
     it.sql("CREATE TABLE t AS SELECT k, COUNT(*) AS n FROM s GROUP BY k")
     it.send("s", ticks(0, 100))
@@ -333,12 +333,12 @@ def state_without_offsets_is_reported_until_a_rebuild(it: Service) -> None:
     it.tool("topic", "create", it.prefix + "s", "--partitions", "1")
     it.send("s", ticks(0, 10))
     it.server.start()
-    until_matches(lambda: it.count("lostPositions"), 1)
-    assert "REBUILD" in it.tool("doctor", "--sql", it.server.url, "--parts", "queries", check=False)
+    doctor = ["doctor", "--sql", it.server.url, "--parts", "queries"]
+    until_matches(lambda: it.tool(*doctor, check=False), "REBUILD")
 
     it.rebuild("ALTER QUERY t REBUILD")
     it.expect("SELECT n FROM t", [10])
-    until_matches(lambda: it.count("lostPositions"), 0)
+    assert "has lost its position" not in it.tool(*doctor, check=False)
 
 
 @case

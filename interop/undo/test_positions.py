@@ -130,9 +130,10 @@ def test_a_restored_input_that_lacks_records_is_reported(tmp_path: Path, moment:
         pipeline.expect_problem("source", "restored from a backup")
         pipeline.expect_problem("sink", "has lost its end")
         pipeline.expect_problem("live", "restored from a backup")
-        pipeline.expect(550, "group", "table", "stream")
         for query in ("TOTALS", "COPIED"):
             pipeline.expect_problem(query, "position")
+            pipeline.sql.query(f"ALTER QUERY {query} ACCEPT LOSS")
+        pipeline.expect(550, "group", "table", "stream")
 
 
 def test_offsets_from_a_backup_are_reported(tmp_path: Path) -> None:

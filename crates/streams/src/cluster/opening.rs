@@ -3,7 +3,10 @@
 use super::{
     logs::offsets,
     outputs::max_ahead_ms,
-    positions::{check_promotion, check_state_without_offsets, check_topic},
+    positions::{
+        check_promotion, check_state_without_offsets, check_topic, is_loss_accepted,
+        report_lost_position,
+    },
     restored_topics::{check_inputs, check_outputs},
     restoring,
 };
@@ -122,11 +125,14 @@ pub(crate) async fn open(
     has_lost_position |= Box::pin(check_outputs(&shared, &mut task, &committed)).await?;
     set_up_time(&shared, id, &mut task);
     if has_lost_position {
-        task.note_lost_position(now_ms());
-        // The next commit must store the loss, even if no offset has moved.
+        if !is_loss_accepted(&shared) {
+            task.note_lost_position(now_ms());
+        }
+        // The next commit must store the loss, or end its cause, even if no offset has moved.
         committed.clear();
     }
-    let has_new_start = review_losses(&shared, id, &mut task) || has_new_start || has_lost_position;
+    let has_new_start =
+        review_losses(&shared, id, &mut task)? || has_new_start || has_lost_position;
     for (at, _) in starts
         .iter()
         .filter(|(at, _)| !shared.repartitions.contains(&at.topic))
@@ -203,7 +209,7 @@ fn set_up_time(shared: &Shared, id: TaskId, task: &mut Task) {
 }
 
 /// Repeats the report of lost input until it is accepted. Returns whether that must be committed.
-fn review_losses(shared: &Shared, id: TaskId, task: &mut Task) -> bool {
+fn review_losses(shared: &Shared, id: TaskId, task: &mut Task) -> Result<bool, Error> {
     let is_accepted = task.accept_losses(shared.tuning.losses_accepted_until);
     if let Some(count) = task.lost_offsets() {
         tracing::error!(
@@ -214,14 +220,10 @@ fn review_losses(shared: &Shared, id: TaskId, task: &mut Task) -> bool {
         );
     }
     if task.has_lost_position() {
-        tracing::error!(
-            "{}: task {id} has lost its position, so its results may be wrong; reset the \
-             application, or accept that with `mainstem.accept.lost.input.until.ms={}`",
-            shared.config.application_id,
-            now_ms()
-        );
+        let cause = format!("the results of task {id} may be wrong, and nobody has accepted that");
+        report_lost_position(shared, &cause)?;
     }
-    is_accepted
+    Ok(is_accepted)
 }
 
 /// Looks up the log start offsets of the inputs without a first offset. If that fails, the consumer

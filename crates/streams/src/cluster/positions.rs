@@ -3,7 +3,7 @@
 
 use super::logs::offsets;
 use crate::{
-    instance::{settings::OnLoss, shared::Shared},
+    instance::shared::{Shared, now_ms},
     model::{error::Error, ids::TaskId, log_fingerprint::LogFingerprint},
     planning::restore,
     processing::task::Task,
@@ -13,19 +13,43 @@ use client::{
     admin::{CommittedOffset, IsolationLevel, OffsetSpec},
 };
 
-/// Logs a loss, or returns it as an error if the application must stop at one.
+/// An application that has stopped at a loss finds it again at its next start, which comes after the
+/// time that a person has accepted losses until. So that time counts for this much longer.
+const RESTART_ALLOWANCE_MS: i64 = 10 * 60 * 1000;
+
+/// Whether a loss that is found now is the one that has stopped the application, and that somebody
+/// has accepted since.
+pub(crate) fn is_loss_accepted(shared: &Shared) -> bool {
+    let tuning = &shared.tuning;
+    tuning.fails_on_loss && tuning.losses_accepted_until >= now_ms() - RESTART_ALLOWANCE_MS
+}
+
+/// Returns a loss as an error. It is only logged if it is accepted, or if the settings say so.
 pub(crate) fn report_loss(shared: &Shared, loss: &str) -> Result<(), Error> {
     let application = &shared.config.application_id;
-    if shared.tuning.on_loss == OnLoss::Stop {
-        return Err(Error::Group {
-            application: application.clone(),
-            reason: format!(
-                "{loss}; to go on all the same, set `mainstem.fail.on.lost.input=false`"
-            ),
-        });
+    if !shared.tuning.fails_on_loss || is_loss_accepted(shared) {
+        tracing::error!("{application}: {loss}");
+        return Ok(());
     }
-    tracing::error!("{application}: {loss}");
-    Ok(())
+
+    Err(Error::Group {
+        application: application.clone(),
+        reason: format!(
+            "{loss}; to go on all the same, start it within ten minutes with \
+             `mainstem.accept.lost.input.until.ms` at the present time, which is {}, or in SQL run \
+             `ALTER QUERY ... ACCEPT LOSS`. That covers all losses of those ten minutes",
+            now_ms()
+        ),
+    })
+}
+
+/// Reports that the offsets no longer fit the results, for this reason.
+pub(crate) fn report_lost_position(shared: &Shared, cause: &str) -> Result<(), Error> {
+    let loss = format!(
+        "it has lost its position: {cause}. A reset of the application, or in SQL `ALTER QUERY ... \
+         REBUILD`, computes its results again"
+    );
+    report_loss(shared, &loss)
 }
 
 /// Returns whether a restored task without any committed offset has state from earlier input, and
@@ -68,7 +92,7 @@ pub(super) async fn check_state_without_offsets(
             "task {id} has state, but its committed offsets were deleted or have expired, so its \
              results can count records twice or lack some"
         );
-        report_loss(shared, &loss)?;
+        report_lost_position(shared, &loss)?;
     }
     Ok(is_lost)
 }
@@ -96,7 +120,7 @@ pub(super) fn check_topic(
             "the committed offset of {at} is from an earlier topic of this name, so the results \
              can count records twice or lack some"
         );
-        report_loss(shared, &loss)?;
+        report_lost_position(shared, &loss)?;
     }
     Ok(is_lost)
 }
@@ -114,7 +138,7 @@ pub(super) fn check_promotion(
         let loss = format!(
             "{at} is a copy that was promoted by force, so the results can count records twice"
         );
-        report_loss(shared, &loss)?;
+        report_lost_position(shared, &loss)?;
     }
     Ok(is_lost)
 }

@@ -3,7 +3,7 @@
 //! Such a topic has its old id, and leader epochs that count its restores. Tasks commit no leader
 //! epoch, so a restore can mark their offsets with one that no leader has had.
 
-use super::positions::report_loss;
+use super::positions::report_lost_position;
 use crate::{
     instance::{failures::is_outage, shared::Shared},
     model::error::Error,
@@ -59,7 +59,7 @@ pub(super) async fn check_inputs(shared: &Shared, committed: &mut Offsets) -> Re
         if has_workers {
             return Err(Error::Topics(vec![loss]));
         }
-        report_loss(shared, &loss)?;
+        report_lost_position(shared, &loss)?;
         is_lost = true;
     }
     Ok(is_lost)
@@ -119,7 +119,7 @@ pub(super) async fn check_outputs(
 
     let is_lost = earlier.is_some_and(|earlier| earlier < present);
     if is_lost {
-        report_loss(shared, &output_loss(shared))?;
+        report_lost_position(shared, &output_loss(shared))?;
     }
     Ok(is_lost)
 }

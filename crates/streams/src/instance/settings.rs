@@ -120,7 +120,8 @@ pub(crate) struct Tuning {
     /// The topics whose records go before those of all others.
     pub(crate) read_first: BTreeSet<Arc<str>>,
     pub(crate) cut: Option<Cut>,
-    pub(crate) on_loss: OnLoss,
+    /// Whether the application stops if input was deleted unread, or a task has lost its position.
+    pub(crate) fails_on_loss: bool,
     /// Losses of input that were found up to this time are no longer reported.
     pub(crate) losses_accepted_until: i64,
 }
@@ -181,7 +182,7 @@ impl Default for Tuning {
             result_lag: None,
             read_first: BTreeSet::new(),
             cut: None,
-            on_loss: OnLoss::StopAtDeletedInput,
+            fails_on_loss: true,
             losses_accepted_until: 0,
         }
     }
@@ -199,15 +200,6 @@ struct Handlers {
 /// Memory for the state stores in `state.dir`, in bytes.
 #[cfg(feature = "disk")]
 const STATE_MEMORY: u64 = 256 << 20;
-
-/// What an application does if its input was deleted unread, or a task has lost its position.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OnLoss {
-    Stop,
-    /// A lost position is only reported.
-    StopAtDeletedInput,
-    Report,
-}
 
 const BOOLEANS: [(&str, bool); 2] = [("true", true), ("false", false)];
 
@@ -301,8 +293,7 @@ const SETTINGS: &[Setting<Settings>] = &[
         v.choice(&mut s.tuning.follows_sources, &BOOLEANS)
     }),
     setting("mainstem.fail.on.lost.input", &[], |s, v| {
-        let choices = [("true", OnLoss::Stop), ("false", OnLoss::Report)];
-        v.choice(&mut s.tuning.on_loss, &choices)
+        v.choice(&mut s.tuning.fails_on_loss, &BOOLEANS)
     }),
     setting("mainstem.accept.lost.input.until.ms", &[], |s, v| {
         v.number(&mut s.tuning.losses_accepted_until, 0..=i64::MAX)

@@ -244,6 +244,11 @@ impl StreamThread {
         self.follow_layout().await?;
         self.follow_pause().await;
         self.inputs.fetch(&mut self.tasks).await?;
+        if let Some(loss) = self.inputs.take_loss_to_commit() {
+            Box::pin(self.commit_or_fail()).await?;
+            return Err(loss);
+        }
+
         let is_idle = self.is_idle();
         let mut pause = PAUSE;
         if self.check_session()? {

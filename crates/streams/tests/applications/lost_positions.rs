@@ -3,7 +3,7 @@ use crate::{LIMIT, Place, last, wait_for};
 use client::{Admin, TopicPartition, admin::CommittedOffset};
 use mainstem_streams::{Application, prelude::*, serde::Str};
 
-const STRICT: &[(&str, &str)] = &[("mainstem.fail.on.lost.input", "true")];
+const LENIENT: &[(&str, &str)] = &[("mainstem.fail.on.lost.input", "false")];
 
 /// Starts to count exactly once, without any local state.
 async fn start(place: &Place, more: &[(&str, &str)]) -> Application {
@@ -41,6 +41,18 @@ async fn after_first_run() -> (Place, Admin) {
     (place, admin)
 }
 
+/// Starts with default settings, and returns why the application has stopped.
+async fn failure(place: &Place) -> String {
+    let application = start(place, &[]).await;
+    let outcome = application.run_until(tokio::time::sleep(LIMIT)).await;
+    outcome.unwrap_err().to_string()
+}
+
+async fn start_accepting(place: &Place) -> Application {
+    let now = testkit::now_ms().to_string();
+    start(place, &[("mainstem.accept.lost.input.until.ms", &now)]).await
+}
+
 async fn wait_for_report(application: &Application) {
     wait_for("the loss is reported", || {
         application
@@ -61,40 +73,35 @@ async fn committed(admin: &Admin) -> CommittedOffset {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn state_without_offsets_is_a_loss_until_it_is_accepted() {
+async fn a_lenient_application_reports_state_without_offsets_until_that_is_accepted() {
     let (place, admin) = after_first_run().await;
     let without_loss = committed(&admin).await.metadata.len();
     admin.delete_group("app").await.unwrap();
 
     for key in ["b", "c"] {
-        let application = start(&place, &[]).await;
+        let application = start(&place, LENIENT).await;
         count_after(&place, key).await;
         wait_for_report(&application).await;
         application.stop().await.unwrap();
     }
 
-    let now = testkit::now_ms().to_string();
-    let application = start(&place, &[("mainstem.accept.lost.input.until.ms", &now)]).await;
+    let application = start_accepting(&place).await;
     count_after(&place, "d").await;
     application.stop().await.unwrap();
     assert_eq!(committed(&admin).await.metadata.len(), without_loss);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_strict_application_stops_before_it_counts_twice_and_runs_after_a_reset() {
+async fn an_application_stops_before_it_counts_twice_and_runs_after_a_reset() {
     let (place, admin) = after_first_run().await;
     admin.delete_group("app").await.unwrap();
 
-    let application = start(&place, STRICT).await;
-    let error = application
-        .run_until(tokio::time::sleep(LIMIT))
-        .await
-        .unwrap_err();
-    assert!(error.to_string().contains("has state, but"), "{error}");
+    let error = failure(&place).await;
+    assert!(error.contains("has state, but"), "{error}");
     assert_eq!(place.read("out").await.len(), 1);
 
     admin.delete_topic("app-counts-changelog").await.unwrap();
-    let application = start(&place, STRICT).await;
+    let application = start(&place, &[]).await;
     assert_eq!(count_after(&place, "b").await, "1");
     application.stop().await.unwrap();
 }
@@ -109,15 +116,10 @@ async fn deleted_input_stops_the_application_until_it_is_accepted() {
         .only()
         .unwrap();
 
-    let error = start(&place, &[])
-        .await
-        .run_until(tokio::time::sleep(LIMIT))
-        .await
-        .unwrap_err();
-    assert!(error.to_string().contains("were deleted before"), "{error}");
+    let error = failure(&place).await;
+    assert!(error.contains("were deleted before"), "{error}");
 
-    let now = testkit::now_ms().to_string();
-    let application = start(&place, &[("mainstem.accept.lost.input.until.ms", &now)]).await;
+    let application = start_accepting(&place).await;
     assert_eq!(count_after(&place, "b").await, "1");
     application.stop().await.unwrap();
 }
@@ -137,12 +139,15 @@ async fn an_input_that_has_lost_its_end_is_not_counted_again() {
         .only()
         .unwrap();
 
-    let application = start(&place, &[]).await;
-    wait_for_report(&application).await;
-    testkit::eventually_async("the new position is committed", || async {
-        (committed(&admin).await.offset == 1).then_some(())
-    })
-    .await;
+    let error = failure(&place).await;
+    assert!(error.contains("has lost its end"), "{error}");
+    assert_eq!(committed(&admin).await.offset, 1);
+
+    // The offset is in the log again, so only the commit can tell of the loss.
+    let error = failure(&place).await;
+    assert!(error.contains("nobody has accepted"), "{error}");
+
+    let application = start_accepting(&place).await;
     assert_eq!(count_after(&place, "b").await, "1");
     application.stop().await.unwrap();
 }
@@ -168,11 +173,17 @@ async fn an_offset_of_an_earlier_topic_is_a_loss_unless_a_person_has_set_it() {
             .only()
             .unwrap();
 
-        let application = start(&place, if is_restored { &[] } else { STRICT }).await;
-        assert_eq!(count_after(&place, "b").await, "1");
         if is_restored {
-            wait_for_report(&application).await;
+            let error = failure(&place).await;
+            assert!(error.contains("from an earlier topic"), "{error}");
+
+            let application = start_accepting(&place).await;
+            count_after(&place, "c").await;
+            application.stop().await.unwrap();
         }
+
+        let application = start(&place, &[]).await;
+        assert_eq!(count_after(&place, "b").await, "1");
         application.stop().await.unwrap();
     }
 }

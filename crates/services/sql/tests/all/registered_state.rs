@@ -47,10 +47,12 @@ fn a_total_in_avro_is_found_under_ksqldbs_schema_ids() {
         },
     )]);
 
-    let settings = BTreeMap::from([(
-        "ksql.streams.commit.interval.ms".to_owned(),
-        "100".to_owned(),
-    )]);
+    let settings = [
+        ("ksql.streams.commit.interval.ms", "100"),
+        // This state lacks the offsets that ksqlDB would have committed with it.
+        ("ksql.streams.mainstem.fail.on.lost.input", "false"),
+    ];
+    let settings = BTreeMap::from(settings.map(|(key, value)| (key.to_owned(), value.to_owned())));
     let server = LiveServer::start(&broker, Some(registry.clone()), settings).unwrap();
     let statements =
         "CREATE STREAM s (k STRING KEY, n INT) WITH (kafka_topic='s', partitions=1, format='AVRO');

@@ -33,12 +33,14 @@ use std::sync::Arc;
 use streams::{Application, Config, Settings};
 
 /// These replace what the server's file says for persistent queries, also behind a client's prefix.
-const FIXED_SETTINGS: [(&str, &str); 5] = [
+const FIXED_SETTINGS: [(&str, &str); 6] = [
     ("processing.guarantee", "exactly_once_v2"),
     ("isolation.level", "read_committed"),
     ("group.protocol", "classic"),
     // A position that is not in its log stops the view.
     ("auto.offset.reset", "none"),
+    // A view compares its own checkpoints with its logs, and has no `ACCEPT LOSS`.
+    ("mainstem.fail.on.lost.input", "false"),
     // An epoch takes what is fetched, so only the limit in bytes counts.
     ("buffered.records.per.partition", "100000"),
 ];

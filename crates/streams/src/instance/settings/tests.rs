@@ -47,7 +47,7 @@ fn every_obeyed_setting_changes_something() {
          production.exception.handler=org.apache.kafka.streams.errors.DefaultProductionExceptionHandler \
          mainstem.watermark.mode=off mainstem.watermark.idle.timeout.ms=7 \
          mainstem.watermark.stall.timeout.ms=7 mainstem.timestamp.after.max.ms=topics \
-         mainstem.watermark.follow.sources=true mainstem.fail.on.lost.input=true \
+         mainstem.watermark.follow.sources=true mainstem.fail.on.lost.input=false \
          mainstem.accept.lost.input.until.ms=7 \
          errors.dead.letter.queue.topic.name=failed";
 

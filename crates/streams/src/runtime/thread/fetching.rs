@@ -44,6 +44,8 @@ pub(super) struct Inputs {
     pub(super) drops: Drops,
     /// The partitions whose position is not in their log, each with where it goes on.
     resets: Vec<(TopicPartition, Start)>,
+    /// A loss that stops the application after the next commit.
+    loss_to_commit: Option<Error>,
     restores: RestoreWatch,
 }
 
@@ -57,6 +59,7 @@ impl Inputs {
             readers: HashMap::new(),
             drops: Drops::default(),
             resets: Vec::new(),
+            loss_to_commit: None,
             restores: RestoreWatch::new(&shared.main.cluster),
         }
     }
@@ -99,6 +102,9 @@ impl Inputs {
             self.consumer.seek_to(slice::from_ref(&at), start).await?;
             self.resets.pop();
             self.rewind_task(tasks, &at)?;
+        }
+        if self.loss_to_commit.is_some() {
+            return Ok(());
         }
 
         for _ in 0..BATCHES {

@@ -1,12 +1,8 @@
 //! Decides where an input goes on whose position is not in its log, and reports what is lost.
 use super::{Inputs, TaskSet};
 use crate::{
-    cluster::positions::report_loss,
-    instance::{
-        failures::has_lost_position,
-        settings::OnLoss,
-        shared::{Shared, now_ms},
-    },
+    cluster::positions::{is_loss_accepted, report_loss, report_lost_position},
+    instance::{failures::has_lost_position, shared::now_ms},
     model::{drops::DropReason, error::Error},
 };
 use client::{
@@ -15,31 +11,6 @@ use client::{
     consumer::Start,
 };
 use std::time::SystemTime;
-
-/// An application that has stopped at a gap finds it again at its next start, which comes after the
-/// time that a person has accepted losses until. So that time counts for this much longer.
-const RESTART_ALLOWANCE_MS: i64 = 10 * 60 * 1000;
-
-/// Returns whether somebody has accepted that input was deleted unread. Otherwise it fails, unless
-/// the settings ask for a report only.
-fn check_deleted_input(shared: &Shared, loss: &str) -> Result<bool, Error> {
-    if shared.tuning.on_loss == OnLoss::Report {
-        return Ok(false);
-    }
-
-    let now = now_ms();
-    if shared.tuning.losses_accepted_until >= now - RESTART_ALLOWANCE_MS {
-        return Ok(true);
-    }
-    Err(Error::Group {
-        application: shared.config.application_id.clone(),
-        reason: format!(
-            "{loss}; to go on without them, start it within ten minutes with \
-             `mainstem.accept.lost.input.until.ms` at the present time, which is {now}, or in SQL \
-             run `ALTER QUERY ... ACCEPT LOSS`. That covers all gaps of those ten minutes"
-        ),
-    })
-}
 
 impl Inputs {
     pub(super) fn pass_gap(
@@ -69,11 +40,12 @@ impl Inputs {
                 let loss = format!(
                     "{count} offsets of {at}, from {offset} on, were deleted before they were read"
                 );
-                let is_accepted = check_deleted_input(shared, &loss)?;
-                tracing::error!("{application}: {loss}; the results lack them");
+                report_loss(shared, &loss)?;
 
                 shared.metrics.count_drops(vec![(DropReason::Lost, count)]);
-                if !is_accepted && let Some(running) = tasks.active.get_mut(id) {
+                if !is_loss_accepted(shared)
+                    && let Some(running) = tasks.active.get_mut(id)
+                {
                     running.task.note_loss(count, now_ms());
                     running.has_worked = true;
                 }
@@ -85,9 +57,13 @@ impl Inputs {
                     "{at} has lost its end: it was processed up to offset {offset}, and ends at \
                      {latest}"
                 );
-                report_loss(shared, &loss)?;
+                // New records can take the lost offsets before the next start, which would then
+                // find no gap. So the loss is committed before it stops the application.
+                self.loss_to_commit = report_lost_position(shared, &loss).err();
                 if let Some(running) = tasks.active.get_mut(id) {
-                    running.task.note_lost_position(now_ms());
+                    if !is_loss_accepted(shared) {
+                        running.task.note_lost_position(now_ms());
+                    }
                     running.has_worked = true;
                 }
 
@@ -112,6 +88,12 @@ impl Inputs {
             }
         }
         Ok(())
+    }
+
+    /// Returns the loss that stops the application, once each input has its new position.
+    pub(crate) fn take_loss_to_commit(&mut self) -> Option<Error> {
+        let is_ready = self.resets.is_empty();
+        self.loss_to_commit.take_if(|_| is_ready)
     }
 
     /// Moves a task to its consumer's new position. It would otherwise commit the old one until the
