@@ -74,13 +74,14 @@ fn topics_that_began_on_one_broker_get_replicas_when_others_join() {
     nodes[0].start();
     nodes[0].wait_until_ready();
     create(&nodes[0], "_schemas", OPEN, &[]);
+    create(&nodes[0], "__schema_ids", OPEN, &[]);
     create(&nodes[0], "prices", OPEN, TABLE);
     create(&nodes[0], "connect-configs", 1, &[]);
     create(&nodes[0], "orders", OPEN, &[]);
 
     nodes[1].start();
     nodes[2].start();
-    for name in ["_schemas", "prices"] {
+    for name in ["_schemas", "__schema_ids", "prices"] {
         eventually("it has three replicas, and needs two", || {
             replication(&nodes[0], name).filter(|found| *found == (3, 2))
         });

@@ -10,8 +10,9 @@ const DEFINITION_TOPICS: [&str; 6] = [
     "_mainstem-modules",
 ];
 
-/// The other topics in which Connect and SQL keep their state, under their usual names.
-const STATE_TOPICS: [&str; 6] = [
+/// The other topics in which the parts keep their state, under their usual names.
+const STATE_TOPICS: [&str; 7] = [
+    "__schema_ids",
     "*connect-offsets",
     "*connect-status",
     "*connect-statuses",
