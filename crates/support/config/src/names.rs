@@ -10,23 +10,39 @@ const DEFINITION_TOPICS: [&str; 6] = [
     "_mainstem-modules",
 ];
 
-/// The other topics in which the parts keep their state, under their usual names.
-const STATE_TOPICS: [&str; 7] = [
-    "__schema_ids",
-    "*connect-offsets",
-    "*connect-status",
-    "*connect-statuses",
-    "_connect-config",
-    "_connect-offset",
-    "_confluent-ksql-*",
+/// The other topics in which the registry and SQL keep their state, under their usual names.
+const STATE_TOPICS: [&str; 3] = ["_schemas*", "__schema_ids", "_confluent-ksql-*"];
+
+/// What follows `connect` in the names that the usual images, charts and operators give to the
+/// topics of a worker. Debezium's examples have `_` in place of `-`.
+const CONNECT_ENDINGS: [&str; 9] = [
+    "-config",
+    "-configs",
+    "-offset",
+    "-offsets",
+    "-status",
+    "-statuses",
+    "-cluster-configs",
+    "-cluster-offsets",
+    "-cluster-status",
 ];
 
 /// Whether the name of a topic says that the registry, Connect or SQL keeps its state there.
 pub fn is_part_topic(name: &str) -> bool {
     is_definition_topic(name)
+        || is_connect_topic(name)
         || STATE_TOPICS
             .iter()
             .any(|pattern| matches_name(pattern, name))
+}
+
+fn is_connect_topic(name: &str) -> bool {
+    let Some((head, ending)) = name.rsplit_once("connect") else {
+        return false;
+    };
+    let is_whole_word = !head.ends_with(char::is_alphanumeric);
+
+    is_whole_word && CONNECT_ENDINGS.contains(&ending.replace('_', "-").as_str())
 }
 
 /// Whether brokers flush each record of this topic, because its name says that it has definitions.
@@ -57,6 +73,23 @@ pub fn matches_name(pattern: &str, name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_topics_of_the_parts_are_known_by_their_usual_names() {
+        for (name, expected) in [
+            ("_schemas", true),
+            ("_schemas_test", true),
+            ("_connect-offset", true),
+            ("docker-connect-status", true),
+            ("connect-cluster-configs", true),
+            ("my_connect_offsets", true),
+            ("disconnect-status", false),
+            ("connect-test", false),
+            ("schemas", false),
+        ] {
+            assert_eq!(is_part_topic(name), expected, "{name}");
+        }
+    }
 
     #[test]
     fn a_star_stands_for_any_text() {
