@@ -287,6 +287,12 @@ impl Rules {
         })
     }
 
+    /// Returns what the name in an ACL must begin with to open this topic, if that is reserved.
+    pub(crate) fn reserved_prefix<'a>(&self, topic: &'a str) -> Option<&'a str> {
+        self.authorizer
+            .reserved_prefix(Operation::Read, ResourceType::Topic, topic)
+    }
+
     /// Returns every principal that an ACL or `super.users` names, and that of all others.
     pub(crate) fn principals(&self) -> BTreeSet<String> {
         let named = self.acls.iter().flatten().map(|it| it.principal.as_str());
@@ -425,7 +431,9 @@ impl Rules {
                         .reserved_prefix(operation, resource_type, action.name) =>
             {
                 (
-                    format!("{RESERVED_PREFIXES} has `{prefix}`, and no ACL within it allows this"),
+                    format!(
+                        "{RESERVED_PREFIXES} covers `{prefix}`, and no ACL within it allows this"
+                    ),
                     "",
                 )
             }

@@ -13,7 +13,6 @@ use client::{
     Admin,
     admin::{AclOperation, AclResourceType, DescribeConfigsOptions, Resource},
 };
-use security::acl::PLATFORM_PREFIXES;
 use serde_json::Value;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
@@ -133,9 +132,12 @@ fn closed_topics(rules: &Rules, upgraded: &Rules, topics: &[&str]) -> Vec<Proble
                         && !may(upgraded, &principal, operation, topic)
                 })
         };
-        let patterns: Vec<String> = PLATFORM_PREFIXES
+        let prefixes: BTreeSet<&str> = topics
+            .iter()
+            .filter_map(|topic| upgraded.reserved_prefix(topic).filter(|_| loses(topic)))
+            .collect();
+        let patterns: Vec<String> = prefixes
             .into_iter()
-            .filter(|prefix| topics.iter().any(|it| it.starts_with(*prefix) && loses(it)))
             .map(|prefix| format!("--topic '{prefix}*'"))
             .collect();
 
@@ -254,11 +256,13 @@ mod tests {
     fn a_wide_acl_on_a_topic_of_the_platform_is_listed() {
         let rules = rules(&[("eve", "*"), ("registry", "_schemas")]);
         let upgraded = rules.with_default_reserved_prefixes().unwrap();
-        let notes = closed_topics(&rules, &upgraded, &["orders", "_schemas"]);
+        let topics = ["orders", "_schemas", "docker-connect-configs"];
+        let notes = closed_topics(&rules, &upgraded, &topics);
 
         assert_eq!(notes.len(), 1);
         assert_eq!(notes[0].finding.subject, "User:eve");
-        assert!(notes[0].finding.next_step.contains("--topic '_schemas*'"));
+        let patterns = "--topic '_schemas*' --topic 'docker-connect*'";
+        assert!(notes[0].finding.next_step.contains(patterns));
     }
 
     #[test]

@@ -96,7 +96,21 @@ pub const PLATFORM_PREFIXES: [&str; 5] = [
     "default_ksql_processing_log",
 ];
 
-/// Stands for [`PLATFORM_PREFIXES`] in a list of reserved prefixes. No topic can have this name.
+/// What follows `connect` in the usual names of the topics with a worker's configurations, which
+/// have passwords, and with its offsets.
+const CONNECT_ENDINGS: [&str; 8] = [
+    "-config",
+    "-configs",
+    "_configs",
+    "-cluster-configs",
+    "-offset",
+    "-offsets",
+    "_offsets",
+    "-cluster-offsets",
+];
+
+/// Stands for [`PLATFORM_PREFIXES`] and for Connect's usual topics in a list of reserved prefixes.
+/// No topic can have this name.
 pub const PLATFORM_ENTRY: &str = "@platform";
 
 /// The settings with which ACLs are judged.
@@ -108,6 +122,8 @@ pub struct Authorizer {
     allow_everyone_if_no_acl_found: bool,
     /// The beginnings of the names of topics that wider ACLs do not open.
     reserved_prefixes: Vec<String>,
+    /// Whether topics such as `connect-configs` are reserved too.
+    reserves_connect_topics: bool,
 }
 
 impl Authorizer {
@@ -134,6 +150,7 @@ impl Authorizer {
             super_users: names.map(principal).collect::<Result<_, _>>()?,
             allow_everyone_if_no_acl_found,
             reserved_prefixes: Vec::new(),
+            reserves_connect_topics: false,
         })
     }
 
@@ -143,12 +160,16 @@ impl Authorizer {
     #[must_use]
     pub fn with_reserved_prefixes(mut self, list: &str) -> Self {
         let mut prefixes = Vec::new();
+        self.reserves_connect_topics = false;
         for entry in list.split(',').map(|it| it.trim().trim_end_matches('*')) {
             match entry {
                 "" => {}
                 // The servers of such a cluster have no ACLs, and the operator has asked for that.
                 PLATFORM_ENTRY if self.allow_everyone_if_no_acl_found => {}
-                PLATFORM_ENTRY => prefixes.extend(PLATFORM_PREFIXES),
+                PLATFORM_ENTRY => {
+                    prefixes.extend(PLATFORM_PREFIXES);
+                    self.reserves_connect_topics = true;
+                }
                 prefix => prefixes.push(prefix),
             }
         }
@@ -158,20 +179,27 @@ impl Authorizer {
     }
 
     /// Returns what the name in an ACL must begin with to allow this, if the resource is reserved.
-    pub fn reserved_prefix(
+    pub fn reserved_prefix<'a>(
         &self,
         operation: Operation,
         resource_type: ResourceType,
-        name: &str,
-    ) -> Option<&str> {
+        name: &'a str,
+    ) -> Option<&'a str> {
         // Monitoring sees no records.
         if resource_type != ResourceType::Topic
             || matches!(operation, Operation::Describe | Operation::DescribeConfigs)
         {
             return None;
         }
-        let prefixes = self.reserved_prefixes.iter().map(String::as_str);
-        prefixes.filter(|prefix| name.starts_with(prefix)).max()
+
+        let listed = self
+            .reserved_prefixes
+            .iter()
+            .filter(|prefix| name.starts_with(prefix.as_str()))
+            .map(|prefix| &name[..prefix.len()])
+            .max();
+        let of_connect = connect_prefix(name).filter(|_| self.reserves_connect_topics);
+        listed.max(of_connect)
     }
 
     /// Whether the principal may do everything, whatever the ACLs say.
@@ -317,4 +345,15 @@ impl Authorizer {
 
 fn is_wildcard(acl: &Acl) -> bool {
     acl.pattern_type == PatternType::Literal && acl.resource_name == WILDCARD
+}
+
+/// Returns the name up to the word `connect`, if it is a usual name of a worker's topic.
+fn connect_prefix(name: &str) -> Option<&str> {
+    let prefix = CONNECT_ENDINGS
+        .iter()
+        .filter_map(|ending| name.strip_suffix(ending))
+        .find(|prefix| prefix.ends_with("connect"))?;
+    let head = prefix.strip_suffix("connect")?;
+
+    (!head.ends_with(char::is_alphanumeric)).then_some(prefix)
 }

@@ -371,3 +371,20 @@ fn the_topics_of_the_platform_are_reserved_unless_everyone_is_allowed() {
     assert!(!is_reserved(true, "_connect-config"));
     assert!(is_reserved(true, "own-config"));
 }
+
+#[test]
+fn the_usual_topics_of_a_worker_are_reserved_up_to_the_word_connect() {
+    let authorizer = Authorizer::default().with_reserved_prefixes("@platform");
+    for (topic, expected) in [
+        ("connect-configs", Some("connect")),
+        ("docker-connect-offsets", Some("docker-connect")),
+        ("connect-cluster-configs", Some("connect")),
+        ("my_connect_configs", Some("my_connect")),
+        ("_connect-configs", Some("_connect-")),
+        ("disconnect-config", None),
+        ("connect-test", None),
+    ] {
+        let prefix = authorizer.reserved_prefix(Operation::Read, ResourceType::Topic, topic);
+        assert_eq!(prefix, expected, "{topic}");
+    }
+}
