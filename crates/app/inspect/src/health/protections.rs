@@ -20,6 +20,7 @@ use tokio::time::timeout;
 const TIMEOUT: Duration = Duration::from_secs(4);
 const OLD_SWITCH: &str = "mainstem.acl.owners.follow.directory";
 const RESERVED_PREFIXES: &str = "mainstem.acl.reserved.prefixes";
+const QUEUE: &str = "errors.deadletterqueue.topic.name";
 
 /// Returns a note for each ACL and each piece of work that the upgrade would stop. Other clusters
 /// have none, and neither has a caller who may not read the brokers' settings.
@@ -97,6 +98,7 @@ impl OldBrokers {
                 for (name, connector) in listing.as_object().into_iter().flatten() {
                     notes.extend(stopped_connector(&rules, name, connector));
                 }
+                notes.extend(rights_of_worker(&server.subject(), &listing));
             } else if server.part == Part::Queries && !platform.is_dormant(server).await? {
                 notes.extend(Box::pin(work_of_sql(server)).await?);
             }
@@ -180,7 +182,7 @@ fn stopped_connector(rules: &Rules, name: &str, connector: &Value) -> Option<Pro
         return Some(note(Part::Connectors, &subject, &what, next_step));
     }
 
-    let queue = setting("errors.deadletterqueue.topic.name");
+    let queue = setting(QUEUE);
     if queue.is_empty() {
         return None;
     }
@@ -195,6 +197,20 @@ fn stopped_connector(rules: &Rules, name: &str, connector: &Value) -> Option<Pro
     );
     let next_step = "deny that reader the queue, or choose another queue";
     Some(note(Part::Connectors, &subject, &what, next_step))
+}
+
+/// A worker does not show its user, so this names what to check if a connector has a queue.
+fn rights_of_worker(worker: &str, listing: &Value) -> Option<Problem> {
+    let has_queue = |connector: &Value| {
+        let queue = connector["info"]["config"][QUEUE].as_str();
+        queue.is_some_and(|it| !it.trim().is_empty())
+    };
+    let what = "after the upgrade, its connectors with a dead letter queue stop unless its user may \
+        read the ACLs";
+    let next_step = "allow that user `describe` and `describe-configs` on the cluster";
+
+    let is_concerned = listing.as_object()?.values().any(has_queue);
+    is_concerned.then(|| note(Part::Connectors, worker, what, next_step))
 }
 
 /// A server of 0.5.0 shows neither the topics behind a grant nor the queue of a query, so this names
@@ -219,7 +235,7 @@ async fn work_of_sql(server: &Server) -> Result<Vec<Problem>, CheckError> {
 
     if !server.queries().await?.is_empty() {
         let what = "after the upgrade, a query stops if its dead letter queue has a reader who may \
-             not read its sources";
+             not read its sources, or if the server's user may not describe the cluster";
         let next_step = "if queries have such queues, compare the readers with `mainstem acl who`";
         notes.push(note(Part::Queries, &server.subject(), what, next_step));
     }

@@ -32,9 +32,22 @@ pub struct AccessRules(pub(super) Knowledge);
 #[derive(Debug)]
 pub(super) enum Knowledge {
     NoAuthorizer,
-    /// With the reason and the next step.
-    Unreadable(String),
+    Unreadable(UnreadableRules),
     Acls(Box<Snapshot>),
+}
+
+/// Why a server does not know the rules of its cluster.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UnreadableRules {
+    #[error(
+        "this server may not read the ACLs; allow its user `describe` and `describe-configs` on \
+         the cluster"
+    )]
+    MissingRight,
+    #[error("the brokers lack DescribeCluster or DescribeAcls")]
+    MissingApi,
+    #[error("the brokers use {0}, whose rules this server does not know")]
+    ForeignAuthorizer(String),
 }
 
 #[derive(Debug)]
@@ -78,7 +91,7 @@ impl AccessRules {
         ) {
             (Knowledge::NoAuthorizer, _) => return Judgement::Allowed,
             (_, Some(right)) => return denied(right),
-            (Knowledge::Unreadable(reason), None) => return Judgement::Unknown(reason.clone()),
+            (Knowledge::Unreadable(reason), None) => return Judgement::Unknown(reason.to_string()),
             (Knowledge::Acls(snapshot), None) => snapshot,
         };
 
@@ -161,7 +174,7 @@ impl AccessRules {
     ) -> Result<Operations, String> {
         match &self.0 {
             Knowledge::NoAuthorizer => Ok(Operations::ALL),
-            Knowledge::Unreadable(reason) => Err(reason.clone()),
+            Knowledge::Unreadable(reason) => Err(reason.to_string()),
             Knowledge::Acls(snapshot) => Ok(snapshot.operations(owner, resource)),
         }
     }
@@ -313,7 +326,7 @@ mod tests {
             (Operations::ALL, Operations::NONE),
         ] {
             let mut owner = Owner::new(Identity::new("User:a".to_owned(), &[]));
-            AccessRules(Knowledge::Unreadable(String::new()))
+            AccessRules(Knowledge::Unreadable(UnreadableRules::MissingRight))
                 .infer_settings(&mut owner, on_cluster, on_probe);
             assert!(!owner.is_super_user, "{owner:?}");
         }
@@ -350,7 +363,7 @@ mod tests {
             let rules = AccessRules(Knowledge::Acls(Box::new(snapshot(settings))));
             for at_creation in [
                 Knowledge::Acls(Box::new(snapshot(BrokerSettings::default()))),
-                Knowledge::Unreadable(String::new()),
+                Knowledge::Unreadable(UnreadableRules::MissingRight),
             ] {
                 let mut owner = Owner::new(Identity::new("User:a".to_owned(), &[]));
                 AccessRules(at_creation).infer_settings(&mut owner, granted, granted);

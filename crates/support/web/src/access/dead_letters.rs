@@ -6,7 +6,7 @@
 
 use super::{
     Judgement, LoginError, Owners,
-    access_rules::{AccessRules, Knowledge, Snapshot},
+    access_rules::{AccessRules, Knowledge, Snapshot, UnreadableRules},
 };
 use security::acl::{
     ANY_PRINCIPAL, Acl, Authorizer, GROUP_PREFIX, Identity, Operation, ResourceType, Subject,
@@ -24,7 +24,7 @@ impl Owners {
         let judged = async {
             let recent = self.rules().await?;
             let judgement = self.compare_readers(&recent, queue, sources).await?;
-            if !matches!(judgement, Judgement::Denied(_)) {
+            if !matches!(judgement, Judgement::Denied(_) | Judgement::Unknown(_)) {
                 return Ok(judgement);
             }
 
@@ -42,7 +42,12 @@ impl Owners {
         sources: &[String],
     ) -> Result<Judgement, LoginError> {
         let snapshot = match &rules.0 {
-            // A server that may not read the ACLs has logged that, and its work goes on unchecked.
+            Knowledge::Unreadable(reason @ UnreadableRules::MissingRight) => {
+                return Ok(Judgement::Unknown(format!(
+                    "the readers of the dead letter queue `{queue}` cannot be checked: {reason}"
+                )));
+            }
+            // No right would show the rules of the other brokers, so a stop could never end.
             Knowledge::NoAuthorizer | Knowledge::Unreadable(_) => return Ok(Judgement::Allowed),
             Knowledge::Acls(snapshot) => snapshot,
         };
@@ -180,4 +185,29 @@ fn describe(user: &Identity) -> String {
     }
     let groups: Vec<&str> = user.groups.iter().map(String::as_str).collect();
     format!("a member of {}", groups.join(" and "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_queue_is_refused_until_the_server_may_read_the_acls() {
+        let owners = Owners::new(Vec::new(), None, None);
+        let sources = ["wages".to_owned()];
+
+        for (knowledge, is_allowed) in [
+            (Knowledge::Unreadable(UnreadableRules::MissingRight), false),
+            (Knowledge::Unreadable(UnreadableRules::MissingApi), true),
+            (Knowledge::NoAuthorizer, true),
+        ] {
+            let rules = AccessRules(knowledge);
+            let judgement = owners.compare_readers(&rules, "dead", &sources).await;
+            assert_eq!(
+                judgement.unwrap() == Judgement::Allowed,
+                is_allowed,
+                "{rules:?}"
+            );
+        }
+    }
 }

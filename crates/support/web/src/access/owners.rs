@@ -6,7 +6,7 @@
 
 use super::{
     AccessRules, Judgement, LoginError, Owner, Right,
-    access_rules::{BrokerSettings, Knowledge, Snapshot},
+    access_rules::{BrokerSettings, Knowledge, Snapshot, UnreadableRules},
     brokers::{Bootstrap, Brokers, all_acls, identify},
     directory::{Answers, Entry},
     excerpt,
@@ -30,8 +30,8 @@ use std::{
 use tokio::sync::{Mutex, OnceCell};
 use transport::{Address, Chain, Connection, Error, Sasl, Tls};
 
-const NO_DESCRIBE: &str = "this server may not read the ACLs; allow its user `describe` and `describe-configs` on the \
-     cluster";
+/// What a broker that does not work out a user's rights sends in their place.
+const UNKNOWN_OPERATIONS: i32 = i32::MIN;
 /// A fetch uses two connections, and a broker closes each that renews its session with a password
 /// that has just changed.
 const MAX_RECONNECTS: usize = 2;
@@ -234,8 +234,7 @@ impl Shared {
             protocol::ApiKey::DescribeAcls,
         ];
         if !needed.into_iter().all(|api| broker.has(api)) {
-            let reason = "the brokers lack DescribeCluster or DescribeAcls";
-            return Ok(Knowledge::Unreadable(reason.to_owned()));
+            return Ok(Knowledge::Unreadable(UnreadableRules::MissingApi));
         }
 
         let request = DescribeClusterRequest {
@@ -246,9 +245,10 @@ impl Shared {
 
         // A request without its right would be a denial in the audit log each time.
         let granted = super::Operations::from_bits(cluster.cluster_authorized_operations);
-        if cluster.error_code == ErrorCode::NONE.0 && !granted.contains(super::Operation::Describe)
-        {
-            return Ok(Knowledge::Unreadable(NO_DESCRIBE.to_owned()));
+        let is_answered = cluster.error_code == ErrorCode::NONE.0
+            && cluster.cluster_authorized_operations != UNKNOWN_OPERATIONS;
+        if is_answered && !granted.contains(super::Operation::Describe) {
+            return Ok(Knowledge::Unreadable(UnreadableRules::MissingRight));
         }
 
         let response = broker.request(&all_acls()).await?;
@@ -256,7 +256,7 @@ impl Shared {
             ErrorCode::NONE => {}
             ErrorCode::SECURITY_DISABLED => return Ok(Knowledge::NoAuthorizer),
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-                return Ok(Knowledge::Unreadable(NO_DESCRIBE.to_owned()));
+                return Ok(Knowledge::Unreadable(UnreadableRules::MissingRight));
             }
             code => {
                 return Err(Error::Refused {
@@ -277,9 +277,8 @@ impl Shared {
                 .any(|it| class.ends_with(it))
         };
         if let Some(class) = settings.authorizer_class.as_ref().filter(is_foreign) {
-            return Ok(Knowledge::Unreadable(format!(
-                "the brokers use {class}, whose rules this server does not know"
-            )));
+            let reason = UnreadableRules::ForeignAuthorizer(class.clone());
+            return Ok(Knowledge::Unreadable(reason));
         }
 
         let (address, has_groups) = match identify(&broker).await? {
