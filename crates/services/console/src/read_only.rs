@@ -30,7 +30,7 @@ pub(crate) fn allows_sql_post(path: &str, body: &[u8]) -> bool {
     };
     has_only(path, body, &|text| {
         are_all(text, reads)
-            || postgres_wire::only_reads_views(text)
+            || only_reads_views(text)
             || (path == "/query-stream" && postgres_wire::is_query(text))
     })
 }
@@ -38,10 +38,14 @@ pub(crate) fn allows_sql_post(path: &str, body: &[u8]) -> bool {
 /// Whether a request to SQL neither returns records nor copies them to another topic.
 pub(crate) fn sql_post_reads_no_records(path: &str, body: &[u8]) -> bool {
     has_only(path, body, &|text| {
-        let is_definition =
-            text.starts_with("SHOW CREATE ") && postgres_wire::only_reads_views(text);
+        let is_definition = text.starts_with("SHOW CREATE ") && only_reads_views(text);
         text == LIST_OF_SOURCES || is_definition || are_all(text, is_about_metadata)
     })
+}
+
+fn only_reads_views(statement: &str) -> bool {
+    // The server can cut a script by the quotes and comments of ksqlDB's dialect.
+    text::split(statement).statements.len() <= 1 && postgres_wire::only_reads_views(statement)
 }
 
 fn are_all(statements: &str, is_allowed: fn(&Statement) -> bool) -> bool {

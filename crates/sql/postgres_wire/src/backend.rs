@@ -4,9 +4,9 @@ use query::{
     Collation, Column, Direction, Error, IndexReader, Options, Result, Scan, ScanRequest,
     SpillSpace, Table, Type, Value, View,
     definition::{Kind, SqlFunction},
+    guest::{self, GuestFunctions},
     write::{ColumnRules, WriteResult},
 };
-use sql_plan::functions::Functions;
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 /// The server, as one connection sees it.
@@ -163,8 +163,8 @@ pub trait Database: Send + Sync {
     fn relations(&self) -> Result<Vec<Relation>>;
 
     /// Returns the functions of persistent queries, and a number that changes whenever they do.
-    fn functions(&self) -> (&Functions, i64) {
-        (Functions::built_in(), 0)
+    fn functions(&self) -> (&dyn GuestFunctions, i64) {
+        (guest::built_in(), 0)
     }
 
     /// Returns the overloads of a function that a user has created in PostgreSQL's dialect.

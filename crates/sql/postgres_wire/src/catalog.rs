@@ -21,10 +21,10 @@ use query::{
     Catalog, Cursor, Environment, Index, IndexReader, Options, Result, Scan, ScanRequest,
     SpillSpace, Statement, Table, Type, Value, View,
     definition::{SqlFunction, TEMPORARY},
+    guest::GuestFunctions,
 };
 use relations::system_relations;
 use rows::{CatalogScan, RowBuilder, SharedRows};
-use sql_plan::functions::Functions;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -293,7 +293,7 @@ impl Catalog for Context {
         self.database.view(table)
     }
 
-    fn streaming_functions(&self) -> &Functions {
+    fn streaming_functions(&self) -> &dyn GuestFunctions {
         self.database.functions().0
     }
 

@@ -95,8 +95,7 @@ pub fn parse_definition(text: &str) -> Result<Option<definition::Statement>> {
 
 /// Whether a text is one statement about schemas or views that changes nothing.
 pub fn only_reads_views(text: &str) -> bool {
-    // The server cuts a script by the quotes and comments of ksqlDB's dialect.
-    sql_plan::text::split(text).statements.len() <= 1
+    split(text).nth(1).is_none()
         && Tokens::new(text).is_any("describe explain flush list refresh show subscribe")
         && parse_definition(text)
             .ok()

@@ -4,7 +4,7 @@ use crate::{
     Collation, Index, IndexReader, Result, Scan, ScanRequest, SpillFile, Table, Type, Value, Zone,
     algebra::TimeValue, definition::SqlFunction, error::fail,
 };
-use sql_plan::functions::Functions;
+use sql_values::guest::{self, GuestFunctions};
 use std::sync::Arc;
 
 /// Begins the name of a hidden column with a raw part of a record, such as `record.rowkey`.
@@ -30,9 +30,9 @@ pub trait Catalog {
     /// with `[]` for an array. A parameter may be `any`.
     fn functions(&self, name: &str) -> Vec<&'static str>;
 
-    /// Returns the functions of persistent queries, including those that users have created.
-    fn streaming_functions(&self) -> &Functions {
-        Functions::built_in()
+    /// Returns the functions of ksqlDB's dialect, including those that users have created.
+    fn streaming_functions(&self) -> &dyn GuestFunctions {
+        guest::built_in()
     }
 
     /// Returns the overloads of a function that a user has created in PostgreSQL's dialect.
@@ -40,7 +40,7 @@ pub trait Catalog {
         Vec::new()
     }
 
-    /// Hears that a query calls a function of persistent queries, which follows ksqlDB's rules.
+    /// Hears that a query calls a function of ksqlDB's dialect, which follows its rules.
     fn note_streaming_call(&self, _name: &str) {}
 
     /// Tells the client that a query may not mean what its author expects.

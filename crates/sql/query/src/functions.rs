@@ -20,6 +20,7 @@ mod comparison;
 mod date_part;
 mod decimal;
 mod float;
+pub(crate) mod guest;
 mod integer;
 mod internal;
 mod json;
@@ -39,7 +40,6 @@ mod series;
 mod session;
 mod signature;
 mod statistics;
-pub(crate) mod streaming;
 mod string;
 mod time;
 mod time_build;
@@ -60,6 +60,7 @@ pub(crate) use window::WindowFunction;
 
 use crate::{Field, Result, Type, Value, definition::SqlFunction};
 use session::BYTES_PER_STEP;
+use sql_values::guest::GuestFunction;
 use std::sync::Arc;
 
 /// The number of array elements whose processing counts as one step.
@@ -84,8 +85,8 @@ pub(crate) enum Body {
     Window(WindowFunction),
     /// The environment runs it.
     External,
-    /// A function of persistent queries.
-    Streaming(Arc<streaming::StreamingCall>),
+    /// A function of ksqlDB's dialect.
+    Guest(Arc<GuestFunction>),
 }
 
 /// One overload of a function or an operator.
@@ -177,7 +178,7 @@ impl Function {
             Body::Strict(_) | Body::Generator(_) if call.has_null() => Ok(Value::Null),
             Body::Strict(body) | Body::CalledOnNull(body) => body(call),
             Body::External => call.session.environment.call(&self.name, call.arguments),
-            Body::Streaming(program) => streaming::run(program, call),
+            Body::Guest(function) => guest::run(function, call),
             Body::Generator(_) | Body::Aggregate(_) | Body::Window(_) => {
                 unreachable!("these run in steps of their own")
             }

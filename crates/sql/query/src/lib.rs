@@ -34,11 +34,12 @@ pub use error::{Error, Result, SqlState};
 pub use functions::{is_built_in_function, reference};
 pub use index::{Index, IndexColumn, IndexKind, IndexReader, KeyRange, ScanDirection};
 pub use sql_values::{
-    Collation, Column, Condition, Constraint, Direction, Scan, ScanRequest, SpillFile, Table,
+    Collation, Column, Condition, Constraint, Direction, Scan, ScanRequest, SpillFile, Table, guest,
 };
 pub use statement::{Cursor, STACK_BYTES, Statement, prepare};
 pub use syntax::{
     Token, TokenKind, definition, parse_type, quote_identifier, reserved_words, tokenize,
+    without_literals,
 };
 
 use sql_values::{data, error, index};

@@ -10,6 +10,7 @@ mod expression;
 mod from;
 mod group_by;
 mod lexer;
+mod masking;
 mod parser;
 mod primary;
 mod query;
@@ -21,6 +22,7 @@ pub(crate) mod write;
 pub(crate) use event_time::window_hint;
 pub use keywords::{quote_identifier, reserved_words};
 pub use lexer::{Token, TokenKind, tokenize};
+pub use masking::without_literals;
 
 use crate::{Catalog, Result, Type};
 use parser::Parser;

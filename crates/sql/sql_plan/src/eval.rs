@@ -32,6 +32,7 @@ pub use print::{print_date, print_time, print_timestamp, printed};
 use budget::Budget;
 use java::regex::Pattern;
 use schema::data::Value;
+use sql_values::shared::random::Random;
 use std::{borrow::Cow, collections::HashMap, fmt, sync::Arc};
 
 /// Why an expression has no value in one row.
@@ -114,7 +115,7 @@ pub struct Scratch {
     /// Whether a call in WebAssembly has used up its fuel since then.
     is_out_of_fuel: bool,
     spent: u64,
-    random: u64,
+    random: Random,
     regexes: HashMap<String, Arc<Pattern>>,
     date_patterns: HashMap<String, Arc<DatePattern>>,
 }
@@ -132,7 +133,7 @@ impl Scratch {
             failed_parts: 0,
             is_out_of_fuel: false,
             spent: 0,
-            random: seed,
+            random: Random::new(seed),
             regexes: HashMap::new(),
             date_patterns: HashMap::new(),
         }
@@ -218,13 +219,9 @@ impl Scratch {
         });
     }
 
-    /// The next number of the sequence that the seed began (SplitMix64).
+    /// The next number of the sequence that the seed began.
     pub fn random(&mut self) -> u64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.random;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.random.next_u64()
     }
 
     /// A regular expression, compiled when it is first used.

@@ -8,7 +8,7 @@
 //!
 //! [`eval`] compiles and runs expressions, [`functions`] has the table of all functions, and
 //! [`json`] reads and writes values as JSON. [`envelope`] reads the JSON that Connect writes with a
-//! schema. [`shared`] has what PostgreSQL's dialect computes in the same way.
+//! schema. [`postgres`] offers this dialect's values and functions to PostgreSQL's.
 //!
 //! Invariants: an expression is compiled once, and its error in one row is NULL in that row. Each
 //! statement is printed as ksqlDB prints it.
@@ -25,5 +25,7 @@ pub mod functions;
 pub mod inferred;
 pub mod json;
 pub mod plan;
-pub mod shared;
+pub mod postgres;
 pub mod text;
+
+use sql_values::shared;

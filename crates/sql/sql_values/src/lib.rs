@@ -3,6 +3,8 @@
 //! They lie below `query`, so that tables and connectors compile without the engine. `query`
 //! re-exports them, and builds its functions on the public modules.
 //!
+//! [`shared`] and [`guest`] are all that ksqlDB's dialect has in common with PostgreSQL's.
+//!
 //! Not here: parsing, planning and running queries.
 #![warn(missing_docs)]
 
@@ -10,10 +12,12 @@ pub mod choice;
 mod collation;
 pub mod data;
 pub mod error;
+pub mod guest;
 pub mod index;
 pub mod keywords;
 mod relation;
 mod rules;
+pub mod shared;
 
 pub use collation::Collation;
 pub use data::{

@@ -4,6 +4,7 @@ use postgres_wire::PUBLIC;
 use sql_catalog::{catalog::relation::Relation, engine::Response};
 use sql_plan::{
     catalogue::{Format, FormatInfo, Formats, Schema, Source},
+    postgres::KsqlType,
     text::{ColumnRole, SourceKind},
 };
 use std::sync::Arc;

@@ -12,8 +12,7 @@ use crate::{
     error::{codes, missing},
     message::{Formats, RowEncoder},
 };
-use query::{Cursor, Environment, Error, Result, Value};
-use sql_plan::text::without_literals;
+use query::{Cursor, Environment, Error, Result, Value, without_literals};
 use std::{rc::Rc, sync::Arc, time::Duration};
 
 const MAX_PORTALS: usize = 100;

@@ -155,8 +155,8 @@ pub(super) fn is_unrepeatable(expr: &Expr) -> bool {
         return false;
     };
     match &function.body {
-        Body::Streaming(call) => match call.pinned_call() {
-            Some(call) => call.reads_clock() || call.is_volatile(),
+        Body::Guest(guest) => match &guest.user {
+            Some(user) => user.reads_clock || user.is_volatile,
             None => expr.operands.is_empty(),
         },
         _ => is_clock(expr) || function.is_volatile(),

@@ -29,23 +29,23 @@ pub(super) fn check_repeatable(
         }
         Op::Parameter(_) => "have parameters".to_owned(),
         Op::Call(function)
-            if let Body::Streaming(call) = &function.body
-                && let Some(call) = call.pinned_call() =>
+            if let Body::Guest(guest) = &function.body
+                && let Some(user) = &guest.user =>
         {
-            let reason = if purpose == Purpose::Table && call.reads_clock() {
+            let reason = if purpose == Purpose::Table && user.reads_clock {
                 "it reads the clock or a random value"
-            } else if purpose == Purpose::Table && call.is_volatile() {
+            } else if purpose == Purpose::Table && user.is_volatile {
                 "a WebAssembly module can give another result for the same row"
             } else {
-                user_functions.extend(call.definitions().into_iter().map(|it| it.name));
+                user_functions.extend(user.definitions.iter().cloned());
                 return Ok(());
             };
             format!("call {}, because {reason}", function.name)
         }
         Op::Call(function) => {
-            // Those of persistent queries' functions that have no arguments read the clock.
-            let is_streaming = matches!(function.body, Body::Streaming(_));
-            let changes = function.is_volatile() || (is_streaming && expr.operands.is_empty());
+            // Those of ksqlDB's functions that have no arguments read the clock.
+            let is_guest = matches!(function.body, Body::Guest(_));
+            let changes = function.is_volatile() || (is_guest && expr.operands.is_empty());
             let reason = if changes && (purpose == Purpose::Table || function.name == "pg_sleep") {
                 "its result changes from call to call"
             } else if matches!(function.body, Body::External) {

@@ -80,7 +80,7 @@ fn forget_declared_sizes(expr: &mut Expr) {
         // These only pass a value on.
         Op::Column(_) | Op::Constant(_) | Op::Case | Op::Coalesce => expr.modifier = NO_MODIFIER,
         // Such a function gets its arguments in their declared types.
-        Op::Call(function) if matches!(function.body, Body::Streaming(_)) => return,
+        Op::Call(function) if matches!(function.body, Body::Guest(_)) => return,
         _ => {}
     }
     expr.operands.iter_mut().for_each(forget_declared_sizes);

@@ -54,7 +54,7 @@ fn uses_zone(expr: &Expr) -> bool {
         Op::Cast => has_instant(expr) && expr.operands.iter().any(|it| it.kind != expr.kind),
         Op::Call(_) if is_clock(expr) => expr.kind != Type::TimestampTz,
         Op::Call(function) => {
-            matches!(function.body, Body::Streaming(_))
+            matches!(function.body, Body::Guest(_))
                 || function.name.ends_with("_tz")
                 || (has_instant(expr) && !is_zoneless(&function.name, &expr.operands))
         }

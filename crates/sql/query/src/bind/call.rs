@@ -135,9 +135,9 @@ impl<'a> Binder<'a> {
             }
         }
 
-        if (overloads.is_empty() || functions::streaming::hides_built_in(name))
+        if (overloads.is_empty() || functions::guest::hides_built_in(name))
             && let Some(function) =
-                functions::streaming::find(self.catalog.streaming_functions(), name, &arguments)
+                functions::guest::find(self.catalog.streaming_functions(), name, &arguments)
         {
             self.catalog.note_streaming_call(name);
             overloads = vec![Arc::new(function)];

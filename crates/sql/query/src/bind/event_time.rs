@@ -70,13 +70,13 @@ impl<'a> Binder<'a> {
         let Form::Call(function) = &call.form else {
             return error;
         };
-        let name = function.name.to_ascii_uppercase();
-        let is_users = self.catalog.streaming_functions().get(&name).is_some()
+        let is_users = self.catalog.streaming_functions().has(&function.name)
             || !self.catalog.sql_functions(&function.name).is_empty();
         let Some(hint) = window_hint(&function.name).filter(|_| !is_users) else {
             return error;
         };
 
+        let name = function.name.to_ascii_uppercase();
         let error = match name.as_str() {
             "CUMULATE" => error!(FEATURE_NOT_SUPPORTED, "CUMULATE is not supported"),
             _ => error!(SYNTAX_ERROR, "{name} does not take these arguments"),

@@ -24,9 +24,7 @@ impl Binder<'_> {
     /// Returns `None` if no function of PostgreSQL's dialect takes these arguments.
     pub(super) fn inlined_call(&mut self, name: &str, arguments: &[Expr]) -> Result<Option<Expr>> {
         let in_ksql = self.catalog.streaming_functions();
-        if in_ksql.get(&name.to_ascii_uppercase()).is_none()
-            || self.catalog.sql_functions(name).is_empty()
-        {
+        if !in_ksql.has(name) || self.catalog.sql_functions(name).is_empty() {
             return self.inline(name, arguments);
         }
 

@@ -69,7 +69,7 @@ impl<'a> Call<'a> {
     }
 
     pub(super) fn random(&self) -> u64 {
-        self.session.scratch.borrow_mut().random()
+        self.session.random.borrow_mut().next_u64()
     }
 
     /// Fails unless there is room for a result of this size.

@@ -1,8 +1,8 @@
 //! The functions that only the planner of materialized views calls, and the names under which a
 //! stored plan refers to any function.
-use super::{Body, Call, Entries, Function, Pattern, json_records, overloads, streaming};
+use super::{Body, Call, Entries, Function, Pattern, guest, json_records, overloads};
 use crate::{Error, Interval, Result, Value, data::encoding::encode_row, error::error, plan::Expr};
-use sql_plan::functions::Functions;
+use sql_values::guest::built_in;
 use std::sync::Arc;
 
 const FUNCTIONS: Entries = &[
@@ -28,7 +28,7 @@ impl Function {
         };
         let parameters: Vec<_> = self.parameters.iter().map(name).collect();
         let pinned_name = match &self.body {
-            Body::Streaming(call) => call.pinned_name.as_ref(),
+            Body::Guest(function) => function.user.as_ref().map(|it| &it.pinned_name),
             _ => None,
         };
         format!(
@@ -41,9 +41,8 @@ impl Function {
     /// Returns the function with this [`signature`](Self::signature).
     pub(crate) fn with_signature(signature: &str, arguments: &[Expr]) -> Option<Arc<Self>> {
         let (name, _) = signature.rsplit_once('(')?;
-        if let Some((name, functions)) = Functions::unpin(name) {
-            return streaming::find(&functions, &name.to_ascii_lowercase(), arguments)
-                .map(Arc::new);
+        if let Some(function) = guest::find_pinned(name, arguments) {
+            return Some(Arc::new(function));
         }
 
         let mut candidates = overloads(name).to_vec();
@@ -59,7 +58,7 @@ impl Function {
         }
 
         if candidates.is_empty() {
-            return streaming::find(Functions::built_in(), name, arguments).map(Arc::new);
+            return guest::find(built_in(), name, arguments).map(Arc::new);
         }
         candidates
             .into_iter()

@@ -4,7 +4,7 @@
 //! a call of `like_escape`.
 use super::{Call, Entries, adapter::strict, string::lowercase};
 use crate::{Result, error::fail};
-use sql_plan::shared::{
+use sql_values::shared::{
     like::{DANGLING_ESCAPE, matches},
     similar::{RegexSyntax, to_regex},
 };

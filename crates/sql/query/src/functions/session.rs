@@ -1,6 +1,6 @@
 //! The state that all calls of one execution share: settings, limits and caches.
 use crate::{Environment, Options, Result, Type, Value, data::cast, execute::Memory};
-use sql_plan::eval::Scratch;
+use sql_values::{guest::GuestState, shared::random::Random};
 use std::{
     cell::{Cell, RefCell},
     sync::Arc,
@@ -16,7 +16,9 @@ pub(crate) struct Session {
     pub environment: Arc<dyn Environment>,
     pub memory: Arc<Memory>,
     pub options: Options,
-    pub(super) scratch: RefCell<Scratch>,
+    pub(super) random: RefCell<Random>,
+    /// It is made at the first call of a function of ksqlDB's dialect.
+    pub(super) guest_state: RefCell<Option<GuestState>>,
     pub(super) regexes: RefCell<super::regex::Cache>,
     steps: Cell<u64>,
 }
@@ -27,7 +29,8 @@ impl Session {
             memory: Arc::new(Memory::new(Arc::clone(&environment), options)),
             environment,
             options: options.clone(),
-            scratch: RefCell::new(Scratch::new(options.now_micros / 1000, options.seed)),
+            random: RefCell::new(Random::new(options.seed)),
+            guest_state: RefCell::default(),
             regexes: RefCell::default(),
             steps: Cell::new(0),
         }
@@ -54,7 +57,8 @@ impl Session {
     /// Sets the value of `now()`, and starts another sequence of random values.
     pub(crate) fn set_moment(&mut self, now_micros: i64, seed: u64) {
         self.options.now_micros = now_micros;
-        self.scratch.replace(Scratch::new(now_micros / 1000, seed));
+        self.random.replace(Random::new(seed));
+        self.guest_state.take();
     }
 
     /// Returns the work so far.

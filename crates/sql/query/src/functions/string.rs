@@ -4,7 +4,7 @@ use super::{
     adapter::{Typed, Variadic, called_on_null, strict},
 };
 use crate::{Result, Value, error::fail};
-use sql_plan::shared::strings::{
+use sql_values::shared::strings::{
     self, btrim, left, length, ltrim, position, reverse, right, rtrim, slice, split, split_after,
 };
 

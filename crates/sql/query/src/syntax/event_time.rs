@@ -46,7 +46,7 @@ impl<'a> Parser<'a> {
     /// Returns a parser that knows the users' functions which have the names of windows.
     pub(super) fn for_query(text: &'a str, catalog: &dyn Catalog) -> Result<Self> {
         let functions = catalog.streaming_functions();
-        let is_taken = |name: &&str| functions.get(&name.to_ascii_uppercase()).is_some();
+        let is_taken = |name: &&str| functions.has(name);
 
         let mut parser = Self::new(text)?;
         parser.user_functions = WINDOWS.into_iter().filter(is_taken).collect();

@@ -21,6 +21,7 @@ pub(super) struct UserFunctions {
 
 impl Default for UserFunctions {
     fn default() -> Self {
+        sql_plan::postgres::install();
         wasm::install();
         Self {
             table: Arc::new(Functions::over_built_in()),

@@ -33,7 +33,7 @@ use sql_catalog::{
         sink_warnings,
     },
 };
-use sql_plan::text::SqlType;
+use sql_plan::{text::SqlType, postgres::KsqlType};
 use sql_runtime::{
     cluster::{
         brokers::{NOT_READY, extent, topic_id, until_known},

@@ -26,18 +26,13 @@ use parking_lot::Mutex;
 use postgres_wire::{
     Database, PUBLIC, QueryProgress, SessionState, Signal, TOPICS, TableReader, ViewDetails, codes,
 };
-use query::{
-    Error, Index, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, SqlState, Table,
-    Zone,
-    definition::{SqlFunction, TEMPORARY},
-};
+use query::{Error, Index, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, SqlState, Table, Zone, definition::{SqlFunction, TEMPORARY}, guest::GuestFunctions};
 use scan::RecordScan;
 use sql_catalog::{
     catalog::objects::ksql_name,
     engine::{Engine, Session},
 };
 use sql_plan::{
-    functions::Functions,
     text::{SourceKind, quoted},
 };
 use sql_runtime::{
@@ -593,7 +588,7 @@ impl Database for Execution {
         Ok(declared.chain(self.view_relations()?).collect())
     }
 
-    fn functions(&self) -> (&Functions, i64) {
+    fn functions(&self) -> (&dyn GuestFunctions, i64) {
         (self.engine.functions(), self.engine.functions_version())
     }
 

@@ -10,7 +10,7 @@ use postgres_wire::{Context, DATABASE, SessionState, codes, internal_error};
 use query::{Column, Cursor, Error, Result, SqlState, Value, Zone};
 use schema::data::Value as Datum;
 use sql_catalog::engine::{Engine, Session};
-use sql_plan::{catalogue::Schema, text::ColumnRole};
+use sql_plan::{catalogue::Schema, text::ColumnRole, postgres::KsqlType};
 use sql_runtime::{
     request::reply::{Item, Reply, with_hint},
     rights::access::Access,

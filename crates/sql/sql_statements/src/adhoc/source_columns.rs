@@ -14,6 +14,7 @@ use schema::{
 use sql_catalog::catalog::source::RecordFormat;
 use sql_plan::{
     catalogue::{Format, Source},
+    postgres::KsqlType,
     text::{Field, SqlType},
 };
 use sql_relations::relations::sources::{avro, reader_schema::message_path};

@@ -10,6 +10,7 @@ use query::{Column, Result, Table, Type};
 use sql_catalog::engine::{Engine, Session};
 use sql_plan::{
     catalogue::{Format, PSEUDO_COLUMNS, Schema, Source, WINDOW_BOUNDS},
+    postgres::KsqlType,
     text::{self, SourceKind, SqlType, Statement, quoted},
 };
 use sql_runtime::{

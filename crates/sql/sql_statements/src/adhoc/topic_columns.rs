@@ -13,6 +13,7 @@ use schema::{
 use sql_plan::{
     catalogue::{Format, Source},
     inferred::is_usable_name,
+    postgres::KsqlType,
 };
 use sql_runtime::inference::survey::TopicSurvey;
 use sql_topology::format::{format_of, schema_codec};

@@ -13,6 +13,7 @@ use schema::{
 };
 use sql_plan::{
     catalogue::Format,
+    postgres::KsqlValue,
     text::{Error, Field, SqlType},
 };
 use sql_relations::relations::record_parts::{self, RawJson, json_string, printable};

@@ -6,7 +6,7 @@ use super::{
 };
 use postgres_wire::TOPICS;
 use query::{Column, Type};
-use sql_plan::text::SqlType;
+use sql_plan::{postgres::KsqlType, text::SqlType};
 use sql_runtime::inference::survey::TopicSurvey;
 use std::sync::Arc;
 

@@ -13,11 +13,7 @@ use schema::data::Value as Datum;
 use sql_catalog::catalog::definition::{
     RecordKind, RecordSource, StoredField, StoredPart, ViewSource,
 };
-use sql_plan::{
-    catalogue::{Schema, Source},
-    eval::RowError,
-    text::SourceKind,
-};
+use sql_plan::{catalogue::{Schema, Source}, eval::RowError, text::SourceKind, postgres::KsqlType};
 use sql_relations::views::context::DecoderRequest;
 use sql_runtime::runtime::outage::RegistryWait;
 use sql_topology::{

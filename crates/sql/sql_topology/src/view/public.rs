@@ -2,6 +2,7 @@
 //!
 //! Different rows must get different keys. So a key is always a struct, which can hold NULL, and a
 //! key column is text if its type would lose something.
+use sql_plan::postgres::KsqlType;
 use crate::{
     catalogue::Formats,
     eval::{RowError, fit},

@@ -4,9 +4,7 @@ use crate::{
     error::{error, fail},
 };
 
-pub use sql_plan::shared::calendar::{
-    CYCLE_DAYS, Date, iso_week, month_length, month_start, weekday,
-};
+pub use crate::shared::calendar::{CYCLE_DAYS, Date, iso_week, month_length, month_start, weekday};
 
 /// A second in microseconds.
 pub const SECOND: i64 = 1_000_000;

@@ -7,6 +7,7 @@ use query::{Column, Error, Result, SqlState, Type, Value};
 use sql_catalog::engine::{Response, Selection, Session, StatementError};
 use sql_plan::{
     catalogue::Schema,
+    postgres::KsqlValue,
     text::{self, Query, Statement},
 };
 use sql_runtime::{

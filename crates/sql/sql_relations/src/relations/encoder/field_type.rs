@@ -6,7 +6,7 @@ use schema::{
     registry::Format,
 };
 use serde_json::{Value as Json, json};
-use sql_plan::text::SqlType;
+use sql_plan::{postgres::KsqlType, text::SqlType};
 use std::ops::RangeInclusive;
 
 /// For a `numeric` that declares no scale. It holds a quotient, and is the same in Parquet files.

@@ -7,6 +7,7 @@ use query::{
     Catalog, Collation, Column, Error, Options, Result, SqlState, Table, Type, Zone,
     algebra::TimeValue,
     definition::{CreateView, Kind, Name, SqlFunction},
+    guest::GuestFunctions,
 };
 use sql_catalog::{
     catalog::{
@@ -18,7 +19,7 @@ use sql_catalog::{
         whole_records::WholeRecordQuery,
     },
 };
-use sql_plan::{functions::Functions, text::SourceKind};
+use sql_plan::text::SourceKind;
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
@@ -72,7 +73,7 @@ impl Catalog for PlanningCatalog<'_> {
         self.context.functions(name)
     }
 
-    fn streaming_functions(&self) -> &Functions {
+    fn streaming_functions(&self) -> &dyn GuestFunctions {
         self.context.streaming_functions()
     }
 

@@ -6,6 +6,7 @@ use super::Execution;
 use crate::adhoc::tables::{SourceTable, select_all};
 use postgres_wire::{Database as _, codes};
 use query::{Error, Result, Scan, SqlState, Value};
+use sql_plan::postgres::KsqlValue;
 use sql_runtime::{
     request::reply::{Item, Rows},
     runtime::inline::{InlineQuery, InlineSlot},

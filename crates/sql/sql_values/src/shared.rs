@@ -6,5 +6,6 @@
 //! written, while `jsonb` sorts its keys, drops duplicates and normalizes its numbers.
 pub mod calendar;
 pub mod like;
+pub mod random;
 pub mod similar;
 pub mod strings;
