@@ -2,7 +2,7 @@
 //!
 //! [`topology`] turns a plan into a topology of Streams, and [`mod@format`] reads and writes keys
 //! and values. They are a crate of their own so that a release build optimises only them for speed,
-//! and not the much larger server. [`view`] runs materialized views.
+//! and not the much larger server.
 //!
 //! Invariants: a column that no step uses is checked and not built. A row that is stored or
 //! repartitioned has all its columns. Internal topics have ksqlDB's names and formats.
@@ -12,7 +12,7 @@
 #![warn(missing_docs)]
 
 pub mod format;
+pub mod public;
 pub mod topology;
-pub mod view;
 
 use sql_plan::{catalogue, eval, functions, plan, text};

@@ -29,7 +29,6 @@ mod unrepeatable;
 mod usage;
 
 pub use edges::RowCallback;
-pub use evaluator::random_seed;
 pub use failures::{RecordError, RowCounts, Tally, Target, TopicTallies};
 pub use host::{Host, registry_config};
 pub use internal::{ForeignState, SchemaId};

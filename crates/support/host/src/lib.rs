@@ -9,8 +9,8 @@
 //! in memory and forget what was not synced, their connections are queues that a scheduler delays
 //! and cuts, and work that would have a thread of its own is a task that takes a while.
 //!
-//! Clocks and randomness are not here. A simulation replaces them below the process, because
-//! libraries read them too.
+//! Clocks and randomness are no part of it. A simulation replaces them below the process,
+//! because libraries read them too.
 #![warn(missing_docs)]
 
 pub mod clock;
@@ -21,9 +21,12 @@ pub mod gssapi;
 pub mod machine;
 pub mod network;
 pub mod process;
+mod random;
 pub mod signals;
 mod system;
 pub mod threads;
+
+pub use random::random_seed;
 
 use files::{FileSystem, OsFileSystem};
 use network::Network;

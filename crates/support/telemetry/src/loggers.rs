@@ -26,7 +26,7 @@ use tracing_subscriber::{
 pub const ROOT_LOGGER: &str = "root";
 
 /// The crates of a server that write log lines. `interop/tools/answers/configs.txt` lists them, too.
-const LOGGERS: [&str; 34] = [
+const LOGGERS: [&str; 35] = [
     "mainstem_broker",
     "mainstem_bucket",
     "mainstem_client",
@@ -53,6 +53,7 @@ const LOGGERS: [&str; 34] = [
     "mainstem_sql_runtime",
     "mainstem_sql_statements",
     "mainstem_sql_topology",
+    "mainstem_sql_views",
     "mainstem_storage",
     "mainstem_streams",
     "mainstem_table",

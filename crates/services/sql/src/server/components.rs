@@ -79,7 +79,7 @@ impl Components {
     ) -> Self {
         let engine = Engine::new(environment.settings.clone())
             .with_registry(environment.host.registry.clone())
-            .with_seed(sql_topology::topology::random_seed())
+            .with_seed(host::random_seed())
             .with_library(open_wasm_library(&environment));
         let services = Arc::new(Services::start(&environment, &engine).await);
         if let Some(applications) = queries.applications() {
@@ -150,13 +150,13 @@ impl Components {
                 services: Arc::clone(&services),
                 member: Arc::clone(&member),
                 command_topic: command_topic.clone(),
-                server_id: sql_topology::topology::random_seed(),
+                server_id: host::random_seed(),
                 open_decoder: view_source::decoder,
                 lookup_sources: Default::default(),
                 max_memory_bytes: limits.max_memory_bytes,
                 journal_feeds: Default::default(),
                 epoch_rate: Arc::default(),
-                backlogs: Arc::new(sql_topology::view::BacklogQueue::new(
+                backlogs: Arc::new(sql_views::BacklogQueue::new(
                     std::thread::available_parallelism().map_or(1, usize::from),
                 )),
                 chunk_cache: Default::default(),

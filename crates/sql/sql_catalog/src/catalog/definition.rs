@@ -15,7 +15,7 @@ use sql_plan::{
     catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
     text::{ColumnRole, SourceKind},
 };
-use sql_topology::view::PublicLayout;
+use sql_topology::public::PublicLayout;
 use std::sync::Arc;
 use table::{TableId, TopicIdentity, Versions};
 

@@ -6,12 +6,12 @@ use connect_api::{
     status::ConnectorStatus,
     table_sink,
 };
+use host::random_seed;
 use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use serde_json::{Value, json};
 use sql_catalog::catalog::connectors::ManagedConnector;
 use sql_runtime::connect_worker::{Worker, has_settings, is_outdated_worker};
-use sql_topology::topology::random_seed;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use web::{Method, percent_encode};

@@ -8,7 +8,7 @@ use client::{TopicPartition, admin::IsolationLevel};
 use query::Result;
 use sql_catalog::catalog::definition::WantedView;
 use sql_runtime::cluster::brokers::{Offsets, ends, has_unread_records, pause};
-use sql_topology::view::{Admission, RequestAdmission};
+use sql_views::{Admission, RequestAdmission};
 use std::{
     sync::{Arc, OnceLock, Weak},
     time::Duration,

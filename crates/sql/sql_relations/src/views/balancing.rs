@@ -5,7 +5,7 @@ use super::{
     progress::Progress,
 };
 use query::Result;
-use sql_topology::view::Report;
+use sql_views::Report;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::Handle;
 use tokio::time::{Instant, sleep};

@@ -26,7 +26,7 @@ use sql_runtime::{
     cluster::brokers::{extent, topic_id},
     context::blocking::blocking,
 };
-use sql_topology::view::{Allowance, Remedy, Report, Shortage};
+use sql_views::{Allowance, Remedy, Report, Shortage};
 use std::{
     collections::BTreeMap,
     ops::Range,

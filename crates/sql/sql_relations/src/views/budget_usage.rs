@@ -1,5 +1,5 @@
 //! What the views of each owner take of its budget, as last read from their groups.
-use sql_topology::view::Remedy;
+use sql_views::Remedy;
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 pub(super) type BytesByWorker = BTreeMap<u32, i64>;

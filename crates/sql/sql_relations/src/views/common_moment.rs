@@ -10,7 +10,7 @@ use incremental::{Coverage, TableEnds};
 use query::Result;
 use sql_catalog::catalog::definition::Definition;
 use sql_runtime::cluster::brokers::pause;
-use sql_topology::view::table_ends;
+use sql_views::table_ends;
 use std::{sync::Arc, time::Duration};
 use table::{Moment, TopicIdentity};
 use tokio::time::Instant;

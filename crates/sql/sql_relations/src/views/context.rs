@@ -26,7 +26,7 @@ use sql_runtime::{
         services::Services, storage::Replaceable,
     },
 };
-use sql_topology::view::{BacklogQueue, EpochRate, RowDecoder};
+use sql_views::{BacklogQueue, EpochRate, RowDecoder};
 use std::{
     collections::BTreeMap,
     sync::{Arc, OnceLock, Weak},

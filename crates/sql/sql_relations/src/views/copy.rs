@@ -30,7 +30,7 @@ use query::Result;
 use replica::{Replica, ResultLog};
 use sql_catalog::catalog::{definition::Definition, errors::system_error};
 use sql_runtime::{context::blocking::blocking, runtime::storage::Replaceable};
-use sql_topology::view::results::Marker;
+use sql_views::results::Marker;
 use std::{
     sync::{Arc, Weak},
     time::{Duration, Instant},

@@ -17,6 +17,7 @@ use super::{
     retention::source_over, sink_job::Encoders, source_starts,
 };
 use futures_util::future::LocalBoxFuture;
+use host::random_seed;
 
 use query::{Error, Result, SqlState};
 use sql_catalog::{
@@ -33,7 +34,7 @@ use sql_catalog::{
         sink_warnings,
     },
 };
-use sql_plan::{text::SqlType, postgres::KsqlType};
+use sql_plan::{postgres::KsqlType, text::SqlType};
 use sql_runtime::{
     cluster::{
         brokers::{NOT_READY, extent, topic_id, until_known},
@@ -41,10 +42,7 @@ use sql_runtime::{
     },
     rights::read_only::check_topic,
 };
-use sql_topology::{
-    topology::random_seed,
-    view::{PublicCodec, PublicLayout},
-};
+use sql_topology::public::{PublicCodec, PublicLayout};
 use std::collections::BTreeSet;
 
 /// A reader of the result log that is less far behind sees every record of an epoch.

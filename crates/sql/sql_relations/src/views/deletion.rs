@@ -16,7 +16,7 @@ use postgres_wire::codes;
 use query::{Error, Result, Value};
 use sql_catalog::catalog::{definition::Definition, errors::system_error};
 use sql_runtime::cluster::{brokers::pause, interface::BoxFuture};
-use sql_topology::view::{
+use sql_views::{
     DeletionRequest,
     results::{LoggedRow, ROW},
 };

@@ -11,7 +11,7 @@ use sql_catalog::{
     engine::{NewTopic, find_setting},
 };
 use sql_runtime::cluster::brokers::{ends, until_known};
-use sql_topology::view::{EventTimeJob, ListEnds, TimedSource};
+use sql_views::{EventTimeJob, ListEnds, TimedSource};
 use std::{sync::mpsc, time::Duration};
 use tokio::{runtime::Handle, time::timeout};
 

@@ -2,7 +2,7 @@
 use super::{copy::error_of, service::MaterializedViews};
 use query::{Error, Result};
 use sql_catalog::catalog::{definition::Definition, errors::system_error};
-use sql_topology::view::results::{DetailedFailure, FAILURE};
+use sql_views::results::{DetailedFailure, FAILURE};
 use streams::backend::Order;
 
 impl MaterializedViews {

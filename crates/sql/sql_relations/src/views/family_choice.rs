@@ -1,5 +1,6 @@
 //! Gives a new generation its [family](super::family), if it should have one.
 use super::{creator::ViewCreator, progress::Progress};
+use host::random_seed;
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::{
@@ -14,7 +15,6 @@ use sql_catalog::{
     },
 };
 use sql_runtime::cluster::{brokers::extent, topic_settings::visible_settings};
-use sql_topology::topology::random_seed;
 use std::collections::BTreeSet;
 
 /// Views that are created within this time load the same snapshot, and the changes since.

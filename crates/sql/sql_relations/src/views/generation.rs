@@ -29,7 +29,7 @@ use sql_runtime::{
     cluster::brokers::{NOT_READY, Offsets, pause},
     runtime::outage::RegistryWait,
 };
-use sql_topology::view::{BranchStarts, Gate, LatestHorizon};
+use sql_views::{BranchStarts, Gate, LatestHorizon};
 use std::{
     future::pending,
     sync::{Arc, Weak},

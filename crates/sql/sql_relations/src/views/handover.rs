@@ -15,7 +15,7 @@ use sql_catalog::catalog::{
     sink::{EmittedPrefix, Handover},
 };
 use sql_runtime::cluster::brokers::pause;
-use sql_topology::view::Resumption;
+use sql_views::Resumption;
 use std::collections::BTreeMap;
 use table::log_id::is_same_topic;
 use tokio::time::Instant;

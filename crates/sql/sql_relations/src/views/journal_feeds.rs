@@ -5,7 +5,7 @@ use client::{
     consumer::{Config, End, OnOutOfRange, Start},
 };
 use parking_lot::Mutex;
-use sql_topology::view::JournalFeed;
+use sql_views::JournalFeed;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Weak},

@@ -13,7 +13,7 @@ use sql_runtime::cluster::{
     brokers::{extent, topic_id, until_stable},
     range::RangeReader,
 };
-use sql_topology::view::{LateRecord, RejectedRecord};
+use sql_views::{LateRecord, RejectedRecord};
 use std::collections::{BTreeSet, VecDeque};
 use streams::InputRecord;
 

@@ -25,10 +25,8 @@ use sql_runtime::{
     context::erasure::Deadline,
     runtime::{applications::DEFAULT_SESSION_TIMEOUT, outage::RegistryWait},
 };
-use sql_topology::view::{
-    self, Destination, Gate, JobSource, LatestHorizon, OutputLimits, PublicCodec, SourceFormat,
-    ViewJob,
-};
+use sql_topology::public::PublicCodec;
+use sql_views::{Destination, Gate, JobSource, LatestHorizon, OutputLimits, SourceFormat, ViewJob};
 use std::sync::Arc;
 use streams::{Application, Config, Settings};
 
@@ -66,7 +64,7 @@ pub(super) async fn launch(
     gate: &Gate,
     horizon: &LatestHorizon,
     wait: &Arc<RegistryWait>,
-    latest_branch_start: &Arc<view::BranchStarts>,
+    latest_branch_start: &Arc<sql_views::BranchStarts>,
     limits: OutputLimits,
 ) -> Result<Application> {
     let view = &*wanted.definition;
@@ -100,7 +98,7 @@ pub(super) async fn launch(
     // A stream thread without a worker would only be one more member of the group.
     settings.config.threads = settings.config.threads.min(view.plan.partitions() as usize);
 
-    let topology = view::topology(&Arc::new(job)).map_err(system_error)?;
+    let topology = sql_views::topology(&Arc::new(job)).map_err(system_error)?;
     let start = Box::pin(Application::start_with(&topology, settings));
     start.await.map_err(system_error)
 }
@@ -129,7 +127,7 @@ fn job(
     gate: &Gate,
     horizon: &LatestHorizon,
     wait: &Arc<RegistryWait>,
-    allowance: Arc<dyn view::Allowance>,
+    allowance: Arc<dyn sql_views::Allowance>,
 ) -> Result<ViewJob> {
     let registry = context
         .environment

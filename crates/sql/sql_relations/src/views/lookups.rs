@@ -10,7 +10,7 @@ use sql_catalog::{
     views::options::{LOOKUP_TIMEOUT, lookup_timeout},
 };
 use sql_runtime::context::shared_engine::SharedEngine;
-use sql_topology::view::{CatchUp, CatchUpProgress, RequestCatchUp};
+use sql_views::{CatchUp, CatchUpProgress, RequestCatchUp};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Weak},

@@ -7,7 +7,7 @@ use sql_catalog::{
     engine::streams_settings,
 };
 use sql_runtime::cluster::topic_settings::visible_settings;
-use sql_topology::view::{OutputLimits, TopicLimits};
+use sql_views::{OutputLimits, TopicLimits};
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);

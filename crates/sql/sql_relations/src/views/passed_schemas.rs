@@ -12,7 +12,7 @@ use sql_catalog::catalog::{
     source::RecordFormat,
 };
 use sql_runtime::runtime::outage::RegistryWait;
-use sql_topology::view::{PassedSchema, ProvideSchema};
+use sql_views::{PassedSchema, ProvideSchema};
 use std::sync::Arc;
 
 /// A schema that the sink needs, and cannot register.

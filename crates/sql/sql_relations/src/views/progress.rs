@@ -7,7 +7,7 @@ use sql_catalog::catalog::{
     errors::system_error,
 };
 use sql_runtime::cluster::brokers::Offsets;
-use sql_topology::view::Report;
+use sql_views::Report;
 use std::collections::BTreeMap;
 use streams::Topology;
 

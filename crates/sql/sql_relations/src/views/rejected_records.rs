@@ -6,7 +6,7 @@ use super::{
 };
 use sql_catalog::catalog::{definition::Definition, errors::system_error};
 use sql_runtime::{cluster::brokers::until_known, context::blocking::blocking};
-use sql_topology::view::RejectionJob;
+use sql_views::RejectionJob;
 use std::{
     sync::{Arc, mpsc},
     time::Duration,

@@ -15,7 +15,7 @@ use sql_catalog::catalog::{
     errors::system_error,
 };
 use sql_runtime::cluster::{brokers::extent, range::RangeReader};
-use sql_topology::view::RejectedEntry;
+use sql_views::RejectedEntry;
 use std::collections::BTreeMap;
 use streams::InputRecord;
 use table::log_id::is_same_topic;

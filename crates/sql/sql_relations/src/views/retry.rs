@@ -33,7 +33,7 @@ use sql_runtime::{
     cluster::{brokers::NOT_READY, range::RangeReader},
     runtime::outage::RegistryWait,
 };
-use sql_topology::view::{RejectedEntry, Retried, Retrier};
+use sql_views::{RejectedEntry, Retried, Retrier};
 use std::{
     collections::{BTreeSet, VecDeque},
     sync::Arc,

@@ -6,7 +6,7 @@ use super::{
 use query::Result;
 use sql_catalog::catalog::definition::{Definition, DefinitionKind};
 use sql_runtime::cluster::brokers::{pause, until_stable};
-use sql_topology::view::Gate;
+use sql_views::Gate;
 use tokio::time::Instant;
 
 /// Sets the gate when the publisher has left the earlier revision. It never returns.

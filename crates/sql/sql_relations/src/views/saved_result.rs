@@ -19,7 +19,7 @@ use sql_runtime::{
     cluster::brokers::{topic_id, until_stable},
     context::blocking::blocking,
 };
-use sql_topology::view::results::{FAILURE, LoggedRow, MARKER, Marker, ROW};
+use sql_views::results::{FAILURE, LoggedRow, MARKER, Marker, ROW};
 use streams::backend::Order;
 
 /// The size of the rows that one transaction compares.

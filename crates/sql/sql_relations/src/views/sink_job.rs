@@ -10,10 +10,8 @@ use sql_catalog::catalog::{
     sink::{RecordLayout, SinkOutput, ValueEncoding},
 };
 use sql_runtime::runtime::outage::RegistryWait;
-use sql_topology::{
-    format::Topic,
-    view::{RowWriter, SinkJob, ValueSource, WriteError},
-};
+use sql_topology::format::Topic;
+use sql_views::{RowWriter, SinkJob, ValueSource, WriteError};
 use std::sync::Arc;
 use streams::Headers;
 use table::events::{TYPES_HEADER, types_header};

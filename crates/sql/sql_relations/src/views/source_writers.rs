@@ -2,7 +2,7 @@
 use query::Result;
 use sql_catalog::catalog::{errors::system_error, watermark::SourceWatermark};
 use sql_runtime::cluster::interface::BoxFuture;
-use sql_topology::view::{SettledTime, SourceWriters};
+use sql_views::{SettledTime, SourceWriters};
 use std::{
     sync::{Arc, Weak},
     time::Duration,

@@ -4,7 +4,7 @@ use client::admin::IsolationLevel;
 use query::Result;
 use sql_catalog::catalog::definition::{Definition, DefinitionKind};
 use sql_runtime::cluster::{brokers::ends, tombstones::tombstone_retention_ms};
-use sql_topology::view::{Horizon, LatestHorizon, TableHorizon};
+use sql_views::{Horizon, LatestHorizon, TableHorizon};
 use std::{sync::Arc, time::Duration};
 
 const LIST_INTERVAL: Duration = Duration::from_secs(15);

@@ -4,7 +4,7 @@ use client::{Cluster, admin::IsolationLevel};
 use incremental::ViewPlan;
 use sql_catalog::catalog::definition::TableInput;
 use sql_runtime::cluster::brokers::ends;
-use sql_topology::view::TableSource;
+use sql_views::TableSource;
 use std::{
     sync::{Arc, mpsc},
     time::Duration,

@@ -1,6 +1,6 @@
 //! The ticks that a server knows, and the task that exchanges them with the other servers.
 use parking_lot::Mutex;
-use sql_topology::view::SharedTicks;
+use sql_views::SharedTicks;
 use std::sync::Arc;
 use tokio::{sync::Notify, task::JoinHandle};
 

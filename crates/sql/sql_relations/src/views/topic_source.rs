@@ -1,7 +1,7 @@
 //! Lets the workers of a view read a relation of `CREATE SOURCE`.
 use crate::relations::sources::decoder::SourceDecoder;
 use client::partition_for_key;
-use sql_topology::view::{Decoded, Fault, RowDecoder, SourceRow};
+use sql_views::{Decoded, Fault, RowDecoder, SourceRow};
 use std::sync::Arc;
 use streams::{BoxError, InputRecord};
 

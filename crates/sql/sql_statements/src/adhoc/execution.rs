@@ -22,19 +22,23 @@ use super::{
     topic_ends::{TopicEnds, offset_count},
 };
 use copies::RelationIndex;
+use host::random_seed;
 use parking_lot::Mutex;
 use postgres_wire::{
     Database, PUBLIC, QueryProgress, SessionState, Signal, TOPICS, TableReader, ViewDetails, codes,
 };
-use query::{Error, Index, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, SqlState, Table, Zone, definition::{SqlFunction, TEMPORARY}, guest::GuestFunctions};
+use query::{
+    Error, Index, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, SqlState, Table,
+    Zone,
+    definition::{SqlFunction, TEMPORARY},
+    guest::GuestFunctions,
+};
 use scan::RecordScan;
 use sql_catalog::{
     catalog::objects::ksql_name,
     engine::{Engine, Session},
 };
-use sql_plan::{
-    text::{SourceKind, quoted},
-};
+use sql_plan::text::{SourceKind, quoted};
 use sql_runtime::{
     inference::{TopicName, topic_named},
     request::{dialect::function_warning, failure::Failure},
@@ -44,7 +48,6 @@ use sql_runtime::{
     },
     runtime::row_memory::{Reservation, RowMemory},
 };
-use sql_topology::topology::random_seed;
 use std::{
     collections::BTreeMap,
     pin::{Pin, pin},

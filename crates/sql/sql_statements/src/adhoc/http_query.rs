@@ -6,11 +6,12 @@ use super::{
     runner::QueryRunner,
     sessions::SessionEntry,
 };
+use host::random_seed;
 use postgres_wire::{Context, DATABASE, SessionState, codes, internal_error};
 use query::{Column, Cursor, Error, Result, SqlState, Value, Zone};
 use schema::data::Value as Datum;
 use sql_catalog::engine::{Engine, Session};
-use sql_plan::{catalogue::Schema, text::ColumnRole, postgres::KsqlType};
+use sql_plan::{catalogue::Schema, postgres::KsqlType, text::ColumnRole};
 use sql_runtime::{
     request::reply::{Item, Reply, with_hint},
     rights::access::Access,
@@ -18,7 +19,7 @@ use sql_runtime::{
 };
 use sql_topology::{
     format::json::{Dates, write},
-    topology::{ResultRow, random_seed},
+    topology::ResultRow,
 };
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};

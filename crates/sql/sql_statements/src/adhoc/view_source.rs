@@ -13,14 +13,19 @@ use schema::data::Value as Datum;
 use sql_catalog::catalog::definition::{
     RecordKind, RecordSource, StoredField, StoredPart, ViewSource,
 };
-use sql_plan::{catalogue::{Schema, Source}, eval::RowError, text::SourceKind, postgres::KsqlType};
+use sql_plan::{
+    catalogue::{Schema, Source},
+    eval::RowError,
+    postgres::KsqlType,
+    text::SourceKind,
+};
 use sql_relations::views::context::DecoderRequest;
 use sql_runtime::runtime::outage::RegistryWait;
 use sql_topology::{
     format::Codec,
     topology::{Host, RowScanner, SourceReader},
-    view::{Decoded, Fault, RowDecoder, SourceRow},
 };
+use sql_views::{Decoded, Fault, RowDecoder, SourceRow};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering::Relaxed},

@@ -25,7 +25,7 @@ use sql_catalog::{
 };
 use sql_relations::{running::Relations, views::indirect_sources::running_warnings};
 use sql_runtime::rights::roles::role_of;
-use sql_topology::view::PublicLayout;
+use sql_topology::public::PublicLayout;
 
 type Rows = Vec<Vec<String>>;
 

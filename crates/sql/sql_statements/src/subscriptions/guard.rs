@@ -21,7 +21,7 @@ use sql_runtime::{
         selects::MAX_BUFFERED_ROWS,
     },
 };
-use sql_topology::view::PublicLayout;
+use sql_topology::public::PublicLayout;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,

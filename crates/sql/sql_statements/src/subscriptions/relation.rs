@@ -22,7 +22,7 @@ use sql_relations::{
     views::creation::COMPACTION_LAG_MS,
 };
 use sql_runtime::context::{environment::Environment, erasure::Deadline};
-use sql_topology::view::results::ROW;
+use sql_views::results::ROW;
 use std::{collections::BTreeMap, sync::Arc};
 use streams::InputRecord;
 use table::{

@@ -4,9 +4,9 @@ use crate::{
     eval::{LogEntry, OVER_BUDGET, Scratch, budget_bytes, cost},
     text::Expression,
 };
+use host::random_seed;
 use std::{
     cell::{Cell, RefCell},
-    hash::{BuildHasher, RandomState},
     sync::Arc,
 };
 
@@ -38,12 +38,6 @@ pub(super) fn stop_if_fatal(scratch: &mut Scratch) {
         scratch.log.clear();
         std::panic::resume_unwind(Box::new(streams::BoxError::from(error)));
     }
-}
-
-/// Returns a seed for `UUID()` and `RANDOM()`. The time is none: threads and servers begin in the
-/// same millisecond.
-pub fn random_seed() -> u64 {
-    RandomState::new().hash_one(())
 }
 
 #[derive(Clone)]

@@ -222,6 +222,7 @@ pub(super) const KSQL: Area = Area {
         "crates/sql/sql_runtime",
         "crates/sql/sql_statements",
         "crates/sql/sql_topology",
+        "crates/sql/sql_views",
         "crates/streams",
     ],
     reads: &["docs/ksqldb", "interop/sql"],

@@ -6,9 +6,9 @@ use client::{
     Admin, Cluster, Consumer, ErrorCode,
     consumer::{Config, GroupProtocol},
 };
+use host::random_seed;
 use sql_catalog::catalog::errors::system_error;
 use sql_runtime::{cluster::interface::ClusterError, runtime::applications::ApplicationHost};
-use sql_topology::topology::random_seed;
 use std::time::Duration;
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);

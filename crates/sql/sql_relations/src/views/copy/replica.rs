@@ -15,7 +15,7 @@ use sql_runtime::{
     cluster::kafka::{offsets, reader_with},
     context::blocking::blocking,
 };
-use sql_topology::view::{
+use sql_views::{
     CoveringMarker,
     results::{FAILURE, LoggedRow, MARKER, Marker, ROW},
 };

@@ -7,7 +7,7 @@ use sql_catalog::catalog::{
     errors::system_error,
 };
 use sql_runtime::cluster::brokers::NOT_READY;
-use sql_topology::view::results::{FAILURE, Failure, failed_record, unreadable_source};
+use sql_views::results::{FAILURE, Failure, failed_record, unreadable_source};
 use std::collections::BTreeMap;
 use streams::backend::{Order, Snapshot};
 use table::{copy::RowSnapshot, results::UNCONFIRMED_LOOKUPS};

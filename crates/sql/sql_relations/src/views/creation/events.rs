@@ -1,6 +1,7 @@
 //! Defines a generation that emits events, and provides the topics for those and for dead letters.
 use super::{ViewCreator, dry_run::sketch, kind_of, topic_partitions};
 use crate::views::{context::MAX_RECORD_BYTES, losses};
+use host::random_seed;
 use query::{Error, Result, SqlState};
 use sql_catalog::{
     catalog::{
@@ -23,7 +24,6 @@ use sql_runtime::{
     },
     runtime::result_retention::{LEFT_TO_QUERY, may_keep_longer, protect_topic},
 };
-use sql_topology::topology::random_seed;
 
 const OTHER_WINDOWS: &str = "the new query has other windows or another interval, and writes only \
     the results that it closes from now on. So the rows of those that are open can be missing or \
@@ -149,7 +149,7 @@ impl ViewCreator<'_> {
     /// Only the workers can tell deleted offsets from those that were never committed.
     fn has_foreign_offsets(&self, view: &Definition) -> bool {
         let failure = self.views.known(view).and_then(|it| it.failure());
-        failure.is_some_and(|it| it.contains(sql_topology::view::FOREIGN_OFFSETS))
+        failure.is_some_and(|it| it.contains(sql_views::FOREIGN_OFFSETS))
     }
 
     /// Returns the retention that the sink must apply itself.

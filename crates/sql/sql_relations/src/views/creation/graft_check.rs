@@ -4,7 +4,7 @@ use incremental::{Screen, ViewPlan, decode_row};
 use query::{Error, Result};
 use sql_catalog::catalog::{definition::Definition, errors::system_error};
 use sql_runtime::context::blocking::blocking;
-use sql_topology::view::results::{LoggedRow, ROW};
+use sql_views::results::{LoggedRow, ROW};
 use streams::backend::{Backend, Order};
 use tokio::task::yield_now;
 

@@ -10,7 +10,7 @@ use sql_runtime::cluster::{
     brokers::{extent, topic_id},
     range::RangeReader,
 };
-use sql_topology::view::RejectedEntry;
+use sql_views::RejectedEntry;
 use std::collections::{BTreeMap, BTreeSet};
 use streams::{Headers, InputRecord};
 use table::log_id::is_same_topic;

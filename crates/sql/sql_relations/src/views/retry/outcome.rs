@@ -1,7 +1,7 @@
 //! Pure: which rejected rows can be retried, and what has become of them.
 use super::Position;
 use sql_catalog::catalog::definition::Extent;
-use sql_topology::view::RejectedEntry;
+use sql_views::RejectedEntry;
 use std::{collections::BTreeMap, fmt};
 use table::log_id::is_same_topic;
 

@@ -2,6 +2,7 @@
 use super::{Editor, denied, unsupported};
 use crate::statements::connectors::{reach, require_owner};
 use connect_api::config_def::Settings;
+use host::random_seed;
 use postgres_wire::codes;
 use query::{
     Error, Result, SqlState,
@@ -28,7 +29,6 @@ use sql_relations::connectors::{
     source_settings::source_settings,
 };
 use sql_runtime::rights::required::are_checked_by_connect;
-use sql_topology::topology::random_seed;
 use std::sync::Arc;
 use web::Operation;
 

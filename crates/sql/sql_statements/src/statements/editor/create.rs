@@ -1,5 +1,6 @@
 //! Creates schemas, views and indexes.
 use super::{Editor, require_column, require_kind, unsupported};
+use host::random_seed;
 use postgres_wire::{PUBLIC, codes, is_built_in_schema};
 use query::{
     Error, Result, SqlState,
@@ -17,7 +18,6 @@ use sql_catalog::{
 };
 use sql_relations::relations::sources::service::expires;
 use sql_runtime::cluster::topic_settings::topic_settings;
-use sql_topology::topology::random_seed;
 use std::sync::Arc;
 use web::Operation;
 

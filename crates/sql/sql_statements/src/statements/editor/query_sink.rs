@@ -2,6 +2,7 @@
 use super::{Editor, unsupported};
 use crate::statements::connectors::{require_creator, require_owner};
 use connect_api::config_def::Settings;
+use host::random_seed;
 use query::{
     Result,
     definition::{CreateSink, SinkInput},
@@ -22,7 +23,6 @@ use sql_relations::connectors::{
     options::plain_secrets,
     sink_settings::sink_settings,
 };
-use sql_topology::topology::random_seed;
 use web::Operation;
 
 /// The two parts of a sink, which are not in the catalog yet.

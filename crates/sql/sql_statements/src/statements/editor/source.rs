@@ -1,6 +1,7 @@
 //! Creates sources.
 use super::{Editor, unsupported};
 use crate::statements::naming::topic_names;
+use host::random_seed;
 use postgres_wire::codes;
 use query::{
     Error, Result, SqlState, Type,
@@ -21,7 +22,6 @@ use sql_catalog::{
 };
 use sql_relations::relations::sources::secrets;
 use sql_runtime::{rights::read_only::check_topic, runtime::source_findings::Findings};
-use sql_topology::topology::random_seed;
 use web::Operation;
 
 impl Editor<'_> {

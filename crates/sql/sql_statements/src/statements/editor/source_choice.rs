@@ -4,6 +4,7 @@ use crate::statements::{
     choice_warnings::{choice_warnings, with_choice},
     connectors::{reach, require_creator, require_operator},
 };
+use host::random_seed;
 use query::{
     Error, Result, SqlState,
     definition::{ChoiceChange, OptionValue},
@@ -17,7 +18,6 @@ use sql_relations::connectors::{
     source_settings::{choice_of, connection_settings},
 };
 use sql_runtime::rights::required::are_checked_by_connect;
-use sql_topology::topology::random_seed;
 use std::sync::Arc;
 use table::source::{
     RESUMES_SETTING, REVISION_SETTING,

@@ -1,5 +1,6 @@
 //! Creates and alters stored tables.
 use super::{Editor, unsupported};
+use host::random_seed;
 use postgres_wire::codes;
 use query::{
     Environment, Error, Result, SqlState, Type, Zone,
@@ -17,7 +18,6 @@ use sql_catalog::{
     engine::object_changes::duplicate,
 };
 use sql_relations::relations::tables::file::MAX_COLUMNS;
-use sql_topology::topology::random_seed;
 use std::sync::Arc;
 use table::{Description, TableColumn, Versions};
 use web::Operation;

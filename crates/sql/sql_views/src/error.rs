@@ -1,0 +1,60 @@
+//! Why a worker cannot go on.
+use super::budget::Shortage;
+use streams::BoxError;
+
+/// Begins the reason of a worker that finds other offsets than it has committed.
+pub const FOREIGN_OFFSETS: &str = "its committed offsets do not belong to its state";
+
+pub(crate) type Result<T> = std::result::Result<T, Error>;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error(transparent)]
+    Operator(#[from] incremental::Error),
+    #[error(transparent)]
+    Store(#[from] streams::Error),
+    #[error(transparent)]
+    Table(#[from] table::Error),
+    /// The disk or the schema registry has failed.
+    #[error("{0}")]
+    Host(BoxError),
+    #[error("a thread cannot be started")]
+    Thread(#[source] std::io::Error),
+    #[error("a row cannot be written to its topic")]
+    Unwritable(#[source] BoxError),
+    #[error("its state or one of its internal topics is damaged")]
+    Damaged,
+    #[error(
+        "{0}; it has on_error = 'fail', so remove the cause, or replace it with on_error = 'skip'"
+    )]
+    BadRecord(String),
+    #[error(
+        "{rejection}; its dead letter cannot be written until the settings of that topic change"
+    )]
+    RefusedDeadLetter {
+        rejection: String,
+        #[source]
+        violation: super::limits::Violation,
+    },
+    #[error("{FOREIGN_OFFSETS}, so one of them was reset, was deleted or has expired")]
+    ForeignOffsets,
+    #[error("it was changed in place, and this server has yet to read that command")]
+    OutdatedRevision,
+    #[error("this server has not read the latest commands, which may have replaced or dropped it")]
+    OutdatedCatalog,
+    #[error("the log of its family has record {found} in the place of record {expected}")]
+    BrokenTrunkLog { expected: u64, found: u64 },
+    #[error("the state of one partition has {bytes} bytes, and `max_state_bytes` allows {limit}")]
+    StateLimit { bytes: i64, limit: i64 },
+    #[error("{shortage}; most rows come from {operator}")]
+    NoRoom {
+        shortage: Shortage,
+        operator: String,
+    },
+}
+
+impl From<serde_json::Error> for Error {
+    fn from(_: serde_json::Error) -> Self {
+        Self::Damaged
+    }
+}

@@ -1,0 +1,309 @@
+//! Writes the results of a view to its topic and its result log.
+//!
+//! Usually each change is written as it comes. Those of partial epochs are staged in the store, so
+//! after the backfill that has the whole result. The first publication compares it with what
+//! earlier generations have left, whether they stopped within an epoch or not. If they have left
+//! nothing, there is nothing to compare, and the first result too is written as it comes.
+//!
+//! A change takes one of two ways:
+//!
+//! ```text
+//!           its epoch will be published, nothing is staged,
+//!           and the log has only what this generation knows
+//! accept ─┬─────────────────────────────────────────────────────────► topic and result log
+//!         │ otherwise                                                     ▲
+//!         └─► staged ─► publish: 1. deletes the rows that only ───────────┤
+//!                                   earlier generations had               │
+//!                                2. writes the staged changes ────────────┘
+//!                                3. writes the marker to the result log
+//! ```
+//!
+//! Only a publication that finds the rows of earlier generations has the first step. It also leaves
+//! out each staged row that the log has already.
+mod rewrite;
+
+use super::{
+    encoding::{Area, split_number, write_number},
+    error::{Error, Result},
+    job::ViewJob,
+    marker::CoveringMarker,
+    results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, ROW, ResultChange},
+    store::{Context, successor},
+    trunk::TrunkWriter,
+};
+use bytes::Bytes;
+use client::partition_for_key;
+use incremental::{Coverage, State};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use streams::{
+    Headers, OutputRecord, Partitioning,
+    backend::{Backend, Entry, Order},
+};
+
+const PAGE_ENTRIES: usize = 256;
+/// Lies behind all keys of the log.
+const END: &[u8] = &[u8::MAX];
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Publisher {
+    /// The last epoch that was published; 0 before the first.
+    pub published: u64,
+    pub failing_rows: i64,
+    has_staged: bool,
+    /// Whether it has found the log empty, after earlier generations were fenced.
+    #[serde(default)]
+    began_empty: bool,
+    /// Whether the log has records after its last marker, or the view covers other ones.
+    pub needs_marker: bool,
+    /// Whether the rows that only earlier generations had are deleted.
+    has_deleted_earlier: bool,
+    /// The key from which a publication goes on.
+    cursor: Vec<u8>,
+    /// Set for a trunk, which has no topic and no earlier generations.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trunk: Option<TrunkWriter>,
+}
+
+impl Publisher {
+    /// Whether it must wait until earlier generations are fenced.
+    pub(crate) fn is_blocked(&self, job: &ViewJob) -> bool {
+        !self.knows_log() && job.gate.get().is_none() && self.trunk.is_none() && !job.plan.emits()
+    }
+
+    /// Whether the log has just what this generation has written or confirmed.
+    fn knows_log(&self) -> bool {
+        self.published > 0 || self.began_empty
+    }
+
+    /// Takes the bytes of a [`ResultChange`]. `is_final` says that its epoch will be published.
+    pub(crate) fn accept(
+        &mut self,
+        job: &ViewJob,
+        bytes: &[u8],
+        is_final: bool,
+        context: &mut Context<'_, '_>,
+    ) -> Result<()> {
+        let change = ResultChange::read(bytes).ok_or(Error::Damaged)?;
+        if let [FAILURE, origin, ..] = change.key
+            && *origin != FailureOrigin::SkippedRecords as u8
+            && *origin != FailureOrigin::LateRows as u8
+        {
+            self.count_failure(change, context)?;
+        }
+        if job.plan.emits() {
+            // It gets only failures, and has no log for them.
+            return Ok(());
+        }
+
+        let is_next = is_final && !self.has_staged;
+        if is_next
+            && !self.knows_log()
+            && let Some(log) = job.gate.get()
+        {
+            let mut entries =
+                log.backend()
+                    .scan(Bytes::new(), Bytes::from_static(END), Order::Ascending);
+            self.began_empty = entries.next().is_none();
+        }
+        if is_next && self.knows_log() {
+            self.write(job, change, context);
+            return Ok(());
+        }
+
+        self.has_staged = true;
+        let is_needed = self.knows_log() || !change.value.is_empty();
+        let staged = is_needed.then_some(bytes);
+        Ok(context.set(&self.staged_key(change.key), staged)?)
+    }
+
+    /// Does a part of an epoch's publication, and returns whether that was the last. It must not be
+    /// blocked.
+    pub(crate) fn publish(
+        &mut self,
+        job: &ViewJob,
+        epoch: u64,
+        coverage: Option<&Coverage>,
+        context: &mut Context<'_, '_>,
+    ) -> Result<bool> {
+        assert!(
+            !self.is_blocked(job),
+            "a generation publishes only after its predecessor is fenced"
+        );
+
+        if job.plan.emits() {
+            self.published = epoch;
+            return Ok(true);
+        }
+        if let Some(trunk) = &mut self.trunk {
+            if trunk.continue_snapshot(job, context)? {
+                return Ok(false);
+            }
+            let covers_more = std::mem::take(&mut self.needs_marker);
+            trunk.mark(
+                job,
+                &coverage.cloned().unwrap_or_default(),
+                covers_more,
+                context,
+            )?;
+            self.published = epoch;
+            return Ok(true);
+        }
+
+        let is_first = self.published == 0;
+        let earlier = job
+            .gate
+            .get()
+            .filter(|_| !self.knows_log())
+            .map(streams::State::backend);
+
+        // Deletions come first, because a new row can have the public key of an old one.
+        if let Some(earlier) = earlier.filter(|_| !self.has_deleted_earlier) {
+            self.has_deleted_earlier = self.delete_earlier(job, earlier, context)?;
+            return Ok(false);
+        }
+        if self.has_staged {
+            self.has_staged = !self.write_staged(job, earlier, context)?;
+            return Ok(false);
+        }
+
+        if std::mem::take(&mut self.needs_marker) || is_first {
+            // Nobody must wait for a frozen view to catch up.
+            let coverage = coverage
+                .filter(|_| !job.is_frozen)
+                .cloned()
+                .unwrap_or_default();
+            let marker = serde_json::to_vec(&CoveringMarker {
+                marker: Marker {
+                    generation: job.generation,
+                    layout: job.layout,
+                },
+                tables: coverage.tables().clone(),
+                coverage,
+            })?;
+            context.task.write(
+                &job.result_log,
+                Bytes::from_static(MARKER),
+                Some(marker.into()),
+            );
+        }
+        self.published = epoch;
+        Ok(true)
+    }
+
+    /// Returns whether this was the last page.
+    fn delete_earlier(
+        &mut self,
+        job: &ViewJob,
+        earlier: &dyn Backend,
+        context: &mut Context<'_, '_>,
+    ) -> Result<bool> {
+        let from = Bytes::from(std::mem::take(&mut self.cursor));
+        let entries = page(earlier.scan(from, Bytes::from_static(END), Order::Ascending))?;
+
+        for (key, value) in &entries {
+            let staged = context.get(&self.staged_key(key))?;
+            let new = staged.as_deref().and_then(ResultChange::read);
+            let public_key: &[u8] = if key.starts_with(&[ROW]) {
+                LoggedRow::read(value).ok_or(Error::Damaged)?.public_key
+            } else {
+                &[]
+            };
+
+            if new.is_none_or(|new| new.public_key != public_key) {
+                let gone = new.is_none().then_some(&key[..]);
+                let deletion = ResultChange::deletion(gone, public_key);
+                self.write(job, deletion, context);
+            }
+            self.cursor = successor(key);
+        }
+        Ok(entries.is_empty())
+    }
+
+    /// Returns whether this was the last page.
+    fn write_staged(
+        &mut self,
+        job: &ViewJob,
+        earlier: Option<&dyn Backend>,
+        context: &mut Context<'_, '_>,
+    ) -> Result<bool> {
+        let from = std::mem::take(&mut self.cursor);
+        let entries = context.scan(&self.staged_key(&from), &self.staged_key(END), PAGE_ENTRIES)?;
+
+        for (key, value) in &entries {
+            let change = ResultChange::read(value).ok_or(Error::Damaged)?;
+            let logged = earlier.map_or(Ok(None), |log| log.get(change.key));
+            if logged.map_err(Error::Host)?.as_deref() != Some(change.value) {
+                self.write(job, change, context);
+            }
+            context.delete(key)?;
+            self.cursor = successor(change.key);
+        }
+        Ok(entries.is_empty())
+    }
+
+    fn write(&mut self, job: &ViewJob, change: ResultChange<'_>, context: &mut Context<'_, '_>) {
+        debug_assert!(
+            !self.is_blocked(job),
+            "a generation writes a result only after its predecessor is fenced"
+        );
+
+        let value = |bytes| (!change.value.is_empty()).then(|| Bytes::copy_from_slice(bytes));
+        if !change.key.is_empty() {
+            let key = Bytes::copy_from_slice(change.key);
+            context
+                .task
+                .write(&job.result_log, key, value(change.value));
+        }
+
+        if !change.public_key.is_empty() {
+            let partition = match job.sink().and_then(|it| it.upsert_partitions) {
+                Some(count) => Partitioning::To(partition_for_key(change.public_key, count) as i32),
+                None => Partitioning::ByKey,
+            };
+            let record = OutputRecord {
+                topic: Arc::clone(&job.topic),
+                partition,
+                timestamp: context.task.wall_time(),
+                key: Some(Bytes::copy_from_slice(change.public_key)),
+                value: value(change.public_value),
+                headers: Headers::default(),
+            };
+            context.task.write_records([record]);
+        }
+        self.needs_marker = true;
+    }
+
+    fn count_failure(
+        &mut self,
+        change: ResultChange<'_>,
+        context: &mut Context<'_, '_>,
+    ) -> Result<()> {
+        let key = Area::Failures.key(0, change.key);
+        if let Some(stored) = context.get(&key)? {
+            self.failing_rows -= split_number(&mut &stored[..]).ok_or(Error::Damaged)?;
+        }
+        if change.value.is_empty() {
+            return Ok(context.delete(&key)?);
+        }
+
+        let Failure { count, .. } = serde_json::from_slice(change.value)?;
+        self.failing_rows += count;
+        let mut stored = Vec::new();
+        write_number(count, &mut stored);
+        Ok(context.put(&key, &stored)?)
+    }
+
+    /// Each publication has keys of its own, so that its scan meets no deletions of earlier ones.
+    fn staged_key(&self, key: &[u8]) -> Vec<u8> {
+        Area::Staged.key(self.published as usize, key)
+    }
+}
+
+fn page(entries: impl Iterator<Item = Entry>) -> Result<Vec<(Bytes, Bytes)>> {
+    entries
+        .take(PAGE_ENTRIES)
+        .map(|entry| entry.map_err(Error::Host))
+        .collect()
+}

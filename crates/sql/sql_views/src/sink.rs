@@ -1,0 +1,99 @@
+//! What the server gives to the workers of a sink, beyond what those of a view get.
+use super::admission::RequestAdmission;
+use query::Value;
+use schema::SchemaId;
+use std::collections::BTreeMap;
+use streams::{BoxError, Headers};
+
+/// How the rows of a sink become records.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct SinkJob {
+    /// Where the values come from.
+    pub value: Box<ValueSource>,
+    /// Whether a record without a value is passed on.
+    pub passes_tombstones: bool,
+    /// Gets the row of an event, or the key of an upsert. Without it, an event keeps its key.
+    pub key: Option<Box<dyn RowWriter>>,
+    /// The column that replaces the timestamp of an event.
+    pub timestamp: Option<usize>,
+    /// The column that replaces its headers.
+    pub headers: Option<usize>,
+    /// The headers of every event, in the place of its own.
+    pub fixed_headers: Option<Headers>,
+    /// Whether an event may keep the key and the headers of its record.
+    pub inherits_parts: bool,
+    /// The number of the topic's partitions.
+    pub partitions: i32,
+    /// The number of partitions over which upserts are spread, unless they follow the topic.
+    pub upsert_partitions: Option<usize>,
+    /// Where it takes over from an earlier generation, for each source that causes events.
+    pub resumptions: BTreeMap<usize, Resumption>,
+    /// Whether it only emits what it has read already, because a later generation waits.
+    pub is_draining: bool,
+    /// Set for a sink of events, which could not take back what an outdated worker has written.
+    pub request_admission: Option<RequestAdmission>,
+}
+
+/// Where the values of a sink come from.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub enum ValueSource {
+    /// Each is written from a row.
+    Rows(Box<dyn RowWriter>),
+    /// Each is that of the source's record.
+    Original(ProvideSchema),
+}
+
+impl SinkJob {
+    pub(crate) fn passes_values(&self) -> bool {
+        matches!(*self.value, ValueSource::Original(_))
+    }
+}
+
+impl RowWriter for ValueSource {
+    fn write(&self, row: &[Value], out: &mut Vec<u8>) -> Result<bool, WriteError> {
+        match self {
+            Self::Rows(writer) => writer.write(row, out),
+            Self::Original(_) => unreachable!("only events pass values on, and from their records"),
+        }
+    }
+}
+
+/// Blocks until the subject of the sink's topic has a schema.
+pub type ProvideSchema = Box<dyn Fn(PassedSchema) -> Result<(), BoxError> + Send + Sync>;
+
+/// The schema that a key or a value seems to name, when it is passed on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct PassedSchema {
+    /// The index of the record's source.
+    pub source: usize,
+    /// Whether it is that of the key.
+    pub is_key: bool,
+    /// It comes from a header, or from the first bytes.
+    pub id: SchemaId,
+}
+
+/// How far the events of one source are emitted.
+#[derive(Clone, Debug, Default)]
+pub struct Resumption {
+    /// The next offset of each partition. A missing one is 0.
+    pub offsets: Vec<i64>,
+    /// The watermark that has closed windows, if there was one.
+    pub watermark: Option<i64>,
+}
+
+/// Writes the keys or the values of a sink.
+pub trait RowWriter: Send + Sync {
+    /// Appends the bytes of a row. Returns `false` if it stands for Kafka's null instead.
+    fn write(&self, row: &[Value], out: &mut Vec<u8>) -> Result<bool, WriteError>;
+}
+
+/// Why a row was not written.
+#[derive(Debug, thiserror::Error)]
+pub enum WriteError {
+    /// No record can hold this row.
+    #[error(transparent)]
+    Row(#[from] query::Error),
+    /// The schema registry has failed.
+    #[error(transparent)]
+    Host(BoxError),
+}

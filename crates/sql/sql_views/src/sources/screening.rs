@@ -1,0 +1,70 @@
+//! Lets the error of a stream's row name its record, so that a person can look at it and skip it.
+use super::{Place, Sources};
+use crate::{
+    error::Result,
+    exchange::Exchange,
+    job::ViewJob,
+    rejections::{FailedStep, Rejection},
+    results::{Failure, failure_change, record_key},
+};
+use incremental::Screen;
+use query::Value;
+
+/// Each stays in the result log for ever, so the operators only count further ones.
+const MAX_NAMED_ERRORS: u32 = 1000;
+
+/// Returns one for each source.
+pub(super) fn screens(job: &ViewJob) -> Vec<Option<Screen>> {
+    let screen =
+        |source| Screen::new(&job.plan, source, job.max_memory_bytes).filter(|_| !job.is_frozen);
+    (0..job.sources.len()).map(screen).collect()
+}
+
+impl Sources {
+    /// Returns the row, unless it has reported its error. For a sink, it has passed the screen's steps.
+    pub(super) fn screen(
+        &mut self,
+        place: Place<'_>,
+        mut row: Vec<Value>,
+        exchange: &mut Exchange,
+    ) -> Result<Option<Vec<Value>>> {
+        let Some(screen) = &mut self.screens[place.source] else {
+            return Ok(Some(row));
+        };
+        let mut reject = |error: &query::Error| {
+            exchange.outbox.reject(&Rejection::of_record(
+                FailedStep::Computing,
+                error.message(),
+                place,
+            ))
+        };
+        if self.job.sink().is_some() {
+            return screen
+                .apply(row)
+                .or_else(|error| reject(&error).map(|()| None));
+        }
+
+        let Some(error) = screen.error_of(&mut row) else {
+            return Ok(Some(row));
+        };
+        reject(&error)?;
+
+        // The operators count the errors that get no name.
+        let named = &mut self.states[place.source].named_errors;
+        if self.job.skips_errors || *named >= MAX_NAMED_ERRORS {
+            return Ok(Some(row));
+        }
+        *named += 1;
+
+        let topic = &self.job.sources[place.source].topic;
+        let record = format!("{topic}-{}@{}", place.partition, place.record.offset);
+        let failure = Failure {
+            code: error.code().0.to_owned(),
+            message: format!("{}, in the record {record}", error.message()),
+            count: 1,
+            is_warning: self.job.skipped_records.contains(&record),
+        };
+        exchange.add_result(&failure_change(&record_key(&record), Some(&failure)));
+        Ok(None)
+    }
+}
