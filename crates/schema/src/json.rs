@@ -26,6 +26,7 @@
 //! Not here: JSON that is neither a record nor a schema, such as REST bodies. That is read with
 //! `serde_json`.
 
+pub mod envelope;
 mod plain;
 mod reader;
 mod rows;
@@ -33,11 +34,13 @@ mod scalars;
 mod skip;
 #[cfg(test)]
 mod tests;
+mod tree;
 mod writer;
 
 pub use self::{
     reader::{Reader, Token},
     rows::{RowReader, RowWriter, Shape, ValueReader},
+    tree::Json,
     writer::{Output, Writer},
 };
 

@@ -464,9 +464,9 @@ pub(crate) fn null_row(width: usize) -> Arc<[Value]> {
 fn first_json(text: &str) -> Result<Json<'_>, RowError> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     if text.trim_start().starts_with(['{', '[', '"']) {
-        Json::parse_start(text)
+        Ok(Json::parse_start(text)?)
     } else {
-        Json::parse(text)
+        Ok(Json::parse(text)?)
     }
 }
 

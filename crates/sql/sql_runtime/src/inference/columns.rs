@@ -5,7 +5,7 @@
 use schema::infer::{self, Numbers};
 use sql_plan::{
     catalogue::Format,
-    envelope::{ANY_DECIMAL, Envelope},
+    envelope::{ANY_DECIMAL, Envelope, payload_type},
     inferred::{MAX_DEPTH, MAX_FIELDS, column_name},
     text::{Field, SqlType},
 };
@@ -87,7 +87,7 @@ impl Shape {
         };
         let payload = envelope.payload().ok()?;
         let payload = Json::parse(&payload).ok()?;
-        Some(envelope.sql_type().map_or_else(
+        Some(payload_type(&envelope).map_or_else(
             || Self::of_json(&payload),
             |kind| Self::of_type(&kind, &payload),
         ))
