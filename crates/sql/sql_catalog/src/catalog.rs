@@ -18,7 +18,6 @@ pub mod indexes;
 mod narrow_types;
 pub mod objects;
 pub(crate) mod pauses;
-pub mod reader_schema;
 pub mod relation;
 pub mod sink;
 pub mod source;

@@ -1,5 +1,5 @@
 //! The options and expressions of `CREATE SOURCE`.
 
-mod export;
+pub mod export;
 pub mod expressions;
 pub mod options;

@@ -1,7 +1,5 @@
 //! Reads and writes the relations that no query defines: tables and sources.
 
-pub(crate) mod encoder;
-pub mod record_parts;
 pub mod sources;
 pub mod tables;
 

@@ -13,5 +13,4 @@ pub mod results;
 pub mod row_memory;
 pub mod selects;
 pub mod services;
-pub mod source_findings;
 pub mod storage;

@@ -73,6 +73,7 @@ const PLACES: &[Place] = &[
     place("query", 10, Kind::Part),
     place("incremental", 11, Kind::Part),
     place("table", 10, Kind::Part),
+    place("row_formats", 12, Kind::Part),
     place("sql_views", 12, Kind::Part),
     place("sql_topology", 13, Kind::Part),
     place("connector_support", 10, Kind::Part),

@@ -12,7 +12,9 @@ use super::{
 use postgres_wire::table_oid;
 use query::definition::Name;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
+
+pub use row_formats::target::PinnedSchema;
 
 /// The word after `INTO` of a sink that writes a topic.
 pub const KAFKA: &str = "kafka";
@@ -101,23 +103,6 @@ impl RecordLayout {
         [("schema", &self.schema), ("key_schema", &self.key_schema)]
             .into_iter()
             .filter_map(|(option, schema)| Some((option, schema.as_ref()?)))
-    }
-}
-
-/// The version of a registered schema that a statement has resolved to.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct PinnedSchema {
-    pub subject: String,
-    pub version: i32,
-    pub id: i32,
-    /// A message of Protobuf. The default is the first one.
-    pub message: Option<String>,
-}
-
-impl fmt::Display for PinnedSchema {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "version {} of {}", self.version, self.subject)
     }
 }
 

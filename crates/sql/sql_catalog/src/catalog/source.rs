@@ -1,140 +1,18 @@
 //! What a command stores about a relation of `CREATE SOURCE`.
-use super::{
-    definition::Extent, objects::Objects, reader_schema::ReaderSchema, relation::Relation,
-    watermark::SourceWatermark,
-};
+use super::{definition::Extent, objects::Objects, relation::Relation};
 use postgres_wire::codes;
-use query::{Column, Error, RECORD_PART, Result, Type, algebra::Expression};
+use query::{Error, Result};
 use serde::{Deserialize, Serialize};
-use table::Description;
 
-/// A hidden column of a source whose rows are its records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RecordPart {
-    Time,
-    Partition,
-    Offset,
-    Key,
-    Headers,
-    Value,
-}
-
-impl RecordPart {
-    /// Stored plans have the indexes of these columns, so new ones come last.
-    const ALL: [Self; 6] = [
-        Self::Time,
-        Self::Partition,
-        Self::Offset,
-        Self::Key,
-        Self::Headers,
-        Self::Value,
-    ];
-
-    /// Whether it shows data that the declared columns may leave out on purpose.
-    pub(crate) fn is_raw(self) -> bool {
-        matches!(self, Self::Key | Self::Headers | Self::Value)
-    }
-
-    fn column(self) -> Column {
-        let (name, kind) = match self {
-            Self::Time => ("rowtime", Type::TimestampTz),
-            Self::Partition => ("rowpartition", Type::Int4),
-            Self::Offset => ("rowoffset", Type::Int8),
-            Self::Key => ("rowkey", Type::Text),
-            Self::Headers => ("rowheaders", Type::Jsonb),
-            Self::Value => ("rowvalue", Type::Jsonb),
-        };
-        let prefix = if self.is_raw() { RECORD_PART } else { "" };
-        Column {
-            is_hidden: true,
-            ..Column::new(&format!("{prefix}{name}"), kind)
-        }
-    }
-}
+pub use row_formats::source::{
+    Envelope, RecordFormat, SourceExpression, SourceStart, TimestampUnit, TopicSource,
+};
 
 /// A relation whose rows come from outside.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DeclaredSource {
     pub rows: TopicSource,
     pub writer: SourceWriter,
-}
-
-/// How the records of a topic become rows. A materialized view stores a copy of it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct TopicSource {
-    pub topic: String,
-    pub description: Description,
-    pub format: RecordFormat,
-    pub key_format: RecordFormat,
-    pub envelope: Envelope,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub watermark: Option<SourceWatermark>,
-    /// Without it, a number is no timestamp.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub timestamp_unit: Option<TimestampUnit>,
-    /// Without it, the source has all records of its topic.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub start: Option<SourceStart>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub generated: Vec<GeneratedColumn>,
-    /// Whether its columns are meant to be all fields of the records.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub warns_of_new_fields: bool,
-    /// The columns that a source without a primary key reads from the keys of its records.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub key_columns: Vec<String>,
-    /// Without it, each record is read only by the schema that has written it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reader_schema: Option<ReaderSchema>,
-}
-
-/// Where a source begins. The offsets are fixed once, so that all readers and restarts agree.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct SourceStart {
-    /// The time that the statement has named, or `None` for `'latest'`.
-    pub time_micros: Option<i64>,
-    /// The log that the offsets belong to, unless the topic did not exist yet.
-    pub topic_id: Option<String>,
-    /// One for each partition. A partition that is added later begins at 0.
-    pub offsets: Vec<i64>,
-}
-
-impl SourceStart {
-    pub fn offset(&self, partition: i32) -> i64 {
-        self.offsets.get(partition as usize).copied().unwrap_or(0)
-    }
-
-    pub fn belongs_to(&self, topic_id: &str) -> bool {
-        self.topic_id.as_ref().is_none_or(|it| it == topic_id)
-    }
-}
-
-/// A column with `GENERATED ALWAYS AS`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct GeneratedColumn {
-    /// Its index among the declared columns.
-    pub column: usize,
-    /// It reads `TopicSource::record_columns`.
-    pub expression: SourceExpression,
-}
-
-/// An expression of a source. Like its records, it has the time zone UTC.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct SourceExpression {
-    pub text: String,
-    pub compiled: Expression,
-}
-
-/// What a number counts since 1970.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum TimestampUnit {
-    Seconds,
-    Milliseconds,
-    Microseconds,
-    Nanoseconds,
 }
 
 /// Who writes the topic of a source.
@@ -144,38 +22,6 @@ pub enum SourceWriter {
     /// Any producer.
     Kafka,
     Webhook(Webhook),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum RecordFormat {
-    Json,
-    Avro,
-    /// All bytes are the text of one column.
-    Text,
-    /// JSON with PostgreSQL's text for each value, as a view with `retention` writes it.
-    TableRows,
-    Protobuf,
-    /// JSON after the id of its schema, which a reader does not need.
-    JsonSchema,
-    /// One key column, as the serializers of Kafka's Java client write a number or a string.
-    Kafka,
-}
-
-impl RecordFormat {
-    /// Whether a record can be read only with its schema from the registry.
-    pub fn is_registered(self) -> bool {
-        matches!(self, Self::Avro | Self::Protobuf)
-    }
-}
-
-/// What a record means for the rows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Envelope {
-    Append,
-    Upsert,
-    Debezium,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -223,122 +69,22 @@ pub enum ProofMethod {
     Hmac,
 }
 
-impl TopicSource {
-    /// Whether a record replaces the earlier ones with its key.
-    pub fn is_keyed(&self) -> bool {
-        self.envelope != Envelope::Append
-    }
-
-    /// Returns the indexes of the columns that are read from the keys of the records.
-    pub fn key_positions(&self) -> Vec<usize> {
-        if self.is_keyed() {
-            return self.description.key_positions();
-        }
-
-        let columns = &self.description.columns;
-        let position = |name: &String| columns.iter().position(|it| it.name == *name);
-        self.key_columns.iter().filter_map(position).collect()
-    }
-
-    pub fn has_column(&self, name: &str) -> bool {
-        self.description.columns.iter().any(|it| it.name == name)
-    }
-
-    /// Whether its columns are the fields of a registered schema.
-    pub fn can_have_reader_schema(&self) -> bool {
-        (self.format.is_registered() || self.format == RecordFormat::JsonSchema)
-            && self.envelope != Envelope::Debezium
-    }
-
-    /// Whether each column that both have gets the same value from records of any version.
-    pub(crate) fn resolves_like(&self, earlier: &Self) -> bool {
-        let (Some(own), Some(other)) = (&self.reader_schema, &earlier.reader_schema) else {
-            return self.reader_schema == earlier.reader_schema;
-        };
-        let names = self.description.columns.iter().map(|it| &it.name);
-        names
-            .filter(|it| earlier.has_column(it))
-            .all(|it| own.columns.get(it) == other.columns.get(it))
-    }
-
-    /// Returns what queries can read. A row with a key has no hidden columns.
-    pub(crate) fn columns(&self) -> Vec<Column> {
-        let mut columns = self.record_columns();
-        if self.is_keyed() {
-            columns.truncate(self.description.columns.len());
-        }
-        columns
-    }
-
-    /// Returns the declared columns, and then the hidden ones.
-    pub(crate) fn record_columns(&self) -> Vec<Column> {
-        let mut columns = Vec::from_iter(self.description.columns.iter().map(|it| it.column()));
-        for part in RecordPart::ALL {
-            let mut hidden = part.column();
-            while columns.iter().any(|it| it.name == hidden.name) {
-                hidden.name.push('_');
-            }
-            columns.push(hidden);
-        }
-        columns
-    }
-
-    /// Returns `None` unless the column is a hidden one.
-    pub fn record_part(&self, column: usize) -> Option<RecordPart> {
-        let index = column.checked_sub(self.description.columns.len())?;
-        RecordPart::ALL.get(index).copied()
-    }
-
-    /// Whether these columns need Read on the topic, because no grant on the source covers them.
-    pub fn has_raw_part(&self, columns: &[usize]) -> bool {
-        let mut parts = columns.iter().filter_map(|it| self.record_part(*it));
-        parts.any(RecordPart::is_raw)
-    }
-
-    pub fn expression_of(&self, column: usize) -> Option<&SourceExpression> {
-        let generated = self.generated.iter().find(|it| it.column == column)?;
-        Some(&generated.expression)
-    }
-
-    /// Whether each column that both have is computed in the same way, or in neither. Further columns
-    /// shift the indexes in expressions.
-    pub(crate) fn generates_like(&self, earlier: &Self) -> bool {
-        let old_columns = earlier.record_columns();
-        let new_columns = self.record_columns();
-        let new_index = |old: usize| {
-            new_columns
-                .iter()
-                .position(|it| it.name == old_columns[old].name)
-        };
-        let moved = |it: &SourceExpression| {
-            it.compiled
-                .renumbered(&|old| new_index(old).unwrap_or(usize::MAX))
-        };
-
-        (0..earlier.description.columns.len()).all(|old| {
-            let Some(new) = new_index(old) else {
-                return true;
-            };
-            let expected = earlier.expression_of(old).map(moved);
-            expected.as_ref() == self.expression_of(new).map(|it| &it.compiled)
-        })
-    }
-
-    /// Leaves the records before its start out of an extent of its topic.
-    pub fn skip_to_start(&self, extent: &mut Extent) -> Result<()> {
-        let Some(start) = &self.start else {
+impl Extent {
+    /// Leaves the records before the start of a source over this topic out.
+    pub fn skip_to_start(&mut self, source: &TopicSource) -> Result<()> {
+        let Some(start) = &source.start else {
             return Ok(());
         };
-        if !start.belongs_to(&extent.topic_id) {
+        if !start.belongs_to(&self.topic_id) {
             let message = format!(
                 "the topic {} was created again or restored, so its source has lost its start",
-                self.topic
+                source.topic
             );
             return Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message)
                 .with_hint("Give it a new start with CREATE OR REPLACE SOURCE."));
         }
 
-        for (partition, (first, end)) in (0..).zip(extent.starts.iter_mut().zip(&extent.ends)) {
+        for (partition, (first, end)) in (0..).zip(self.starts.iter_mut().zip(&self.ends)) {
             *first = start.offset(partition).min(*end).max(*first);
         }
         Ok(())

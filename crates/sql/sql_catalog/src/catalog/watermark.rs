@@ -1,50 +1,6 @@
-//! What a command stores about the watermark of a source.
-use super::{
-    definition::{Definition, ViewSource},
-    source::TopicSource,
-};
-use incremental::WatermarkRules;
-use query::{Interval, Type, quote_identifier};
-use serde::{Deserialize, Serialize};
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct SourceWatermark {
-    /// It may be the hidden column `rowtime`.
-    pub column: String,
-    pub rules: WatermarkRules,
-}
-
-impl TopicSource {
-    /// Returns the index of the column that it has a watermark for.
-    pub fn event_time(&self) -> Option<usize> {
-        let name = &self.watermark.as_ref()?.column;
-        self.columns().iter().position(|it| it.name == *name)
-    }
-
-    pub fn time_type(&self) -> Type {
-        self.event_time()
-            .map_or(Type::TimestampTz, |index| self.columns()[index].kind)
-    }
-
-    /// Returns its `WATERMARK FOR`, as a statement has it.
-    pub fn watermark_clause(&self) -> Option<String> {
-        let SourceWatermark { column, rules } = self.watermark.as_ref()?;
-        let column = quote_identifier(column);
-        let lateness = interval_text(rules.lateness_micros);
-        Some(format!(
-            "WATERMARK FOR {column} AS {column} - INTERVAL '{lateness}'"
-        ))
-    }
-}
-
-pub(crate) fn interval_text(micros: i64) -> String {
-    Interval {
-        months: 0,
-        days: 0,
-        micros,
-    }
-    .to_string()
-}
+//! The watermarks that a materialized view follows.
+use super::definition::{Definition, ViewSource};
+use row_formats::source::{TopicSource, watermark::SourceWatermark};
 
 impl Definition {
     /// Returns the sources whose watermarks it follows, each with its index.

@@ -1,15 +1,13 @@
 //! Pure: the options by which a statement would declare a stored source.
 use crate::{
-    catalog::{
-        source::{DeclaredSource, Proof, ProofMethod, TopicSource},
-        watermark::{SourceWatermark, interval_text},
-    },
+    catalog::source::{DeclaredSource, Proof, ProofMethod, TopicSource},
     options::{
         Declaration, declared,
         values::{Choice, UNLIMITED},
     },
 };
 use query::{Type, Value, Zone, definition::OptionValue};
+use row_formats::source::watermark::{SourceWatermark, interval_text};
 
 type PlainOption = (&'static str, String);
 
@@ -44,55 +42,54 @@ impl DeclaredSource {
             }
         }
 
-        options.extend(rows.further_options().into_iter().map(plain));
+        options.extend(further_options(rows).into_iter().map(plain));
         options
     }
 }
 
-impl TopicSource {
-    /// Returns its options beside topic, formats and envelope that differ from their defaults.
-    pub fn further_options(&self) -> Vec<(&'static str, String)> {
-        let mut options = self.watermark_options();
-        if !self.key_columns.is_empty() {
-            options.push((declared::SOURCE_KEY.name, self.key_columns.join(", ")));
-        }
-        options.extend(
-            self.timestamp_unit
-                .map(|it| chosen(&declared::TIMESTAMP_UNIT, &it)),
-        );
-
-        if let Some(start) = &self.start {
-            let text = match start.time_micros {
-                Some(micros) => Value::Timestamp(micros).to_text(Type::TimestampTz, &Zone::utc()),
-                None => "latest".to_owned(),
-            };
-            options.push((declared::START.name, text));
-        }
-        options.extend(unless_default(
-            &declared::NEW_FIELDS,
-            self.warns_of_new_fields,
-        ));
-        options
+/// Returns a source's options beside topic, formats and envelope that differ from their defaults.
+pub fn further_options(source: &TopicSource) -> Vec<(&'static str, String)> {
+    let mut options = watermark_options(source);
+    if !source.key_columns.is_empty() {
+        options.push((declared::SOURCE_KEY.name, source.key_columns.join(", ")));
     }
+    options.extend(
+        source
+            .timestamp_unit
+            .map(|it| chosen(&declared::TIMESTAMP_UNIT, &it)),
+    );
 
-    fn watermark_options(&self) -> Vec<PlainOption> {
-        let Some(SourceWatermark { rules, .. }) = &self.watermark else {
-            return Vec::new();
+    if let Some(start) = &source.start {
+        let text = match start.time_micros {
+            Some(micros) => Value::Timestamp(micros).to_text(Type::TimestampTz, &Zone::utc()),
+            None => "latest".to_owned(),
         };
-
-        let mut options = Vec::new();
-        for (option, micros) in [
-            (declared::IDLE_TIMEOUT, rules.idle_timeout_micros),
-            (declared::MAX_AHEAD, rules.max_ahead_micros),
-        ] {
-            if micros != option.default_value() {
-                let text = micros.map_or_else(|| UNLIMITED.to_owned(), interval_text);
-                options.push((option.name, text));
-            }
-        }
-        options.extend(rules.clock.map(|it| chosen(&declared::CLOCK, &it)));
-        options
+        options.push((declared::START.name, text));
     }
+    options.extend(unless_default(
+        &declared::NEW_FIELDS,
+        source.warns_of_new_fields,
+    ));
+    options
+}
+
+fn watermark_options(source: &TopicSource) -> Vec<PlainOption> {
+    let Some(SourceWatermark { rules, .. }) = &source.watermark else {
+        return Vec::new();
+    };
+
+    let mut options = Vec::new();
+    for (option, micros) in [
+        (declared::IDLE_TIMEOUT, rules.idle_timeout_micros),
+        (declared::MAX_AHEAD, rules.max_ahead_micros),
+    ] {
+        if micros != option.default_value() {
+            let text = micros.map_or_else(|| UNLIMITED.to_owned(), interval_text);
+            options.push((option.name, text));
+        }
+    }
+    options.extend(rules.clock.map(|it| chosen(&declared::CLOCK, &it)));
+    options
 }
 
 impl Proof {

@@ -1,13 +1,10 @@
 //! Pure: compiles the generated columns of a source, and the check of a webhook.
-use crate::catalog::source::{GeneratedColumn, SourceExpression, TopicSource};
 use query::{
-    Column, Error, Options, RECORD_PART, Result, SqlState, Type, Zone,
-    algebra::{Expression, RowEvaluator},
+    Column, Error, RECORD_PART, Result, SqlState, Type,
+    algebra::Expression,
     definition::{CreateSource, SourceSystem},
 };
-
-/// It is no setting, because all servers must agree on which records are bad.
-const MAX_MEMORY_BYTES: usize = 128 << 20;
+use row_formats::source::{GeneratedColumn, SourceExpression, TopicSource, expressions::options};
 
 pub(super) fn generated_columns(
     create: &CreateSource,
@@ -91,20 +88,6 @@ pub(super) fn compile(text: &str, columns: &[Column], result: &Column) -> Result
         text: text.to_owned(),
         compiled,
     })
-}
-
-pub fn evaluator(now_micros: i64) -> RowEvaluator {
-    RowEvaluator::new(&options(now_micros))
-}
-
-fn options(now_micros: i64) -> Options {
-    Options {
-        zone: Zone::utc(),
-        now_micros,
-        seed: 0,
-        max_memory_bytes: MAX_MEMORY_BYTES,
-        memory_setting: "the fixed limit for the expressions of a source",
-    }
 }
 
 /// What a `CHECK` can read. Stored checks have these positions.

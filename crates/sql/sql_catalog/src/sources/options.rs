@@ -1,12 +1,9 @@
 //! Pure: the options after `FROM KAFKA` and `FROM WEBHOOK`.
 use super::expressions::{compile_check, generated_columns};
 use crate::{
-    catalog::{
-        source::{
-            DeclaredSource, Envelope, Proof, ProofMethod, RecordFormat, SourceWriter, TopicSource,
-            Webhook,
-        },
-        watermark::SourceWatermark,
+    catalog::source::{
+        DeclaredSource, Envelope, Proof, ProofMethod, RecordFormat, SourceWriter, TopicSource,
+        Webhook,
     },
     options::{
         Declaration, Options, declared, invalid, statements,
@@ -18,6 +15,7 @@ use query::{
     Error, Result, SqlState, Type,
     definition::{CreateSource, SourceSystem, WatermarkDefinition},
 };
+use row_formats::source::watermark::SourceWatermark;
 use table::Description;
 
 /// The option `reader_schema`.

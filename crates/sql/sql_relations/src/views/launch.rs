@@ -9,7 +9,6 @@ use super::{
     table_source::table_source,
     topic_source::TopicDecoder,
 };
-use crate::relations::sources::decoder::SourceDecoder;
 use client::TopicPartition;
 use incremental::ChunkCache;
 use query::Result;
@@ -151,7 +150,7 @@ fn job(
             ViewSource::Topic(source) => {
                 let registry = context.environment.host.registry.as_ref();
                 let columns = &view.plan.sources()[source_index].columns;
-                let mut decoder = SourceDecoder::new(source, registry, wait)?.reading(columns);
+                let mut decoder = wait.decoder(source, registry)?.reading(columns);
                 if view.passes_records_of(source_index) {
                     decoder = decoder.ignoring_unread_columns();
                 }

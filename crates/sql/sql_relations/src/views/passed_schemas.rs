@@ -2,7 +2,7 @@
 //!
 //! Consumers find a schema by its id, and so need no subject. But tools, sources and the checks of
 //! compatibility do. The target gets each schema under the same strategy of names as the source.
-use crate::relations::encoder::{subject_by_record, subject_by_topic};
+use row_formats::encoder::{subject_by_record, subject_by_topic};
 use schema::{
     Error, Policy, SchemaId,
     registry::{Definition as Schema, Registry},

@@ -4,6 +4,7 @@ use client::admin::{ConfigChange, Resource};
 use incremental::{ViewPlan, WatermarkRules};
 use postgres_wire::codes;
 use query::{Error, Result};
+use row_formats::source::watermark::SourceWatermark;
 use sql_catalog::{
     catalog::{
         definition::Definition,
@@ -11,7 +12,6 @@ use sql_catalog::{
         relation::Relation,
         sink::RETENTION,
         source::{DeclaredSource, Envelope, RecordFormat, SourceWriter, TopicSource},
-        watermark::SourceWatermark,
     },
     views::relation_options::settings_for,
 };

@@ -1,16 +1,18 @@
 //! Gives the workers of a sink their encoders, and the offsets at which they go on.
 use super::{handover::resumptions, passed_schemas::schema_provider};
-use crate::relations::encoder::{EncodeError, Encoded, RowEncoder};
 use bytes::Bytes;
 use incremental::ViewPlan;
 use query::{Column, Result, Value};
+use row_formats::{
+    encoder::{EncodeError, Encoded, RowEncoder},
+    target::Topic,
+};
 use schema::registry::Registry;
 use sql_catalog::catalog::{
     definition::{Definition, DefinitionKind},
     sink::{RecordLayout, SinkOutput, ValueEncoding},
 };
 use sql_runtime::runtime::outage::RegistryWait;
-use sql_topology::format::Topic;
 use sql_views::{RowWriter, SinkJob, ValueSource, WriteError};
 use std::sync::Arc;
 use streams::Headers;
@@ -26,7 +28,7 @@ pub(super) fn sink_job(
     let Encoders { key, value } =
         Encoders::new(&view.plan, &view.topic, &output.layout, waiting.as_ref())?;
     let value = match value {
-        Some(encoder) => ValueSource::Rows(Box::new(encoder)),
+        Some(encoder) => ValueSource::Rows(Box::new(ValueEncoder(encoder))),
         None => ValueSource::Original(schema_provider(view, registry, wait)),
     };
     let feeds_connector = matches!(
@@ -66,6 +68,8 @@ pub(super) struct Encoders {
     /// The format `original` needs none.
     value: Option<RowEncoder>,
 }
+
+struct ValueEncoder(RowEncoder);
 
 struct KeyEncoder {
     encoder: RowEncoder,
@@ -145,25 +149,23 @@ impl Encoders {
     }
 }
 
-impl RowWriter for RowEncoder {
+impl RowWriter for ValueEncoder {
     fn write(&self, row: &[Value], out: &mut Vec<u8>) -> std::result::Result<bool, WriteError> {
-        Ok(self.encode(row, out)? == Encoded::Bytes)
+        Ok(self.0.encode(row, out).map_err(write_error)? == Encoded::Bytes)
     }
 }
 
 impl RowWriter for KeyEncoder {
     fn write(&self, row: &[Value], out: &mut Vec<u8>) -> std::result::Result<bool, WriteError> {
         let values = self.columns.iter().map(|it| &row[*it]);
-        Ok(self.encoder.encode(values, out)? == Encoded::Bytes)
+        Ok(self.encoder.encode(values, out).map_err(write_error)? == Encoded::Bytes)
     }
 }
 
-impl From<EncodeError> for WriteError {
-    fn from(error: EncodeError) -> Self {
-        match error {
-            EncodeError::Row(error) => Self::Row(error),
-            EncodeError::Registry(error) => Self::Host(error.into()),
-            EncodeError::Schema(error) => Self::Host(error.into()),
-        }
+fn write_error(error: EncodeError) -> WriteError {
+    match error {
+        EncodeError::Row(error) => WriteError::Row(error),
+        EncodeError::Registry(error) => WriteError::Host(error.into()),
+        EncodeError::Schema(error) => WriteError::Host(error.into()),
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 pub(super) fn narrow(sources: &[ViewSource], extents: &mut [Extent]) -> Result<()> {
     for (source, extent) in sources.iter().zip(&mut *extents) {
         if let ViewSource::Topic(source) = source {
-            source.skip_to_start(extent)?;
+            extent.skip_to_start(source)?;
         }
     }
 

@@ -1,6 +1,7 @@
 //! Tells the workers of a view when the queries and views before a source have caught up.
 use query::Result;
-use sql_catalog::catalog::{errors::system_error, watermark::SourceWatermark};
+use row_formats::source::watermark::SourceWatermark;
+use sql_catalog::catalog::errors::system_error;
 use sql_runtime::cluster::interface::BoxFuture;
 use sql_views::{SettledTime, SourceWriters};
 use std::{

@@ -1,6 +1,6 @@
 //! Lets the workers of a view read a relation of `CREATE SOURCE`.
-use crate::relations::sources::decoder::SourceDecoder;
 use client::partition_for_key;
+use row_formats::decoding::decoder::SourceDecoder;
 use sql_views::{Decoded, Fault, RowDecoder, SourceRow};
 use std::sync::Arc;
 use streams::{BoxError, InputRecord};

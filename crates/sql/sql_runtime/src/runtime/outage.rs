@@ -6,6 +6,10 @@
 //! error policy then stops the query, and skips nothing.
 use crate::{context::blocking::blocking, rights::read_only::INTERNAL_PREFIX};
 use parking_lot::Mutex;
+use row_formats::{
+    decoding::decoder::{RegistryOutage, SourceDecoder},
+    source::TopicSource,
+};
 use schema::{
     Error, Guid,
     registry::{Definition, Registry, Version},
@@ -63,6 +67,16 @@ impl RegistryWait {
             inner: Arc::clone(registry),
             wait: Arc::clone(self),
         })
+    }
+
+    /// Returns a decoder of all columns of a source, which waits for the registry.
+    pub fn decoder(
+        self: &Arc<Self>,
+        source: &TopicSource,
+        registry: Option<&Arc<dyn Registry>>,
+    ) -> query::Result<SourceDecoder> {
+        let waiting = registry.map(|it| self.around(it));
+        SourceDecoder::new(source, waiting.as_ref(), Arc::<Self>::clone(self))
     }
 
     /// Why the query has given up, if it has. No error says anything about a record from then on.
@@ -132,6 +146,12 @@ impl RegistryWait {
             }
             false
         })
+    }
+}
+
+impl RegistryOutage for RegistryWait {
+    fn failure(&self) -> Option<String> {
+        self.failure.lock().clone()
     }
 }
 

@@ -3,10 +3,10 @@ use super::{
     observer::Observer,
     processing_log::ProcessingLog,
     row_memory::{self, MemoryShares},
-    source_findings::RunningFindings,
     storage::{Location, Storage},
 };
 use crate::context::environment::Environment;
+use row_formats::findings::RunningFindings;
 use sql_catalog::engine::{Engine, Session, find_setting};
 use sql_topology::topology::Host;
 use std::sync::Arc;

@@ -7,6 +7,7 @@ use super::{
     topic_columns::{self, Part},
 };
 use query::{Column, Type};
+use row_formats::decoding::{avro, reader_schema::message_path};
 use schema::{
     data::{self, Data, Fields, Schema},
     registry::Registry,
@@ -17,7 +18,6 @@ use sql_plan::{
     postgres::KsqlType,
     text::{Field, SqlType},
 };
-use sql_relations::relations::sources::{avro, reader_schema::message_path};
 use sql_runtime::{
     inference::{TopicName, survey::TopicSurvey},
     registry::sql_type,

@@ -5,6 +5,7 @@ use super::{
     topic_columns::Part,
 };
 use query::{SqlState, Type, Value, Zone};
+use row_formats::record_parts::{self, RawJson, json_string, printable};
 use schema::{
     RecordDecoder, SchemaId,
     data::{Decimal, Value as Datum},
@@ -16,7 +17,6 @@ use sql_plan::{
     postgres::KsqlValue,
     text::{Error, Field, SqlType},
 };
-use sql_relations::relations::record_parts::{self, RawJson, json_string, printable};
 use sql_runtime::inference::survey::document;
 use sql_topology::format::{Codec, Topic, format_of, json::Json};
 use std::{borrow::Cow, cell::LazyCell, collections::BTreeSet, sync::Arc};

@@ -21,6 +21,7 @@ use sql_catalog::{
         stored_table::StoredTable,
     },
     options::declared::{SOURCE_ENVELOPE, SOURCE_FORMAT, SOURCE_KEY_FORMAT},
+    sources::export::further_options,
     views::sink_options::plain_options,
 };
 use sql_relations::{running::Relations, views::indirect_sources::running_warnings};
@@ -155,7 +156,7 @@ fn source_details(source: &DeclaredSource) -> Vec<(&'static str, String)> {
     }
 
     properties.extend(source.rows.watermark_clause().map(|it| ("watermark", it)));
-    properties.extend(source.rows.further_options());
+    properties.extend(further_options(&source.rows));
     for generated in &source.rows.generated {
         let name = &source.rows.description.columns[generated.column].name;
         properties.push((

@@ -1,10 +1,11 @@
 //! `SHOW LATE ROWS FROM view`.
 use super::scope::Scope;
 use query::{Error, Result, SqlState, Zone};
+use row_formats::decoding::decoder::SourceDecoder;
 use serde_json::{Map, Value};
 use sql_catalog::catalog::relation::Relation;
 use sql_relations::{
-    relations::sources::{decoder::SourceDecoder, service::Sources},
+    relations::sources::service::Sources,
     views::{rights::to_read_source, service::MaterializedViews, trends::time_text},
 };
 use streams::InputRecord;

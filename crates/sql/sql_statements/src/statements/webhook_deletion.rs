@@ -5,8 +5,8 @@ use query::{
     Environment, Error, Result, SqlState, Table, Value,
     write::{TargetRows, Write, WriteResult},
 };
+use row_formats::decoding::decoder::SourceDecoder;
 use sql_catalog::catalog::source::TopicSource;
-use sql_relations::relations::sources::decoder::SourceDecoder;
 use std::sync::Arc;
 use streams::InputRecord;
 use web::Operation;

@@ -6,8 +6,9 @@ use super::{
 };
 use futures_util::TryFutureExt;
 use query::Result;
+use row_formats::decoding::decoder::BadRecords;
 use sql_catalog::catalog::errors::system_error;
-use sql_relations::relations::sources::{copy::has_tombstones, decoder::BadRecords};
+use sql_relations::relations::sources::copy::has_tombstones;
 use sql_runtime::cluster::range::RangeReader;
 use std::collections::BTreeSet;
 

@@ -9,7 +9,7 @@ use super::{
     subscriber::Subscriber,
 };
 use query::{Result, Value};
-use sql_relations::relations::sources::decoder::BadRecords;
+use row_formats::decoding::decoder::BadRecords;
 use std::{
     sync::Arc,
     time::{Duration, Instant},

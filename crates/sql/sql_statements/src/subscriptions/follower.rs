@@ -2,10 +2,9 @@
 use crate::adhoc::{control::Control, runner::QueryRunner};
 use postgres_wire::codes;
 use query::{Column, Error, Result, SqlState};
+use row_formats::decoding::decoder::SourceDecoder;
 use sql_catalog::catalog::{errors::system_error, relation::Relation};
-use sql_relations::relations::sources::{
-    copy::row_definition, decoder::SourceDecoder, service::Sources,
-};
+use sql_relations::relations::sources::{copy::row_definition, service::Sources};
 use sql_runtime::context::environment::Environment;
 use std::{
     future::poll_fn,

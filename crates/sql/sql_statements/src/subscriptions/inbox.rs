@@ -9,7 +9,7 @@ use super::{
 };
 use parking_lot::Mutex;
 use query::{Error, Result, Value, algebra::Prefilter};
-use sql_relations::relations::sources::decoder::BadRecords;
+use row_formats::decoding::decoder::BadRecords;
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     sync::Arc,

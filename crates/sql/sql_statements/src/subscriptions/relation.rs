@@ -6,6 +6,7 @@ use bytes::Bytes;
 use client::{Admin, Cluster, restores::highest_epoch};
 use query::{Result, Value, algebra::row_bytes};
 use ring::digest::{SHA256, digest};
+use row_formats::decoding::decoder::{BadRecords, SourceDecoder};
 use sql_catalog::catalog::{
     definition::Definition,
     errors::system_error,
@@ -14,11 +15,7 @@ use sql_catalog::catalog::{
 };
 use sql_relations::{
     connectors::upstream::HIDDEN_WARNING,
-    relations::sources::{
-        copy::row_definition,
-        decoder::{BadRecords, SourceDecoder},
-        service::SourceSnapshot,
-    },
+    relations::sources::{copy::row_definition, service::SourceSnapshot},
     views::creation::COMPACTION_LAG_MS,
 };
 use sql_runtime::context::{environment::Environment, erasure::Deadline};

@@ -11,8 +11,8 @@ use super::{
 };
 use parking_lot::Mutex;
 use query::{Error, Result, SqlState};
+use row_formats::decoding::decoder::BadRecords;
 use sql_catalog::catalog::{errors::system_error, relation::Relation};
-use sql_relations::relations::sources::decoder::BadRecords;
 use std::{
     sync::{Arc, Weak},
     time::Instant,

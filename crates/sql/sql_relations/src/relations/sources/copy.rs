@@ -2,21 +2,19 @@
 //!
 //! An entry has the partition and the timestamp of its record, and then the row. Partitions have no
 //! order among each other, so the timestamps decide for a key that is in several, as in a view.
-use super::{
-    decoder::{BadRecords, SourceDecoder},
-    hidden_rows::{HiddenRows, KeyVersion},
-};
+use super::hidden_rows::{HiddenRows, KeyVersion};
 use bytes::{Buf, BufMut, Bytes};
 use client::{Cluster, TopicPartition};
 use query::{Result, Value, algebra::encode_row};
+use row_formats::{
+    decoding::decoder::{BadRecords, SourceDecoder},
+    findings::Findings,
+};
 use serde::{Deserialize, Serialize};
 use sql_catalog::catalog::{
     definition::Extent, errors::system_error, relation::RelationId, source::TopicSource,
 };
-use sql_runtime::{
-    cluster::{range::RangeReader, topic_settings::visible_settings},
-    runtime::source_findings::Findings,
-};
+use sql_runtime::cluster::{range::RangeReader, topic_settings::visible_settings};
 use std::sync::Arc;
 use streams::InputRecord;
 use table::copy::{LocalCopy, Namespace, Origin, RecordMark, RowFormat, Upserts, sort_key};

@@ -1,7 +1,6 @@
 //! What a server keeps for its sources: their copies, and the producer of webhooks.
 use super::{
     copy::{SourceCopy, namespace, row_definition},
-    decoder::{BadRecords, SourceDecoder},
     webhook::refusals::Refusals,
 };
 use client::{
@@ -11,6 +10,10 @@ use client::{
 };
 use parking_lot::Mutex;
 use query::{Error, Result, SqlState};
+use row_formats::{
+    decoding::decoder::{BadRecords, SourceDecoder},
+    findings::Findings,
+};
 use sql_catalog::{
     catalog::{
         definition::Extent,
@@ -27,7 +30,7 @@ use sql_runtime::{
         topic_settings::{FlushedTopics, visible_settings},
     },
     context::environment::Environment,
-    runtime::{outage::RegistryWait, source_findings::Findings, storage::Storage},
+    runtime::{outage::RegistryWait, storage::Storage},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -92,7 +95,7 @@ impl Sources {
     /// Returns a decoder for one statement.
     pub fn decoder(&self, source: &TopicSource) -> Result<SourceDecoder> {
         let wait = RegistryWait::new(|waited| waited < REGISTRY_TIMEOUT, drop);
-        SourceDecoder::new(source, self.environment.host.registry.as_ref(), &wait)
+        wait.decoder(source, self.environment.host.registry.as_ref())
     }
 
     /// Returns a source with every record that was committed before. It blocks on the disk.
@@ -106,7 +109,7 @@ impl Sources {
         let source = decoder.source();
         if !source.is_keyed() {
             let mut extent = extent(cluster, &source.topic).await?;
-            source.skip_to_start(&mut extent)?;
+            extent.skip_to_start(source)?;
             return Ok(SourceSnapshot {
                 extent,
                 keyed_rows: None,

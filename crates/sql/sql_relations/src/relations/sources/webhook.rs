@@ -7,9 +7,9 @@ pub mod headers;
 pub mod proof;
 pub(crate) mod refusals;
 
-use super::{decoder::SourceDecoder, values::misfit};
 use bytes::Bytes;
 use query::Result;
+use row_formats::decoding::{decoder::SourceDecoder, values::misfit};
 use sql_catalog::catalog::source::RecordFormat;
 use streams::{Headers, InputRecord};
 use table::MAX_RECORD_BYTES;

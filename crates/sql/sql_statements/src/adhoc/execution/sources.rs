@@ -4,6 +4,10 @@ use crate::adhoc::batch::record_bytes;
 use parking_lot::Mutex;
 use postgres_wire::Database;
 use query::{Result, Scan, Value, algebra::Source};
+use row_formats::{
+    decoding::{decoder::SourceDecoder, sample_check},
+    findings::Findings,
+};
 use sql_catalog::{
     catalog::{
         definition::ViewSource,
@@ -13,12 +17,10 @@ use sql_catalog::{
     },
     engine::starts_at_latest,
 };
-use sql_relations::relations::sources::{
-    decoder::SourceDecoder, sample_check, service::SourceSnapshot,
-};
+use sql_relations::relations::sources::service::SourceSnapshot;
 use sql_runtime::{
     cluster::range::{BUFFER_BYTES, RangeReader},
-    runtime::{row_memory::Reservation, source_findings::Findings},
+    runtime::row_memory::Reservation,
 };
 use std::{
     collections::BTreeMap,

@@ -10,6 +10,7 @@ use query::{
         TableConstraint,
     },
 };
+use row_formats::findings::Findings;
 use sql_catalog::{
     catalog::{
         objects::ksql_name,
@@ -21,7 +22,7 @@ use sql_catalog::{
     sources::options::{declare, matching_name, plain_option},
 };
 use sql_relations::relations::sources::secrets;
-use sql_runtime::{rights::read_only::check_topic, runtime::source_findings::Findings};
+use sql_runtime::rights::read_only::check_topic;
 use web::Operation;
 
 impl Editor<'_> {

@@ -4,11 +4,11 @@
 //! that it keeps, unless it asks for another one, and no repeated statement rebuilds a view.
 use super::Editor;
 use query::{Error, Result, SqlState, definition::CreateSource};
+use row_formats::{decoding::reader_schema, source::reader_schema::ReaderSchema};
 use sql_catalog::{
-    catalog::{errors::system_error, reader_schema::ReaderSchema, source::TopicSource},
+    catalog::{errors::system_error, source::TopicSource},
     sources::options::{ReaderChoice, reader_choice},
 };
-use sql_relations::relations::sources::reader_schema;
 use sql_runtime::context::blocking::blocking;
 
 impl Editor<'_> {

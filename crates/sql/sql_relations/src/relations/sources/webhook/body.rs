@@ -1,9 +1,9 @@
 //! Pure: finds the rows in a body, which is JSON or a form, perhaps in gzip.
-use crate::relations::{record_parts::grouped_object, sources::values::misfit};
 use bytes::Bytes;
 use flate2::bufread::MultiGzDecoder;
 use percent_encoding::percent_decode_str;
 use query::{Json, Result};
+use row_formats::{decoding::values::misfit, record_parts::grouped_object};
 use serde_json::{Deserializer, value::RawValue};
 use std::io::Read;
 use table::MAX_RECORD_BYTES;

@@ -2,15 +2,12 @@
 //!
 //! Anybody who may create a webhook can name any of the server's secrets. So a `CHECK` can only hand
 //! the secret to `verify_hmac`. With any other function, its answers would spell the secret out.
-use crate::relations::record_parts;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use query::Value;
 use ring::hmac::{self, HMAC_SHA256, Key};
-use sql_catalog::{
-    catalog::source::{Proof, ProofMethod, SourceExpression},
-    sources::expressions::evaluator,
-};
+use row_formats::{record_parts, source::expressions::evaluator};
+use sql_catalog::catalog::source::{Proof, ProofMethod, SourceExpression};
 use std::slice;
 use streams::Headers;
 

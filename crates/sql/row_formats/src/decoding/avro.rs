@@ -8,6 +8,7 @@ use super::{
     decimals::{MAX_DECIMAL_SIZE, decimal},
     values::{DAY_MICROS, DAYS, is_in_capitals, misfit},
 };
+use crate::source::reader_schema::{ReaderContent, ReaderField, with_structs};
 use promotion::{Expected, Promotion};
 use query::{Json, Result, Type, Value, Zone};
 use schema::{
@@ -15,8 +16,6 @@ use schema::{
     data::{Decimal, Fields, Kind, Logical, Schema, Value as Datum, names},
     json::{Dialect, Writer},
 };
-use sql_catalog::catalog::reader_schema::{ReaderContent, ReaderField, with_structs};
-use sql_topology::format::json::write_text;
 use std::sync::Arc;
 
 const VARIABLE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
@@ -139,7 +138,7 @@ impl Shape {
                 shape.write(out, &value)?;
             }
             (Self::Time(time), _) if let Some(number) = integer_of(value) => {
-                write_text(out, &time.text(number));
+                Writer::new(out, &Dialect::SQL).string(&time.text(number));
             }
             (Self::VariableDecimal, Datum::Struct(parts)) => {
                 let number =
@@ -467,7 +466,7 @@ pub(super) fn integer_of(value: &Datum) -> Option<i64> {
 
 fn write_key(out: &mut String, index: usize, key: &str) {
     out.push_str(if index == 0 { "" } else { "," });
-    write_text(out, key);
+    Writer::new(out, &Dialect::SQL).string(key);
     out.push(':');
 }
 

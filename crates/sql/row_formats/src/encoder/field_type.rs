@@ -6,7 +6,7 @@ use schema::{
     registry::Format,
 };
 use serde_json::{Value as Json, json};
-use sql_plan::{postgres::KsqlType, text::SqlType};
+use sql_values::data::MODIFIER_OFFSET;
 use std::ops::RangeInclusive;
 
 /// For a `numeric` that declares no scale. It holds a quotient, and is the same in Parquet files.
@@ -49,16 +49,7 @@ impl FieldType {
             Type::Int8 => Self::Long,
             Type::Float4 => Self::Float,
             Type::Float8 => Self::Double,
-            Type::Numeric => match kind.to_sql(modifier) {
-                // PostgreSQL also allows a negative scale, and one above the precision.
-                SqlType::Decimal { precision, scale } if modifier >= 0 && scale <= precision => {
-                    Self::Decimal {
-                        precision: precision as usize,
-                        scale: scale as i32,
-                    }
-                }
-                _ => DEFAULT_DECIMAL,
-            },
+            Type::Numeric => Self::decimal(modifier).unwrap_or(DEFAULT_DECIMAL),
             Type::Bytea => Self::Bytes,
             Type::Date => Self::Date,
             Type::Time => Self::Time,
@@ -67,6 +58,18 @@ impl FieldType {
             Type::Array(element) => Self::Array(Box::new(Self::of(*element, modifier))),
             _ => Self::Text(kind),
         }
+    }
+
+    /// Returns the decimal that a `numeric` declares. PostgreSQL also allows a negative scale, and
+    /// one above the precision, which no format has.
+    fn decimal(modifier: i32) -> Option<Self> {
+        let packed = u32::try_from(modifier - MODIFIER_OFFSET).ok()?;
+        let precision = packed >> 16;
+        let scale = packed & 0xffff;
+        (scale <= precision).then_some(Self::Decimal {
+            precision: precision as usize,
+            scale: scale as i32,
+        })
     }
 
     /// Returns its schema in Avro. Connect's schemas cannot express microseconds.

@@ -3,9 +3,7 @@
 //! JSON is read in one pass, without a tree. What a value that does not fit means is left to the
 //! callers: a source has no row for it, and `topics` has NULL.
 use query::{Type, Value, Zone};
-use schema::json::{self, Dialect, Reader, Token};
-use sql_plan::eval::RowError;
-use sql_topology::format::json::Json;
+use schema::json::{self, Dialect, Json, Reader, Token};
 use std::{borrow::Cow, collections::BTreeMap};
 use streams::InputRecord;
 
@@ -30,7 +28,7 @@ impl<'a> RawJson<'a> {
     pub fn scan(
         text: &'a str,
         mut visit: impl FnMut(Cow<'a, str>, Self),
-    ) -> Result<Self, RowError> {
+    ) -> Result<Self, json::Error> {
         let mut reader = Reader::from_text(text, &Dialect::SQL);
         let value = if text.trim_ascii_start().starts_with('{') {
             reader.token()?;
@@ -123,9 +121,7 @@ pub fn headers(headers: &streams::Headers) -> Value {
 }
 
 /// Returns an object. A name that comes several times has an array of its values.
-pub(crate) fn grouped_object(
-    members: impl IntoIterator<Item = (String, query::Json)>,
-) -> query::Json {
+pub fn grouped_object(members: impl IntoIterator<Item = (String, query::Json)>) -> query::Json {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for (name, value) in members {
         groups.entry(name).or_default().push(value);

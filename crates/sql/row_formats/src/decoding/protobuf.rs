@@ -1,10 +1,12 @@
 //! Pure: reads the nested messages of Protobuf, which come in its standard JSON mapping.
 use super::decimals::decimal;
+use crate::source::reader_schema::{ReaderContent, ReaderField, short_name};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use query::Type;
-use schema::protobuf::{FieldType, MessageType};
-use sql_catalog::catalog::reader_schema::{ReaderContent, ReaderField, short_name};
-use sql_topology::format::json::Json;
+use schema::{
+    json::Json,
+    protobuf::{FieldType, MessageType},
+};
 
 /// Returns PostgreSQL's text of a message that Confluent's serializers write for a decimal, a
 /// date or a time.

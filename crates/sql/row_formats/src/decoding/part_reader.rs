@@ -7,16 +7,18 @@ use super::{
     writer_schema::{Sign, Wanted, WriterSchema},
     writer_schemas::WriterSchemas,
 };
+use crate::{
+    errors::NOT_READY,
+    source::{Envelope, RecordFormat, TopicSource},
+};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use query::{Error, Result};
 use schema::{
     SchemaId,
+    json::envelope::Envelope as WithSchema,
     registry::{Format, Registry},
 };
-use sql_catalog::catalog::source::{Envelope, RecordFormat, TopicSource};
-use sql_plan::envelope::Envelope as WithSchema;
-use sql_runtime::cluster::brokers::NOT_READY;
 use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 
 /// A key or a value.

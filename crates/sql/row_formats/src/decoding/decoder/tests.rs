@@ -1,11 +1,19 @@
 use super::*;
-use crate::relations::sources::reader_schema;
+use crate::decoding::reader_schema;
 use query::{Zone, parse_type};
 use schema::{
     ParsedSchema, SchemaId,
     registry::{Definition, Format, Memory},
 };
 use table::{Description, TableColumn};
+
+struct NoOutage;
+
+impl RegistryOutage for NoOutage {
+    fn failure(&self) -> Option<String> {
+        None
+    }
+}
 
 /// The versions of a topic's schema.
 struct Topic {
@@ -82,8 +90,7 @@ impl Topic {
     }
 
     fn decoder(&self, source: &TopicSource) -> SourceDecoder {
-        let wait = RegistryWait::new(|_| false, drop);
-        SourceDecoder::new(source, Some(&self.registry), &wait).unwrap()
+        SourceDecoder::new(source, Some(&self.registry), Arc::new(NoOutage)).unwrap()
     }
 }
 

@@ -1,8 +1,8 @@
 //! Compares the declaration of a source with a sample of its topic.
 use super::decoder::{BadRecords, SourceDecoder};
+use crate::source::RecordFormat;
 use query::{Result, quote_identifier};
 use schema::SchemaId;
-use sql_catalog::catalog::source::RecordFormat;
 use std::{
     collections::BTreeSet,
     panic::{AssertUnwindSafe, catch_unwind},

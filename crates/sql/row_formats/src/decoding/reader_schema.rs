@@ -8,6 +8,10 @@ use super::{
     protobuf::stable_number,
     writer_schema::ParsedSchema,
 };
+use crate::source::{
+    RecordFormat,
+    reader_schema::{ReaderColumn, ReaderContent, ReaderField, ReaderSchema, short_name},
+};
 use base::varint::{to_zigzag, write_varint};
 use query::{Column, Json};
 use schema::{
@@ -15,10 +19,6 @@ use schema::{
     data::{Kind, Schema},
     protobuf::{FieldType, MessageType, tree::File},
     registry::{Format, Registry, Version},
-};
-use sql_catalog::catalog::{
-    reader_schema::{ReaderColumn, ReaderContent, ReaderField, ReaderSchema, short_name},
-    source::RecordFormat,
 };
 use std::sync::Arc;
 

@@ -1,8 +1,7 @@
 //! Pure: finds the columns that a field of a record belongs to, without an allocation.
 use super::values::misfit;
-use crate::relations::record_parts::RawJson;
+use crate::{record_parts::RawJson, source::RecordFormat};
 use query::{Column, Result};
-use sql_catalog::catalog::source::RecordFormat;
 
 /// How well a field's name fits a column. Of equally good fields, the last one counts.
 #[derive(Clone, Copy, Default, PartialEq, PartialOrd)]

@@ -6,14 +6,16 @@ use super::{
     typed::are_alike,
     values::{Conventions, epoch_timestamp, is_in_capitals, misfit, parse_text, value_of},
 };
-use crate::relations::record_parts::RawJson;
-use query::{Column, Result, Type, Value};
-use sql_catalog::catalog::{
-    reader_schema::{ReaderColumn, ReaderContent, with_structs},
-    source::{RecordFormat, TimestampUnit, TopicSource},
+use crate::{
+    findings::SharedFindings,
+    record_parts::RawJson,
+    source::{
+        RecordFormat, TimestampUnit, TopicSource,
+        reader_schema::{ReaderColumn, ReaderContent, with_structs},
+    },
 };
-use sql_runtime::runtime::source_findings::SharedFindings;
-use sql_topology::format::json::Json;
+use query::{Column, Result, Type, Value};
+use schema::json::Json;
 use std::sync::Arc;
 
 /// The fields of a key or a value in any format, by the indexes of their columns.

@@ -7,26 +7,28 @@ use super::{
     part_reader::{Document, PartReader},
     values::misfit,
 };
-use crate::relations::record_parts::{self, RawJson, json_string, printable};
+use crate::{
+    errors::system_error,
+    findings::SharedFindings,
+    record_parts::{self, RawJson, json_string, printable},
+    source::{Envelope, RecordFormat, RecordPart, TopicSource, expressions::evaluator},
+};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use query::{Error, Result, Type, Value, algebra::RowEvaluator};
-use schema::{KEY_SCHEMA_ID_HEADER, VALUE_SCHEMA_ID_HEADER, registry::Registry};
-use sql_catalog::{
-    catalog::{
-        errors::system_error,
-        source::{Envelope, RecordFormat, RecordPart, TopicSource},
-    },
-    sources::expressions::evaluator,
-};
-use sql_runtime::runtime::{outage::RegistryWait, source_findings::SharedFindings};
-use sql_topology::format::json::Json;
+use schema::{KEY_SCHEMA_ID_HEADER, VALUE_SCHEMA_ID_HEADER, json::Json, registry::Registry};
 use std::{borrow::Cow, sync::Arc};
 use streams::InputRecord;
 use table::{RowCodec, Versions};
 
 /// The fields of a source with so many columns need no allocation.
 const FIELDS_ON_STACK: usize = 16;
+
+/// Tells a record that does not fit from one whose schema could not be fetched.
+pub trait RegistryOutage: Send + Sync {
+    /// Returns why the reader has given up waiting for the registry, if it has.
+    fn failure(&self) -> Option<String>;
+}
 
 /// What one record changes.
 pub struct SourceChange {
@@ -51,19 +53,18 @@ pub struct SourceDecoder {
     layout: Layout,
     /// Those that no thread uses just now. Each keeps its compiled regular expressions.
     evaluators: Mutex<Vec<RowEvaluator>>,
-    wait: Arc<RegistryWait>,
+    outage: Arc<dyn RegistryOutage>,
 }
 
 impl SourceDecoder {
-    /// Returns a decoder of all declared columns.
-    pub(crate) fn new(
+    /// Returns a decoder of all declared columns. `outage` speaks for the `registry`.
+    pub fn new(
         source: &TopicSource,
         registry: Option<&Arc<dyn Registry>>,
-        wait: &Arc<RegistryWait>,
+        outage: Arc<dyn RegistryOutage>,
     ) -> Result<Self> {
-        let registry = registry.map(|it| wait.around(it));
         let cells = Cells::new(source);
-        let reader = |format| PartReader::new(source, format, &cells, registry.as_ref());
+        let reader = |format| PartReader::new(source, format, &cells, registry);
 
         let all = Vec::from_iter(0..cells.columns.len());
         let decoder = Self {
@@ -74,7 +75,7 @@ impl SourceDecoder {
             value_reader: reader(source.format)?,
             layout: Layout::new(source, &all),
             evaluators: Mutex::default(),
-            wait: Arc::clone(wait),
+            outage,
             cells,
         };
         Ok(decoder.reading(&all))
@@ -95,7 +96,7 @@ impl SourceDecoder {
     }
 
     /// Makes the decoder of a stream neither decode nor check the columns that it does not read.
-    pub(crate) fn ignoring_unread_columns(mut self) -> Self {
+    pub fn ignoring_unread_columns(mut self) -> Self {
         self.layout.fields.retain(|it| it.position.is_some());
         self.layout.generated.retain(|it| it.0.position.is_some());
 
@@ -146,7 +147,7 @@ impl SourceDecoder {
         };
 
         if let Err(error) = &mut change.row {
-            if let Some(failure) = self.wait.failure() {
+            if let Some(failure) = self.outage.failure() {
                 return Err(system_error(format!(
                     "the schema registry has failed: {failure}"
                 )));
@@ -160,7 +161,7 @@ impl SourceDecoder {
     }
 
     /// Checks a record that is yet to be written, and returns the key that it needs.
-    pub(super) fn key_for(&self, record: &InputRecord) -> Result<Option<Bytes>> {
+    pub fn key_for(&self, record: &InputRecord) -> Result<Option<Bytes>> {
         let row = self
             .row(0, record, &[])?
             .ok_or_else(|| misfit("null is no row"))?;

@@ -1,5 +1,6 @@
 //! Writes rows in Avro or Protobuf, after the id that their schema has in the registry.
 use super::{EncodeError, field_type::FieldType, subject_by_topic};
+use crate::{errors::NOT_READY, target::Topic};
 use query::{Column, Error, SqlState, Value};
 use schema::{
     Mapping, TypedCodec,
@@ -8,8 +9,6 @@ use schema::{
     registry::{Definition, Format, Registry},
 };
 use serde_json::json;
-use sql_runtime::cluster::brokers::NOT_READY;
-use sql_topology::format::Topic;
 use std::sync::{Arc, OnceLock};
 
 /// The package of all records. Their names are fixed too, so that sinks can share a subject.

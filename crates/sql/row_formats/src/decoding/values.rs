@@ -1,9 +1,9 @@
 //! Pure: turns JSON into the value of a column. It guesses no unit and no scale.
 use super::protobuf::message_text;
+use crate::source::TimestampUnit;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use query::{Error, Result, SqlState, Type, Value, Zone};
-use sql_catalog::catalog::source::TimestampUnit;
-use sql_topology::format::json::Json;
+use schema::json::Json;
 use std::{fmt::Display, ops::RangeInclusive};
 
 /// What Debezium sends for a long value that has not changed: as text, in base64, and as a UUID.
@@ -153,7 +153,7 @@ pub(super) fn is_in_capitals(key: &str) -> bool {
 }
 
 /// Says why a record has no row.
-pub(super) fn misfit(reason: impl Display) -> Error {
+pub fn misfit(reason: impl Display) -> Error {
     Error::new(SqlState::DATA_EXCEPTION, reason)
 }
 

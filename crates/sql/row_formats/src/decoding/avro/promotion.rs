@@ -3,12 +3,12 @@
 //! Avro lets a later version put a type into a union or take it out, and exchange strings and bytes.
 //! Wider numbers need no conversion.
 use super::{Reading, RecordShape, Shape};
+use crate::source::reader_schema::{ReaderContent, ReaderField, short_name};
 use query::Type;
 use schema::{
     RawField,
     data::{Decimal, Kind, Schema, Value as Datum},
 };
-use sql_catalog::catalog::reader_schema::{ReaderContent, ReaderField, short_name};
 
 /// The name of the struct that stands for a union of several types besides null.
 const UNION: &str = "io.confluent.connect.avro.Union";
@@ -18,13 +18,13 @@ const NUMBERS: [&str; 4] = ["int", "long", "float", "double"];
 
 /// What the reader's schema has in the place of a written value.
 #[derive(Clone, Copy, Default)]
-pub(in crate::relations::sources) struct Expected<'a> {
+pub(in crate::decoding) struct Expected<'a> {
     /// See [`ReaderField::types`].
     types: &'a [String],
     pub content: Option<&'a ReaderContent>,
 }
 
-pub(in crate::relations::sources) enum Promotion {
+pub(in crate::decoding) enum Promotion {
     /// With the shape of the reader's union.
     IntoUnion(Shape),
     /// A branch that the reader cannot take has no shape, and its value stays in the whole union.
@@ -37,14 +37,14 @@ pub(in crate::relations::sources) enum Promotion {
 }
 
 impl<'a> Expected<'a> {
-    pub(in crate::relations::sources) fn of(field: Option<&'a ReaderField>) -> Self {
+    pub(in crate::decoding) fn of(field: Option<&'a ReaderField>) -> Self {
         field.map_or_else(Self::default, |it| Self {
             types: &it.types,
             content: it.content.as_ref(),
         })
     }
 
-    pub(in crate::relations::sources) fn items(self) -> Self {
+    pub(in crate::decoding) fn items(self) -> Self {
         Self {
             types: self.types.get(1..).unwrap_or_default(),
             content: ReaderContent::items(self.content),
@@ -57,7 +57,7 @@ impl<'a> Expected<'a> {
 }
 
 impl Promotion {
-    pub(in crate::relations::sources) fn new(
+    pub(in crate::decoding) fn new(
         schema: &Schema,
         expected: Expected<'_>,
         reading: Reading,
@@ -93,7 +93,7 @@ impl Promotion {
     }
 
     /// Builds a scalar that a scan has left in the record's bytes.
-    pub(in crate::relations::sources) fn written_scalar(&self, raw: RawField<'_>) -> Option<Datum> {
+    pub(in crate::decoding) fn written_scalar(&self, raw: RawField<'_>) -> Option<Datum> {
         Some(match raw {
             RawField::Boolean(truth) => truth.into(),
             RawField::Integer(number) => number.into(),
@@ -112,7 +112,7 @@ impl Promotion {
     }
 
     /// Returns the value as the reader has it, with its shape.
-    pub(in crate::relations::sources) fn apply(&self, value: &Datum) -> (&Shape, Datum) {
+    pub(in crate::decoding) fn apply(&self, value: &Datum) -> (&Shape, Datum) {
         match (self, value) {
             (Self::IntoUnion(union), Datum::Null) => (union, Datum::Null),
             (Self::IntoUnion(union), _) => (union, Datum::Struct([value.clone()].into())),
@@ -135,7 +135,7 @@ impl Promotion {
 }
 
 /// Returns what [`ReaderField::types`] has for a field.
-pub(in crate::relations::sources) fn type_names(schema: &Schema) -> Vec<String> {
+pub(in crate::decoding) fn type_names(schema: &Schema) -> Vec<String> {
     let mut names = Vec::from_iter(type_name(schema).map(str::to_owned));
     if let Kind::Array(items) | Kind::Map(_, items) = schema.kind() {
         names.extend(type_names(items));

@@ -8,6 +8,11 @@ mod kafka;
 mod pinned;
 mod registered;
 
+use crate::{
+    errors::system_error,
+    source::RecordFormat,
+    target::{PinnedSchema, Topic},
+};
 use field_type::FieldType;
 use json::{JsonEncoder, JsonStyle};
 use kafka::KafkaSerializer;
@@ -15,12 +20,10 @@ use pinned::PinnedEncoder;
 use query::{Column, Error, SqlState, Type, Value, Zone, algebra::canonical_number};
 use registered::RegistryEncoder;
 use schema::registry::Format;
-use sql_catalog::catalog::{errors::system_error, sink::PinnedSchema, source::RecordFormat};
-use sql_topology::format::Topic;
 
 /// Writes the keys or the values of one topic.
 #[derive(Debug)]
-pub(crate) struct RowEncoder {
+pub struct RowEncoder {
     format: FormatEncoder,
     is_key: bool,
 }
@@ -38,7 +41,7 @@ enum FormatEncoder {
 
 /// What a row has become.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Encoded {
+pub enum Encoded {
     /// The bytes that were appended.
     Bytes,
     /// No key or value at all, which is how the formats text and kafka write NULL.
@@ -46,7 +49,7 @@ pub(crate) enum Encoded {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum EncodeError {
+pub enum EncodeError {
     /// The format cannot hold a value of this row. Other rows can still be written.
     #[error(transparent)]
     Row(Error),
@@ -76,11 +79,7 @@ impl From<EncodeError> for Error {
 
 impl RowEncoder {
     /// Fails if the format cannot have these columns. It sends no request.
-    pub(crate) fn new(
-        columns: &[Column],
-        format: RecordFormat,
-        topic: Topic<'_>,
-    ) -> query::Result<Self> {
+    pub fn new(columns: &[Column], format: RecordFormat, topic: Topic<'_>) -> query::Result<Self> {
         let registered = |format| {
             RegistryEncoder::new(columns, format, topic)
                 .map(|encoder| FormatEncoder::Registered(Box::new(encoder)))
@@ -118,7 +117,7 @@ impl RowEncoder {
 
     /// Returns an encoder for a registered schema, which may lack the `optional` columns. It sends
     /// no request.
-    pub(crate) fn pinned(
+    pub fn pinned(
         columns: &[Column],
         optional: Vec<usize>,
         schema: &PinnedSchema,
@@ -132,7 +131,7 @@ impl RowEncoder {
     }
 
     /// Returns an encoder for values in the format of [`table::RowCodec`].
-    pub(crate) fn table_rows(columns: &[Column]) -> Self {
+    pub fn table_rows(columns: &[Column]) -> Self {
         Self {
             format: FormatEncoder::Json(JsonEncoder::new(columns, JsonStyle::TableRow)),
             is_key: false,
@@ -140,7 +139,7 @@ impl RowEncoder {
     }
 
     /// Like [`Self::table_rows`], but fails for a row that Parquet or Iceberg cannot hold.
-    pub(crate) fn columnar_rows(columns: &[Column]) -> Self {
+    pub fn columnar_rows(columns: &[Column]) -> Self {
         let fields = columns
             .iter()
             .map(|it| (it.clone(), FieldType::of(it.kind, it.modifier)));
@@ -154,7 +153,7 @@ impl RowEncoder {
     }
 
     /// Fails if the columns do not fit a pinned schema. It blocks, and changes nothing.
-    pub(crate) fn check(&self) -> Result<(), EncodeError> {
+    pub fn check(&self) -> Result<(), EncodeError> {
         match &self.format {
             FormatEncoder::Pinned(encoder) => encoder.check(),
             _ => Ok(()),
@@ -162,7 +161,7 @@ impl RowEncoder {
     }
 
     /// Registers the schema, if the format has one. Otherwise the first row does. It blocks.
-    pub(crate) fn register(&self) -> Result<(), EncodeError> {
+    pub fn register(&self) -> Result<(), EncodeError> {
         match &self.format {
             FormatEncoder::Registered(encoder) => encoder.schema_id().map(drop),
             FormatEncoder::Pinned(encoder) => encoder.register(),
@@ -174,7 +173,7 @@ impl RowEncoder {
     }
 
     /// Appends a row, or nothing if it fails. Values beyond its columns are ignored.
-    pub(crate) fn encode<'a>(
+    pub fn encode<'a>(
         &self,
         values: impl IntoIterator<Item = &'a Value>,
         out: &mut Vec<u8>,
@@ -190,13 +189,13 @@ impl RowEncoder {
 }
 
 /// Returns the subject of a topic's keys or values under `TopicNameStrategy`.
-pub(crate) fn subject_by_topic(topic: &str, is_key: bool) -> String {
+pub fn subject_by_topic(topic: &str, is_key: bool) -> String {
     format!("{topic}-{}", if is_key { "key" } else { "value" })
 }
 
 /// Returns the subject of a topic under `TopicRecordNameStrategy`, unless the name of the record
 /// could make it one of another topic.
-pub(crate) fn subject_by_record(topic: &str, record: &str) -> Option<String> {
+pub fn subject_by_record(topic: &str, record: &str) -> Option<String> {
     (!record.contains('-')).then(|| format!("{topic}-{record}"))
 }
 

@@ -7,12 +7,12 @@ use super::{
     decimals::MAX_DECIMAL_SIZE,
     values::epoch_micros,
 };
+use crate::source::TimestampUnit;
 use query::{Type, Value};
 use schema::{
     RawField,
     data::{Decimal, Value as Datum},
 };
-use sql_catalog::catalog::source::TimestampUnit;
 
 #[inline]
 pub(super) fn convert(

@@ -1,7 +1,7 @@
 //! Pure: converts and checks the usual values of JSON without PostgreSQL's general parsers.
 //!
 //! Invariant: a shortcut gives what `values` would give, or else nothing. It never reports an error.
-use crate::relations::record_parts::RawJson;
+use crate::record_parts::RawJson;
 use jiff::{civil::DateTime, tz::Offset};
 use query::{Json, Type, Value};
 use schema::data::Decimal;

@@ -2,8 +2,8 @@
 //!
 //! A row begins with the columns that its reader wants. Then come those that only generated columns
 //! need, which are cut off in the end.
+use crate::source::{RecordPart, TopicSource};
 use query::{Value, algebra::Expression};
-use sql_catalog::catalog::source::{RecordPart, TopicSource};
 
 pub(super) struct Layout {
     pub wanted: usize,

@@ -18,15 +18,16 @@ mod shape;
 mod tests;
 
 use super::{EncodeError, subject_by_record, subject_by_topic};
+use crate::{
+    errors::NOT_READY,
+    target::{PinnedSchema, Topic},
+};
 use query::{Column, Error, SqlState, Value};
 use row_mapping::{Mismatch, RowMapping};
 use schema::{
     ParsedSchema, SchemaId,
     registry::{Definition, Format, Registry},
 };
-use sql_catalog::catalog::sink::PinnedSchema;
-use sql_runtime::cluster::brokers::NOT_READY;
-use sql_topology::format::Topic;
 use std::sync::{Arc, OnceLock};
 
 #[derive(Debug)]

@@ -9,7 +9,10 @@ use super::{
     protobuf, shortcuts, typed,
     values::{Conventions, misfit},
 };
-use crate::relations::record_parts::RawJson;
+use crate::{
+    record_parts::RawJson,
+    source::reader_schema::{ReaderColumn, ReaderField, short_name, with_structs},
+};
 use bytes::Bytes;
 use query::{Column, Result, Type, Value};
 use schema::{
@@ -20,7 +23,6 @@ use schema::{
     protobuf::{FieldType, MessageType, tree::File},
     registry::{self, Definition, Format, Registry},
 };
-use sql_catalog::catalog::reader_schema::{ReaderColumn, ReaderField, short_name, with_structs};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering::Relaxed},

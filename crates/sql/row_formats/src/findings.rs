@@ -1,8 +1,8 @@
 //! What readers notice in records that still become rows of their source.
+use crate::source::TopicSource;
 use parking_lot::{Mutex, RwLock};
 use query::quote_identifier;
 use serde::{Deserialize, Serialize};
-use sql_catalog::catalog::source::TopicSource;
 use std::{
     collections::BTreeSet,
     sync::{Arc, Weak},

@@ -1,0 +1,24 @@
+//! Turns the records of a topic into rows with PostgreSQL's types.
+//!
+//! Queries, materialized views, subscriptions and webhooks share one `decoder`. It builds only the
+//! values that its reader wants, but checks all columns, so that readers agree on which records are
+//! bad.
+//!
+//! The decoder opens a key or a value with a `part_reader`. JSON is scanned by the names of its
+//! members, and Avro and Protobuf by their `writer_schema`. `cells` then applies the columns' rules.
+pub mod avro;
+mod cells;
+mod decimals;
+pub mod decoder;
+mod field_names;
+mod kafka_keys;
+mod layout;
+mod part_reader;
+mod protobuf;
+pub mod reader_schema;
+pub mod sample_check;
+mod shortcuts;
+mod typed;
+pub mod values;
+mod writer_schema;
+mod writer_schemas;
