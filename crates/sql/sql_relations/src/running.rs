@@ -2,7 +2,7 @@
 use crate::{
     connectors::service::ManagedConnectors,
     relations::{sources::service::Sources, tables::journals::StoredTables},
-    views::service::MaterializedViews,
+    views::run::service::MaterializedViews,
 };
 use sql_runtime::service::Service;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //!
 //! Every server waits for that, so a swap outlives the session and the server that began it. The
 //! first command counts, and the others find nothing left to change.
-use crate::views::service::MaterializedViews;
+use crate::views::run::service::MaterializedViews;
 use query::Result;
 use sql_catalog::{
     catalog::{definition::Definition, objects::Objects, relation::Relation},

@@ -1,67 +1,26 @@
 //! Runs the materialized views of the catalog, and reads them.
 //!
-//! Each generation of a view is an application of Streams, which `sql_topology::view` describes.
+//! Each generation of a view is an application of Streams, which `sql_views` describes.
 //! All servers run all generations, and learn how far these are only from the brokers. So no server
 //! leads, and any of them can answer for any view.
+//!
+//! Each module uses only those before it:
+//!
+//! 1. `copy` is a server's copy of a view's result, and `context` is what all views share.
+//! 2. `progress` reads how far a generation is, and `inputs` supplies its workers.
+//! 3. `succession` lets a generation take over, `rights` checks its owner, and `sinks` delivers.
+//! 4. `run` keeps the generations running.
+//! 5. `read`, `report`, `repair` and `define` serve the statements.
 
-mod admission;
-mod awaited_moment;
-mod balancing;
-mod budget;
-pub(crate) mod budget_usage;
-pub mod common_moment;
-mod connector_feed;
 pub mod context;
 pub mod copy;
-pub mod creation;
-pub mod creator;
-pub mod deletion;
-mod delivery;
-mod delivery_status;
-pub mod derived_topics;
-pub(crate) mod event_time;
-mod failing_row;
-mod family_choice;
-mod fencing;
-mod flush;
-mod generation;
-mod handover;
-pub mod indirect_sources;
-mod joined_writers;
-mod journal_feeds;
-mod late_records;
-mod launch;
-mod lookup_sources;
-mod lookups;
-mod losses;
-mod metrics;
-pub mod open_rejections;
-mod output_limits;
-mod output_watch;
-mod passed_schemas;
-mod placement;
+pub mod define;
+pub(crate) mod inputs;
 mod progress;
-mod rejected_records;
-mod rejection_ledger;
-mod replacement;
-pub mod retention;
-pub mod retry;
-mod revised_log;
+pub mod read;
+pub mod repair;
+pub mod report;
 pub mod rights;
-mod saved_result;
-pub mod service;
-mod sink_job;
-mod sink_retention;
-mod source_starts;
-mod source_writers;
-mod spare_columns;
-mod stall_watch;
-mod stalls;
-pub mod status;
-mod table_ends;
-mod table_source;
-mod tick_relay;
-mod ticks;
-mod topic_source;
-pub mod trends;
-mod trimming;
+pub mod run;
+pub mod sinks;
+mod succession;

@@ -25,7 +25,7 @@ use sql_relations::{
     relations::{sources::service::Sources, tables::journals::StoredTables},
     running::Relations,
     upkeep::problems::Problems,
-    views::{context::ViewContext, service::MaterializedViews},
+    views::{context::ViewContext, run::service::MaterializedViews},
 };
 use sql_runtime::{
     commands::log::CommandLog,

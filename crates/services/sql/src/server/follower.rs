@@ -12,7 +12,7 @@ use sql_plan::catalogue::DeclaredTiming;
 use sql_relations::{
     relations::{copy_namespaces, sources::service::Sources, tables::journals::StoredTables},
     view_swaps,
-    views::{self, service::MaterializedViews},
+    views::{self, run::service::MaterializedViews},
 };
 use sql_runtime::{
     cluster::interface::{ClusterError, Read, Reader, TopicRecord},

@@ -3,7 +3,7 @@ use super::{
     connect::{ConnectorClient, Presence},
     source_state::{EventWarnings, SourceTables},
 };
-use crate::{relations::tables::journals::StoredTables, views::service::MaterializedViews};
+use crate::{relations::tables::journals::StoredTables, views::run::service::MaterializedViews};
 use client::{
     Producer,
     producer::{Config, Record},

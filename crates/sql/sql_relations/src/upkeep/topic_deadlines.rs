@@ -1,6 +1,6 @@
 //! Lowers the times in the settings of SQL's topics to what the deadline for deletions allows.
 use super::{job::Job, problems::Problem};
-use crate::{running::Relations, views::event_time::is_kept_topic};
+use crate::{running::Relations, views::inputs::event_time::is_kept_topic};
 use client::{
     Admin, ErrorCode,
     admin::{ConfigChange, ConfigEntry, DescribeConfigsOptions, Resource},

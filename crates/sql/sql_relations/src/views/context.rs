@@ -1,13 +1,16 @@
 //! What all materialized views of a server share, and the names of what they keep.
-use super::{
-    budget_usage::OwnerUsages,
-    copy::{IndexList, ResultCopy},
-    journal_feeds::JournalFeeds,
-    lookup_sources::LookupSources,
-    output_watch::OutputWatch,
-    source_writers::WriterDirectory,
-    tick_relay::TickRelay,
+pub(crate) mod budget_usage;
+pub(super) mod journal_feeds;
+pub(super) mod lookup_sources;
+pub(super) mod output_watch;
+pub(super) mod source_writers;
+pub(super) mod tick_relay;
+
+use self::{
+    budget_usage::OwnerUsages, journal_feeds::JournalFeeds, lookup_sources::LookupSources,
+    output_watch::OutputWatch, source_writers::WriterDirectory, tick_relay::TickRelay,
 };
+use super::copy::{IndexList, ResultCopy};
 use client::{Admin, Cluster};
 use incremental::{ChunkCache, ViewPlan};
 use parking_lot::Mutex;

@@ -11,7 +11,7 @@ use sql_views::Report;
 use std::collections::BTreeMap;
 use streams::Topology;
 
-pub(super) struct Progress {
+pub(crate) struct Progress {
     pub offsets: Offsets,
     /// One for each worker that has committed.
     pub reports: Vec<Report>,

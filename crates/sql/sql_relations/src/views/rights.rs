@@ -1,6 +1,6 @@
 //! Checks the rights of a view's owner while it runs. A grant on a source counts like Read on its
 //! topic.
-use super::{context::ViewContext, handover::event_sources};
+use super::{context::ViewContext, succession::handover::event_sources};
 use sql_catalog::{
     catalog::{
         definition::{Definition, ViewSource, WantedView},

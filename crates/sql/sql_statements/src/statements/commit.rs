@@ -25,7 +25,7 @@ use sql_catalog::{
 use sql_relations::{
     upkeep::erasure_report::stored_lookup,
     view_swaps::{self, Ending},
-    views::{retention, service::Goal},
+    views::{define::retention, run::service::Goal},
 };
 use sql_runtime::{commands::objects, context::erasure::Deadline, rights::read_only::check_topic};
 use std::sync::Arc;

@@ -24,7 +24,7 @@ use sql_catalog::{
     sources::export::further_options,
     views::sink_options::plain_options,
 };
-use sql_relations::{running::Relations, views::indirect_sources::running_warnings};
+use sql_relations::{running::Relations, views::define::indirect_sources::running_warnings};
 use sql_runtime::rights::roles::role_of;
 use sql_topology::public::PublicLayout;
 

@@ -8,7 +8,7 @@ use query::{Result, definition::Subject};
 use sql_catalog::catalog::{relation::Relation, sink::KAFKA};
 use sql_relations::{
     connectors::{connect::ManagedStatus, upstream::HIDDEN_WARNING},
-    views::status::ViewStatus,
+    views::report::status::ViewStatus,
 };
 
 /// Returns the sink that a statement means, if it is one of these.

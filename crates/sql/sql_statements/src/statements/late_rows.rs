@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 use sql_catalog::catalog::relation::Relation;
 use sql_relations::{
     relations::sources::service::Sources,
-    views::{rights::to_read_source, service::MaterializedViews, trends::time_text},
+    views::{report::trends::time_text, rights::to_read_source, run::service::MaterializedViews},
 };
 use streams::InputRecord;
 

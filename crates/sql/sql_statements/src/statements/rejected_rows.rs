@@ -3,7 +3,7 @@ use super::scope::Scope;
 use query::{Error, Result, SqlState};
 use row_formats::record_parts::printable;
 use sql_catalog::catalog::relation::Relation;
-use sql_relations::views::{rights::to_read_sources, service::MaterializedViews};
+use sql_relations::views::{rights::to_read_sources, run::service::MaterializedViews};
 use std::collections::BTreeSet;
 use web::Operation;
 

@@ -12,7 +12,7 @@ use sql_catalog::{
     engine::{Engine, Session, Topics, object_changes::Edit},
     views::options::ViewOptions,
 };
-use sql_relations::{running::Relations, views::creator::ViewCreator};
+use sql_relations::{running::Relations, views::define::creator::ViewCreator};
 use sql_runtime::{
     connect_worker::Worker, context::ksql_planning::KsqlPlanning, request::failure::Failure,
     rights::access::Access, service::Service,

@@ -12,7 +12,7 @@ use sql_catalog::{
     engine::object_changes::Edit,
 };
 use sql_relations::views::{
-    retry::{
+    repair::retry::{
         can_retry,
         outcome::{Outcome, Tally},
     },

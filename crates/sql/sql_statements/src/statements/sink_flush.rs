@@ -9,7 +9,7 @@ use query::{Error, Result, definition::Name};
 use sql_catalog::catalog::{
     connectors::ManagedConnector, definition::Definition, relation::Relation,
 };
-use sql_relations::views::service::MaterializedViews;
+use sql_relations::views::run::service::MaterializedViews;
 use sql_runtime::cluster::brokers::{NOT_READY, pause};
 use tokio::time::Instant;
 

@@ -19,7 +19,7 @@ use sql_catalog::{
     engine::{Engine, object_changes::Edit},
     views::new_view::NewView,
 };
-use sql_relations::views::{creation::dry_run::Forecast, service::Goal};
+use sql_relations::views::{define::creation::dry_run::Forecast, run::service::Goal};
 use sql_runtime::rights::access::Access;
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -2,7 +2,7 @@
 use super::scope::Scope;
 use query::Result;
 use sql_catalog::catalog::{definition::Definition, objects::Privileges, relation::Relation};
-use sql_relations::views::{rights::to_read_sources, status::ViewStatus};
+use sql_relations::views::{report::status::ViewStatus, rights::to_read_sources};
 use sql_runtime::rights::roles::role_of;
 
 /// An error can quote a record, so only the readers of all sources see it.

@@ -16,7 +16,7 @@ use sql_catalog::catalog::{
 use sql_relations::{
     connectors::upstream::HIDDEN_WARNING,
     relations::sources::{copy::row_definition, service::SourceSnapshot},
-    views::creation::COMPACTION_LAG_MS,
+    views::define::creation::COMPACTION_LAG_MS,
 };
 use sql_runtime::context::{environment::Environment, erasure::Deadline};
 use sql_views::results::ROW;

@@ -6,7 +6,7 @@ use ksql::persistent::applications::Applications;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sql_catalog::{catalog::relation::Relation, engine::Engine};
-use sql_relations::views::derived_topics::copies_of;
+use sql_relations::views::define::derived_topics::copies_of;
 use sql_runtime::{
     commands::reencryption::encrypt_again,
     request::failure::Failure,

@@ -8,7 +8,9 @@ use sql_catalog::catalog::{
     definition::Definition,
     relation::{Relation, RelationId, Target},
 };
-use sql_relations::views::{common_moment::ViewRead, copy::ViewSnapshot, rights::to_read_sources};
+use sql_relations::views::{
+    copy::ViewSnapshot, read::common_moment::ViewRead, rights::to_read_sources,
+};
 use sql_runtime::{
     inference::TopicName,
     rights::{

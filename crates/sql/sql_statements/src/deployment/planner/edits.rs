@@ -18,7 +18,9 @@ use sql_catalog::{
     engine::{Engine, object_changes::Edit},
     views::{decision::revision_warnings, new_view::NewView},
 };
-use sql_relations::views::{creation::dry_run::Forecast, indirect_sources::running_warnings};
+use sql_relations::views::define::{
+    creation::dry_run::Forecast, indirect_sources::running_warnings,
+};
 use std::sync::Arc;
 
 impl Planner<'_> {

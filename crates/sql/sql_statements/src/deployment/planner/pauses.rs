@@ -6,7 +6,7 @@
 use super::{Action, Planner};
 use query::Result;
 use sql_catalog::catalog::relation::{Relation, ViewQuery};
-use sql_relations::views::creation::dry_run::Forecast;
+use sql_relations::views::define::creation::dry_run::Forecast;
 use std::sync::Arc;
 
 impl Planner<'_> {

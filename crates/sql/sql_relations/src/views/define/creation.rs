@@ -1,0 +1,510 @@
+//! Turns a plan into the definition that a command stores, and creates the topics that it needs.
+//!
+//! [`sql_catalog::views::decision`] chooses what becomes of the previous generation. This module
+//! answers its questions, and carries out its way.
+mod compaction;
+pub mod dry_run;
+mod events;
+mod graft_check;
+mod kept_generation;
+mod questions;
+mod schema_pins;
+mod stale_events;
+
+use super::{
+    creator::ViewCreator, family_choice::FamilyRequest, indirect_sources::running_warnings,
+    retention::source_over,
+};
+use crate::views::{
+    context::MAX_RECORD_BYTES, copy::TOMBSTONE_RETENTION_MS, run::source_starts,
+    sinks::sink_job::Encoders, succession::fencing::delete_topics,
+};
+use futures_util::future::LocalBoxFuture;
+use host::random_seed;
+
+use query::{Error, Result, SqlState};
+use sql_catalog::{
+    catalog::{
+        definition::{Definition, DefinitionKind, Extent, Membership, TrunkStart, ViewSource},
+        errors::system_error,
+        history::{History, UnacceptedLoss},
+        sink::{Handover, SinkOutput},
+    },
+    engine::{NewTopic, find_setting},
+    views::{
+        decision::{Answers, NewBranch, Way, has_same_layout},
+        new_view::NewView,
+        sink_warnings,
+    },
+};
+use sql_plan::{postgres::KsqlType, text::SqlType};
+use sql_runtime::{
+    cluster::{
+        brokers::{NOT_READY, extent, topic_id, until_known},
+        topic_settings::topic_settings,
+    },
+    rights::read_only::check_topic,
+};
+use sql_topology::public::{PublicCodec, PublicLayout};
+use std::collections::BTreeSet;
+
+/// A reader of the result log that is less far behind sees every record of an epoch.
+pub const COMPACTION_LAG_MS: i64 = 600_000;
+
+impl<'a> ViewCreator<'a> {
+    /// Returns the next generation with its warnings, or the previous one if that can go on.
+    pub fn define(self, mut new: NewView) -> LocalBoxFuture<'a, Result<(Definition, Vec<String>)>> {
+        Box::pin(async move {
+            Box::pin(self.check_cluster()).await?;
+            check_topic(&new.topic)
+                .map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
+            new.previous = new.previous.filter(|previous| previous.topic == new.topic);
+
+            let mut warnings = new.plan.warnings().to_vec();
+            if new.options.sink.is_none() {
+                warnings.extend(rounding_warning(&new));
+            }
+            warnings.extend(Box::pin(self.pin_schemas(&mut new)).await?);
+            warnings.extend(sink_warnings::warnings(&new));
+            if !new.is_frozen {
+                let engine = self.context.engine.current();
+                warnings.extend(running_warnings(&engine, &new.plan, &new.sources));
+            }
+            let extents = Box::pin(self.extents(&new)).await?;
+            Box::pin(self.provide_dead_letter_topic(&new)).await?;
+            if new.plan.emits() {
+                let view = Box::pin(self.define_events(new, extents, &mut warnings)).await?;
+                return Ok((view, warnings));
+            }
+
+            let decided = Box::pin(self.decide(&new, &extents, &mut Answers::default())).await?;
+            let (way, of_way) = decided?;
+            warnings.extend(of_way);
+            let view = Box::pin(self.carry_out(way, &new, extents)).await?;
+            Ok((view, warnings))
+        })
+    }
+
+    async fn carry_out(&self, way: Way, new: &NewView, extents: Vec<Extent>) -> Result<Definition> {
+        let previous = || {
+            new.previous
+                .as_deref()
+                .expect("this way has a previous generation")
+        };
+        let is_new_loss = matches!(way, Way::RebuildUnasked { .. });
+        let mut view = match way {
+            // It has its own history, and so lacks the loss of the dropped one.
+            Way::ResumeKept(view) => {
+                self.register_schemas(new).await?;
+                Box::pin(self.restore_kept(previous())).await?;
+                return Ok(*view);
+            }
+            Way::Resume => Definition {
+                max_state_bytes: new.options.max_state_bytes,
+                ..previous().clone()
+            },
+            Way::Revise(view) => {
+                self.register_schemas(new).await?;
+                *view
+            }
+            Way::NewBranch(branch) => Box::pin(self.start_branch(new, *branch)).await?,
+            Way::Rebuild(_) => Box::pin(self.next_generation(new, extents, None)).await?,
+            Way::RebuildRecent(stale_events) => {
+                let mut view = Box::pin(self.next_generation(new, extents, None)).await?;
+                view.history.stale_events = stale_events;
+                view
+            }
+            Way::RebuildUnasked {
+                loss,
+                keeps_dropped,
+            } => {
+                let mut view = Box::pin(self.next_generation(new, extents, None)).await?;
+                let mut kept = None;
+                if keeps_dropped {
+                    kept = Some(Box::pin(self.keep(new, previous())).await?);
+                    // If a resumption is interrupted, no restored row may pass for one of this
+                    // generation.
+                    view.layout = view.generation;
+                }
+                let reason = loss.to_string();
+                view.history.loss = Some(Box::new(UnacceptedLoss { reason, kept }));
+                view
+            }
+        };
+
+        if new.options.accepts_history {
+            let earlier = new
+                .previous
+                .as_ref()
+                .and_then(|it| it.history.cutovers.last());
+            view.history.accepted_until_ms = earlier.map(|it| it.time_ms);
+        }
+
+        // An earlier loss stays until somebody accepts it.
+        if new.wants_rebuild() || (new.options.accepts_history && !is_new_loss) {
+            view.history.loss = None;
+        } else if let Some(previous) = new
+            .previous
+            .as_ref()
+            .filter(|_| view.history.loss.is_none())
+        {
+            view.history.loss.clone_from(&previous.history.loss);
+        }
+        Ok(view)
+    }
+
+    /// Returns a member that begins with a snapshot of what its trunk has now.
+    async fn start_branch(&self, new: &NewView, branch: NewBranch) -> Result<Definition> {
+        let NewBranch {
+            mut family,
+            extents,
+        } = branch;
+        let log = extent(self.context.cluster(), &family.trunk.topic).await?;
+        family.backfill_end = log.ends[0];
+        family.start = TrunkStart {
+            offset: family.backfill_end,
+            listed_ms: self.context.environment.now(),
+        };
+        Box::pin(self.next_generation(new, extents, Some(family))).await
+    }
+
+    async fn check_cluster(&self) -> Result<()> {
+        if self.context.member.applications().is_some() {
+            let id = self.context.prefix("check");
+            let cluster = &self.context.environment.cluster;
+            if cluster
+                .allows_transactions(&id)
+                .await
+                .map_err(system_error)?
+            {
+                return Ok(());
+            }
+        }
+
+        let message = "materialized views need transactions, which this server cannot use";
+        Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint(
+            "Check transaction.state.log.replication.factor on the brokers, and that the server \
+             may write the transactional ids that begin with _confluent-ksql-.",
+        ))
+    }
+
+    async fn extents(&self, new: &NewView) -> Result<Vec<Extent>> {
+        if new.is_frozen {
+            let topics: Vec<&str> = new.sources.iter().map(ViewSource::topic).collect();
+            self.views
+                .flush_writers(&topics, &mut BTreeSet::new())
+                .await?;
+        }
+
+        let mut extents = Vec::new();
+        for source in &new.sources {
+            if source.topic() == new.topic {
+                return Err(unusable(&new.topic, "is a source of the view"));
+            }
+            let topic = match source {
+                ViewSource::Records(_) | ViewSource::Table(_) | ViewSource::Topic(_) => {
+                    source.topic().to_owned()
+                }
+                ViewSource::View { id, .. } => self.context.result_log(id),
+            };
+            extents.push(extent(self.context.cluster(), &topic).await?);
+        }
+        source_starts::narrow(&new.sources, &mut extents)?;
+        Ok(extents)
+    }
+
+    async fn next_generation(
+        &self,
+        new: &NewView,
+        extents: Vec<Extent>,
+        family: Option<Membership>,
+    ) -> Result<Definition> {
+        let previous = self.predecessor(new).await?;
+        let found = topic_id(self.context.cluster(), &new.topic).await?;
+        if found.is_some() && found.as_ref() != previous.map(|it| &it.topic_id) {
+            self.check_unused(&new.topic)
+                .await
+                .map_err(|error| match new.options.sink {
+                    Some(_) => error.with_hint(
+                        "Upserts need an empty, compacted topic of their own. Name a new one.",
+                    ),
+                    None => error,
+                })?;
+        }
+        self.register_schemas(new).await?;
+
+        // The time keeps it apart from generations that were cancelled.
+        let now = self.context.environment.now().unsigned_abs();
+        let generation = now.max(previous.map_or(0, Definition::marker_generation) + 1);
+        let id = previous.map_or_else(|| format!("{:016x}", random_seed()), |it| it.id.clone());
+        let [mut public, log] = self.topics(new, &id);
+        public.partitions = topic_partitions(new, &extents);
+        if new.options.sink.is_none() {
+            // The mark tells the brokers that this is no application's topic, which gets one
+            // replica.
+            let mark = table::reservation::WRITER.to_owned();
+            public.configs.insert(mark, String::new());
+        }
+        let topic_id = self.create(&public).await?;
+        let result_log_id = self.create(&log).await?;
+
+        let mut view = Definition {
+            id,
+            generation,
+            layout: generation,
+            compatible_since: None,
+            history: History {
+                counts_records: true,
+                ..History::default()
+            },
+            plan: new.plan.clone(),
+
+            dead_letter_topic: new.options.dead_letter_topic.clone(),
+
+            sources: new.sources.clone(),
+            extents,
+            topic: public.name,
+            topic_id,
+            formats: new.options.formats(),
+            skips_errors: new.options.skips_errors,
+            skipped_records: new.options.skipped_records.clone(),
+            max_state_bytes: new.options.max_state_bytes,
+            kind: kind_of(new, result_log_id.clone(), public.partitions)?,
+        };
+        if let DefinitionKind::Upserts { output, .. } = &mut view.kind {
+            let earlier = previous.filter(|it| it.topic_id == view.topic_id);
+            let earlier = earlier.and_then(Definition::output);
+            // A replacement must not hide that the topic has grown.
+            output.partitions = earlier.map_or(output.partitions, |it| it.partitions);
+            output.upsert_partitions = match earlier {
+                Some(earlier) => earlier.upsert_partitions,
+                None => Some(
+                    extent(self.context.cluster(), &view.topic)
+                        .await?
+                        .ends
+                        .len(),
+                ),
+            };
+        }
+        if let Some(previous) = previous.filter(|it| has_same_layout(it, &view)) {
+            view.layout = previous.layout;
+        }
+
+        let member = |family| DefinitionKind::Member {
+            result_log_id,
+            family,
+        };
+        if let Some(family) = family {
+            view.kind = member(Box::new(family));
+            return Ok(view);
+        }
+
+        let request = FamilyRequest {
+            relatives: &new.relatives,
+            wanted: new.options.family,
+            previous,
+            log,
+        };
+        match Box::pin(self.choose_family(&view, request)).await {
+            Ok(Some(family)) => Ok(Definition {
+                kind: member(family),
+                ..view
+            }),
+            Ok(None) => Ok(view),
+            Err(error) => {
+                if previous.is_none() {
+                    delete_topics(self.context, &self.context.result_log(&view.id)).await?;
+                }
+                Err(error)
+            }
+        }
+    }
+
+    /// Without its result log, nothing tells which rows the previous view has left in the topic.
+    async fn predecessor<'n>(&self, new: &'n NewView) -> Result<Option<&'n Definition>> {
+        let Some(previous) = new.previous.as_deref() else {
+            return Ok(None);
+        };
+        let found = topic_id(
+            self.context.cluster(),
+            &self.context.result_log(&previous.id),
+        )
+        .await?;
+        let has_log = found.is_some_and(|it| previous.result_log_id() == Some(&it));
+        Ok(has_log.then_some(previous))
+    }
+
+    async fn check_unused(&self, topic: &str) -> Result<()> {
+        let present = extent(self.context.cluster(), topic).await?;
+        if present.starts != present.ends {
+            return Err(unusable(topic, "has records already"));
+        }
+
+        let settings = topic_settings(self.context.cluster(), topic)
+            .await
+            .map_err(system_error)?;
+        if settings
+            .get("cleanup.policy")
+            .is_none_or(|policy| policy != "compact")
+        {
+            return Err(unusable(topic, "exists without cleanup.policy=compact"));
+        }
+        Ok(())
+    }
+
+    /// A schema that the registry refuses must fail the statement, and not the view.
+    async fn register_schemas(&self, new: &NewView) -> Result<()> {
+        let environment = &self.context.environment;
+        let registry = environment.host.registry.clone();
+        let (plan, topic, formats) = (new.plan.clone(), new.topic.clone(), new.options.formats());
+        if let Some(sink) = &new.options.sink {
+            let layout = sink.layout(plan.columns())?;
+            let encoders = Encoders::new(&plan, &topic, &layout, registry.as_ref())?;
+            let registered = environment.with_registry(move || encoders.register()).await;
+            return registered.map_err(|failure| system_error(failure.message))?;
+        }
+
+        let register =
+            move || PublicCodec::new(&plan, &topic, &formats, registry.as_ref())?.register();
+
+        let registered = environment.with_registry(register).await;
+        registered
+            .map_err(|failure| system_error(failure.message))?
+            .map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))
+    }
+
+    /// Returns the view's topic and its result log.
+    fn topics(&self, new: &NewView, id: &str) -> [NewTopic; 2] {
+        let settings = &self.context.environment.settings;
+        let internal_replicas: Option<i16> =
+            find_setting(settings, "ksql.internal.topic.replicas").and_then(|it| it.parse().ok());
+        let public = NewTopic {
+            name: new.topic.clone(),
+            partitions: new.options.partitions.cast_signed(),
+            replicas: new.options.replicas.or(internal_replicas),
+            configs: [
+                ("cleanup.policy".to_owned(), "compact".to_owned()),
+                ("max.message.bytes".to_owned(), MAX_RECORD_BYTES.to_string()),
+            ]
+            .into(),
+        };
+
+        let mut log = NewTopic {
+            name: self.context.result_log(id),
+            partitions: 1,
+            replicas: internal_replicas,
+            configs: public.configs.clone(),
+        };
+        for (name, value) in [
+            ("delete.retention.ms", TOMBSTONE_RETENTION_MS),
+            ("min.compaction.lag.ms", COMPACTION_LAG_MS),
+            ("segment.bytes", 50 << 20),
+        ] {
+            log.configs.insert(name.to_owned(), value.to_string());
+        }
+        if let Some(count) = find_setting(settings, "ksql.internal.topic.min.insync.replicas") {
+            log.configs
+                .insert("min.insync.replicas".to_owned(), count.to_owned());
+        }
+        [public, log]
+    }
+
+    /// Creates a topic unless it exists, and returns its id.
+    pub(crate) async fn create(&self, topic: &NewTopic) -> Result<String> {
+        self.context
+            .environment
+            .cluster
+            .create_topic(topic)
+            .await
+            .map_err(system_error)?;
+
+        until_known(self.context.cluster(), &topic.name).await
+    }
+}
+
+/// Returns the number of partitions of a new topic. A sink has those of its first source.
+fn topic_partitions(new: &NewView, extents: &[Extent]) -> i32 {
+    match &new.options.sink {
+        Some(sink) => sink
+            .partitions
+            .unwrap_or_else(|| extents.first().map_or(1, |it| it.ends.len() as i32)),
+        None => new.options.partitions.cast_signed(),
+    }
+}
+
+/// Returns the kind of a generation outside a family, whose topic has so many partitions.
+/// A plan that emits ignores the id.
+fn kind_of(new: &NewView, result_log_id: String, partitions: i32) -> Result<DefinitionKind> {
+    let connector = new.options.connector.clone();
+    let Some(sink) = &new.options.sink else {
+        return Ok(if new.is_frozen {
+            DefinitionKind::Frozen { result_log_id }
+        } else {
+            DefinitionKind::View {
+                result_log_id,
+                revision: None,
+                connector,
+            }
+        });
+    };
+
+    let output = Box::new(SinkOutput {
+        layout: sink.layout(new.plan.columns())?,
+        // While it runs, this makes it need its owner's right to read the whole records.
+        inherits_parts: new.inherits_parts || sink.passes_records(),
+        partitions,
+        upsert_partitions: None,
+        retention_ms: None,
+        handover: Handover::new(),
+    });
+    Ok(if !new.plan.emits() {
+        DefinitionKind::Upserts {
+            result_log_id,
+            output,
+        }
+    } else if new.options.retention_ms.is_some() {
+        let source = Box::new(source_over(&new.topic, &new.plan));
+        DefinitionKind::Retained { output, source }
+    } else {
+        DefinitionKind::Events { output, connector }
+    })
+}
+
+fn rounding_warning(new: &NewView) -> Option<String> {
+    // Sums and products of ordinary decimals fit the topic's scale, and a quotient is rounded anyway.
+    let scales = new.plan.sources().iter().flat_map(|source| {
+        source
+            .columns
+            .iter()
+            .map(|it| &source.table.columns[*it])
+            .map(|it| scale_of(&it.kind.to_sql(it.modifier)))
+    });
+    let largest_scale = scales.max().flatten().unwrap_or(0);
+
+    let layout = PublicLayout::of(&new.plan);
+    let columns = Vec::from_iter(
+        layout
+            .rounded_fields()
+            .filter(|it| scale_of(&it.kind).is_none_or(|scale| scale < largest_scale))
+            .map(|it| format!("{} {}", it.name, it.kind)),
+    );
+    (!columns.is_empty()).then(|| {
+        format!(
+            "the topic {} rounds these columns, but queries in PostgreSQL's dialect do not: {}",
+            new.topic,
+            columns.join(", ")
+        )
+    })
+}
+
+fn scale_of(kind: &SqlType) -> Option<u32> {
+    match kind {
+        SqlType::Decimal { scale, .. } => Some(*scale),
+        _ => None,
+    }
+}
+
+fn unusable(topic: &str, reason: &str) -> Error {
+    Error::new(NOT_READY, format!("the topic {topic} {reason}"))
+        .with_hint("Give the materialized view another topic, as in WITH (kafka_topic = 'name').")
+}

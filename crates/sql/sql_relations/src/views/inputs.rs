@@ -1,0 +1,9 @@
+//! What the server gives to the workers of a view: their sources, limits and budgets.
+pub(super) mod budget;
+pub(crate) mod event_time;
+pub(super) mod lookups;
+pub(super) mod output_limits;
+pub(super) mod rejected_records;
+pub(super) mod table_ends;
+pub(super) mod table_source;
+pub(super) mod topic_source;

@@ -1,0 +1,168 @@
+//! Asks the sources of databases to catch up, for the lookups of views and sinks.
+use crate::views::context::{
+    ViewContext, lookup_sources::SharedSource, source_writers::WriterDirectory,
+};
+use query::Result;
+use sql_catalog::{
+    catalog::{
+        definition::{Definition, ViewSource},
+        errors::system_error,
+        objects::Objects,
+    },
+    views::options::{LOOKUP_TIMEOUT, lookup_timeout},
+};
+use sql_runtime::context::shared_engine::SharedEngine;
+use sql_views::{CatchUp, CatchUpProgress, RequestCatchUp};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Weak},
+    time::{Duration, Instant},
+};
+use table::TableId;
+use tokio::{runtime::Handle, sync::watch, time::sleep};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// Events wait at most so long for a source that cannot be asked. It may be starting.
+const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Tables of databases, by their journals.
+type Tables = BTreeMap<String, BTreeSet<TableId>>;
+
+/// Adds the tables of databases that a source is made of. Returns whether it has any.
+fn add_tables(source: &ViewSource, objects: &Objects, tables: &mut Tables) -> bool {
+    let mut pending = vec![source];
+    let mut seen = BTreeSet::new();
+    let mut has_any = false;
+    while let Some(source) = pending.pop() {
+        match source {
+            ViewSource::Table(table) if table.captured.is_some() => {
+                let journal = table.topics.journal.name.clone();
+                tables.entry(journal).or_default().insert(table.id.clone());
+                has_any = true;
+            }
+            ViewSource::View { topic, .. } if seen.insert(topic) => {
+                let view = objects.by_topic(topic).and_then(|it| it.definition());
+                pending.extend(
+                    view.into_iter()
+                        .filter(|it| !it.is_frozen())
+                        .flat_map(|it| &it.sources),
+                );
+            }
+            _ => {}
+        }
+    }
+    has_any
+}
+
+/// Returns `None` unless the view looks up rows of a database. Must be called on the server's runtime.
+pub(crate) fn request_catch_up(context: &ViewContext, view: &Definition) -> Option<RequestCatchUp> {
+    let engine = context.engine.current();
+    let mut tables = Tables::new();
+    let mut views = Vec::new();
+    for index in view.plan.looked_up_sources() {
+        let source = &view.sources[index];
+        if add_tables(source, engine.objects(), &mut tables)
+            && let ViewSource::View { topic, .. } = source
+        {
+            views.push(topic.clone());
+        }
+    }
+    if tables.is_empty() || view.is_frozen() {
+        return None;
+    }
+
+    let shared = |journal: &str| context.lookup_sources.get(context.cluster(), journal);
+    let lookups = Arc::new(ViewLookups {
+        id: view.id.clone(),
+        engine: Arc::clone(&context.engine),
+        writers: Weak::clone(&context.writers),
+        sources: tables
+            .into_iter()
+            .map(|(journal, ids)| (shared(&journal), ids))
+            .collect(),
+        views,
+    });
+    let runtime = Handle::current();
+    Some(Box::new(move || Arc::clone(&lookups).request(&runtime)))
+}
+
+/// What the lookups of one view wait for.
+struct ViewLookups {
+    id: String,
+    engine: Arc<SharedEngine>,
+    writers: Weak<dyn WriterDirectory>,
+    sources: Vec<(Arc<SharedSource>, BTreeSet<TableId>)>,
+    /// The topics of the materialized views through which it reads those tables.
+    views: Vec<String>,
+}
+
+impl ViewLookups {
+    fn request(self: Arc<Self>, runtime: &Handle) -> CatchUpProgress {
+        let (sender, progress) = watch::channel(CatchUp::Pending);
+        let began = Instant::now();
+        runtime.spawn(async move {
+            let expire = async {
+                self.until_timeout(began).await;
+                sender.send_replace(CatchUp::Overdue);
+                sender.closed().await;
+            };
+            tokio::select! {
+                () = self.keep_asking(began, &sender) => {}
+                () = expire => {}
+                () = sender.closed() => {}
+            }
+        });
+        Box::new(move || *progress.borrow())
+    }
+
+    async fn keep_asking(&self, began: Instant, progress: &watch::Sender<CatchUp>) {
+        let mut first_failure = None;
+        let mut is_logged = false;
+        while let Err(error) = Box::pin(self.catch_up(began)).await {
+            if first_failure.get_or_insert_with(Instant::now).elapsed() >= FAILURE_TIMEOUT {
+                if !std::mem::replace(&mut is_logged, true) {
+                    tracing::warn!(view = self.id, "a lookup cannot ask its database: {error}");
+                }
+                if self.timeout().is_some() {
+                    progress.send_replace(CatchUp::Overdue);
+                }
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+        progress.send_replace(CatchUp::Done);
+    }
+
+    async fn catch_up(&self, began: Instant) -> Result<()> {
+        for (source, tables) in &self.sources {
+            let mut since = began;
+            while !source.catch_up(since).await?.is_disjoint(tables) {
+                since = Instant::now();
+                sleep(RETRY_INTERVAL).await;
+            }
+        }
+
+        for topic in &self.views {
+            let writers = self.writers.upgrade();
+            let writers = writers.ok_or_else(|| system_error("the server stops".to_owned()))?;
+            writers.until_written(topic).await?;
+        }
+        Ok(())
+    }
+
+    async fn until_timeout(&self, began: Instant) {
+        loop {
+            sleep(RETRY_INTERVAL).await;
+            if self.timeout().is_some_and(|it| began.elapsed() >= it) {
+                return;
+            }
+        }
+    }
+
+    /// Reads the option from the catalog, so that a new value also ends a wait that has begun.
+    fn timeout(&self) -> Option<Duration> {
+        let engine = self.engine.current();
+        let mut relations = engine.objects().relations.values();
+        let view = relations.find(|view| view.definitions().any(|it| it.id == self.id));
+        lookup_timeout(view.and_then(|it| it.latest_query().option(LOOKUP_TIMEOUT)))
+    }
+}

@@ -1,0 +1,3 @@
+//! Statements that correct a running view or sink.
+pub mod deletion;
+pub mod retry;

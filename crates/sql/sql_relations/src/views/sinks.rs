@@ -1,0 +1,9 @@
+//! What only the view behind a sink needs: its encoders, its delivery and its rejected rows.
+pub(super) mod admission;
+pub(super) mod connector_feed;
+pub(super) mod delivery;
+pub mod open_rejections;
+pub(super) mod passed_schemas;
+pub(super) mod rejection_ledger;
+pub(super) mod sink_job;
+pub(super) mod sink_retention;

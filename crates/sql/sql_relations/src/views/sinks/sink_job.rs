@@ -1,0 +1,172 @@
+//! Gives the workers of a sink their encoders, and the offsets at which they go on.
+use super::passed_schemas::schema_provider;
+use crate::views::succession::handover::resumptions;
+use bytes::Bytes;
+use incremental::ViewPlan;
+use query::{Column, Result, Value};
+use row_formats::{
+    encoder::{EncodeError, Encoded, RowEncoder},
+    target::Topic,
+};
+use schema::registry::Registry;
+use sql_catalog::catalog::{
+    definition::{Definition, DefinitionKind},
+    sink::{RecordLayout, SinkOutput, ValueEncoding},
+};
+use sql_runtime::runtime::outage::RegistryWait;
+use sql_views::{RowWriter, SinkJob, ValueSource, WriteError};
+use std::sync::Arc;
+use streams::Headers;
+use table::events::{TYPES_HEADER, types_header};
+
+pub(crate) fn sink_job(
+    view: &Definition,
+    output: &SinkOutput,
+    registry: Option<&Arc<dyn Registry>>,
+    wait: &Arc<RegistryWait>,
+) -> Result<SinkJob> {
+    let waiting = registry.map(|it| wait.around(it));
+    let Encoders { key, value } =
+        Encoders::new(&view.plan, &view.topic, &output.layout, waiting.as_ref())?;
+    let value = match value {
+        Some(encoder) => ValueSource::Rows(Box::new(ValueEncoder(encoder))),
+        None => ValueSource::Original(schema_provider(view, registry, wait)),
+    };
+    let feeds_connector = matches!(
+        view.kind,
+        DefinitionKind::Events {
+            connector: Some(_),
+            ..
+        }
+    );
+
+    Ok(SinkJob {
+        value: Box::new(value),
+        passes_tombstones: output.layout.passes_tombstones,
+        upsert_partitions: output.upsert_partitions,
+        key: key.map(|it| Box::new(it) as Box<dyn RowWriter>),
+        timestamp: output.layout.timestamp,
+        headers: output.layout.headers,
+        fixed_headers: feeds_connector.then(|| type_headers(&view.plan)),
+        partitions: output.partitions,
+        inherits_parts: output.inherits_parts,
+        resumptions: resumptions(view),
+        is_draining: false,
+        request_admission: None,
+    })
+}
+
+/// Tells a connector the types of the columns.
+fn type_headers(plan: &ViewPlan) -> Headers {
+    let types = Bytes::from(types_header(plan.columns()));
+    [(TYPES_HEADER.to_owned(), Some(types))]
+        .into_iter()
+        .collect()
+}
+
+pub(crate) struct Encoders {
+    key: Option<KeyEncoder>,
+    /// The format `original` needs none.
+    value: Option<RowEncoder>,
+}
+
+struct ValueEncoder(RowEncoder);
+
+struct KeyEncoder {
+    encoder: RowEncoder,
+    /// The positions of the key's values among those that it gets.
+    columns: Vec<usize>,
+}
+
+impl Encoders {
+    pub(crate) fn new(
+        plan: &ViewPlan,
+        topic: &str,
+        layout: &RecordLayout,
+        registry: Option<&Arc<dyn Registry>>,
+    ) -> Result<Self> {
+        let part = |is_key| Topic {
+            registry,
+            name: topic,
+            is_key,
+        };
+        let value = match (layout.encoding, &layout.schema) {
+            (_, Some(schema)) => {
+                // An application's value need not repeat what the other parts of its record have.
+                let mut optional = layout.part_columns();
+                optional.extend(plan.key().unwrap_or_default());
+                Some(RowEncoder::pinned(
+                    plan.columns(),
+                    optional,
+                    schema,
+                    part(false),
+                )?)
+            }
+            (ValueEncoding::Original, _) => None,
+            (ValueEncoding::Format(format), _) => {
+                Some(RowEncoder::new(plan.columns(), format, part(false))?)
+            }
+            (ValueEncoding::TableRows | ValueEncoding::ConnectorRows { is_columnar: false }, _) => {
+                Some(RowEncoder::table_rows(plan.columns()))
+            }
+            (ValueEncoding::ConnectorRows { is_columnar: true }, _) => {
+                Some(RowEncoder::columnar_rows(plan.columns()))
+            }
+        };
+
+        let (columns, fields): (Vec<_>, Vec<Column>) = if plan.emits() {
+            layout
+                .key
+                .iter()
+                .map(|it| (*it, plan.columns()[*it].clone()))
+                .unzip()
+        } else {
+            plan.key_columns().into_iter().enumerate().unzip()
+        };
+        let key = (!fields.is_empty())
+            .then(|| match &layout.key_schema {
+                Some(schema) => RowEncoder::pinned(&fields, Vec::new(), schema, part(true)),
+                None => RowEncoder::new(&fields, layout.key_format, part(true)),
+            })
+            .transpose()?;
+        Ok(Self {
+            key: key.map(|encoder| KeyEncoder { encoder, columns }),
+            value,
+        })
+    }
+
+    /// Fails if the columns do not fit the pinned schemas. It blocks.
+    pub(crate) fn check(&self) -> Result<()> {
+        Ok(self.all().try_for_each(RowEncoder::check)?)
+    }
+
+    /// Registers the schemas, if the formats have any. It blocks.
+    pub(crate) fn register(&self) -> Result<()> {
+        Ok(self.all().try_for_each(RowEncoder::register)?)
+    }
+
+    fn all(&self) -> impl Iterator<Item = &RowEncoder> {
+        self.key.iter().map(|it| &it.encoder).chain(&self.value)
+    }
+}
+
+impl RowWriter for ValueEncoder {
+    fn write(&self, row: &[Value], out: &mut Vec<u8>) -> std::result::Result<bool, WriteError> {
+        Ok(self.0.encode(row, out).map_err(write_error)? == Encoded::Bytes)
+    }
+}
+
+impl RowWriter for KeyEncoder {
+    fn write(&self, row: &[Value], out: &mut Vec<u8>) -> std::result::Result<bool, WriteError> {
+        let values = self.columns.iter().map(|it| &row[*it]);
+        Ok(self.encoder.encode(values, out).map_err(write_error)? == Encoded::Bytes)
+    }
+}
+
+fn write_error(error: EncodeError) -> WriteError {
+    match error {
+        EncodeError::Row(error) => WriteError::Row(error),
+        EncodeError::Registry(error) => WriteError::Host(error.into()),
+        EncodeError::Schema(error) => WriteError::Host(error.into()),
+    }
+}

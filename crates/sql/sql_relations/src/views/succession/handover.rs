@@ -1,0 +1,121 @@
+//! Lets the next generation of a sink go on exactly where the last one has ended.
+//!
+//! Events cannot be compared with earlier ones, as the rows of a view can. So the two never overlap:
+//!
+//! 1. The old generation *drains*: it emits what it has read, and leaves its group.
+//! 2. The command that swaps them stores its last offsets and watermarks.
+//! 3. The new one builds its state from the records before those offsets, and emits from there on.
+//!
+//! A server that returns to the old group later is not [admitted](crate::views::sinks::admission).
+use crate::views::{context::ViewContext, progress::Progress};
+use client::TopicPartition;
+use query::Result;
+use sql_catalog::catalog::{
+    definition::Definition,
+    sink::{EmittedPrefix, Handover},
+};
+use sql_runtime::cluster::brokers::pause;
+use sql_views::Resumption;
+use std::collections::BTreeMap;
+use table::log_id::is_same_topic;
+use tokio::time::Instant;
+
+/// Waits until a generation has emitted all that it has read, or until it has not.
+pub(crate) async fn until_drained_is(
+    wanted: bool,
+    context: &ViewContext,
+    view: &Definition,
+) -> Result<()> {
+    let began = Instant::now();
+    while Progress::of(context, view).await?.is_drained(view) != wanted {
+        pause(began).await;
+    }
+    Ok(())
+}
+
+/// Returns how far a drained generation and those before it have emitted.
+pub(crate) fn handover(view: &Definition, progress: &Progress) -> Handover {
+    let mut handover = view
+        .output()
+        .map(|it| it.handover.clone())
+        .unwrap_or_default();
+    let timed = Vec::from_iter(view.timed_sources().map(|(source, ..)| source));
+
+    for source in event_sources(view) {
+        let extent = &view.extents[source];
+        let prefix = handover.entry(extent.topic.clone()).or_default();
+        if !is_same_topic(&extent.topic_id, &prefix.topic_id) {
+            *prefix = EmittedPrefix {
+                topic_id: extent.topic_id.clone(),
+                ..EmittedPrefix::default()
+            };
+        }
+
+        // A generation that was still building its state is behind its own handover.
+        let committed = progress.offsets.iter();
+        for (at, offset) in committed.filter(|(at, _)| *at.topic == *extent.topic) {
+            let partition = at.partition as usize;
+            prefix
+                .offsets
+                .resize(prefix.offsets.len().max(partition + 1), 0);
+            prefix.offsets[partition] = prefix.offsets[partition].max(*offset);
+        }
+        let position = timed.iter().position(|it| *it == source);
+        let watermarks = progress
+            .reports
+            .iter()
+            .filter_map(|it| *it.watermarks.get(position?)?);
+        prefix.watermark_micros = prefix.watermark_micros.max(watermarks.max());
+    }
+    handover
+}
+
+/// Returns where a generation begins to emit. It is empty for the first one.
+pub(crate) fn resumptions(view: &Definition) -> BTreeMap<usize, Resumption> {
+    let Some(output) = view.output().filter(|it| !it.handover.is_empty()) else {
+        return BTreeMap::new();
+    };
+    let resumption = |source: usize| {
+        let extent = &view.extents[source];
+        let prefix = output
+            .handover
+            .get(&extent.topic)
+            .filter(|it| is_same_topic(&extent.topic_id, &it.topic_id));
+        prefix.map_or_else(Resumption::default, |it| Resumption {
+            offsets: it.offsets.clone(),
+            watermark: it.watermark_micros,
+        })
+    };
+    event_sources(view)
+        .map(|source| (source, resumption(source)))
+        .collect()
+}
+
+/// Returns where it starts in the topics whose earlier records it does not need for its state.
+pub(crate) fn start_offsets(view: &Definition) -> Vec<(TopicPartition, i64)> {
+    let mut starts = Vec::new();
+    for (source, resumption) in resumptions(view) {
+        let extent = &view.extents[source];
+        let mut readers =
+            (0..view.extents.len()).filter(|it| view.extents[*it].topic == extent.topic);
+        if readers.any(|it| view.plan.remembers(it)) {
+            continue;
+        }
+
+        for (partition, offset) in resumption.offsets.into_iter().enumerate() {
+            if offset > extent.starts.get(partition).copied().unwrap_or(0) {
+                starts.push((
+                    TopicPartition::new(extent.topic.as_str(), partition as i32),
+                    offset,
+                ));
+            }
+        }
+    }
+    starts
+}
+
+/// Returns the sources whose records cause events.
+pub(crate) fn event_sources(view: &Definition) -> impl Iterator<Item = usize> {
+    (0..view.sources.len())
+        .filter(|it| view.sources[*it].is_append_only() && view.plan.is_driven_by(*it))
+}
