@@ -8,10 +8,16 @@
 //!
 //! The worker's check applies to the thread while a constructor runs. It is no part of the
 //! `Config`, because a connector that translates its settings into another `Config` would lose it.
-//! Outside a constructor, [`require`] allows everything.
+//! Outside a constructor, [`require`] allows everything. A task that opens files later takes a
+//! [`FileCheck`] with it.
 
 use crate::{Result, config_def::Settings};
-use std::{cell::RefCell, path::PathBuf, rc::Rc};
+use std::{
+    cell::RefCell,
+    fmt,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 use transport::http::Url;
 
 /// Something that a connector uses with the means of its worker.
@@ -20,6 +26,8 @@ use transport::http::Url;
 pub enum Resource {
     /// A file, or a folder with all that is below it.
     Path(PathBuf),
+    /// A file that a running task has found, or is about to open. It needs the same as a path.
+    FoundFile(PathBuf),
     /// The file of a SQLite database. A team needs the feature `sqlite` for it.
     SqliteFile(PathBuf),
     /// A server, as `HOST:PORT`. An IPv6 address is in brackets.
@@ -38,7 +46,7 @@ pub enum Resource {
 }
 
 /// Decides whether a resource may be used.
-pub type Check = Rc<dyn Fn(Resource) -> Result<()>>;
+pub type Check = Arc<dyn Fn(Resource) -> Result<()> + Send + Sync>;
 
 thread_local! {
     static CHECK: RefCell<Option<Check>> = const { RefCell::new(None) };
@@ -67,6 +75,32 @@ pub fn require(resource: Resource) -> Result<()> {
 /// Requires a file or a folder.
 pub fn require_path(path: &str) -> Result<()> {
     require(Resource::Path(path.into()))
+}
+
+/// Judges the files that a task opens while it runs. A link may have appeared since its start, and
+/// a folder or a rotation leads to files that no setting names.
+#[derive(Clone)]
+pub struct FileCheck(Option<Check>);
+
+impl FileCheck {
+    /// Returns the check of the task that is being created.
+    pub fn current() -> Self {
+        Self(CHECK.with_borrow(Option::clone))
+    }
+
+    /// Fails if the connector may not use this file. It may block.
+    pub fn require(&self, path: &Path) -> Result<()> {
+        match &self.0 {
+            Some(check) => check(Resource::FoundFile(path.to_owned())),
+            None => Ok(()),
+        }
+    }
+}
+
+impl fmt::Debug for FileCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FileCheck").finish_non_exhaustive()
+    }
 }
 
 /// Requires a [`Resource::Feature`].
@@ -129,7 +163,7 @@ mod tests {
     fn a_check_applies_only_while_the_constructor_runs() {
         let refusal = |key: &str| {
             let settings = [(key.to_owned(), String::new())].into();
-            with_check(Rc::new(|_| Err(Error::new("no"))), || {
+            with_check(Arc::new(|_| Err(Error::new("no"))), || {
                 require_client_settings(&settings)
             })
             .err()

@@ -17,7 +17,6 @@ use std::{
     collections::BTreeSet,
     future::pending,
     path::Path,
-    rc::Rc,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -246,19 +245,27 @@ impl Guard {
         match resource {
             Resource::InputTopic(topic) => self.require(Operation::Read.on_topic(topic)),
             Resource::OutputTopic(topic) => self.require(Operation::Write.on_topic(topic)),
+            // A task may find millions of files, so they are not remembered.
+            Resource::FoundFile(path) => self.check_resource(&Resource::Path(path)),
             resource => {
-                // Whoever can write the worker's topics can name any owner, so that lifts no limit.
-                if let Some(worker) = &self.open_worker {
-                    worker.check(&resource)?;
+                self.check_resource(&resource)?;
+                if let Some(ownership) = &self.ownership {
+                    lock(&ownership.usage).resources.push(resource);
                 }
-
-                let Some(ownership) = &self.ownership else {
-                    return Ok(());
-                };
-                ownership.check_resource(&resource)?;
-                lock(&ownership.usage).resources.push(resource);
                 Ok(())
             }
+        }
+    }
+
+    fn check_resource(&self, resource: &Resource) -> Result<()> {
+        // Whoever can write the worker's topics can name any owner, so that lifts no limit.
+        if let Some(worker) = &self.open_worker {
+            worker.check(resource)?;
+        }
+
+        match &self.ownership {
+            Some(ownership) => ownership.check_resource(resource),
+            None => Ok(()),
         }
     }
 
@@ -269,7 +276,7 @@ impl Guard {
 
     fn as_check(&self) -> resources::Check {
         let guard = self.clone();
-        Rc::new(move |resource| guard.require_resource(resource))
+        Arc::new(move |resource| guard.require_resource(resource))
     }
 
     /// Returns the topics for which Write was required.

@@ -14,7 +14,7 @@ use crc_fast::{CrcAlgorithm::Crc32IsoHdlc, checksum};
 use std::{
     fs::{self, File},
     io::{self, ErrorKind},
-    path::Path,
+    path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
@@ -38,6 +38,8 @@ pub(super) struct Cursor {
     pub(super) unread_bytes: Option<u64>,
     /// Whether the file of an earlier position has vanished, with whatever was unread in it.
     pub(super) has_lost_file: bool,
+    /// The file that the last read has opened. The task must check it before it uses the lines.
+    pub(super) opened_path: Option<PathBuf>,
 }
 
 /// What the last read found behind its lines.
@@ -185,6 +187,7 @@ impl Cursor {
             *self = if is_continued {
                 Self {
                     open: None,
+                    opened_path: None,
                     state: State::More,
                     ..*self
                 }
@@ -228,7 +231,7 @@ impl Cursor {
             opened => Some(opened?),
         };
         let file = match named {
-            Some(file) if self.fits(&file)? => Some(file),
+            Some(file) if self.fits(&file)? => Some((file, PathBuf::from(name))),
             named => self.rotated(Path::new(name)).or_else(|| {
                 let file = named?;
                 let position = std::mem::take(self).position;
@@ -238,10 +241,13 @@ impl Cursor {
                     position,
                     "the file was replaced or cut, so it is read from its beginning"
                 );
-                Some(file)
+                Some((file, PathBuf::from(name)))
             }),
         };
+
+        let (file, path) = file.unzip();
         self.open = file.map(Arc::new);
+        self.opened_path = path;
         Ok(self.open.clone())
     }
 
@@ -254,7 +260,7 @@ impl Cursor {
     }
 
     /// Looks for the file under a name such as `app.log.1` or `app-2026-12-23.log`.
-    fn rotated(&self, path: &Path) -> Option<File> {
+    fn rotated(&self, path: &Path) -> Option<(File, PathBuf)> {
         self.fingerprint?;
         let folder = path
             .parent()
@@ -269,7 +275,7 @@ impl Cursor {
             let file = File::open(entry.path()).ok().filter(|file| self.fits(file).unwrap_or(false))?;
             tracing::warn!(file = %entry.path().display(), "the file was rotated; the rest of this one comes first, and then the one that \
                  has the name");
-            Some(file)
+            Some((file, entry.path()))
         })
     }
 }

@@ -6,17 +6,20 @@ use connect_api::{
     connector::{Durable, SinkReply, SinkTask, Step},
     payload::Parts,
     record::SinkRecord,
+    resources::FileCheck,
 };
 use std::{
     fmt::Write as _,
     fs::{File, OpenOptions},
     io::Write as _,
+    path::PathBuf,
     sync::Arc,
 };
 use tokio::task::spawn_blocking;
 
 pub(super) struct Task {
     name: Option<String>,
+    file_check: FileCheck,
     /// `None` until it is started, and for the standard output.
     file: Option<Arc<File>>,
 }
@@ -27,7 +30,11 @@ impl Task {
             .optional_string("file")
             .filter(|file| !file.is_empty())
             .map(str::to_owned);
-        Self { name, file: None }
+        Self {
+            name,
+            file_check: FileCheck::current(),
+            file: None,
+        }
     }
 
     /// Opens the file that has the name now.
@@ -35,7 +42,15 @@ impl Task {
         let Some(name) = &self.name else {
             return Ok(());
         };
-        let path = name.clone();
+        let failed =
+            |error: std::io::Error| Error::new(format!("cannot open {name}")).because(error);
+
+        // A link may have taken the place of the file.
+        let path = PathBuf::from(name);
+        let file_check = self.file_check.clone();
+        let checked = spawn_blocking(move || file_check.require(&path).map(|()| path));
+        let path = checked.await.map_err(|error| failed(error.into()))??;
+
         let old = self.file.clone();
         let open = spawn_blocking(move || {
             old.as_deref().map_or(Ok(()), sync)?;
@@ -46,8 +61,6 @@ impl Task {
                 .map(Arc::new)
         });
 
-        let failed =
-            |error: std::io::Error| Error::new(format!("cannot open {name}")).because(error);
         self.file = Some(
             open.await
                 .map_err(|error| failed(error.into()))?

@@ -13,6 +13,7 @@ use connect_api::{
     connector::{self, Finding, Step},
     progress::Progress,
     record::{Document, Record, SourceOffsets, SourcePartition, SourceRecord},
+    resources::FileCheck,
     status::WaitKind,
     transactions::ExactlyOnceSupport,
 };
@@ -102,6 +103,7 @@ enum Input {
 
 pub(super) struct Task {
     input: Input,
+    file_check: FileCheck,
     topic: Arc<str>,
     max_lines: usize,
     last_line_delay: Option<Duration>,
@@ -123,6 +125,7 @@ impl Task {
         let partition = Document::from([("filename".to_owned(), file.into())]);
         Ok(Self {
             input: file.map_or(Input::Standard, |file| Input::File(file.into())),
+            file_check: FileCheck::current(),
             topic: config.string("topic").into(),
             max_lines: usize::try_from(config.int("batch.size")).unwrap_or(1),
             last_line_delay: config.millis("last.line.delay.ms"),
@@ -145,6 +148,7 @@ impl Task {
         for _ in 0..MAX_EMPTY_READS {
             let input = self.input.clone();
             let place = self.place.clone();
+            let file_check = self.file_check.clone();
             let limits = Limits {
                 bytes: room.clamp(4 << 10, CHUNK),
                 lines: self.max_lines,
@@ -153,7 +157,7 @@ impl Task {
             };
             let line = self.line_count + 1;
             let read = spawn_blocking(move || match input {
-                Input::File(name) => place.read(&name, limits),
+                Input::File(name) => read_file(place, &name, limits, &file_check),
                 Input::Standard => read_standard_input(limits.charset, line),
             });
             let (place, found) = read
@@ -205,6 +209,20 @@ impl Task {
             offset,
         })
     }
+}
+
+/// Reads the next lines, unless a link or a rotation leads to a file that the connector may not use.
+fn read_file(
+    place: Cursor,
+    name: &str,
+    limits: Limits,
+    file_check: &FileCheck,
+) -> Result<(Cursor, Found)> {
+    let (mut place, found) = place.read(name, limits)?;
+    if let Some(path) = place.opened_path.take() {
+        file_check.require(&path)?;
+    }
+    Ok((place, found))
 }
 
 impl connector::SourceTask for Task {
@@ -304,7 +322,10 @@ fn read_standard_input(charset: Charset, number: u64) -> Result<(Cursor, Found)>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use connect_api::connector::SourceTask as _;
+    use connect_api::{
+        connector::SourceTask as _,
+        resources::{Resource, with_check},
+    };
     use std::{fs, path::Path};
 
     fn task(path: &Path, more: &[(&str, &str)]) -> Task {
@@ -339,6 +360,27 @@ mod tests {
                 );
             }
         }
+    }
+
+    /// Whoever may set offsets can make any file with a similar name look like the rotated one.
+    #[tokio::test]
+    async fn each_file_that_is_opened_is_checked() {
+        let folder = tempfile::tempdir().unwrap();
+        let forbidden = folder.path().join("server.properties");
+        fs::write(&forbidden, "password=1\n").unwrap();
+        let check = Arc::new(move |resource: Resource| {
+            if resource == Resource::FoundFile(forbidden.clone()) {
+                return Err(Error::new("not allowed"));
+            }
+            Ok(())
+        });
+
+        let mut task = with_check(check, || task(&folder.path().join("server.txt"), &[]));
+        let offset = Document::from([("fingerprint".to_owned(), 0_u64.into())]);
+        task.place = Cursor::from_offset(&offset);
+
+        let error = task.poll(ByteCount(1 << 20)).await.map(drop).unwrap_err();
+        assert!(error.to_string().contains("not allowed"), "{error}");
     }
 
     #[tokio::test]

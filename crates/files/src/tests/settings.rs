@@ -125,7 +125,7 @@ fn a_store_without_a_login_needs_the_role_of_the_worker() {
                 ("flush.size", "1"),
             ];
             let settings = settings(Path::new(""), &[&own, &common]);
-            let check = std::rc::Rc::new(|resource: Resource| match resource {
+            let check = std::sync::Arc::new(|resource: Resource| match resource {
                 Resource::CloudRole(role) => {
                     Err(connect_api::Error::new(format!("no role {role}")))
                 }

@@ -1,7 +1,12 @@
 use super::{Pairs, Source, plugin, settings};
-use connect_api::{conformance::check_source, record::SourceOffsets};
+use connect_api::{
+    conformance::check_source,
+    plugin::Task,
+    record::SourceOffsets,
+    resources::{Resource, with_check},
+};
 use serde_json::json;
-use std::{fs, io::Write, path::Path};
+use std::{fs, io::Write, path::Path, sync::Arc};
 use tempfile::{TempDir, tempdir};
 
 pub(super) const FS: Pairs<'_> = &[
@@ -70,6 +75,32 @@ async fn dropped_tasks_lose_nothing() {
 }
 
 #[tokio::test]
+async fn a_file_that_the_worker_refuses_is_named_and_not_read() {
+    let folder = folder(&[("a.csv", "n\n1\n"), ("private.csv", "n\n2\n")]);
+    let check = Arc::new(|resource: Resource| match resource {
+        Resource::FoundFile(path) if path.ends_with("private.csv") => {
+            Err(connect_api::Error::new("not allowed"))
+        }
+        _ => Ok(()),
+    });
+    let settings = settings(folder.path(), &[FS]);
+    let Task::Source(task) = with_check(check, || super::task("FsSource", &settings)) else {
+        panic!("FsSource is a source")
+    };
+    let mut source = Source {
+        task,
+        offsets: SourceOffsets::new(),
+        seen: Vec::new(),
+    };
+    source.task.start(&SourceOffsets::new()).await.unwrap();
+
+    source
+        .until(|it| !it.seen.is_empty() && it.status().contains("not allowed"))
+        .await;
+    assert_eq!(numbers(&source.seen), "1 ");
+}
+
+#[tokio::test]
 async fn a_line_that_is_being_written_waits() {
     let folder = folder(&[("a.csv", "n\n1\n2")]);
     let settings = settings(folder.path(), &[FS, &[("file.settle.ms", "3600000")]]);
@@ -117,7 +148,7 @@ async fn offsets_of_the_java_connector_go_on() {
     let offset = |name: &str, offset| {
         let partition = json!({"path": format!("file:{}/in/{name}", folder.path().display())});
         (
-            std::sync::Arc::new(serde_json::from_value(partition).unwrap()),
+            Arc::new(serde_json::from_value(partition).unwrap()),
             serde_json::from_value(offset).unwrap(),
         )
     };

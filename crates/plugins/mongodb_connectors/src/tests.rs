@@ -7,7 +7,7 @@ use connect_api::{
     record::document,
     resources::{Resource, with_check},
 };
-use std::rc::Rc;
+use std::sync::Arc;
 
 #[test]
 fn a_bad_connection_string_is_refused_without_its_password() {
@@ -46,7 +46,7 @@ fn a_team_needs_each_host_and_file() {
     };
 
     let is_allowed = |uri: &str| {
-        with_check(Rc::new(check), || {
+        with_check(Arc::new(check), || {
             Client::new(Uri::parse(uri)?, (None, None), (None, None))
         })
         .is_ok()
