@@ -13,6 +13,7 @@
 //! For `CREATE SOURCE`, `tables` takes the place of `reader` and `events`. `shape` classifies
 //! migrations for it, and for the warnings of `drift`, which `migrated` keeps.
 
+mod cascades;
 mod connector;
 mod database;
 mod drift;

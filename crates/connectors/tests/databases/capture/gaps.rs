@@ -522,6 +522,42 @@ async fn a_publication_of_all_tables_hides_no_replaced_or_unlogged_table() {
     capture.until_warning("unlogged tables").await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
+async fn a_cascade_that_the_log_lacks_is_a_loss() {
+    // MySQL logs its cascades from 9.6 on.
+    if setup::mysqld().is_some() {
+        return;
+    }
+
+    for (tables, statement) in [
+        ("NS.(shops|t)", "DELETE FROM shops"),
+        ("NS.(shops|t)", "UPDATE shops SET id = 2"),
+        ("NS.t", "DELETE FROM shops"),
+    ] {
+        let database = database(Which::Mariadb).await;
+        database
+            .run(
+                "CREATE TABLE shops (id int PRIMARY KEY, n int); CREATE TABLE t (id int PRIMARY \
+                 KEY, shop int, FOREIGN KEY (shop) REFERENCES shops (id) ON DELETE CASCADE ON \
+                 UPDATE CASCADE); INSERT INTO shops VALUES (1, 0); INSERT INTO t VALUES (1, 1)",
+            )
+            .await;
+        let settings = settings(&database, &[("table.include.list", tables)]);
+        let mut capture = Capture::new(&settings).await;
+        capture.until_line("t r 1,1").await;
+
+        // No child refers to this column.
+        database
+            .run("UPDATE shops SET n = 1; INSERT INTO t VALUES (2, 1)")
+            .await;
+        capture.until_line("t c 2,1").await;
+
+        database.run(statement).await;
+        capture.accept_loss(&settings, "may have cascaded").await;
+    }
+}
+
 /// Runs statements while the task is stopped. It then fails, or warns if the settings ask for that.
 /// Without a `reason`, it does neither.
 async fn check_divergence(database: &Database, more: &[(&str, &str)], cases: &[(&[&str], &str)]) {

@@ -52,7 +52,8 @@ pub(super) async fn note_migrations(
     Ok(())
 }
 
-async fn note_cascades(database: &mut dyn Database, settings: &Settings) -> Result<()> {
+/// Looks up the foreign keys that change captured tables.
+pub(super) async fn note_cascades(database: &mut dyn Database, settings: &Settings) -> Result<()> {
     let cascades = unless_refused(database.cascades().await, settings)?.unwrap_or_default();
     let unlogged = cascades.iter().filter(|it| !it.is_logged);
     let children =
@@ -60,10 +61,12 @@ async fn note_cascades(database: &mut dyn Database, settings: &Settings) -> Resu
     if !children.is_empty() {
         let tables = Vec::from_iter(children).join(", ");
         settings.report.warn(format!(
-            "the binary log lacks what foreign keys cascade into {tables:.2000}, so copies can be \
-             wrong; CREATE SOURCE tells when that happens, and REFRESH repairs it"
+            "the binary log lacks what foreign keys cascade into {tables:.2000}, so such a change \
+             is a loss; CREATE SOURCE follows cascades"
         ));
     }
+
+    *settings.report.cascades() = cascades;
     Ok(())
 }
 

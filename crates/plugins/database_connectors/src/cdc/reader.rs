@@ -2,6 +2,7 @@
 //! next one begins at the last offset.
 
 use super::{
+    cascades,
     database::{self, Change, Database, Entry, GAP, Operation, Review, rows},
     drift,
     events::Events,
@@ -200,6 +201,7 @@ impl Reader {
             self.review = self.database.review().await?;
             self.settings.report.set_findings(&self.review.findings);
             self.incremental.add_tables(&self.review.new_tables);
+            drift::note_cascades(&mut *self.database, &self.settings).await?;
             drift::note_migrations(&mut *self.database, &self.settings).await?;
             self.review_at =
                 Instant::now() + REVIEW_INTERVAL.max(began.elapsed() * REVIEW_PAUSE_FACTOR);
@@ -384,6 +386,10 @@ impl Reader {
 
     async fn change(&mut self, mut change: Change) -> Result<()> {
         change.fill_unchanged();
+        if let Some(table) = self.tables.get(&change.table) {
+            cascades::note_change(&self.settings, &table.description, &change);
+        }
+
         let Change {
             table: number,
             operation,

@@ -1,7 +1,7 @@
 //! Collects what the status of a task shows although the task goes on: warnings, and the number of
 //! dropped changes.
 
-use super::{migrated::Migrated, names::TableId, table_set::MAX_LISTED};
+use super::{migrated::Migrated, names::TableId, shape::Cascade, table_set::MAX_LISTED};
 use connect_api::{connector::Finding, progress::Progress};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -14,6 +14,7 @@ pub(super) struct Report {
     repairs: bool,
     state: Mutex<State>,
     migrated: Mutex<Migrated>,
+    cascades: Mutex<Vec<Cascade>>,
 }
 
 #[derive(Debug, Default)]
@@ -35,6 +36,7 @@ impl Report {
             repairs: false,
             state: Mutex::default(),
             migrated: Mutex::default(),
+            cascades: Mutex::default(),
         }
     }
 
@@ -116,6 +118,11 @@ impl Report {
 
     pub(super) fn migrated(&self) -> MutexGuard<'_, Migrated> {
         self.migrated.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the foreign keys that change the captured tables of a plain connector.
+    pub(super) fn cascades(&self) -> MutexGuard<'_, Vec<Cascade>> {
+        self.cascades.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn count_dropped(&self) {

@@ -5,6 +5,7 @@
 pub(crate) use super::table_map::Server;
 use super::{
     super::{
+        cascades,
         database::{Change, Entry, Operation},
         names::TableId,
         settings::{OnFailure, Settings},
@@ -64,6 +65,8 @@ struct Transaction {
     xid: Option<String>,
     /// By the log's numbers. `None` for a table that is not captured.
     tables: HashMap<u64, Option<u32>>,
+    /// Those that are not captured, and whose foreign keys change captured ones.
+    other_parents: HashMap<u64, TableId>,
 }
 
 /// The unread rows of an event.
@@ -592,7 +595,14 @@ impl Log {
         } else {
             self.number(&id)
         };
-        self.transaction.as_mut()?.tables.insert(logged, number);
+        let transaction = self.transaction.as_mut()?;
+        transaction.tables.insert(logged, number);
+        if number.is_none() && !transaction.is_left_out {
+            let cascades = self.settings.report.cascades();
+            if cascades.iter().any(|it| it.parent == id) {
+                transaction.other_parents.insert(logged, id.clone());
+            }
+        }
 
         let Some(number) =
             number.filter(|number| self.tables[*number as usize].described_by != input.0)
@@ -662,6 +672,8 @@ impl Log {
         const NO_TABLE: u64 = 0xff_ffff;
         /// `USE_SQL_FOREIGN_KEY_F`, which MySQL sets from 9.6 on unless InnoDB does the cascades.
         const LOGGED_CASCADES: u64 = 1 << 4;
+        /// The types of the events with deleted rows.
+        const DELETIONS: [u8; 4] = [25, 32, 168, 171];
 
         let logged = input.little(6)?;
         let flags = input.little(2)?;
@@ -673,7 +685,14 @@ impl Log {
             .copied()
             .or((logged == NO_TABLE).then_some(None))?;
 
+        let has_logged_cascades = !self.server.is_mariadb && flags & LOGGED_CASCADES != 0;
         let Some(table) = table else {
+            if DELETIONS.contains(&kind)
+                && !has_logged_cascades
+                && let Some(parent) = self.transaction.as_ref()?.other_parents.get(&logged)
+            {
+                cascades::note_deletion(&self.settings, parent);
+            }
             return Some(Ok(Entry::Nothing));
         };
         match kind {
@@ -713,7 +732,7 @@ impl Log {
             body: input.0.to_vec(),
             at: 0,
             id: (index, 0),
-            has_logged_cascades: !self.server.is_mariadb && flags & LOGGED_CASCADES != 0,
+            has_logged_cascades,
         });
         Some(Ok(Entry::Nothing))
     }

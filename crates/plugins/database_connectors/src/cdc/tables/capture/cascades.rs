@@ -15,6 +15,7 @@ use super::{
     within,
 };
 use crate::cdc::{
+    cascades::is_triggered,
     database::Change,
     field::Kind,
     names::TableId,
@@ -318,6 +319,10 @@ fn parent_change(
     before: &Row,
     after: Option<&Row>,
 ) -> Option<ParentChange> {
+    if !is_triggered(cascade, parent, before, after) {
+        return None;
+    }
+
     let place_of = |name: &String| {
         let place = parent.position(name)?;
         let has_labels = matches!(parent.columns[place].kind, Kind::Enum(_) | Kind::Set(_));
@@ -332,26 +337,10 @@ fn parent_change(
         places.as_ref()?.iter().map(value).collect()
     };
 
-    // No child refers to a NULL.
-    if places
-        .iter()
-        .flatten()
-        .any(|it| before.get(*it) == Some(&Raw::Null))
-    {
-        return None;
-    }
-    let Some(after) = after else {
-        return (cascade.on_delete != Reaction::Nothing)
-            .then(|| ParentChange::Deleted(values(before)));
-    };
-
-    let differs = |name: &String| {
-        parent
-            .position(name)
-            .is_none_or(|it| before.get(it) != after.get(it))
-    };
-    let acts = cascade.on_update != Reaction::Nothing && cascade.parent_columns.iter().any(differs);
-    acts.then(|| ParentChange::Updated(values(before).zip(values(after)).map(<[_; 2]>::from)))
+    Some(match after {
+        None => ParentChange::Deleted(values(before)),
+        Some(after) => ParentChange::Updated(values(before).zip(values(after)).map(<[_; 2]>::from)),
+    })
 }
 
 /// Returns the old values of the children, and the new ones if those move them to other keys.
