@@ -523,6 +523,23 @@ async fn a_publication_of_all_tables_hides_no_replaced_or_unlogged_table() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn an_unlogged_table_is_a_loss_that_needs_no_snapshot() {
+    let database = database(Which::Postgres).await;
+    let (capture, settings) = started(&database, &[]).await;
+    let offsets = capture.offsets.clone();
+    drop(capture);
+
+    database
+        .run("CREATE UNLOGGED TABLE fast (id int PRIMARY KEY); INSERT INTO t VALUES (2)")
+        .await;
+    let capture = Capture::start(&settings, &offsets).await;
+    let mut capture = capture.accept_loss(&settings, "`public.fast`").await;
+    let lines = capture.until_line("t c 2").await;
+    assert!(lines.iter().all(|it| !it.contains(" r ")), "{lines:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs MariaDB; run by cargo xtask interop databases"]
 async fn a_cascade_that_the_log_lacks_is_a_loss() {
     // MySQL logs its cascades from 9.6 on.

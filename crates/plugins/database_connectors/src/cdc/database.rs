@@ -126,6 +126,8 @@ pub(super) struct Review {
     pub(super) retained_bytes: Option<u64>,
     /// The tables that the log has only from now on, so that their rows must be read.
     pub(super) new_tables: Vec<TableId>,
+    /// The tables that the settings ask for, and that the log can never have.
+    pub(super) unlogged_tables: Vec<TableId>,
 }
 
 /// A transaction of PostgreSQL that has not ended.

@@ -14,7 +14,7 @@ use super::{
     snapshot::{Progress, Snapshot},
     table::{Table, size},
 };
-use connect_api::{Error, Result, progress, record::Document};
+use connect_api::{Error, Result, loss::AcceptedLosses, progress, record::Document};
 use futures_util::FutureExt;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -201,12 +201,43 @@ impl Reader {
             self.review = self.database.review().await?;
             self.settings.report.set_findings(&self.review.findings);
             self.incremental.add_tables(&self.review.new_tables);
+            if !self.review.unlogged_tables.is_empty() {
+                self.settings.report.warn(self.describe_unlogged_tables());
+            }
             drift::note_cascades(&mut *self.database, &self.settings).await?;
             drift::note_migrations(&mut *self.database, &self.settings).await?;
             self.review_at =
                 Instant::now() + REVIEW_INTERVAL.max(began.elapsed() * REVIEW_PAUSE_FACTOR);
         }
         Ok(())
+    }
+
+    /// Fails while the settings ask for an unlogged table, unless somebody has accepted that for it.
+    /// No snapshot would help, so this loss does not end the generation.
+    pub(super) fn check_unlogged_tables(&self, accepted: &AcceptedLosses) -> Result<()> {
+        if self.settings.tolerates_divergence {
+            return Ok(());
+        }
+
+        for table in &self.review.unlogged_tables {
+            let id = format!("unlogged-{table}");
+            if !accepted.contains(&id) {
+                let problem = self.describe_unlogged_tables();
+                let message =
+                    format!("{problem}. If that is accepted, the task goes on without `{table}`");
+                return Err(Error::loss(&id, message));
+            }
+        }
+        Ok(())
+    }
+
+    fn describe_unlogged_tables(&self) -> String {
+        let tables = &self.review.unlogged_tables;
+        let names = Vec::from_iter(tables.iter().map(|id| format!("`{id}`"))).join(", ");
+        format!(
+            "the changes of unlogged tables are not captured; exclude them, or set them LOGGED and \
+             take an incremental snapshot: {names:.500}"
+        )
     }
 
     /// Adds the next events. It waits for a while if there are none.

@@ -304,6 +304,8 @@ impl SourceTask for Task {
             let Phase::Reading { reader, .. } = &mut self.phase else {
                 return Ok(Vec::new());
             };
+            reader.check_unlogged_tables(&self.accepted)?;
+
             let ready = &mut reader.events.ready;
             if let Some(bad) = ready.pop_front_if(|event| event.failure.is_some()) {
                 return Err(Error::new(bad.failure.unwrap_or_default()).about(bad.record));

@@ -161,6 +161,7 @@ impl Mysql {
             lag_bytes: unread.map(|bytes| bytes.saturating_sub(position.pos)),
             retained_bytes: (!files.is_empty()).then(|| bytes_from(0)),
             new_tables: Vec::new(),
+            unlogged_tables: Vec::new(),
         })
     }
 }

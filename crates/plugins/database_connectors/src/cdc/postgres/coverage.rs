@@ -144,22 +144,16 @@ impl Postgres {
             .collect())
     }
 
-    async fn warn_of_unlogged(&mut self) -> Result<()> {
+    /// Returns the tables that the settings ask for, and whose changes PostgreSQL does not log.
+    async fn unlogged_tables(&mut self) -> Result<Vec<TableId>> {
         const TABLES: &str = "SELECT nspname, relname FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace n ON \
              n.oid = relnamespace WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY 1, 2";
         let mut unlogged = Vec::new();
         for [schema, name] in records(self, TABLES).await? {
             let id = TableId::new(&schema, &name);
-            unlogged.extend(self.settings.captures(&id).then(|| format!("`{id}`")));
+            unlogged.extend(self.settings.captures(&id).then_some(id));
         }
-        if !unlogged.is_empty() {
-            let tables = unlogged.join(", ");
-            self.settings.report.warn(format!(
-                "the changes of unlogged tables are not captured; exclude them, or set them \
-                 LOGGED and take an incremental snapshot: {tables:.500}"
-            ));
-        }
-        Ok(())
+        Ok(unlogged)
     }
 
     /// Adds captured partitioned tables themselves to a filtered publication, so that it has their
@@ -213,7 +207,6 @@ impl Postgres {
         self.publish_new_tables().await?;
         let missing = self.compare_publication().await?;
         self.compare_inventory().await?;
-        self.warn_of_unlogged().await?;
         let mut findings = self.check_tables().await?;
         if let Some(warning) = super::synchronous::standby_warning(self).await? {
             let message = format!("names a server that {warning}");
@@ -249,10 +242,10 @@ impl Postgres {
 
     pub(super) async fn review_all(&mut self, position: u64) -> Result<Review> {
         // A source compares the shapes of its tables instead.
-        let findings = if self.settings.source.is_none() {
-            self.review_coverage().await?
+        let (findings, unlogged_tables) = if self.settings.source.is_none() {
+            (self.review_coverage().await?, self.unlogged_tables().await?)
         } else {
-            Vec::new()
+            (Vec::new(), Vec::new())
         };
 
         let sql = format!(
@@ -267,6 +260,7 @@ impl Postgres {
         let end = self.end_of_log("flush").await?;
         Ok(Review {
             findings,
+            unlogged_tables,
             blocked_writes: self.blocked_writes().await?,
             lag_bytes: Some(end.saturating_sub(position)),
             retained_bytes: start.map(|lsn| end.saturating_sub(lsn)),
