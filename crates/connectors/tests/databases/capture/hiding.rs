@@ -79,15 +79,18 @@ async fn a_rename_between_two_tasks_is_noticed_although_the_rule_still_matches(w
     database
         .run("INSERT INTO p VALUES ('b', 'secret', 1)")
         .await;
-    let mut capture = Capture::start(&old, &offsets).await;
-    let error = capture.failure().await;
-    assert!(
-        error.to_string().contains("lost a hidden column"),
-        "{error}"
-    );
+    let mut edited = old.clone();
+    edited.insert("column.propagate.source.type".to_owned(), ".*".to_owned());
+    for settings in [&old, &edited] {
+        let error = Capture::start(settings, &offsets).await.failure().await;
+        assert!(
+            error.to_string().contains("lost a hidden column"),
+            "{error}"
+        );
+    }
 
     let both = settings(&database, &[("column.exclude.list", ".*.(ssn|tax)")]);
-    capture = Capture::start(&both, &offsets).await;
+    let mut capture = Capture::start(&both, &offsets).await;
     capture.until_line("p c b,1").await;
 }
 on_each_server!(a_rename_between_two_tasks_is_noticed_although_the_rule_still_matches);

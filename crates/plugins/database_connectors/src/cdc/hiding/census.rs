@@ -25,7 +25,7 @@ impl Counts {
 
 #[derive(Debug, Default)]
 pub(super) struct Census {
-    /// The hash of the settings for columns. Under other ones, the numbers say nothing.
+    /// The hash of the settings that hide columns. Under other ones, the numbers say nothing.
     rules: u64,
     /// By the hashes of the tables that have hidden columns.
     tables: BTreeMap<u64, Counts>,
@@ -37,9 +37,7 @@ type Stored = (u64, BTreeMap<u64, [(u16, u16); 2]>);
 
 impl Census {
     pub(super) fn new(settings: &Settings, offset: Option<&Document>) -> Self {
-        let rules = settings
-            .iter()
-            .filter(|(key, _)| key.starts_with("column."));
+        let rules = settings.iter().filter(|(key, _)| decides_hiding(key));
         let rules = serde_json::to_vec(&Vec::from_iter(rules)).unwrap_or_default();
         let rules = checksum(Crc64Nvme, &rules);
 
@@ -95,4 +93,9 @@ impl Census {
             offset.insert(KEY.to_owned(), text.as_str().into());
         }
     }
+}
+
+fn decides_hiding(setting: &str) -> bool {
+    const OTHERS: [&str; 2] = ["column.propagate.", "column.truncate."];
+    setting.starts_with("column.") && !OTHERS.iter().any(|it| setting.starts_with(it))
 }
