@@ -17,6 +17,7 @@ mod change_event;
 mod evolution;
 mod gate;
 mod group;
+mod lost_rows;
 mod plan;
 mod position;
 mod select;

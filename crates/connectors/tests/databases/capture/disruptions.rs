@@ -189,10 +189,9 @@ async fn check(
             which == Which::Postgres
                 && (reason.contains("is active for PID") || reason.contains("silent"))
         }
-        (Connector::Capture, Silence) | (Connector::Sink, Restore | Recreate) => {
-            outcome == Outcome::Complete
-        }
-        (Connector::Sink, _) | (Connector::Source, Silence) => {
+        (Connector::Capture, Silence) => outcome == Outcome::Complete,
+        (Connector::Sink, Silence | OtherCluster | RecreateTopic)
+        | (Connector::Source, Silence) => {
             matches!(outcome, Outcome::Stopped(_))
         }
         _ => matches!(outcome, Outcome::Loss(_)),
@@ -315,19 +314,47 @@ async fn a_silent_connection_is_noticed() {
     join_all(checks).await;
 }
 
-#[tokio::test]
-async fn a_sink_warns_if_the_row_of_its_last_commit_is_gone() {
+/// Writes two rows, runs a statement, and returns how the next write ends: in the same task if it
+/// is [`Running`], or else in the next one.
+async fn write_after(statement: &str, moment: Moment, more: &[(&str, &str)]) -> &'static str {
     let database = Database::new(Which::Sqlite).await;
     database.run("CREATE TABLE t (id int PRIMARY KEY)").await;
-    let settings = runner::settings(&database, &[("pk.mode", "record_value")]);
-    let mut committed = connect_api::loss::CommittedPosition::default();
-    for (id, warnings) in [(1, 0), (2, 0), (3, 1)] {
-        let mut sink = runner::sink(&settings).await;
-        let records = [runner::json("t", id, [("id", id.into())])];
-        sink.restore(&records[0].at, &committed);
-        sink.put(&records).await.unwrap();
-        assert_eq!(sink.progress().warnings.len(), warnings);
+    let settings = runner::settings(&database, &[&[("pk.mode", "record_value")], more].concat());
+    let records = [1, 2, 3].map(|id| runner::json("t", id, [("id", id.into())]));
+    let mut sink = runner::sink(&settings).await;
+    sink.put(&records[..2]).await.unwrap();
+
+    database.run(statement).await;
+    if moment == Stopped {
+        let mut committed = connect_api::loss::CommittedPosition::default();
         committed.bookmark = sink.bookmark(&records[0].at);
-        database.run("DELETE FROM t WHERE id = 2").await;
+        sink = runner::sink(&settings).await;
+        sink.restore(&records[0].at, &committed);
+    }
+
+    match sink.put(&records[2..]).await {
+        Err(error) => {
+            assert!(error.loss_id().is_some(), "{error}");
+            "loss"
+        }
+        Ok(_) if sink.progress().warnings.is_empty() => "written",
+        Ok(_) => "warning",
+    }
+}
+
+#[tokio::test]
+async fn a_sink_stops_if_its_table_has_lost_rows() {
+    const QUEUE: &[(&str, &str)] = &[("mainstem.fail.on.restore", "false")];
+    for (statement, moment, more, expected) in [
+        ("DELETE FROM t WHERE id = 1", Stopped, &[][..], "written"),
+        ("DELETE FROM t WHERE id = 2", Running, &[], "written"),
+        ("DELETE FROM t WHERE id = 2", Stopped, &[], "loss"),
+        ("DELETE FROM t", Running, &[], "loss"),
+        ("DROP TABLE t", Running, &[], "loss"),
+        ("DELETE FROM t", Running, QUEUE, "written"),
+        ("DELETE FROM t", Stopped, QUEUE, "warning"),
+    ] {
+        let outcome = write_after(statement, moment, more).await;
+        assert_eq!(outcome, expected, "{statement} while {moment:?}");
     }
 }

@@ -9,6 +9,7 @@ use super::{
     change_event::ChangeEvent,
     evolution::Evolution,
     group::{Group, append},
+    lost_rows::{self, Occasion, Verdict},
     plan::{Coordinates, InsertMode, KeyMode, Reason, Row, Tables},
     settings::{Sink, Vendor},
     source::{explain, finding},
@@ -31,7 +32,7 @@ use connect_api::{
     Error,
     config_def::{Config, Settings, tolerates_errors},
     connector::{Connector, Finding, SinkReply, SinkTask, Step},
-    loss::CommittedPosition,
+    loss::{AcceptedLosses, CommittedPosition},
     payload::Parts,
     progress::Progress,
     record::SinkRecord,
@@ -188,6 +189,9 @@ pub(crate) struct Task {
     /// The last row of each partition that has ended a transaction. They are looked up with each
     /// new connection.
     last_rows: HashMap<TopicPartition, StoredRow>,
+    /// The partition of the last record that was written. Its row is looked up before each write.
+    last_partition: Option<TopicPartition>,
+    accepted: AcceptedLosses,
     /// With `pk.mode=kafka`: how many more of each partition's first records are compared with the
     /// rows of their offsets.
     comparisons: HashMap<TopicPartition, u32>,
@@ -208,6 +212,7 @@ struct Plan<'a> {
 enum Failure {
     Database(DatabaseError),
     Settings(String),
+    Loss(Error),
 }
 
 impl From<DatabaseError> for Failure {
@@ -231,6 +236,8 @@ impl Task {
             refused: HashMap::new(),
             skipping: BTreeSet::new(),
             last_rows: HashMap::new(),
+            last_partition: None,
+            accepted: AcceptedLosses::default(),
             comparisons: HashMap::new(),
             progress: Progress::default(),
         })
@@ -239,16 +246,58 @@ impl Task {
     async fn connect(&mut self) -> Result<Box<dyn Database>, Failure> {
         let mut database =
             driver::connect(&self.settings.access.address, self.settings.auto_create).await?;
-        let mut tables = Vec::new();
-        for row in self.last_rows.values() {
-            if row.compare(&mut *database, &[]).await? == Comparison::Missing {
-                tables.push(row.table.clone());
+        self.check_last_rows(&mut *database).await?;
+        Ok(database)
+    }
+
+    /// Whether the table of the last write has lost its rows since.
+    async fn has_lost_last_row(&mut self, database: &mut dyn Database) -> Result<bool, Failure> {
+        let last = self.last_partition.as_ref();
+        let Some(row) = last.and_then(|at| self.last_rows.get(at)) else {
+            return Ok(false);
+        };
+        let verdict = lost_rows::look_for(row, Occasion::NextWrite, &self.settings, database);
+        Ok(verdict.await? == Verdict::Lost)
+    }
+
+    /// Looks for the last row of each partition, as a new task would, and reports those that are
+    /// gone. One decision covers them all.
+    async fn check_last_rows(&mut self, database: &mut dyn Database) -> Result<(), Failure> {
+        let mut gone = Vec::new();
+        for (at, row) in &self.last_rows {
+            let verdict =
+                lost_rows::look_for(row, Occasion::NewConnection, &self.settings, database).await?;
+            if verdict != Verdict::Kept {
+                gone.push((at.clone(), verdict));
             }
         }
-        tables
-            .iter()
-            .for_each(|table| self.warn_of_lost_rows(table));
-        Ok(database)
+
+        let lost = gone.iter().filter(|(_, verdict)| *verdict == Verdict::Lost);
+        let lost = Vec::from_iter(lost.map(|(at, _)| &self.last_rows[at]));
+        if let Some(first) = lost.first() {
+            let hash = lost.iter().map(|it| it.hash()).fold(0, u64::wrapping_add);
+            self.check_loss(&format!("rows {hash:x}"), &first.table)?;
+        }
+
+        for (at, _) in gone {
+            let row = self.last_rows.remove(&at).expect("it was just looked for");
+            self.warn_of_lost_rows(&row.table);
+        }
+        Ok(())
+    }
+
+    /// Fails because a table has lost rows, unless that is accepted or the settings allow it.
+    fn check_loss(&self, id: &str, table: &TableName) -> Result<(), Failure> {
+        if !self.settings.fails_on_restore {
+            return Ok(());
+        }
+
+        let message = format!(
+            "rows that were written to `{table}` are gone, as if it was dropped, emptied or \
+             restored. Reset the offsets to write them again. If the loss is accepted, the sink \
+             goes on without them; with mainstem.fail.on.restore=false it always does"
+        );
+        self.accepted.check(id, &message).map_err(Failure::Loss)
     }
 
     fn warn(&mut self, message: String) {
@@ -259,7 +308,6 @@ impl Task {
         }
     }
 
-    /// Others may delete rows, so this does not fail the task.
     fn warn_of_lost_rows(&mut self, table: &TableName) {
         self.warn(format!(
             "rows that were written to `{table}` are gone; if it was restored or dropped, reset \
@@ -325,7 +373,12 @@ impl Task {
 
     async fn write(&mut self, records: &[SinkRecord]) -> Result<SinkReply, Failure> {
         let mut database = match self.database.take() {
-            Some(database) => database,
+            Some(mut database) => {
+                if self.settings.fails_on_restore && self.has_lost_last_row(&mut *database).await? {
+                    self.check_last_rows(&mut *database).await?;
+                }
+                database
+            }
             None => self.connect().await?,
         };
         let is_new = |record: &&SinkRecord| {
@@ -421,8 +474,9 @@ impl Task {
                     for run in part.chunk_by(|a, b| a.at == b.at) {
                         self.last_rows.remove(&run[0].at);
                     }
+                    self.last_partition = part.last().map(|record| record.at.clone());
                     self.last_rows
-                        .extend(part.last().map(|record| record.at.clone()).zip(last_row));
+                        .extend(self.last_partition.clone().zip(last_row));
                     self.progress.dropped_records += skipped;
                     refused
                 }
@@ -432,7 +486,10 @@ impl Task {
                 {
                     changes += 1;
                     if let (ErrorClass::NoTable, [(table, _)]) = (error.class, &tables[..]) {
-                        self.warn_of_lost_rows(&(*table).clone());
+                        let table = (*table).clone();
+                        let id = format!("{table} before {} {}", part[0].at, part[0].offset);
+                        self.check_loss(&id, &table)?;
+                        self.warn_of_lost_rows(&table);
                     }
                     compared.clear();
                     self.tables.clear();
@@ -826,6 +883,10 @@ impl Task {
 }
 
 impl SinkTask for Task {
+    fn accept_losses(&mut self, accepted: &AcceptedLosses) {
+        self.accepted = accepted.clone();
+    }
+
     fn progress(&self) -> Progress {
         self.progress.clone()
     }
@@ -880,6 +941,7 @@ impl SinkTask for Task {
                     return Ok(reply);
                 }
                 Err(Failure::Settings(message)) => return Err(Error::new(message)),
+                Err(Failure::Loss(loss)) => return Err(loss),
                 Err(Failure::Database(error)) => error,
             };
 

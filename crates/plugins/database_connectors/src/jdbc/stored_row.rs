@@ -10,6 +10,7 @@ use crate::database::{
     driver::{Database, Error, ErrorClass, Statement},
     names::{Quoting, TableName},
 };
+use crc_fast::{CrcAlgorithm::Crc64Nvme, checksum};
 use serde_json::{Value as Json, json};
 
 pub(crate) struct StoredRow {
@@ -122,6 +123,13 @@ impl StoredRow {
             },
             &key,
         )
+    }
+
+    /// Tells rows apart without showing their keys.
+    pub(crate) fn hash(&self) -> u64 {
+        let key = Vec::from_iter(self.select.parameters.iter().map(Cell::to_string));
+        let text = format!("{} {key:?}", self.table);
+        checksum(Crc64Nvme, text.as_bytes())
     }
 
     /// `has_text` says whether the column of a value stores plain text.

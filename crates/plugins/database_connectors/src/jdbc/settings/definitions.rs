@@ -369,6 +369,12 @@ pub(super) fn sink_keys() -> ConfigDef {
         )
         .importance(Low),
         flag(
+            "mainstem.fail.on.restore",
+            true,
+            "Whether it is a loss if the table was dropped, emptied or restored. Otherwise it is a \
+             warning. Turn it off if others take the rows out of the table, as from a queue.",
+        ),
+        flag(
             "delete.enabled",
             false,
             "Deletes the row of a record without a value. Needs pk.mode=record_key.",

@@ -17,6 +17,8 @@ pub(crate) struct Sink {
     pub(crate) batch_rows: usize,
     /// `use.reduction.buffer`
     pub(crate) reduces_upserts: bool,
+    /// Whether it is a loss if a table has lost rows that the sink has written.
+    pub(crate) fails_on_restore: bool,
     pub(crate) retries: u32,
     pub(crate) retry_backoff: Duration,
 }
@@ -103,6 +105,9 @@ impl Sink {
             auto_evolve: config.boolean("auto.evolve"),
             batch_rows: config.count("batch.size"),
             reduces_upserts: config.boolean("use.reduction.buffer"),
+            // SQL promises only to deliver each event, and its readers may remove it.
+            fails_on_restore: config.boolean("mainstem.fail.on.restore")
+                && !config.settings().contains_key(EVENT_TARGET),
             retries: u32::try_from(config.int("max.retries")).unwrap_or(0),
             retry_backoff: config.millis("retry.backoff.ms").unwrap_or_default(),
             access,
