@@ -2,16 +2,12 @@
 //! project.
 
 use super::disruptions;
-use super::support::{
-    assert_rejected, findings, numbered, partition, read_with_google, records, task, with,
-};
+use super::support::{assert_rejected, findings, numbered, read_with_google, records, task, with};
 use connect::{
     config_def::Settings,
     conformance::{
         Disruption, Relay, SinkSystem, System, check_sink_exactly_once, check_sink_nulls,
     },
-    connector::SinkTask,
-    loss::CommittedPosition,
     record::Record,
 };
 use connectors::firebase::firestore_sink;
@@ -292,44 +288,32 @@ impl SinkSystem for Project {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Firestore's emulator; run by cargo xtask interop cloud"]
-async fn all_new_records_are_written_after_a_disruption() {
+async fn a_database_that_has_gone_back_stops_the_sink() {
     let start = async || Project {
         name: format!("p{}", rand::random::<u32>()),
         relay: Relay::start(host().parse().unwrap()).await,
     };
-    disruptions::check(firestore_sink(), start, &[Disruption::Silence]).await;
+    let stops = [
+        Disruption::Restore,
+        Disruption::Recreate,
+        Disruption::Silence,
+    ];
+    disruptions::check(firestore_sink(), start, &stops).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Firestore's emulator; run by cargo xtask interop cloud"]
-async fn a_database_that_has_gone_back_is_a_warning() {
-    let mut project = Project {
-        name: "back".to_owned(),
-        relay: Relay::start(host().parse().unwrap()).await,
-    };
-    let settings = project.settings();
+async fn a_task_that_was_replaced_reports_no_loss() {
+    let settings = settings("replaced");
     let batch = records(0, &[(json!("k"), json!({"n": 1}))]);
-    let resume = async |task: &mut dyn SinkTask| {
-        let mut committed = CommittedPosition::default();
-        committed.bookmark = task.bookmark(&partition());
-        task.revoked(&[partition()]).await.unwrap();
-        task.restore(&partition(), &committed);
-        task.assigned(&[partition()]).await.unwrap();
-    };
-    let mut running = task(&firestore_sink(), &settings).await;
-    running.put(&batch).await.unwrap();
-    resume(&mut *running).await;
-    assert!(running.progress().warnings.is_empty());
-    project.disrupt(Disruption::Recreate).await;
-    running.put(&batch).await.unwrap();
-    assert!(running.progress().warnings[0].contains("emptied"));
+    let mut old = task(&firestore_sink(), &settings).await;
+    old.put(&batch).await.unwrap();
 
-    let mut stopped = task(&firestore_sink(), &settings).await;
-    stopped.put(&batch).await.unwrap();
-    // A task without a commit puts the position document back to its first revision.
+    // Without a commit, the successor puts the position document back to its first revision.
     task(&firestore_sink(), &settings).await;
-    resume(&mut *stopped).await;
-    assert!(stopped.progress().warnings[0].contains("restored"));
+    let error = old.put(&batch).await.unwrap_err();
+    assert!(error.to_string().contains("another task"), "{error}");
+    assert!(error.loss_id().is_none());
 }
 
 #[tokio::test(flavor = "multi_thread")]

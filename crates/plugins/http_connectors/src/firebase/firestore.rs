@@ -6,7 +6,7 @@
 //!
 //! The position is not used to skip records. A reset of the offsets, or a topic that was created
 //! again, would then lose them. Its revision is also committed to Kafka. A lower one in Firestore
-//! shows that the database was restored or emptied.
+//! shows that the database was restored or emptied, which is a loss.
 
 use super::{
     credentials::Session,
@@ -18,7 +18,7 @@ use connect_api::{
     Error, Result,
     config_def::{Config, Settings},
     connector::{Connector, Finding, Offsets, SinkReply, SinkTask, Step},
-    loss::CommittedPosition,
+    loss::{AcceptedLosses, CommittedPosition},
     payload::Parts,
     progress::Progress,
     record::SinkRecord,
@@ -34,6 +34,8 @@ const MAX_WRITES: usize = 400;
 /// A commit takes no further record beyond this size. Firestore allows 10 MiB, and its emulator 4.
 const MAX_COMMIT_BYTES: usize = 2 << 20;
 
+const WENT_BACK: &str = "Firestore was restored or emptied, and may lack documents";
+
 pub(super) struct Task {
     settings: Settings,
     session: Session,
@@ -46,6 +48,7 @@ pub(super) struct Task {
     fences: BTreeMap<TopicPartition, String>,
     /// How often each position document is known to have been written.
     revisions: BTreeMap<TopicPartition, u64>,
+    accepted: AcceptedLosses,
     progress: Progress,
 }
 
@@ -91,6 +94,7 @@ impl Task {
             writer,
             fences: BTreeMap::new(),
             revisions: BTreeMap::new(),
+            accepted: AcceptedLosses::default(),
             progress: Progress::default(),
         })
     }
@@ -141,51 +145,66 @@ impl Task {
         Ok(response)
     }
 
-    /// Takes a partition over from whichever task had it.
-    async fn fence(&mut self, at: &TopicPartition) -> Result<()> {
-        self.fences.remove(at);
-        // An account that may only write goes without this check.
-        if self.revisions.contains_key(at)
-            && let Err(error) = self.read_position(at).await
-        {
-            if error.is_retriable() {
-                return Err(error);
-            }
-            tracing::warn!(partition = %at, %error, "cannot read a position document");
-            self.warn(
-                "a restore of Firestore may go unnoticed; give the account the right to read \
-                 firestore.positions.collection",
-            );
-        }
+    /// Takes partitions over from whichever task had them.
+    async fn fence(&mut self, partitions: &[TopicPartition]) -> Result<()> {
+        self.fences.retain(|at, _| !partitions.contains(at));
+        self.check_revisions(partitions).await?;
 
-        let response = self.commit(at, None, &[]).await?;
-        if response.status.is_success() {
-            Ok(())
-        } else {
-            Err(failure(&response))
+        for at in partitions {
+            let response = self.commit(at, None, &[]).await?;
+            if !response.status.is_success() {
+                return Err(failure(&response));
+            }
         }
+        Ok(())
     }
 
-    /// Reads a position document, and warns if it is older than the last one that was written.
-    async fn read_position(&mut self, at: &TopicPartition) -> Result<Response> {
+    /// Fails if position documents are older than the last commit says. One decision covers all.
+    async fn check_revisions(&mut self, partitions: &[TopicPartition]) -> Result<()> {
+        let mut outdated = Vec::new();
+        for at in partitions {
+            let Some(&known) = self.revisions.get(at) else {
+                continue;
+            };
+            match self.read_position(at).await {
+                Ok(document) if revision(&document) < known => {
+                    outdated.push(format!("{at} revision {known}"));
+                }
+                Ok(_) => {}
+                Err(error) if error.is_retriable() => return Err(error),
+                // An account that may only write goes without this check.
+                Err(error) => {
+                    tracing::warn!(partition = %at, %error, "cannot read a position document");
+                    self.warn(
+                        "a restore of Firestore may go unnoticed; give the account the right to \
+                         read firestore.positions.collection",
+                    );
+                }
+            }
+        }
+
+        if outdated.is_empty() {
+            return Ok(());
+        }
+        outdated.cold_sort();
+        let message = format!(
+            "{WENT_BACK}. Reset the connector's offsets to write them again. If the loss is \
+             accepted, the sink goes on without them"
+        );
+        self.accepted.check(&outdated.join(", "), &message)
+    }
+
+    /// Returns a position document, or null if there is none.
+    async fn read_position(&mut self, at: &TopicPartition) -> Result<Value> {
         let response = self
             .session
             .send(Method::GET, &path(&self.position_name(at)), String::new())
             .await?;
-        let document = service::body(&response);
-        let revision = document["fields"]["revision"]["integerValue"]
-            .as_str()
-            .and_then(|text| text.parse::<u64>().ok());
-        if !response.status.is_success() && response.status != StatusCode::NOT_FOUND {
-            return Err(failure(&response));
+        match response.status {
+            StatusCode::NOT_FOUND => Ok(Value::Null),
+            status if status.is_success() => Ok(service::body(&response)),
+            _ => Err(failure(&response)),
         }
-        if revision.as_ref() < self.revisions.get(at) {
-            self.warn(
-                "Firestore was restored or emptied, and may lack documents; reset the \
-                 connector's offsets to write them again",
-            );
-        }
-        Ok(response)
     }
 
     fn warn(&mut self, warning: &str) {
@@ -198,9 +217,16 @@ impl Task {
     /// Finds out why a position document has changed. A commit whose response was lost is the
     /// task's own change.
     async fn recover(&mut self, at: &TopicPartition) -> Result<()> {
-        let response = self.read_position(at).await?;
-        let document = service::body(&response);
+        let document = self.read_position(at).await?;
         let is_own = document["fields"]["writer"]["stringValue"] == self.writer.as_str();
+
+        // The next task reports the loss, for all partitions at once. A successor's revision can be
+        // lower too, because it goes on at the last commit.
+        let is_outdated = self.revisions.get(at) > Some(&revision(&document));
+        if document.is_null() || is_own && is_outdated {
+            return Err(Error::new(WENT_BACK));
+        }
+
         match document["updateTime"].as_str() {
             Some(time) if is_own && self.fences.get(at).is_none_or(|known| known != time) => {
                 self.fences.insert(at.clone(), time.to_owned());
@@ -213,8 +239,9 @@ impl Task {
                 "another task writes {at} to Firestore now; if this one was not replaced, two \
                  connectors have the same name"
             ))),
-            None if response.status == StatusCode::NOT_FOUND => self.fence(at).await,
-            None => Err(failure(&response)),
+            None => Err(Error::new(
+                "firestore.url does not answer as Firestore does",
+            )),
         }
     }
 
@@ -230,7 +257,7 @@ impl Task {
         while let Some(first) = writes.first() {
             let at = &records[first.index].at;
             if !self.fences.contains_key(at) {
-                self.fence(at).await?;
+                self.fence(std::slice::from_ref(at)).await?;
             }
 
             let count = service::leading(
@@ -260,6 +287,10 @@ impl Task {
 }
 
 impl SinkTask for Task {
+    fn accept_losses(&mut self, accepted: &AcceptedLosses) {
+        self.accepted = accepted.clone();
+    }
+
     fn progress(&self) -> Progress {
         self.progress.clone()
     }
@@ -284,12 +315,10 @@ impl SinkTask for Task {
 
     fn assigned<'a>(&'a mut self, partitions: &'a [TopicPartition]) -> Step<'a, Result<Offsets>> {
         Box::pin(async move {
-            for at in partitions {
-                match self.fence(at).await {
-                    // `put` tries again, and an outage then shows in the status.
-                    Err(error) if error.is_retriable() => break,
-                    fenced => fenced?,
-                }
+            match self.fence(partitions).await {
+                // `put` tries again, and an outage then shows in the status.
+                Err(error) if error.is_retriable() => {}
+                fenced => fenced?,
             }
             Ok(Offsets::new())
         })
@@ -354,6 +383,12 @@ impl Connector for Task {
             .into_iter()
             .collect()
     }
+}
+
+/// Returns how often a position document was written.
+fn revision(document: &Value) -> u64 {
+    let text = document["fields"]["revision"]["integerValue"].as_str();
+    text.and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
 /// Returns the path of a collection in a setting.
