@@ -302,6 +302,12 @@ pub trait SinkTask: Send {
         let _ = (topic, identity);
     }
 
+    /// Tells, after [`SinkTask::identify_topic`], how often the topic's cluster was restored from a
+    /// backup. Each restore gives offsets out again, although the ids stay.
+    fn count_restores(&mut self, topic: &str, restores: i32) {
+        let _ = (topic, restores);
+    }
+
     /// Offers the fingerprints of the records of the next `put`, in their order. A task that keeps
     /// offsets in the other system stores that of its last record beside each offset.
     fn identify_records(&mut self, fingerprints: &mut dyn Iterator<Item = Fingerprint>) {

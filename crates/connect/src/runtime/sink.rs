@@ -666,6 +666,8 @@ impl Sink {
             self.context.guard.require_subscribed(&of_topic[0].topic)?;
             let identity = self.logs.identify(&of_topic[0].topic).await?;
             self.task.identify_topic(&of_topic[0].topic, &identity);
+            let restores = self.logs.cluster_restores(&of_topic[0].topic);
+            self.task.count_restores(&of_topic[0].topic, restores);
         }
 
         Box::pin(self.compare_stored_topics()).await?;

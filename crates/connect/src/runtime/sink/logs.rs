@@ -11,6 +11,7 @@ use client::{
     Cluster, Metadata, OnUnknownTopic, TopicId, TopicPartition,
     admin::CommittedOffset,
     consumer::{OnOutOfRange, Position},
+    restores::{cluster_restores_between, highest_epoch},
 };
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc};
@@ -84,6 +85,13 @@ impl Logs {
             .topics
             .get(topic)
             .map_or(0, |topic| topic.partitions.len())
+    }
+
+    /// Returns how often the cluster was restored from a backup that had this topic.
+    pub(super) fn cluster_restores(&self, topic: &str) -> i32 {
+        let metadata = self.cluster.metadata();
+        let epoch = metadata.topics.get(topic).map_or(0, |it| highest_epoch(it));
+        cluster_restores_between(0, epoch)
     }
 
     pub(super) fn identity(&self, topic: &str) -> TopicIdentity {

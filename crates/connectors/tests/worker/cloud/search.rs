@@ -213,6 +213,30 @@ async fn versions_of_a_lost_log_end_are_a_loss_and_then_give_way() {
 }
 
 #[tokio::test]
+async fn versions_from_before_a_restore_of_kafka_are_a_loss() {
+    let (index, settings) = Index::start(&[]).await;
+    let identity = TopicIdentity {
+        cluster_id: None,
+        topic_id: Some("id".to_owned()),
+    };
+    let write = async |offset, restores, accepted: &AcceptedLosses| {
+        let mut task = task(&sink(), &settings).await;
+        task.accept_losses(accepted);
+        task.identify_topic("orders", &identity);
+        task.count_restores("orders", restores);
+        let batch = records(offset, &[(json!("a"), json!({"n": offset}))]);
+        task.put(&batch).await.map(drop)
+    };
+
+    let mut accepted = AcceptedLosses::default();
+    write(9, 0, &accepted).await.unwrap();
+    let error = write(3, 1, &accepted).await.unwrap_err();
+    accepted.insert(error.loss_id().unwrap());
+    write(3, 1, &accepted).await.unwrap();
+    assert_eq!(index.lock().unwrap().documents["a"].1, json!({"n": 3}));
+}
+
+#[tokio::test]
 async fn an_index_that_was_created_again_or_restored_is_a_warning() {
     let (index, settings) = Index::start(&[]).await;
     let mut committed = CommittedPosition::default();

@@ -400,8 +400,8 @@ impl Task {
                  after a restart, but if keys repeat, set key.ignore=true"
             } else {
                 "the index already has these versions or higher ones; that is right after a \
-                 restart, but if keys have moved to another partition or Kafka was restored from \
-                 a backup, write to a new index"
+                 restart, but if keys have moved to another partition or Kafka's folder was \
+                 restored from a backup, write to a new index"
             };
             tracing::warn!(records = superseded.len(), partition = %first.at, offset = first.offset, "{message}");
             self.show(format!(
@@ -426,6 +426,15 @@ impl SinkTask for Task {
         self.topic_ids
             .extend(identity.topic_id.clone().map(|id| (topic.to_owned(), id)));
         self.prepared.retain(|(_, known), _| **known != *topic);
+    }
+
+    fn count_restores(&mut self, topic: &str, restores: i32) {
+        // To the index, a restored topic is another one of the same name.
+        if restores > 0
+            && let Some(id) = self.topic_ids.get_mut(topic)
+        {
+            *id = format!("{id}.{restores}");
+        }
     }
 
     fn restore(&mut self, at: &TopicPartition, committed: &CommittedPosition) {
