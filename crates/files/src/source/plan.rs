@@ -251,8 +251,13 @@ impl Plan {
         }
     }
 
-    /// Returns where a file goes, or `None` if it is not to be read.
-    pub(super) fn route(&self, root: &Location, entry: &Entry) -> Option<Route> {
+    /// Returns where a file goes, or `None` if it is not to be read. Fails if a pattern needs too
+    /// much backtracking for its name.
+    pub(super) fn route(
+        &self,
+        root: &Location,
+        entry: &Entry,
+    ) -> std::result::Result<Option<Route>, java::Error> {
         let name = entry.name();
         let relative = root.relative(&entry.path).unwrap_or_default();
         let is_hidden = |part: &str| {
@@ -268,30 +273,22 @@ impl Plan {
             || is_moved(&self.cleanup)
             || is_moved(&self.error_cleanup)
         {
-            return None;
+            return Ok(None);
         }
 
-        let matches =
-            |pattern: &AnchoredPattern, text: &str| pattern.matches(text).unwrap_or(false);
         let topic = match &self.selection {
-            Selection::Containing(pattern, topic) => pattern.find(name).ok()?.map(|_| topic)?,
-            Selection::Matching(pattern, marker, topic) => (matches(pattern, name)
-                && (marker.is_empty() || !name.ends_with(marker)))
-            .then_some(topic)?,
-            Selection::Topics(topics) => {
-                &topics
-                    .iter()
-                    .find(|(_, pattern)| {
-                        matches(pattern, &entry.path[1..]) || matches(pattern, name)
-                    })?
-                    .0
+            Selection::Containing(pattern, topic) => pattern.find(name)?.map(|_| topic),
+            Selection::Matching(pattern, marker, topic) => {
+                let is_marker = !marker.is_empty() && name.ends_with(marker);
+                (pattern.matches(name)? && !is_marker).then_some(topic)
             }
-            Selection::Backup(delimiter) => return backup(relative, name, delimiter),
+            Selection::Topics(topics) => first_topic(topics, &entry.path[1..], name)?,
+            Selection::Backup(delimiter) => return Ok(backup(relative, name, delimiter)),
         };
-        Some(Route {
+        Ok(topic.map(|topic| Route {
             topic: topic.clone(),
             origin: None,
-        })
+        }))
     }
 
     pub(super) fn format_of(&self, input: &Input) -> std::result::Result<&ReadFormat, Fault> {
@@ -348,6 +345,20 @@ impl Plan {
         }
         Ok(())
     }
+}
+
+/// Returns the first topic whose pattern matches the path or the name of a file.
+fn first_topic<'a>(
+    topics: &'a [(Arc<str>, AnchoredPattern)],
+    path: &str,
+    name: &str,
+) -> std::result::Result<Option<&'a Arc<str>>, java::Error> {
+    for (topic, pattern) in topics {
+        if pattern.matches(path)? || pattern.matches(name)? {
+            return Ok(Some(topic));
+        }
+    }
+    Ok(None)
 }
 
 /// Parses `TOPIC/…/TOPIC+PARTITION+OFFSET[+OFFSET].EXTENSION`. The first topic is the one behind

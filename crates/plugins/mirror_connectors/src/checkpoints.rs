@@ -135,6 +135,8 @@ impl Task {
         clients: &mut Clients,
     ) -> Result<Vec<(String, TopicPartition, Checkpoint)>> {
         let mut groups = list_groups(&clients.source, "source").await?;
+        self.groups
+            .check(groups.iter().map(|group| group.group_id.as_str()))?;
         groups.retain(|group| {
             group.group_type != Some(GroupType::Share) && self.groups.allows(&group.group_id)
         });

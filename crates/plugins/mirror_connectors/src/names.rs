@@ -1,7 +1,7 @@
 //! Pure: which topics and groups are copied, and the names of topics in the target.
 
 use client::TopicPartition;
-use connect_api::{Result, config_def::Config};
+use connect_api::{Error, Result, config_def::Config};
 use connector_support::service::refusal;
 use java::regex::AnchoredPattern;
 
@@ -42,6 +42,19 @@ impl Patterns {
                 .unwrap_or(false)
         })
     }
+
+    /// Fails if an expression cannot be tried on a name, because backtracking is limited.
+    fn check(&self, name: &str) -> Result<()> {
+        for pattern in &self.0 {
+            pattern.matches(name).map_err(|error| {
+                Error::new(format!(
+                    "the pattern `{}` cannot be tried on `{name}`: {error}; write a simpler one",
+                    pattern.as_str()
+                ))
+            })?;
+        }
+        Ok(())
+    }
 }
 
 pub(super) struct Filter {
@@ -68,6 +81,14 @@ impl Filter {
 
     pub(super) fn allows(&self, name: &str) -> bool {
         self.include.matches(name) && !self.exclude.matches(name)
+    }
+
+    /// Fails if [`Filter::allows`] would have to guess for one of these names.
+    pub(super) fn check<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Result<()> {
+        names.into_iter().try_for_each(|name| {
+            self.include.check(name)?;
+            self.exclude.check(name)
+        })
     }
 }
 

@@ -73,6 +73,7 @@ impl Topics {
         known: &PartitionCounts,
     ) -> Result<(PartitionCounts, Vec<Error>)> {
         let mut wanted = list(&self.source, "list the topics of the source").await?;
+        self.filter.check(wanted.iter().map(|topic| &*topic.name))?;
         wanted.retain(|topic| self.is_copied(&topic.name));
         let there = partition_counts(&self.target, "list the topics of the target").await?;
         let mut ready = PartitionCounts::new();

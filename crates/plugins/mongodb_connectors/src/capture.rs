@@ -85,6 +85,11 @@ pub(super) trait Format: Send + Sync {
         out: &mut Vec<Record>,
     ) -> Result<Effect>;
 
+    /// Fails if the earlier calls have had to guess whether a collection is captured.
+    fn check_patterns(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Reads a signal from Kafka.
     fn signal(&self, _kind: &str, _data: String) -> Effect {
         Effect::None

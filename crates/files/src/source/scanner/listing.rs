@@ -135,6 +135,7 @@ impl Scanner {
     fn list(&self, index: usize, now: Instant, found: &mut ScanResult) -> store::Result<()> {
         let root = &self.roots[index];
         let takes_new = self.plan.max_scans.is_none_or(|max| self.scans < max);
+        let mut failure = None;
         self.stores[index].list(&root.path, self.plan.is_recursive, &mut |entry| {
             found.has_files = true;
             if found.table_log.is_none()
@@ -145,8 +146,17 @@ impl Scanner {
                 found.table_log = Some(entry.path.clone());
             }
 
-            let Some(route) = self.plan.route(root, &entry) else {
-                return;
+            let route = match self.plan.route(root, &entry) {
+                Ok(Some(route)) => route,
+                Ok(None) => return,
+                Err(error) => {
+                    failure = Some(format!(
+                        "the pattern for files cannot be tried on `{}`: {error}; write a simpler \
+                         one",
+                        entry.path
+                    ));
+                    return;
+                }
             };
             let name = self.plan.name(root, &entry);
             let tracked = self
@@ -175,7 +185,12 @@ impl Scanner {
             found
                 .problems
                 .extend(self.problems.contains_key(&name).then_some(name));
-        })
+        })?;
+
+        match failure {
+            Some(message) => Err(store::Error::new(store::ErrorKind::Refused, message)),
+            None => Ok(()),
+        }
     }
 
     /// Deletes the offsets of files that have been gone for long. A listing lacks files that the

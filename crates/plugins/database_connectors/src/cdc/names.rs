@@ -1,9 +1,12 @@
 //! Pure: the names of tables, topics, schemas and fields, and the patterns that choose among them.
 
-use connect_api::connector::Finding;
+use connect_api::{Error, connector::Finding};
 use java::regex::AnchoredPattern;
 use schema::data::Text;
-use std::fmt::{self, Write};
+use std::{
+    fmt::{self, Write},
+    sync::{Arc, OnceLock},
+};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct TableId {
@@ -28,8 +31,15 @@ impl fmt::Display for TableId {
 }
 
 /// Regular expressions, of which one must match a whole name. Case does not count.
+///
+/// An expression can fail on a name, because backtracking is limited. Nobody knows then whether it
+/// matches, so a task calls [`Patterns::check`] before it hands out records or offsets.
 #[derive(Clone, Debug, Default)]
-pub struct Patterns(Vec<AnchoredPattern>);
+pub struct Patterns {
+    expressions: Vec<AnchoredPattern>,
+    /// The first failure, which all clones share.
+    failure: Arc<OnceLock<String>>,
+}
 
 impl Patterns {
     /// Reads a list with commas. `key` is the setting to blame.
@@ -60,18 +70,21 @@ impl Patterns {
             .split(separates)
             .map(str::trim)
             .filter(|text| !text.is_empty());
-        texts.map(compile).collect::<Result<_, _>>().map(Self)
+        Ok(Self {
+            expressions: texts.map(compile).collect::<Result<_, _>>()?,
+            failure: Arc::default(),
+        })
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.expressions.is_empty()
     }
 
     /// Returns one expression that matches the same names, for a server that filters.
     pub fn to_regex(&self) -> String {
         format!(
             "^(?:{})$",
-            self.0
+            self.expressions
                 .iter()
                 .map(AnchoredPattern::as_str)
                 .collect::<Vec<_>>()
@@ -81,7 +94,7 @@ impl Patterns {
 
     /// Whether an expression spells out this name.
     pub(super) fn names(&self, name: &str) -> bool {
-        self.0.iter().any(|it| {
+        self.expressions.iter().any(|it| {
             it.as_str()
                 .trim_start_matches("(?i)")
                 .replace('\\', "")
@@ -92,7 +105,7 @@ impl Patterns {
     /// Returns the expressions that match none of these names.
     pub(super) fn unmatched<'a>(&'a self, names: &'a [String]) -> impl Iterator<Item = &'a str> {
         let unmatched = self
-            .0
+            .expressions
             .iter()
             .filter(|it| !names.iter().any(|name| it.matches(name).unwrap_or(false)));
         unmatched.map(|pattern| pattern.as_str().trim_start_matches("(?i)"))
@@ -112,16 +125,19 @@ impl Patterns {
                 .find_map(close)
                 .is_some_and(|it| it.matches(prefix).unwrap_or(true))
         };
-        self.0.iter().map(AnchoredPattern::as_str).any(|text| {
-            // Only what ends in one of these characters can match a dot.
-            let mut cuts = text.match_indices(['.', '*', '+', ']', '{', '}', 'D', 'S', 'W']);
-            looks_ahead(text) || cuts.any(|(at, _)| matches(&text[..=at]))
-        })
+        self.expressions
+            .iter()
+            .map(AnchoredPattern::as_str)
+            .any(|text| {
+                // Only what ends in one of these characters can match a dot.
+                let mut cuts = text.match_indices(['.', '*', '+', ']', '{', '}', 'D', 'S', 'W']);
+                looks_ahead(text) || cuts.any(|(at, _)| matches(&text[..=at]))
+            })
     }
 
     /// Whether each name that begins with `prefix` is sure to match.
     fn matches_all_below(&self, prefix: &str) -> bool {
-        self.0.iter().any(|it| {
+        self.expressions.iter().any(|it| {
             it.as_str().ends_with(".*")
                 && !looks_ahead(it.as_str())
                 && it.matches(prefix).unwrap_or(false)
@@ -129,15 +145,25 @@ impl Patterns {
     }
 
     pub fn matches(&self, name: &str) -> bool {
-        self.0.iter().any(|pattern| {
+        self.expressions.iter().any(|pattern| {
             pattern.matches(name).unwrap_or_else(|error| {
-                tracing::warn!(
-                    "the pattern `{}` counts as not matching `{name}`: {error}",
-                    pattern.as_str()
-                );
+                self.failure.get_or_init(|| {
+                    let pattern = pattern.as_str().trim_start_matches("(?i)");
+                    format!("the pattern `{pattern}` cannot be tried on `{name}`: {error}")
+                });
                 false
             })
         })
+    }
+
+    /// Fails if [`Patterns::matches`] has had to guess.
+    pub fn check(&self) -> Result<(), Error> {
+        match self.failure.get() {
+            Some(failure) => {
+                Err(Error::new(format!("{failure}; write a simpler one")).unrelated_to_record())
+            }
+            None => Ok(()),
+        }
     }
 }
 
@@ -171,6 +197,11 @@ impl Filter {
 
     pub fn allows(&self, name: &str) -> bool {
         (self.include.is_empty() || self.include.matches(name)) && !self.exclude.matches(name)
+    }
+
+    /// Fails if [`Filter::allows`] has had to guess.
+    pub fn check(&self) -> Result<(), Error> {
+        self.include.check().and_then(|()| self.exclude.check())
     }
 }
 
@@ -227,6 +258,19 @@ pub fn topic(parts: &[&str], delimiter: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pattern_that_cannot_be_tried_is_an_error() {
+        let filter = Filter {
+            include: Patterns::default(),
+            exclude: Patterns::parse("", "(a|b|ab)*(?=c)").unwrap(),
+        };
+        assert!(filter.allows("c") && filter.check().is_ok());
+
+        filter.allows(&"ab".repeat(100));
+        let error = filter.check().unwrap_err();
+        assert!(error.to_string().contains("cannot be tried"), "{error}");
+    }
 
     #[test]
     fn lists_of_tables_rule_out_namespaces() {

@@ -334,6 +334,25 @@ impl Settings {
         self.snapshot_tables.is_empty() && self.snapshot_queries.is_empty()
     }
 
+    /// Fails if a pattern that chooses or hides something could not be tried on a name.
+    pub(super) fn check_patterns(&self) -> connect_api::Result<()> {
+        let filters = [
+            &self.namespaces,
+            &self.tables,
+            &self.columns,
+            &self.gtid_sources,
+        ];
+        filters.into_iter().try_for_each(Filter::check)?;
+
+        let masks = self.masks.iter().map(|(columns, _)| columns);
+        let keys = self.key_columns.iter();
+        let keys = keys.flat_map(|(tables, _, columns)| [tables, columns]);
+        masks
+            .chain(keys)
+            .chain([&self.snapshot_tables])
+            .try_for_each(Patterns::check)
+    }
+
     /// Whether the connector needs the changes of a table.
     pub(super) fn reads(&self, id: &TableId) -> bool {
         if let Some(source) = &self.source {

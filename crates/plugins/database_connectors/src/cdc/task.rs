@@ -301,6 +301,7 @@ impl SourceTask for Task {
             self.step(room)
                 .await
                 .map_err(|error| self.disconnect(error))?;
+            self.settings.check_patterns()?;
             let Phase::Reading { reader, .. } = &mut self.phase else {
                 return Ok(Vec::new());
             };

@@ -530,7 +530,10 @@ impl SourceTask for Task {
             {
                 self.step().await.map_err(Error::unrelated_to_record)?;
             }
-            self.drain(room.as_usize())
+
+            let records = self.drain(room.as_usize())?;
+            self.format.check_patterns()?;
+            Ok(records)
         })
     }
 

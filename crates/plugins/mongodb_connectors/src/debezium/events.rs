@@ -350,6 +350,10 @@ impl Format for Events {
         Ok(effect)
     }
 
+    fn check_patterns(&self) -> Result<()> {
+        self.selection.check()
+    }
+
     fn signal(&self, kind: &str, data: String) -> Effect {
         selection::effect(kind, data)
     }

@@ -129,6 +129,13 @@ impl Selection {
             && self.collections.allows(&namespace.to_string())
     }
 
+    /// Fails if a pattern could not be tried on a name.
+    pub(super) fn check(&self) -> Result<()> {
+        self.databases.check()?;
+        self.collections.check()?;
+        self.snapshot.collections.check()
+    }
+
     /// Returns the stage that keeps the events of other collections on the server.
     pub(super) fn stage(&self) -> Bson {
         let apply =

@@ -229,7 +229,7 @@ impl Format for Records {
 
         let topic = self
             .topics
-            .of(database, event.text("ns.coll").unwrap_or_default());
+            .of(database, event.text("ns.coll").unwrap_or_default())?;
         let document = match event.get("fullDocument") {
             _ if !self.is_document_only => Some(event),
             Some(Bson::Document(document)) => Some(document),

@@ -5,7 +5,7 @@ use crate::{
     client::Namespace,
     settings::{invalid, object},
 };
-use connect_api::{Result, config_def::Config};
+use connect_api::{Error, Result, config_def::Config};
 use java::regex::AnchoredPattern;
 use std::sync::Arc;
 
@@ -51,24 +51,21 @@ impl Topics {
         })
     }
 
-    pub(super) fn of(&mut self, database: &str, collection: &str) -> Arc<str> {
+    pub(super) fn of(&mut self, database: &str, collection: &str) -> Result<Arc<str>> {
         if let Some((last, topic)) = &self.last
             && last.database == database
             && last.collection == collection
         {
-            return Arc::clone(topic);
+            return Ok(Arc::clone(topic));
         }
 
         let namespace = Namespace::new(database, collection);
         let name = namespace.to_string();
-        let template = self
-            .templates
-            .iter()
-            .find(|(pattern, _)| pattern.matches(&name).unwrap_or(false));
+        let template = self.template_for(&name)?;
         let middle = match (self.map.text(&name), self.map.text(database), template) {
             (Some(topic), ..) => topic.to_owned(),
             (_, Some(mapped), _) => self.join(vec![mapped, collection]),
-            (.., Some((_, template))) => expand(template, database, collection, &self.separator),
+            (.., Some(template)) => expand(template, database, collection, &self.separator),
             _ => self
                 .map
                 .text("*")
@@ -83,7 +80,24 @@ impl Topics {
             ])
             .into();
         self.last = Some((namespace, Arc::clone(&topic)));
-        topic
+        Ok(topic)
+    }
+
+    fn template_for(&self, namespace: &str) -> Result<Option<&str>> {
+        for (pattern, template) in &self.templates {
+            let is_match = pattern.matches(namespace).map_err(|error| {
+                let pattern = pattern.as_str();
+                let problem = format!(
+                    "the pattern `{pattern}` cannot be tried on `{namespace}`: {error}; write a \
+                     simpler one"
+                );
+                Error::new(problem).unrelated_to_record()
+            })?;
+            if is_match {
+                return Ok(Some(template));
+            }
+        }
+        Ok(None)
     }
 
     fn join(&self, mut parts: Vec<&str>) -> String {
