@@ -156,13 +156,14 @@ class Cases(unittest.TestCase):
         )
         self.assertEqual(self.client["copy"].slow.distinct("n"), [2])
 
-    def test_invalid_utf8_is_replaced_with_a_warning(self) -> None:
+    def test_invalid_utf8_is_replaced_once_that_is_accepted(self) -> None:
         collection = self.capture("text", self.database.source("text"))
         collection.insert_one(
             RawBSONDocument(bson.encode({"_id": 1, "t": "a?"}).replace(b"?", b"\xff"))
         )
+        self.worker.accept_loss("text", "invalid UTF-8")
         self.assertEqual(self.values("text", 2)[1]["fullDocument"]["t"], "a\ufffd")
-        self.worker.wait_for_status("text", "invalid UTF-8")
+        self.worker.wait_for_status("text", "which is replaced")
 
     def test_an_event_above_16_mb_is_joined_or_skipped_or_waits_for_that(self) -> None:
         for mode in ("split", "skip", "fail"):

@@ -335,7 +335,13 @@ impl Task {
                 .and_then(|cursor| cursor.batch.pop_front())
         {
             bytes += encoded.len();
-            let document = self.decode(&encoded).map_err(Error::unrelated_to_record)?;
+            let document = match self.decode(&encoded) {
+                Ok(document) => document,
+                Err(error) => {
+                    self.failure = Some(error.unrelated_to_record());
+                    return Ok(self.with_position(records));
+                }
+            };
             let Some(mut document) = self.assemble(document) else {
                 continue;
             };
@@ -420,10 +426,17 @@ impl Task {
                 .or(document.get("_id"))
                 .unwrap_or(&Bson::Null);
             let id = JsonStyle::RELAXED.value(id);
-            report::warn(
-                &mut self.progress,
-                format!("the document {id:.100} has invalid UTF-8, which is replaced by U+FFFD"),
+            let problem = format!("the document {id:.100} has invalid UTF-8");
+
+            // No setting could keep such a text, so one decision covers all documents.
+            let message = format!(
+                "{problem}. If you accept that, U+FFFD replaces such bytes in this and all later \
+                 documents"
             );
+            self.accepted.check("invalid UTF-8", &message)?;
+
+            let warning = format!("{problem}, which is replaced by U+FFFD");
+            report::warn(&mut self.progress, warning);
             Ok(document)
         })
     }
