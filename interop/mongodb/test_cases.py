@@ -165,6 +165,19 @@ class Cases(unittest.TestCase):
         self.assertEqual(self.values("text", 2)[1]["fullDocument"]["t"], "a\ufffd")
         self.worker.wait_for_status("text", "which is replaced")
 
+    def test_a_rule_that_hides_nothing_stops_the_source(self) -> None:
+        self.client["hidden"].c.insert_many([{"_id": 0, "card": {"pan": "secret"}}, {"_id": 1}])
+        settings = self.database.debezium("hidden") | {"topic.prefix": "p"}
+        for name, rule, reason in [
+            ("wrong-field", "hidden.c.card.pam", "matches no field"),
+            ("wrong-collection", "hidden.d.card.pan", "matches no captured collection"),
+        ]:
+            self.create(name, settings | {"field.exclude.list": rule})
+            self.worker.wait_for_status(name, reason)
+
+        self.create("hidden", settings | {"field.exclude.list": "hidden.c.card.pan"})
+        self.assertNotIn("secret", str(self.values("hidden", 2)))
+
     def test_an_event_above_16_mb_is_joined_or_skipped_or_waits_for_that(self) -> None:
         for mode in ("split", "skip", "fail"):
             settings = {
@@ -174,6 +187,7 @@ class Cases(unittest.TestCase):
             settings |= {
                 "capture.mode": "change_streams_update_full_with_pre_image",
                 "field.exclude.list": "*.*.large",
+                "errors.missing.hidden.fields": "ignore",
             }
             collection = self.capture(mode, self.database.debezium(mode) | settings)
             collection.update_one({}, {"$set": {"large": bytes(9_000_000)}})

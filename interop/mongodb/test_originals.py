@@ -58,7 +58,9 @@ SOURCES = [
 DEBEZIUM = [
     {"capture.mode": "change_streams"},
     POST_IMAGES | {"capture.mode": "change_streams_update_full_with_pre_image"},
-    POST_IMAGES | {"field.exclude.list": "*.c.inner.a", "field.renames": "*.*.n:number"},
+    POST_IMAGES
+    | {"field.exclude.list": "*.c.inner.a", "field.renames": "*.*.n:number"}
+    | {"errors.missing.hidden.fields": "ignore"},
 ]
 
 

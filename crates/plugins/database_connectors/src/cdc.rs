@@ -64,7 +64,7 @@ pub use self::{
     events::{context_headers, times},
     field::{named, structure},
     flavor::common_source_fields,
-    settings::{adjustment, common_policy, tolerates_divergence},
+    settings::{adjustment, common_policy, ignores_missing_columns, tolerates_divergence},
     table::transaction_block,
 };
 

@@ -2,6 +2,7 @@
 //! makes the records.
 
 mod copy;
+mod hiding;
 mod position;
 mod requests;
 mod task;
@@ -15,6 +16,7 @@ use connect_api::{
     record::{Record, SourcePartition},
 };
 use database_connectors::cdc::signals::SignalChannel;
+pub(super) use hiding::HiddenField;
 pub(super) use position::OffsetFormat;
 pub(super) use requests::present_token;
 use std::time::Duration;
@@ -52,6 +54,8 @@ pub(super) struct Plan {
     pub(super) partition: SourcePartition,
     pub(super) offsets: OffsetFormat,
     pub(super) signal_channel: Option<SignalChannel>,
+    /// The rules that hide a field, until a document with that field is found.
+    pub(super) unconfirmed_rules: Vec<HiddenField>,
 }
 
 /// What an event asks of the task, beside sending its records.
@@ -84,6 +88,11 @@ pub(super) trait Format: Send + Sync {
         copied: Option<&Namespace>,
         out: &mut Vec<Record>,
     ) -> Result<Effect>;
+
+    /// Whether the changes of a collection get records.
+    fn captures(&self, _namespace: &Namespace) -> bool {
+        true
+    }
 
     /// Fails if the earlier calls have had to guess whether a collection is captured.
     fn check_patterns(&self) -> Result<()> {

@@ -72,6 +72,7 @@ pub(super) fn task(config: &Config) -> Result<Task> {
         partition: document([("server_id", prefix.into())]).into(),
         offsets: OffsetFormat::Debezium,
         signal_channel: signal_channel(config, prefix)?,
+        unconfirmed_rules: fields::FieldRule::hidden_fields(config)?,
     };
     let events = events::Events::new(config, prefix, selection)?;
     let mut task = Task::new(client, plan, Box::new(events));

@@ -254,6 +254,7 @@ pub(super) fn task(config: &Config) -> Result<Task> {
         .into(),
         offsets: OffsetFormat::MongoDb,
         signal_channel: None,
+        unconfirmed_rules: Vec::new(),
     };
     Ok(Task::new(
         client,

@@ -202,10 +202,7 @@ impl Settings {
             report: Arc::new(Report::new(name.clone())),
             source: None,
             tolerates_divergence: tolerates_divergence(config),
-            ignores_missing_columns: config
-                .settings()
-                .get("errors.missing.hidden.fields")
-                .is_some_and(|it| it.trim().eq_ignore_ascii_case("ignore")),
+            ignores_missing_columns: ignores_missing_columns(config),
             name,
             address: address(config, flavor),
             initial_statements: statements.collect(),
@@ -368,6 +365,12 @@ impl Settings {
 pub fn tolerates_divergence(config: &Config) -> bool {
     const KEY: &str = "skipped.operations";
     config.settings().contains_key(KEY) && config.list(KEY).iter().any(|code| code == "t")
+}
+
+/// Whether a rule that hides a column or a field may match none.
+pub fn ignores_missing_columns(config: &Config) -> bool {
+    let written = config.settings().get("errors.missing.hidden.fields");
+    written.is_some_and(|it| it.trim().eq_ignore_ascii_case("ignore"))
 }
 
 pub(super) fn optional(config: &Config, key: &str) -> Option<String> {

@@ -4,6 +4,7 @@
 use super::{
     CopyMode, Effect, Format, Plan,
     copy::CopyPart,
+    hiding,
     position::{Position, at_other_addresses, time_of},
     requests,
 };
@@ -322,6 +323,11 @@ impl Task {
         Ok(())
     }
 
+    fn has_batch(&self) -> bool {
+        let cursor = self.cursor.as_ref();
+        cursor.is_some_and(|cursor| !cursor.batch.is_empty())
+    }
+
     /// Converts documents of the cursor's batch.
     fn drain(&mut self, room: usize) -> Result<Vec<SourceRecord>> {
         let mut records = Vec::from_iter(self.last_copied.take());
@@ -536,12 +542,13 @@ impl SourceTask for Task {
             if let Some(failure) = self.failure.take() {
                 return Err(failure);
             }
-            if self
-                .cursor
-                .as_ref()
-                .is_none_or(|cursor| cursor.batch.is_empty())
-            {
+            if !self.has_batch() {
                 self.step().await.map_err(Error::unrelated_to_record)?;
+            }
+            if self.has_batch() {
+                hiding::check(&mut self.client, &mut self.plan, &*self.format)
+                    .await
+                    .map_err(Error::unrelated_to_record)?;
             }
 
             let records = self.drain(room.as_usize())?;

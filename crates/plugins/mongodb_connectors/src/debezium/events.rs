@@ -350,6 +350,10 @@ impl Format for Events {
         Ok(effect)
     }
 
+    fn captures(&self, namespace: &Namespace) -> bool {
+        self.selection.allows(namespace)
+    }
+
     fn check_patterns(&self) -> Result<()> {
         self.selection.check()
     }

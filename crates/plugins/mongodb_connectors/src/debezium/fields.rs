@@ -1,11 +1,13 @@
 //! Pure: `field.exclude.list` and `field.renames`, for documents and for the paths in an update.
 
-use crate::{bson::Document, settings::invalid};
+use crate::{bson::Document, capture::HiddenField, settings::invalid};
 use connect_api::{Error, Result, config_def::Config};
-use database_connectors::cdc::names::Patterns;
+use database_connectors::cdc::{ignores_missing_columns, names::Patterns};
 
 #[derive(Clone)]
 pub(super) struct FieldRule {
+    /// As it is written.
+    text: String,
     pub(super) collections: Patterns,
     path: Vec<String>,
     /// `None` removes the field.
@@ -43,6 +45,7 @@ impl FieldRule {
                 let collections =
                     Patterns::parse(key, &regex::escape(&names.join(".")).replace("\\*", ".*"))?;
                 rules.push(Self {
+                    text: text.clone(),
                     collections,
                     path,
                     new_name,
@@ -50,6 +53,21 @@ impl FieldRule {
             }
         }
         Ok(rules)
+    }
+
+    /// Returns the rules that must match, because their fields would otherwise go out in clear.
+    pub(super) fn hidden_fields(config: &Config) -> Result<Vec<HiddenField>> {
+        if ignores_missing_columns(config) {
+            return Ok(Vec::new());
+        }
+
+        let removals = Self::all(config)?.into_iter();
+        let removals = removals.filter(|rule| rule.new_name.is_none());
+        Ok(Vec::from_iter(removals.map(|rule| HiddenField {
+            rule: rule.text,
+            collections: rule.collections,
+            path: rule.path.join("."),
+        })))
     }
 
     pub(super) fn apply(&self, document: &mut Document) -> Result<()> {
@@ -117,6 +135,7 @@ mod tests {
     #[test]
     fn an_excluded_field_leaves_documents_and_updates() {
         let rule = FieldRule {
+            text: String::new(),
             collections: Patterns::default(),
             path: vec!["a".into(), "b".into()],
             new_name: None,
