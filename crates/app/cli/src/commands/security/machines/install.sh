@@ -69,11 +69,19 @@ check_settings() {
     # Version 0.5.0 cannot do that, and a machine may run it until its turn in an upgrade.
     mainstem server --help | grep -q -e --check || return 0
 
-    candidate=$home/server.properties.new
-    install --owner=mainstem --group=mainstem --mode=0600 server.properties $candidate
+    # The check reads keys and passwords. It gets this folder's, because the update may be their repair.
+    trial=$(mktemp -d $home/trial.XXXXXX)
+    cp server.properties "$trial/"
+    for name in $texts node.pem http.pem; do
+        case $name in server.properties | secrets.env | mainstem.service) continue ;; esac
+        cp "$name" "$trial/"
+        sed -i "s,$home/$name,$trial/$name,g" "$trial/server.properties"
+    done
+    chown -R mainstem:mainstem "$trial"
+
     status=0
-    as_service secrets.env server --check $candidate || status=$?
-    rm $candidate
+    as_service secrets.env server --check "$trial/server.properties" || status=$?
+    rm -r "$trial"
     [ $status = 0 ] ||
         fail "the node could not start with this folder's settings, so nothing was changed; correct cluster.properties, and make this folder anew"
 }
