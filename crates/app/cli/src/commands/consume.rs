@@ -49,9 +49,9 @@ use terminal::{ForPeople, Interrupt};
 /// With --group it reads as a member of a consumer group. It begins at the group's committed
 /// offsets, and commits the records that it has written. Without --group it commits nothing.
 ///
-/// It skips the records of aborted transactions, and does not read past an open one. With -e, it
-/// warns of one that stays open for three seconds. To see those records too, add
-/// `-X isolation.level=read_uncommitted`.
+/// It skips the records of aborted transactions, and does not read past an open one. With -e or
+/// an end in --offset, it warns of one that stays open for three seconds. To see those records too,
+/// add `-X isolation.level=read_uncommitted`.
 ///
 /// Keys and values with a schema in a schema registry are shown as JSON. With --raw, -D or --format
 /// they keep their bytes. `--output json` has both, so `mainstem produce --json` makes an exact
@@ -349,7 +349,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         config.on_out_of_range = reset_of(span)?;
     }
 
-    if arguments.stops_at_end(span) && config.isolation == IsolationLevel::ReadCommitted {
+    let has_end = arguments.exit_at_end || span.until.is_some();
+    if has_end && config.isolation == IsolationLevel::ReadCommitted {
         open_transactions::wait(&cluster, &arguments, span).await;
     }
 

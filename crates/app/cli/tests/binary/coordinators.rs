@@ -122,6 +122,11 @@ fn an_open_transaction_is_shown_and_aborted() {
             .unwrap();
         transaction
     });
+
+    let cut = dev.run("consume t -o 0:1");
+    assert!(cut.errors.contains("open transaction"), "{}", cut.errors);
+    assert_eq!(cut.text(), "");
+
     assert_eq!(
         dev.run("txn list --state ongoing -o json").json()[0]["transactional_id"],
         "pay"

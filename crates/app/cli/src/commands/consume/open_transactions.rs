@@ -1,7 +1,10 @@
 //! Keeps an open transaction from ending the output early without a word.
 //!
 //! A reader of committed records ends at the first open transaction, even if plain records follow.
-use super::{Arguments, bounds, position::Span};
+use super::{
+    Arguments, bounds,
+    position::{Bounds, Span},
+};
 use crate::failure::Failure;
 use base::CollectOrdered;
 use client::{
@@ -29,8 +32,8 @@ pub(super) async fn wait(cluster: &Cluster, arguments: &Arguments, span: Span) {
     }
 }
 
-/// Keeps in `blocked` the last stable offsets that are below the ends which the partitions had at
-/// first. Returns when there is none.
+/// Keeps in `blocked` the last stable offsets that are below the ends of what is to be read.
+/// Returns when there is none.
 async fn watch(
     cluster: &Cluster,
     arguments: &Arguments,
@@ -38,6 +41,14 @@ async fn watch(
     blocked: &mut Vec<(TopicPartition, i64)>,
 ) -> Result<(), Failure> {
     let bounds = bounds(cluster, arguments, span).await?;
+    let stop_of = |bounds: &Bounds| span.until.map_or(i64::MAX, |it| bounds.offset(it));
+
+    // For an end that is not written yet, the command waits in any case.
+    let is_written = bounds.values().all(|it| stop_of(it) <= it.latest);
+    if !is_written && !arguments.stops_at_end(span) {
+        return Ok(());
+    }
+
     let specs = bounds.keys().map(|at| (at.clone(), OffsetSpec::Latest));
     let specs = specs.collect_map();
     let admin = Admin::new(cluster);
@@ -48,7 +59,7 @@ async fn watch(
         *blocked = listed
             .into_iter()
             .filter_map(|(at, listed)| Some((at, listed.offset?)))
-            .filter(|(at, stable)| *stable < bounds[at].latest)
+            .filter(|(at, stable)| *stable < stop_of(&bounds[at]).min(bounds[at].latest))
             .collect();
 
         if blocked.is_empty() {
