@@ -52,8 +52,9 @@ pub(super) fn connect_parts(config: &mut ServerConfig) -> Result<Option<Access>,
     let Some(access) = choose(config, locate) else {
         note!(
             "warning: only the broker starts, because the parts have no login, and the cluster has \
-             several brokers and no PLAINTEXT listener for clients; add one with each container's \
-             name, or run the parts in containers of their own"
+             several brokers and no PLAINTEXT listener for clients; run the parts in containers \
+             of their own, or, if clients need no login, add such a listener with each container's \
+             name"
         );
         return Ok(None);
     };
