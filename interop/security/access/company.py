@@ -57,7 +57,6 @@ class Company(Platform):
             "ldap.refresh.interval.ms": 1000,
             "listener.name.clients.plain.connections.max.reauth.ms": 3000,
             "group.initial.rebalance.delay.ms": 0,
-            "mainstem.undo.retention.ms": 3_600_000,
         }
         sql = {
             "mainstem.postgres.listeners": f"127.0.0.1:{self.ports['postgres']}",
