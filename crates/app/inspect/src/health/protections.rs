@@ -2,7 +2,9 @@
 //! always on now.
 //!
 //! Such a cluster shows by a setting that only its brokers have. The files of `security init` have
-//! turned that on, together with all the others.
+//! turned that on, together with all the others that concern ACLs.
+mod connector_settings;
+
 use super::{CheckError, Part, Platform, Problem, Server, server::json_of};
 use crate::{
     acls::{Action, Rules},
@@ -40,8 +42,9 @@ pub async fn stopped_by_upgrade(platform: &Platform) -> Vec<Problem> {
     notes
 }
 
-/// Brokers of 0.5.0 whose protections are off.
+/// Brokers of 0.5.0.
 struct OldBrokers {
+    has_protections: bool,
     has_reserved_prefixes: bool,
 }
 
@@ -70,7 +73,8 @@ impl OldBrokers {
             entry.value.as_deref()
         };
 
-        (value(OLD_SWITCH) == Some("false")).then(|| Self {
+        Some(Self {
+            has_protections: value(OLD_SWITCH)? != "false",
             has_reserved_prefixes: value(RESERVED_PREFIXES).is_some_and(|it| !it.is_empty()),
         })
     }
@@ -81,6 +85,20 @@ impl OldBrokers {
         admin: &Admin,
         notes: &mut Vec<Problem>,
     ) -> Result<(), CheckError> {
+        let mut workers = Vec::new();
+        for server in &platform.servers {
+            if server.part == Part::Connectors {
+                let listing = json_of(&server.get("/connectors?expand=info&expand=status").await?)?;
+                for (name, connector) in listing.as_object().into_iter().flatten() {
+                    notes.extend(connector_settings::notes(name, connector));
+                }
+                workers.push((server.subject(), listing));
+            }
+        }
+        if self.has_protections {
+            return Ok(());
+        }
+
         let rules = Box::pin(Rules::fetch(admin)).await?;
         let Some(upgraded) = rules.with_default_reserved_prefixes() else {
             return Ok(());
@@ -92,14 +110,15 @@ impl OldBrokers {
             notes.extend(closed_topics(&rules, &upgraded, &topics));
         }
 
+        for (worker, listing) in &workers {
+            for (name, connector) in listing.as_object().into_iter().flatten() {
+                notes.extend(stopped_connector(&rules, name, connector));
+            }
+            notes.extend(rights_of_worker(worker, listing));
+        }
+
         for server in &platform.servers {
-            if server.part == Part::Connectors {
-                let listing = json_of(&server.get("/connectors?expand=info&expand=status").await?)?;
-                for (name, connector) in listing.as_object().into_iter().flatten() {
-                    notes.extend(stopped_connector(&rules, name, connector));
-                }
-                notes.extend(rights_of_worker(&server.subject(), &listing));
-            } else if server.part == Part::Queries && !platform.is_dormant(server).await? {
+            if server.part == Part::Queries && !platform.is_dormant(server).await? {
                 notes.extend(Box::pin(work_of_sql(server)).await?);
             }
         }
