@@ -13,7 +13,8 @@ with ExitStack() as stack:
             case ["port"]:
                 result = [database.members[0].port]
             case ["write", start, end]:
-                collection.insert_many({"_id": number} for number in range(int(start), int(end)))
+                numbers = range(int(start), int(end))
+                collection.insert_many({"_id": it, "card": "top-secret"} for it in numbers)
             case ["read"]:
                 result = [document["n"] for document in collection.find()]
             case ["copy", source, target]:

@@ -7,6 +7,10 @@
 //!
 //! [`check_sink_nulls`] checks that a sink puts no default in the place of a null.
 //!
+//! [`check_source_truncation`], [`check_source_deleted_input`] and [`check_source_hiding`] check that
+//! a source stops before a loss or a leak. For all sinks, the worker itself stops at deleted input
+//! and at a mask that matches nothing.
+//!
 //! [`check_source_disruption`] and [`check_sink_disruption`] change the other side. The result must
 //! be right, or the task must say why not.
 //!
@@ -33,7 +37,8 @@ use crate::{
 pub use disruption::{
     Disruption, Mistake, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink_advice,
     check_sink_as_guest, check_sink_disruption, check_source_advice, check_source_as_guest,
-    check_source_disruption,
+    check_source_deleted_input, check_source_disruption, check_source_hiding,
+    check_source_truncation,
 };
 pub use relay::Relay;
 pub use sink::{check_sink, check_sink_exactly_once, check_sink_nulls};

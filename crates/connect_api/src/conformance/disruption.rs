@@ -6,7 +6,8 @@ mod source;
 use crate::{Error, config_def::Settings, loss::AcceptedLosses};
 pub use sink::{SinkSystem, check_sink_advice, check_sink_as_guest, check_sink_disruption};
 pub use source::{
-    SourceSystem, check_source_advice, check_source_as_guest, check_source_disruption,
+    SourceSystem, check_source_advice, check_source_as_guest, check_source_deleted_input,
+    check_source_disruption, check_source_hiding, check_source_truncation,
 };
 use std::{ops::Range, time::Duration};
 

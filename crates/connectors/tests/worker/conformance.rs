@@ -3,9 +3,10 @@
 use connect::{
     config_def::Settings,
     conformance::{
-        Disruption, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink,
+        Disruption, Mistake, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink,
         check_sink_as_guest, check_sink_disruption, check_sink_nulls, check_source,
-        check_source_as_guest, check_source_disruption,
+        check_source_as_guest, check_source_disruption, check_source_hiding,
+        check_source_truncation,
     },
     record::{Record, SinkRecord},
 };
@@ -192,6 +193,24 @@ async fn the_check_finds_a_silent_gap_of_a_sink() {
         Moment::Stopped,
     )
     .await;
+}
+
+#[tokio::test]
+#[should_panic = "a truncation ends with Complete"]
+async fn the_check_finds_a_source_that_passes_a_truncation() {
+    let truncate = async |lines: &mut Lines| fs::remove_file(lines.path()).unwrap();
+    check_source_truncation(&file::source(), &mut Lines::new(), truncate).await;
+}
+
+#[tokio::test]
+#[should_panic = "lets the secret out"]
+async fn the_check_finds_a_rule_that_hides_nothing() {
+    let ignored = Mistake {
+        key: "hidden",
+        value: "nothing",
+        advice: "",
+    };
+    check_source_hiding(&file::source(), &mut Lines::new(), "4", ignored, "all").await;
 }
 
 #[tokio::test]

@@ -1,11 +1,11 @@
 //! `MirrorSourceConnector` while its source is restored, replaced or silent.
 
-use client::{Admin, Cluster};
+use client::{Admin, Cluster, TopicPartition};
 use connect_api::{
     config_def::Settings,
     conformance::{
         Disruption, Moment, Outcome, SourceSystem, System, check_source_as_guest,
-        check_source_disruption,
+        check_source_deleted_input, check_source_disruption,
     },
     record::Record,
 };
@@ -161,4 +161,23 @@ fn the_mirror_is_a_good_guest() {
         .unwrap();
     let ([plugin, ..], mut clusters) = (connectors::mirror::plugins(), Clusters::new());
     runtime.block_on(check_source_as_guest(&plugin, &mut clusters));
+}
+
+#[test]
+fn the_mirror_stops_at_records_that_were_deleted_unread() {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let expire = async |clusters: &mut Clusters| {
+        let address = clusters.source.address().to_string();
+        let cluster = Cluster::connect(address.as_str()).await.unwrap();
+        let everything = [(TopicPartition::new("t", 0), -1)].into();
+        let deleted = Admin::new(&cluster).delete_records(&everything).await;
+        deleted.only().unwrap();
+    };
+
+    let [plugin, ..] = connectors::mirror::plugins();
+    let mut clusters = Clusters::new();
+    runtime.block_on(check_source_deleted_input(&plugin, &mut clusters, expire));
 }

@@ -5,7 +5,8 @@ use connect_api::{
     conformance::{
         Disruption, Mistake, Moment, Outcome, Relay, SinkSystem, SourceSystem, System,
         check_sink_advice, check_sink_as_guest, check_sink_disruption, check_source_advice,
-        check_source_as_guest, check_source_disruption,
+        check_source_as_guest, check_source_disruption, check_source_hiding,
+        check_source_truncation,
     },
     plugin::ConnectorPlugin,
     record::Record,
@@ -231,4 +232,20 @@ async fn the_advice_of_their_errors_loses_nothing() {
         advice: "_id",
     };
     check_sink_advice(&mongodb::sink(), &mut ReplicaSet::start().await, mistake).await;
+}
+
+#[tokio::test]
+#[ignore = "needs MongoDB; run by cargo xtask interop mongodb-faults"]
+async fn debeziums_source_stops_before_a_loss_or_a_leak() {
+    let plugin = mongodb::debezium_source();
+    let drop_all = async |set: &mut ReplicaSet| set.disrupt(Disruption::Recreate).await;
+    check_source_truncation(&plugin, &mut ReplicaSet::start().await, drop_all).await;
+
+    let misspelled = Mistake {
+        key: "field.exclude.list",
+        value: "d.c.cart",
+        advice: "hides nothing",
+    };
+    let mut set = ReplicaSet::start().await;
+    check_source_hiding(&plugin, &mut set, "top-secret", misspelled, "d.c.card").await;
 }

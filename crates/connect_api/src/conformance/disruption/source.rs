@@ -1,5 +1,9 @@
 //! Checks that a source skips nothing in silence when its other system changes.
 
+mod defaults;
+
+pub use defaults::{check_source_deleted_input, check_source_hiding, check_source_truncation};
+
 use super::{
     AFTER_ACCEPTANCE, AFTER_BACKUP, AFTER_DISRUPTION, BACKOFF, DEADLINE, Disruption, IN_BACKUP,
     Mistake, Moment, Outcome, Supervisor, System, rename_hosts, silent,
@@ -62,18 +66,7 @@ pub async fn check_source_disruption(
     system.write(AFTER_DISRUPTION).await;
     let outcome = run.read(system, AFTER_DISRUPTION).await;
     if let Outcome::Loss(_) = outcome {
-        // The task may go on at the end of the log, so it starts before more is written.
-        assert_eq!(
-            run.read(system, 0..0).await,
-            Outcome::Complete,
-            "after the loss was accepted"
-        );
-        system.write(AFTER_ACCEPTANCE).await;
-        assert_eq!(
-            run.read(system, AFTER_ACCEPTANCE).await,
-            Outcome::Complete,
-            "after the loss was accepted"
-        );
+        run.go_on_after_loss(system).await;
     }
     outcome
 }
@@ -153,6 +146,8 @@ struct Run<'a> {
     supervisor: Supervisor,
     committed: SourceOffsets,
     seen: BTreeSet<u64>,
+    /// All that the tasks have returned.
+    records: Vec<Record>,
 }
 
 impl<'a> Run<'a> {
@@ -165,6 +160,7 @@ impl<'a> Run<'a> {
             supervisor: Supervisor::default(),
             committed: SourceOffsets::new(),
             seen: BTreeSet::new(),
+            records: Vec::new(),
         }
     }
 
@@ -180,6 +176,16 @@ impl<'a> Run<'a> {
     async fn complete(&mut self, system: &impl SourceSystem, numbers: Range<u64>, when: &str) {
         let outcome = Box::pin(self.read(system, numbers)).await;
         assert_eq!(outcome, Outcome::Complete, "{when}");
+    }
+
+    /// Checks that new records arrive once a loss is accepted.
+    async fn go_on_after_loss(&mut self, system: &mut impl SourceSystem) {
+        const WHEN: &str = "after the loss was accepted";
+
+        // The task may go on at the end of the log, so it starts before more is written.
+        self.complete(system, 0..0, WHEN).await;
+        system.write(AFTER_ACCEPTANCE).await;
+        self.complete(system, AFTER_ACCEPTANCE, WHEN).await;
     }
 
     async fn read(&mut self, system: &impl SourceSystem, numbers: Range<u64>) -> Outcome {
@@ -199,6 +205,7 @@ impl<'a> Run<'a> {
                     }
                     self.seen
                         .extend(records.iter().filter_map(|record| system.number(record)));
+                    self.records.extend(records);
                     let missing: Vec<_> = numbers
                         .clone()
                         .filter(|number| !self.seen.contains(number))

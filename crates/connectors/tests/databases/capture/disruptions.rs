@@ -13,7 +13,9 @@ use connect::{
         Mistake,
         Moment::{self, Running, Stopped},
         Outcome, Relay, SinkSystem, SourceSystem, System, check_sink_advice, check_sink_as_guest,
-        check_sink_disruption, check_source_advice, check_source_as_guest, check_source_disruption,
+        check_sink_disruption, check_source_advice, check_source_as_guest,
+        check_source_deleted_input, check_source_disruption, check_source_hiding,
+        check_source_truncation,
     },
     record::Record,
 };
@@ -297,6 +299,66 @@ async fn each_connector_is_a_good_guest(which: Which) {
     .await;
 }
 on_each_server!(each_connector_is_a_good_guest);
+
+async fn captured(which: Which, database: Database) -> Numbers {
+    let system = Numbers {
+        connector: Connector::Capture,
+        which,
+        relay: relay(&database).await,
+        database,
+    };
+    system.create_table().await;
+    system
+}
+
+/// Makes the server give up all of its log.
+async fn expire_log(system: &mut Numbers) {
+    let database = &system.database;
+    if system.which == Which::Postgres {
+        const ACTIVE: &str = "SELECT 1 FROM pg_replication_slots WHERE active";
+        until(async || database.rows(ACTIVE).await.is_empty()).await;
+        database
+            .rows("SELECT pg_drop_replication_slot(slot_name)::text FROM pg_replication_slots")
+            .await;
+        return;
+    }
+
+    database.run("FLUSH BINARY LOGS").await;
+    let files = database.rows("SHOW BINARY LOGS").await;
+    let newest = files.last().unwrap().split('|').next().unwrap();
+    until(async || {
+        database
+            .run(&format!("PURGE BINARY LOGS TO '{newest}'"))
+            .await;
+        database.rows("SHOW BINARY LOGS").await.len() == 1
+    })
+    .await;
+}
+
+async fn a_capture_stops_before_a_loss_or_a_leak(which: Which) {
+    let mut system = captured(which, database(which).await).await;
+    let plugin = plugin(&system.settings());
+    let truncate = async |system: &mut Numbers| {
+        system.database.run("TRUNCATE numbers").await;
+    };
+    check_source_truncation(plugin, &mut system, truncate).await;
+
+    let mut system = captured(which, own_database(which, &[]).await).await;
+    check_source_deleted_input(plugin, &mut system, expire_log).await;
+
+    let mut system = captured(which, database(which).await).await;
+    system
+        .database
+        .run("ALTER TABLE numbers ADD card varchar(20) DEFAULT 'top-secret'")
+        .await;
+    let misspelled = Mistake {
+        key: "column.exclude.list",
+        value: ".*[.]cart",
+        advice: "matches no column",
+    };
+    check_source_hiding(plugin, &mut system, "top-secret", misspelled, ".*[.]card").await;
+}
+on_each_server!(a_capture_stops_before_a_loss_or_a_leak);
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL and MariaDB; run by cargo xtask interop databases"]

@@ -11,6 +11,7 @@ use connect::{
     conformance::{
         Disruption::{self, OtherCluster, Recreate, RecreateTopic, Restore, Silence},
         Moment, Outcome, Relay, SinkSystem, System, check_sink_as_guest, check_sink_disruption,
+        check_sink_nulls,
     },
     loss::CommittedPosition,
     record::Record,
@@ -297,4 +298,20 @@ async fn a_sink_that_cannot_check_for_a_restore_says_so() {
             "{key}"
         );
     }
+}
+
+#[tokio::test]
+async fn nulls_stay_in_an_index_and_in_a_request() {
+    let (index, settings) = Index::start(&[("key.ignore", "true")]).await;
+    let stored = async || format!("{:?}", index.lock().unwrap().documents);
+    check_sink_nulls(&elasticsearch::sink(), &settings, stored).await;
+
+    let collect = |bodies: &mut String, call: &Call| {
+        bodies.push_str(&call.body);
+        (StatusCode::OK, String::new())
+    };
+    let (bodies, settings) = serve("http.api.url", collect).await;
+    let settings = with(settings, &[("request.body.format", "json")]);
+    let stored = async || bodies.lock().unwrap().clone();
+    check_sink_nulls(&http::sink(), &settings, stored).await;
 }
