@@ -287,6 +287,8 @@ options! {
     USER: Text = Text, "user";
     /// The password of that user.
     PASSWORD: Text = Text, "password";
+    /// An API key of Elasticsearch in Base64, in place of a user and a password.
+    API_KEY: Text = Text, "api_key";
     /// How many tables are read at once. The connector reads 4 by default.
     CONNECTIONS: Text = Text, "connections";
     /// An existing publication, which then chooses the tables, columns and rows.

@@ -69,7 +69,7 @@ statements! {
     FILES_SINK: ConnectorSink = [URL, FILE_FORMAT];
     HTTP_SINK: ConnectorSink = [URL, HTTP_HEADERS, SEND];
     /// A sink into Elasticsearch or OpenSearch.
-    SEARCH_SINK: ConnectorSink = [URL, USER, PASSWORD];
+    SEARCH_SINK: ConnectorSink = [URL, USER, PASSWORD, API_KEY];
     MONGODB_SINK: ConnectorSink = [URL, DATABASE];
     FIRESTORE_SINK: ConnectorSink = [PROJECT, URL, CREDENTIALS];
     FIREBASE_SINK: ConnectorSink = [URL, CREDENTIALS];

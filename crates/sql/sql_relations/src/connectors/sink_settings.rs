@@ -287,6 +287,7 @@ impl Translation {
         self.required(&declared::URL, "connection.url")?;
         self.optional(&declared::USER, "connection.username");
         self.optional(&declared::PASSWORD, "connection.password");
+        self.optional(&declared::API_KEY, "connection.api.key");
         self.fix("key.ignore", "false");
         self.fix("behavior.on.null.values", "delete");
         self.fix("behavior.on.malformed.documents", "fail");
