@@ -8,12 +8,23 @@ use regex::Regex;
 pub(super) struct Tables {
     /// Each topic as it is written and as a pattern, with its table.
     mapping: Vec<(String, Regex, String)>,
-    sanitizes: bool,
+    naming: Naming,
+}
+
+/// How a table is named after its topic.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Naming {
+    /// With the topic's case, so that queries need quotes.
+    Verbatim,
+    /// As by version 3 of Snowflake's connector; see [`sanitize`].
+    Sanitized,
+    /// A name that needs no quotes in PostgreSQL needs none in Snowflake either.
+    Folded,
 }
 
 impl Tables {
     /// Parses `snowflake.topic2table.map`. The error is the rest of a sentence about that setting.
-    pub(super) fn parse(mapping: &str, sanitizes: bool) -> Result<Self, String> {
+    pub(super) fn parse(mapping: &str, naming: Naming) -> Result<Self, String> {
         let pair = |pair: &str| {
             let [topic, table] = split(pair, ':')[..] else {
                 return Err(format!("has `{pair}`, which is not TOPIC:TABLE"));
@@ -36,7 +47,7 @@ impl Tables {
             .map(pair);
         Ok(Self {
             mapping: mapping.collect::<Result<_, _>>()?,
-            sanitizes,
+            naming,
         })
     }
 
@@ -48,10 +59,17 @@ impl Tables {
                 .find(|(_, pattern, _)| pattern.is_match(topic))
         }) {
             Some((.., table)) => table.clone(),
-            None if self.sanitizes => sanitize(topic),
+            None if self.naming == Naming::Sanitized => sanitize(topic),
+            None if self.naming == Naming::Folded && is_plain(topic) => topic.to_ascii_uppercase(),
             None => topic.to_owned(),
         }
     }
+}
+
+/// Whether a name is what PostgreSQL makes of an identifier without quotes.
+fn is_plain(name: &str) -> bool {
+    let is_start = |character: char| character == '_' || character.is_ascii_lowercase();
+    name.starts_with(is_start) && name.chars().all(|it| is_start(it) || it.is_ascii_digit())
 }
 
 /// Splits a text at each separator that is not in double quotes.
@@ -114,8 +132,11 @@ mod tests {
 
     #[test]
     fn topics_find_their_tables() {
-        let tables =
-            Tables::parse(r#" orders:all_orders, "logs-\d{1,3}":"Logs, old" ,"#, true).unwrap();
+        let tables = Tables::parse(
+            r#" orders:all_orders, "logs-\d{1,3}":"Logs, old" ,"#,
+            Naming::Sanitized,
+        )
+        .unwrap();
         let topics = ["orders", "logs-12", "orders2", "a.b", "1st"];
         assert_eq!(
             topics.map(|topic| tables.of(topic)),
@@ -127,9 +148,14 @@ mod tests {
                 "_1ST_50770"
             ]
         );
-        assert_eq!(Tables::parse("", false).unwrap().of("a.b"), "a.b");
         assert_eq!(
-            Tables::parse("a.*:rest,a.b:own", false).unwrap().of("a.b"),
+            Tables::parse("", Naming::Verbatim).unwrap().of("a.b"),
+            "a.b"
+        );
+        assert_eq!(
+            Tables::parse("a.*:rest,a.b:own", Naming::Verbatim)
+                .unwrap()
+                .of("a.b"),
             "OWN"
         );
         assert_eq!(
@@ -139,9 +165,19 @@ mod tests {
     }
 
     #[test]
+    fn a_plain_name_of_sql_needs_no_quotes() {
+        let tables = Tables::parse("", Naming::Folded).unwrap();
+        let names = ["sales", "t", "Sales", "a-b"];
+        assert_eq!(
+            names.map(|it| tables.of(it)),
+            ["SALES", "T", "Sales", "a-b"]
+        );
+    }
+
+    #[test]
     fn a_wrong_pair_is_named() {
         for pair in ["orders", "orders:", "a:b:c", "(:x"] {
-            let error = Tables::parse(pair, false).err().unwrap();
+            let error = Tables::parse(pair, Naming::Verbatim).err().unwrap();
             assert!(error.contains(pair.trim_end_matches(":x")), "{error}");
         }
     }
