@@ -30,7 +30,7 @@ use crate::{
     transactions::{ExactlyOnceSupport, TransactionContext},
 };
 use bytes::Bytes;
-use client::{ByteCount, TopicPartition};
+use client::{ByteCount, TopicPartition, consumer::TimestampType};
 use schema::data::Data;
 use std::{
     collections::BTreeMap,
@@ -312,6 +312,11 @@ pub trait SinkTask: Send {
     /// offsets in the other system stores that of its last record beside each offset.
     fn identify_records(&mut self, fingerprints: &mut dyn Iterator<Item = Fingerprint>) {
         let _ = fingerprints;
+    }
+
+    /// Offers, in the same way, whether the producer or the broker has set each record's timestamp.
+    fn describe_timestamps(&mut self, types: &mut dyn Iterator<Item = TimestampType>) {
+        let _ = types;
     }
 
     /// Returns the fingerprint that the other system has stored for a partition. Before the worker

@@ -367,6 +367,8 @@ impl Sink {
         self.last_put = started;
         self.task
             .identify_records(&mut self.raw.iter().map(|raw| Fingerprint::of(&raw.record)));
+        self.task
+            .describe_timestamps(&mut self.raw.iter().map(|raw| raw.record.timestamp_type));
 
         let Self {
             context,

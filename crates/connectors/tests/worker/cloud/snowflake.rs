@@ -3,6 +3,7 @@ use super::{
     support::{KEYS, assert_rejected, findings, numbered, partition, records, task, with},
 };
 use axum::http::StatusCode;
+use client::consumer::TimestampType;
 use connect::{
     conformance::{check_sink_exactly_once, check_sink_nulls},
     connector::{Durable, SinkTask},
@@ -474,4 +475,21 @@ async fn an_iceberg_table_with_structured_metadata_takes_rows() {
     task.put(&batch(7)).await.unwrap();
     settle(&mut *task).await;
     assert_eq!(server.lock().unwrap().numbers(), [7]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn a_time_that_the_broker_has_set_has_its_own_name() {
+    let (server, settings) = snowflake_server::start().await;
+    let mut batch = batch(7);
+    batch[0].record.timestamp = Some(1234);
+
+    let mut task = task(&sink(), &settings).await;
+    task.describe_timestamps(&mut [TimestampType::LogAppendTime].into_iter());
+    task.put(&batch).await.unwrap();
+    settle(&mut *task).await;
+
+    let metadata = server.lock().unwrap().tables["orders"][0]["RECORD_METADATA"].clone();
+    assert_eq!(metadata["LogAppendTime"], 1234);
+    assert!(metadata.get("CreateTime").is_none(), "{metadata}");
 }

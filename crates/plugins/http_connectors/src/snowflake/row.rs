@@ -6,6 +6,7 @@ use super::{
     table::{BinaryFormat, Table},
 };
 use base::hex::to_hex;
+use client::consumer::TimestampType;
 use connect_api::{Error, Result, config_def::Config, record::SinkRecord};
 use connector_support::service::json::{self, Json};
 use schema::data::{Value, View};
@@ -26,6 +27,13 @@ pub(super) struct RowFormat {
     normalizes: bool,
     ignores_tombstones: bool,
     metadata: Option<Metadata>,
+}
+
+/// What the metadata says about time, beside the record's timestamp.
+#[derive(Clone, Copy)]
+pub(super) struct Timing {
+    pub timestamp_type: TimestampType,
+    pub now_ms: i64,
 }
 
 /// Which parts of the metadata are written, beside key and headers.
@@ -60,7 +68,7 @@ impl RowFormat {
         &self,
         record: &SinkRecord,
         table: &Table,
-        now_ms: i64,
+        timing: Timing,
     ) -> Result<Option<String>> {
         let value = record.record.value.view();
         let columns = match value.value {
@@ -112,7 +120,7 @@ impl RowFormat {
                 }
                 (None, metadata) => metadata
                     .iter()
-                    .try_for_each(|metadata| metadata.write(json, record, table, now_ms)),
+                    .try_for_each(|metadata| metadata.write(json, record, table, timing)),
             })
         })?;
 
@@ -176,7 +184,7 @@ impl Metadata {
         json: &mut Json<'_>,
         SinkRecord { record, at, offset }: &SinkRecord,
         table: &Table,
-        now_ms: i64,
+        timing: Timing,
     ) -> Result<()> {
         let mut members: Vec<(&str, String)> = Vec::new();
         if self.topic {
@@ -190,15 +198,19 @@ impl Metadata {
             ]);
         }
 
+        let time_field = match timing.timestamp_type {
+            TimestampType::LogAppendTime => "LogAppendTime",
+            TimestampType::CreateTime => "CreateTime",
+        };
         members.extend(
             record
                 .timestamp
                 .filter(|_| self.timestamp)
-                .map(|time| ("CreateTime", time.to_string())),
+                .map(|time| (time_field, time.to_string())),
         );
         members.extend(
             self.push_time
-                .then(|| ("SnowflakeConnectorPushTime", now_ms.to_string())),
+                .then(|| ("SnowflakeConnectorPushTime", timing.now_ms.to_string())),
         );
 
         if !record.key.value.is_null() {

@@ -16,7 +16,7 @@ use super::{
     token::OffsetToken,
 };
 use base::CollectOrdered;
-use client::TopicPartition;
+use client::{TopicPartition, consumer::TimestampType};
 use connect_api::{
     Error, Result,
     config_def::{Config, Settings, tolerates_errors},
@@ -65,6 +65,7 @@ pub(super) struct Task {
     bookmarks: BTreeMap<TopicPartition, String>,
     /// Those of the records of the next `put`.
     fingerprints: Vec<Fingerprint>,
+    timestamp_types: Vec<TimestampType>,
     migration: Option<Migration>,
     refusals: Refusals,
     /// The first record of each partition that the last call has rejected.
@@ -114,6 +115,7 @@ impl Task {
             resets: OffsetResets::default(),
             bookmarks: BTreeMap::new(),
             fingerprints: Vec::new(),
+            timestamp_types: Vec::new(),
             migration: (config.lowercase(MIGRATION) != "skip").then_some(migration),
             refusals: Refusals {
                 are_tolerated: tolerates_errors(config.settings()),
@@ -369,9 +371,14 @@ impl Task {
                 .fingerprints
                 .get(index)
                 .map(|fingerprint| fingerprint.checksum);
+            let timestamp_type = self.timestamp_types.get(index).copied();
+            let timing = row::Timing {
+                timestamp_type: timestamp_type.unwrap_or(TimestampType::CreateTime),
+                now_ms,
+            };
             match self
                 .format
-                .encode(record, &self.known[&channel.table], now_ms)
+                .encode(record, &self.known[&channel.table], timing)
             {
                 Ok(Some(row)) => channel.push(record.offset, checksum, row),
                 Ok(None) => {}
@@ -447,6 +454,11 @@ impl SinkTask for Task {
     fn identify_records(&mut self, fingerprints: &mut dyn Iterator<Item = Fingerprint>) {
         self.fingerprints.clear();
         self.fingerprints.extend(fingerprints);
+    }
+
+    fn describe_timestamps(&mut self, types: &mut dyn Iterator<Item = TimestampType>) {
+        self.timestamp_types.clear();
+        self.timestamp_types.extend(types);
     }
 
     fn last_written(&self, at: &TopicPartition) -> Option<Fingerprint> {
@@ -580,8 +592,12 @@ impl Connector for Task {
     }
 
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
+        let timing = row::Timing {
+            timestamp_type: TimestampType::CreateTime,
+            now_ms: 0,
+        };
         self.format
-            .encode(record, &Table::default(), 0)
+            .encode(record, &Table::default(), timing)
             .err()
             .map(|error| error.for_setting("value.converter").into_finding())
             .into_iter()
