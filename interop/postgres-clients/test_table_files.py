@@ -223,6 +223,18 @@ def test_pythons_nan_is_null(table: Table) -> None:
     assert table.rows() == [(1, Decimal("1.5")), (2, None)]
 
 
+@pytest.mark.parametrize(
+    ("name", "content"),
+    [
+        ("a.jsonl", '{"id": 1, "x": 1.5}\n{"id": 2, "x": -Infinity}\n{"id": 3, "x": NaN}\n'),
+        ("a.csv", "id,x\n1,1.5\n2,-inf\n3,NaN\n"),
+    ],
+)
+def test_infinity_makes_a_column_of_doubles(table: Table, name: str, content: str) -> None:
+    table.load(name, content)
+    assert table.rows() == [(1, 1.5), (2, float("-inf")), (3, None)]
+
+
 def test_bytes_of_parquet_stay_bytes_or_are_read_as_text(table: Table) -> None:
     row = "SELECT 1 AS id, '\\xFF\\x00'::BLOB AS raw, '01/01/09'::BLOB AS day"
     duckdb.sql(f"COPY ({row}) TO '{table.folder}/a.parquet'")

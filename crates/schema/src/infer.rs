@@ -16,6 +16,7 @@ mod written_time;
 
 pub use column::{
     Ambiguity, Cell, ColumnSurvey, ColumnType, Example, Notation, is_placeholder, read_boolean,
+    read_infinity,
 };
 pub use decode::{decode, json_of};
 pub use number::{Numbers, UNDECLARED_SCALE, parse as parse_number, without_padding};

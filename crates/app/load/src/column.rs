@@ -40,6 +40,8 @@ pub struct Column {
     pub(crate) is_declared: bool,
     /// Whether the file declares bytes, which its JSON has in Base64.
     pub(crate) has_bytes: bool,
+    /// Whether it is a double because some of its numbers are infinite.
+    pub(crate) has_infinity: bool,
     /// Whether the name of another column differs from its own only in case.
     pub(crate) has_namesake: bool,
     /// Whether some object of JSON has it twice.
@@ -73,6 +75,7 @@ impl Column {
             units: Vec::new(),
             is_declared: false,
             has_bytes: false,
+            has_infinity: false,
             has_namesake: false,
             is_repeated: false,
             stored: None,

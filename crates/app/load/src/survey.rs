@@ -40,12 +40,15 @@ pub(crate) struct Survey {
     /// The rows of a single column that have the separator which is in its name.
     unsplit_rows: u64,
     declared: Option<Arc<Schema>>,
+    /// Whether the rows go into a table. The JSON of a stream has no infinite numbers.
+    takes_infinity: bool,
 }
 
 impl Survey {
     pub(crate) fn read(mut rows: Rows<'_>, observer: &mut dyn Observer) -> Result<Self> {
         let mut survey = Self {
             separator: rows.separator().map(<[u8]>::to_vec),
+            takes_infinity: rows.options.table.is_some(),
             ..Self::default()
         };
         let mut first_rejection = None;
@@ -157,8 +160,11 @@ impl Survey {
                 self.repeated.insert(index);
             }
 
-            if let Some(cell) = content.cell() {
-                self.fields[index].1.observe(cell, row.line);
+            let (_, cells) = &mut self.fields[index];
+            match content.cell() {
+                Some(cell) if self.takes_infinity => cells.observe_with_infinity(cell, row.line),
+                Some(cell) => cells.observe(cell, row.line),
+                None => {}
             }
             next = index + 1;
         }
@@ -336,6 +342,15 @@ impl Survey {
             Some(NamedType::Exact(kind)) => kind.clone(),
             Some(NamedType::Number) => number()?,
             None => match cells.column_type()? {
+                // Only a double can be infinite, and no other number may lose digits in one.
+                ColumnType::Number if cells.infinities > 0 => {
+                    column.has_infinity = cells.numbers(mark()?).are_doubles;
+                    if column.has_infinity {
+                        SqlType::Double
+                    } else {
+                        SqlType::String
+                    }
+                }
                 ColumnType::Number => number()?,
                 ColumnType::Boolean => SqlType::Boolean,
                 ColumnType::Date => SqlType::Date,

@@ -43,6 +43,17 @@ pub fn read_boolean(text: &str) -> Option<bool> {
     (is_true || text.eq_ignore_ascii_case("false")).then_some(is_true)
 }
 
+/// Reads the words that programs write for an infinite number, such as `-inf`. Returns the spelling
+/// of PostgreSQL.
+pub fn read_infinity(text: &str) -> Option<&'static str> {
+    let (word, spelling) = match text.strip_prefix('-') {
+        Some(word) => (word, "-Infinity"),
+        None => (text.strip_prefix('+').unwrap_or(text), "Infinity"),
+    };
+    let is_infinite = word.eq_ignore_ascii_case("inf") || word.eq_ignore_ascii_case("infinity");
+    is_infinite.then_some(spelling)
+}
+
 /// A value of a column that is not null.
 #[derive(Clone, Copy, Debug)]
 pub enum Cell<'a> {
@@ -166,6 +177,8 @@ pub struct ColumnSurvey {
     pub values: u64,
     /// The number of cells such as `N/A`.
     pub placeholders: u64,
+    /// The number of values that [`ColumnSurvey::observe_with_infinity`] has found infinite.
+    pub infinities: u64,
     /// The currencies and percent signs beside numbers.
     pub units: Vec<&'static str>,
     /// Whether a time is finer than a millisecond.
@@ -228,6 +241,40 @@ impl ColumnSurvey {
         for fit in &mut self.by_order {
             fit.add(false, example);
         }
+    }
+
+    /// Does the same for a column that can hold infinite numbers, which then count as numbers.
+    pub fn observe_with_infinity(&mut self, cell: Cell<'_>, line: u64) {
+        let text = cell.text().trim();
+        if read_infinity(text).is_none() {
+            return self.observe(cell, line);
+        }
+
+        self.values += 1;
+        self.infinities += 1;
+        self.strings += u64::from(matches!(cell, Cell::String(_)));
+        let example = || Example {
+            line,
+            text: text.to_owned(),
+        };
+        for fit in self.by_mark.iter_mut().chain([&mut self.any_mark]) {
+            fit.add(true, example);
+        }
+
+        let others = [
+            &mut self.nested,
+            &mut self.booleans,
+            &mut self.clocks,
+            &mut self.any_order,
+        ];
+        for fit in self.by_order.iter_mut().chain(others) {
+            fit.add(false, example);
+        }
+    }
+
+    /// Without one, `INF` is more likely a word, such as the level of a log line.
+    fn has_finite_number(&self) -> bool {
+        self.any_mark.count > self.infinities
     }
 
     fn observe_number(&mut self, cell: Cell<'_>, line: u64, example: &dyn Fn() -> Example) -> bool {
@@ -314,7 +361,10 @@ impl ColumnSurvey {
     /// Returns the type of all cells, apart from rare mistakes.
     pub fn column_type(&self) -> Result<ColumnType, Ambiguity> {
         let has_only_strings = self.strings == self.values;
-        let are_quantities = !has_only_strings && !self.has_codes && self.units.len() <= 1;
+        let are_quantities = self.has_finite_number()
+            && !has_only_strings
+            && !self.has_codes
+            && self.units.len() <= 1;
         let dates = if self.has_times {
             ColumnType::Timestamp
         } else {
@@ -365,7 +415,7 @@ impl ColumnSurvey {
 
     /// Whether at least half of the cells look like numbers, whatever the column's type is.
     pub fn looks_numeric(&self) -> bool {
-        self.values > 0 && 2 * self.any_mark.count >= self.values
+        self.has_finite_number() && 2 * self.any_mark.count >= self.values
     }
 
     /// Whether at least half of the cells begin with a date, whatever the column's type is.

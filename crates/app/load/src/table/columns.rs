@@ -95,9 +95,14 @@ impl ExistingColumn {
             Err(Ambiguity::Code(_)) => Some(Number),
             found => found.ok(),
         };
+        let holds_all = cells.infinities == 0 || matches!(self.kind, Type::Float4 | Type::Float8);
         let (reading, word, fits) = match self.kind {
             _ if self.is_untyped => return Ok(None),
-            _ if self.is_number() => (NamedType::Number, "number", found == Some(Number)),
+            _ if self.is_number() => (
+                NamedType::Number,
+                "number",
+                found == Some(Number) && holds_all,
+            ),
             Type::Date if found != Some(Timestamp) => {
                 (Exact(SqlType::Date), "date", found == Some(Date))
             }
@@ -270,7 +275,9 @@ fn own_type(column: &Column) -> Type {
     match column.kind {
         SqlType::Boolean => Type::Bool,
         SqlType::Integer | SqlType::Bigint => Type::Int8,
-        SqlType::Double if column.is_declared || column.is_named => Type::Float8,
+        SqlType::Double if column.is_declared || column.is_named || column.has_infinity => {
+            Type::Float8
+        }
         SqlType::Double | SqlType::Decimal { .. } => Type::Numeric,
         SqlType::Bytes if column.has_bytes => Type::Bytea,
         SqlType::Date => Type::Date,

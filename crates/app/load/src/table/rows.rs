@@ -10,7 +10,7 @@ use crate::{
 use base64::{Engine, prelude::BASE64_STANDARD};
 use file_io::format::excerpt;
 use query::Type;
-use schema::infer::Cell;
+use schema::infer::{Cell, read_infinity};
 use sql_plan::{json::write_text, text::SqlType};
 use std::fmt::Write;
 
@@ -76,6 +76,13 @@ fn cell_of<'a>(row: &'a Row, index: usize, column: &Column) -> Option<Cell<'a>> 
 
 /// Returns `None`, and appends nothing, if the cell does not fit.
 fn write_cell(column: &Column, kind: Type, cell: Cell<'_>, out: &mut String) -> Option<()> {
+    if matches!(kind, Type::Float4 | Type::Float8)
+        && let Some(infinity) = read_infinity(cell.text().trim())
+    {
+        write_text(out, infinity);
+        return Some(());
+    }
+
     match (cell, &column.kind) {
         (Cell::String(encoded), _) if column.has_bytes => {
             let bytes = BASE64_STANDARD.decode(encoded).ok()?;

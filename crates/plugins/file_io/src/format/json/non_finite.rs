@@ -3,7 +3,8 @@
 use memchr::memmem;
 use std::borrow::Cow;
 
-pub(super) const NOTE: &str = "NaN is read as null, and Infinity as text, because JSON has neither";
+pub(super) const NOTE: &str =
+    "JSON has no NaN or Infinity, so they are read as null and \"Infinity\"";
 
 /// pandas writes NaN for a missing value, so it is null, as in CSV.
 const REPLACEMENTS: [(&str, &str); 3] = [
