@@ -730,13 +730,15 @@ async fn a_swap_among_more_tables_than_an_offset_lists_is_noticed() {
     let swap =
         "ALTER TABLE a1 RENAME TO b; ALTER TABLE a2 RENAME TO a1; ALTER TABLE b RENAME TO a2;";
 
+    let mut offsets = SourceOffsets::new();
     for (id, sql, expected) in [(2, create(501).as_str(), false), (3, swap, true)] {
-        let offsets = std::mem::take(&mut capture.offsets);
+        offsets = std::mem::take(&mut capture.offsets);
         drop(capture);
         database
             .run(&format!("{sql} INSERT INTO t VALUES ({id})"))
             .await;
         capture = Capture::start(&settings, &offsets).await;
+        capture.commits = !expected;
         capture.until_line(&format!("t c {id}")).await;
         let warnings = capture.task.progress().warnings.concat();
         assert_eq!(
@@ -745,4 +747,10 @@ async fn a_swap_among_more_tables_than_an_offset_lists_is_noticed() {
             "{warnings}"
         );
     }
+
+    drop(capture);
+    let mut strict = settings;
+    strict.remove(LENIENT.0);
+    let capture = Capture::start(&strict, &offsets).await;
+    capture.accept_loss(&strict, "tables have changed").await;
 }

@@ -190,7 +190,7 @@ impl Postgres {
         }
 
         if unlisted.sum != 0 {
-            settings.report.warn(format!(
+            settings.report.note_divergence(format!(
                 "the captured tables have changed while the task was disconnected, and of more \
                  than {MAX_LISTED} it cannot tell which; DROP, RENAME and ATTACH give no events \
                  for rows"
