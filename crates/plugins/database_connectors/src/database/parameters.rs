@@ -89,7 +89,7 @@ const POSTGRES: Parameters = Parameters {
 };
 
 const MYSQL: Parameters = Parameters {
-    obeyed: "connectTimeout disableSslHostnameVerification initSql requireSSL serverSslCert \
+    obeyed: "connectTimeout disableSslHostnameVerification initSql require_ssl requireSSL serverSslCert \
          sessionVariables ssl sslCa sslMode ssl-mode sslaccept trustServerCertificate useSSL verifyServerCertificate \
          zeroDateTimeBehavior",
     without_effect: &[

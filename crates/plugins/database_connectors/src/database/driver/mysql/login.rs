@@ -11,6 +11,7 @@ use super::{
 use crate::database::address::Address;
 use futures_util::FutureExt;
 use mysql_async::{Conn, OptsBuilder};
+use serde_json::Value as Json;
 use std::{panic::AssertUnwindSafe, time::Duration};
 
 /// What the connector relies on, whatever the server's defaults are:
@@ -170,6 +171,7 @@ fn written_mode(address: &Address) -> Result<SslMode, Error> {
     {
         Some(mode) => named_mode(mode)?,
         None if address.flag("useSSL") == Some(false) => SslMode::Disabled,
+        None if address.flag("ssl") == Some(false) => SslMode::Disabled,
         None if address.flag("verifyServerCertificate") == Some(true) => SslMode::VerifyCa,
         None if address.flag("requireSSL") == Some(true) => SslMode::Required,
         None => SslMode::Preferred,
@@ -191,7 +193,8 @@ fn written_mode(address: &Address) -> Result<SslMode, Error> {
 }
 
 /// Reads what the addresses of hosted databases have: `ssl-mode` of MySQL's own client,
-/// `sslaccept` of Prisma, and `ssl` of Node's driver. The strictest one counts.
+/// `sslaccept` of Prisma, `ssl` of Node's driver, and `require_ssl` of Rust's. The strictest one
+/// counts.
 fn mode_of_other_clients(address: &Address) -> Result<SslMode, Error> {
     let accepted = match address.parameter("sslaccept") {
         None => SslMode::Disabled,
@@ -203,21 +206,41 @@ fn mode_of_other_clients(address: &Address) -> Result<SslMode, Error> {
             )));
         }
     };
-    let of_node = match address.parameter("ssl") {
-        None => SslMode::Disabled,
-        Some(r#"{"rejectUnauthorized":false}"#) => SslMode::Required,
-        Some("true" | r#"{"rejectUnauthorized":true}"#) => SslMode::VerifyIdentity,
-        Some(_) => {
-            return Err(Error::refused(
-                "this value of `ssl` is not supported; use `sslMode` in its place".to_owned(),
-            ));
-        }
+    let of_node = address.parameter("ssl").map(mode_of_node).transpose()?;
+    let of_rust = match address.flag("require_ssl") {
+        Some(true) => SslMode::VerifyIdentity,
+        _ => SslMode::Disabled,
     };
 
     let named = address.parameter("ssl-mode").map(named_mode).transpose()?;
-    Ok(accepted
-        .max(of_node)
-        .max(named.unwrap_or(SslMode::Disabled)))
+    let written = [of_node, named].into_iter().flatten();
+    Ok(written.fold(accepted.max(of_rust), SslMode::max))
+}
+
+/// Reads `ssl`, which is a flag or an object of options in JSON.
+fn mode_of_node(value: &str) -> Result<SslMode, Error> {
+    let unsupported = || {
+        let message = "this value of `ssl` is not supported; use `sslMode` and `serverSslCert`";
+        Error::refused(message.to_owned())
+    };
+    let options = match serde_json::from_str(value) {
+        Ok(Json::Object(options)) => options,
+        _ if matches!(value, "true" | "1") => return Ok(SslMode::VerifyIdentity),
+        _ if matches!(value, "false" | "0") => return Ok(SslMode::Disabled),
+        _ => return Err(unsupported()),
+    };
+
+    let mut mode = SslMode::VerifyIdentity;
+    for (name, option) in &options {
+        match (name.as_str(), option) {
+            ("rejectUnauthorized", Json::Bool(true)) => {}
+            ("rejectUnauthorized", Json::Bool(false)) => mode = SslMode::Required,
+            // No older version is spoken anyway.
+            ("minVersion", Json::String(version)) if version == "TLSv1.2" => {}
+            _ => return Err(unsupported()),
+        }
+    }
+    Ok(mode)
 }
 
 fn named_mode(mode: &str) -> Result<SslMode, Error> {
@@ -265,6 +288,12 @@ mod tests {
                 SslMode::Disabled,
             ),
             ("mysql://db/shop?useSSL=true", SslMode::Preferred),
+            ("mysql://db/shop?ssl=false", SslMode::Disabled),
+            ("mysql://db/shop?require_ssl=true", SslMode::VerifyIdentity),
+            (
+                r#"mysql://db/shop?ssl={"minVersion":"TLSv1.2", "rejectUnauthorized": true}"#,
+                SslMode::VerifyIdentity,
+            ),
             (
                 "mysql://db/shop?useSSL=true&requireSSL=true",
                 SslMode::Required,
