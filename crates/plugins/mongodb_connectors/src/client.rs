@@ -502,3 +502,15 @@ fn find_outage(response: &Document) -> Option<Error> {
     })?;
     Some(Error::retriable(describe(outage)))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_that_is_temporarily_unavailable_is_asked_again() {
+        let failure = |code: i32| check(Document::of("ok", 0).with("code", code)).err();
+        assert!(failure(365).is_some_and(|error| error.is_retriable()));
+        assert!(failure(13).is_some_and(|error| !error.is_retriable()));
+    }
+}

@@ -2,7 +2,10 @@
 //! project.
 
 use super::disruptions;
-use super::support::{assert_rejected, findings, numbered, read_with_google, records, task, with};
+use super::support::{
+    self, Answer, Call, assert_rejected, findings, numbered, read_with_google, records, task, with,
+};
+use axum::http::StatusCode;
 use connect::{
     config_def::Settings,
     conformance::{
@@ -13,7 +16,7 @@ use connect::{
 use connectors::firebase::firestore_sink;
 use schema::data::{Data, Decimal, Value};
 use serde_json::{Value as Json, json};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 use web::{Client, Method, Url};
 
 pub(super) fn settings(project: &str) -> Settings {
@@ -339,4 +342,20 @@ async fn no_placeholder_replaces_a_text() {
         documents("merging").await["a"],
         json!({"n": {"integerValue": "1"}, "body": {"stringValue": "long"}})
     );
+}
+
+#[tokio::test]
+async fn a_request_that_google_has_cancelled_is_repeated() {
+    let cancel: fn(&mut (), &Call) -> Answer =
+        |(), _| (StatusCode::from_u16(499).unwrap(), String::new());
+    let url = format!("http://{}", support::serve(&Arc::default(), cancel).await);
+    let settings = with(
+        Settings::new(),
+        &[("firestore.url", &url), ("gcp.firebase.project.id", "demo")],
+    );
+
+    let batch = records(0, &[(json!("k"), json!({"n": 1}))]);
+    let mut task = task(&firestore_sink(), &settings).await;
+    let error = task.put(&batch).await.unwrap_err();
+    assert!(error.is_retriable(), "{error}");
 }
